@@ -349,7 +349,7 @@ func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
 // Report implements admin.Client.Report.
 func (b internalAPI) Report(ctx context.Context, endpoint string, w io.Writer) error {
 	to := &countingWriter{to: w}
-	switch err := b.cluster.backup(ctx, endpoint, &lockstepv1.BackupRequest{Report: true}, to); {
+	switch err := b.cluster.backup(ctx, endpoint, &lockstepv1.BackupRequest{BugReport: true}, to); {
 	case err == nil, to.err != nil:
 		return to.err
 	default:

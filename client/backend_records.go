@@ -48,7 +48,7 @@ func (b internalAPI) ListRuns(ctx context.Context, prefix string, opts []ReadOpt
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: m}}
 		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetRunList)
-		return page[*lockstepv1.Run]{items: l.GetRuns(), read: l.GetInfo(), more: l.GetMore()}, err
+		return page[*lockstepv1.Run]{items: l.GetRuns(), read: l.GetReadInfo(), more: l.GetMore()}, err
 	}
 	return listByPath(ctx, source, func(_ origin, run *lockstepv1.Run) *lockstepv1.Run { return run }, fetch)
 }

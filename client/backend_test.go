@@ -46,7 +46,7 @@ func TestOperatorRevokesAndBreaks(t *testing.T) {
 		r, err := operator.Revoke(t.Context(), "/a", g.Token())
 		require.NoError(t, err)
 		assert.False(t, r.Ended)
-		assert.NotZero(t, r.Number)
+		assert.NotZero(t, r.RevocationNumber)
 		ctx := h.Context()
 		require.NoError(t, operator.Break(t.Context(), "/b", h.Token()))
 		<-ctx.Done()
@@ -85,7 +85,7 @@ func TestInvalidAdminRequestsAreNotSent(t *testing.T) {
 			_, calls["revoke"] = a.Revoke(ctx, bad, 1)
 			_, calls["add member"] = a.AddMember(ctx, bad, "n1:1")
 			_, calls["history"] = a.History(ctx, admin.HistoryQuery{Principal: bad})
-			_, _, calls["list leftovers"] = a.ListLeftovers(ctx, "/", bad)
+			_, _, calls["list leftovers"] = a.ListOrphans(ctx, "/", bad)
 			for call, err := range calls {
 				require.ErrorIs(t, err, client.ErrInvalid, call)
 			}

@@ -143,7 +143,7 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	switch {
 	case err != nil || table.Serves(path):
 		return err
-	case !table.Confirmed:
+	case !table.Active:
 		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: routes.InactiveDetail}
 	case table.Routes.IsSpread(path):
 		return nil
@@ -173,7 +173,7 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 			return err
 		}
 		r.learn(table, false /* prefer */)
-		if len(known) > 1 && (!table.Confirmed || table.Removed()) {
+		if len(known) > 1 && (!table.Active || table.Removed()) {
 			return errRerouted // prefer a table from an active cluster
 		}
 		return nil

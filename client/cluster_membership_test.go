@@ -41,7 +41,7 @@ func (o *operator) must(_ []admin.MemberInfo, err error) {
 	o.c.Await("the change is complete", func() bool {
 		members, err := o.admin.ListMembers(o.t.Context())
 		for _, m := range members {
-			if m.Joining || m.Replaces != "" || !m.Connected || m.Disk == "" {
+			if m.Joining || m.Replaces != "" || !m.Connected || m.DiskID == "" {
 				return false
 			}
 		}

@@ -72,7 +72,7 @@ func TestTimePassesWithoutALeader(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, locks, 1)
 			read := list.Read()
-			return read.Passed(locks[0].Holders[0].SinceTime, locks[0].Now).Round(time.Second)
+			return read.Passed(locks[0].Holders[0].GrantedAt, locks[0].Now).Round(time.Second)
 		}
 		mono.Sleep(5 * time.Second)
 		assert.Equal(t, 5*time.Second, held())
@@ -86,7 +86,7 @@ func TestTimePassesWithoutALeader(t *testing.T) {
 		assert.Equal(t, 70*time.Second, held())
 		status, err := admin.New(cl).Status(t.Context(), "")
 		require.NoError(t, err)
-		assert.WithinDuration(t, c.Clocks().Wall(), status.LogClock, 6*time.Second)
+		assert.WithinDuration(t, c.Clocks().Wall(), status.LogWallTime, 6*time.Second)
 	})
 }
 

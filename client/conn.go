@@ -109,7 +109,7 @@ func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
 	}
 	if w.GetVersion() != ProtocolVersion && w.GetProblem() == nil {
 		return nil, &Error{
-			Err: ErrInvalid, Reason: ReasonVersion,
+			Err: ErrInvalid, Reason: ReasonIncompatibleVersion,
 			Detail: fmt.Sprintf("node %s uses protocol version %d, but this client uses %d", w.GetNode(), w.GetVersion(), ProtocolVersion),
 		}
 	}

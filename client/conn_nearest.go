@@ -67,12 +67,14 @@ func nearestOf(found []measuredNode, current string) *conn {
 	if slices.ContainsFunc(found, measuredNode.hasLeader) {
 		found = slices.DeleteFunc(found, func(s measuredNode) bool { return !s.hasLeader() })
 	}
-	slices.SortStableFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.conn.welcome.GetLoad(), b.conn.welcome.GetLoad()) })
+	slices.SortStableFunc(found, func(a, b measuredNode) int {
+		return cmp.Compare(a.conn.welcome.GetLoadLevel(), b.conn.welcome.GetLoadLevel())
+	})
 	shortest := slices.MinFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
 	tolerance := equalWithin + shortest/equalPart
 	best := found[slices.IndexFunc(found, func(s measuredNode) bool { return s.roundTrip < shortest+tolerance })].conn
 	for _, s := range found {
-		if s.conn.node() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoad() <= best.welcome.GetLoad()+1 {
+		if s.conn.node() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoadLevel() <= best.welcome.GetLoadLevel()+1 {
 			return s.conn
 		}
 	}

@@ -56,7 +56,7 @@ func TestRevokedCertificateFailsFast(t *testing.T) {
 		}
 		<-c.Clocks().Mono.After(time.Second)
 		require.Empty(t, ended)
-		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Second)}
+		revoked := admin.RevokedCertificate{Principal: "thief", IssuedBefore: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 		c.Crash(c.Followers()[0])
 		<-c.Clocks().Mono.After(15 * time.Second)
@@ -79,7 +79,7 @@ func TestHolderDetectsRevokedCertificate(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, session.Rejection())
 
-		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Second)}
+		revoked := admin.RevokedCertificate{Principal: "thief", IssuedBefore: c.Clocks().Wall().Add(time.Second)}
 		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 
 		<-grant.Context().Done()

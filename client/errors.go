@@ -132,20 +132,20 @@ const (
 	// ReasonLockout means that an ACL change would leave the cluster without operators or remove the
 	// caller's operator access.
 	ReasonLockout Reason = "change would lock out operators"
-	// ReasonConversion means that the owner already holds the lock in a different mode, or included a
+	// ReasonConversionRequired means that the owner already holds the lock in a different mode, or included a
 	// lock it already holds in a multi-lock request. Release the lock first.
-	ReasonConversion Reason = "lock mode conflict"
+	ReasonConversionRequired Reason = "lock mode conflict"
 	// ReasonAlreadyWaiting means that the owner is already waiting for a lock. To wait for several
 	// locks, use separate owners or Session.Locks.
 	ReasonAlreadyWaiting Reason = "the owner is already waiting"
 	// ReasonSecondChild means that another request is already nested in the grant passed to Within.
 	ReasonSecondChild Reason = "the outer grant already has a child"
-	// ReasonOrder means that the namespace requires locks to be acquired in path order, and the owner
+	// ReasonLockOrder means that the namespace requires locks to be acquired in path order, and the owner
 	// already holds a lock that sorts after this one.
-	ReasonOrder Reason = "lock order violation"
-	// ReasonPermits means that the lock is in use with a different permit total, or is being used as
+	ReasonLockOrder Reason = "lock order violation"
+	// ReasonPermitsMismatch means that the lock is in use with a different permit total, or is being used as
 	// both a semaphore and a regular lock.
-	ReasonPermits Reason = "permit count mismatch"
+	ReasonPermitsMismatch Reason = "permit count mismatch"
 	// ReasonValueChanged means that the value's version does not match IfVersion.
 	ReasonValueChanged Reason = "the value has changed"
 	// ReasonNotExclusive means that the operation requires an exclusive grant. Upgrade the grant first.
@@ -165,11 +165,11 @@ const (
 	// ReasonCrossShard means that the request spans clusters or slots, or would wait indefinitely while
 	// holding a lock in another cluster.
 	ReasonCrossShard Reason = "locks span multiple clusters or slots"
-	// ReasonSpread means that the path is a spread namespace, which cannot itself be locked or hold a value.
-	ReasonSpread Reason = "no cluster owns the path"
-	// ReasonRoutes means that a routing change is not currently allowed, or the cluster was removed from
+	// ReasonSpreadRoot means that the path is a spread namespace, which cannot itself be locked or hold a value.
+	ReasonSpreadRoot Reason = "no cluster owns the path"
+	// ReasonRouteConflict means that a routing change is not currently allowed, or the cluster was removed from
 	// its federation.
-	ReasonRoutes Reason = "federation check failed"
+	ReasonRouteConflict Reason = "federation check failed"
 	// ReasonAlreadyRun means that the run was already started, or a different outcome was already
 	// recorded for the attempt.
 	ReasonAlreadyRun Reason = "the run is already recorded"
@@ -183,8 +183,8 @@ const (
 	ReasonRunUnknown Reason = "unknown run"
 	// ReasonWrongCluster means that the endpoint does not belong to the configured cluster.
 	ReasonWrongCluster Reason = "the endpoint belongs to another cluster"
-	// ReasonVersion means that the client and server use incompatible protocol versions.
-	ReasonVersion Reason = "incompatible protocol versions"
+	// ReasonIncompatibleVersion means that the client and server use incompatible protocol versions.
+	ReasonIncompatibleVersion Reason = "incompatible protocol versions"
 )
 
 // Error describes a failed request. It wraps Err, Reason and Cause, so errors.Is matches any of them.
@@ -344,7 +344,7 @@ func (e *CompactedError) with(listing Event) *CompactedError {
 	e.Locks = listing.Locks
 	e.Position = listing.Position
 	e.Time = listing.Time
-	e.Clock = listing.Clock
+	e.Clock = listing.WallTime
 	return e
 }
 

@@ -68,17 +68,17 @@ func classify(p *lockstepv1.Problem) (action, error) {
 		return fail(ErrInvalid, ReasonWrongCluster)
 	case lockstepv1.Code_CODE_WRONG_EPOCH:
 		return actionEndSession, cause
-	case lockstepv1.Code_CODE_VERSION:
-		return fail(ErrInvalid, ReasonVersion)
+	case lockstepv1.Code_CODE_INCOMPATIBLE_VERSION:
+		return fail(ErrInvalid, ReasonIncompatibleVersion)
 	case lockstepv1.Code_CODE_TOO_STALE:
 		return fail(ErrUnavailable, ReasonTooStale)
 	case lockstepv1.Code_CODE_NOT_PERMITTED:
 		return fail(ErrNotPermitted, "")
-	case lockstepv1.Code_CODE_MEMBERSHIP:
+	case lockstepv1.Code_CODE_MEMBERSHIP_REJECTED:
 		return fail(ErrInvalid, ReasonMembership)
 	case lockstepv1.Code_CODE_MEMBERSHIP_CHANGED:
 		return fail(ErrInvalid, ReasonMembershipChanged)
-	case lockstepv1.Code_CODE_NO_MEMBER:
+	case lockstepv1.Code_CODE_NOT_JOINED:
 		return actionRetry, cause
 	case lockstepv1.Code_CODE_UNSPECIFIED:
 	}
@@ -113,48 +113,48 @@ var rejections = map[lockstepv1.Reason]struct {
 	err    error
 	reason Reason
 }{
-	lockstepv1.Reason_REASON_SESSION_UNKNOWN:    {ErrSessionExpired, ""},
-	lockstepv1.Reason_REASON_SESSION_EXPIRED:    {ErrSessionExpired, ""},
-	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:   {ErrNotPermitted, ""},
-	lockstepv1.Reason_REASON_FORBIDDEN:          {ErrNotPermitted, ReasonForbidden},
-	lockstepv1.Reason_REASON_LOCKOUT:            {ErrInvalid, ReasonLockout},
-	lockstepv1.Reason_REASON_QUOTA:              {ErrUnavailable, ReasonLimit},
-	lockstepv1.Reason_REASON_HELD:               {ErrHeld, ""},
-	lockstepv1.Reason_REASON_ADOPTED:            {ErrHeld, ReasonAdopted},
-	lockstepv1.Reason_REASON_REVOKED:            {ErrHeld, ReasonRevoked},
-	lockstepv1.Reason_REASON_UPGRADE_CONFLICT:   {ErrHeld, ReasonUpgradeConflict},
-	lockstepv1.Reason_REASON_DEADLOCK:           {ErrHeld, ReasonDeadlock},
-	lockstepv1.Reason_REASON_DIED:               {ErrHeld, ReasonDeadlock},
-	lockstepv1.Reason_REASON_NOT_HOLDER:         {ErrLost, ReasonNotHeld},
-	lockstepv1.Reason_REASON_NO_GRANT:           {ErrLost, ReasonNotHeld},
-	lockstepv1.Reason_REASON_CONVERSION:         {ErrInvalid, ReasonConversion},
-	lockstepv1.Reason_REASON_VERSION:            {ErrInvalid, ReasonValueChanged},
-	lockstepv1.Reason_REASON_NOT_EXCLUSIVE:      {ErrInvalid, ReasonNotExclusive},
-	lockstepv1.Reason_REASON_ALREADY_WAITING:    {ErrInvalid, ReasonAlreadyWaiting},
-	lockstepv1.Reason_REASON_ORDER:              {ErrInvalid, ReasonOrder},
-	lockstepv1.Reason_REASON_PERMITS:            {ErrInvalid, ReasonPermits},
-	lockstepv1.Reason_REASON_NAMESPACE_IN_USE:   {ErrInvalid, ReasonNamespaceInUse},
-	lockstepv1.Reason_REASON_NAMESPACE_RULES:    {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_INVALID:            {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_SEQUENCE_REUSED:    {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_SEQUENCE_WINDOW:    {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_STALE_TERM:         {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_UNSPECIFIED:        {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: {ErrUnavailable, ReasonLimit},
-	lockstepv1.Reason_REASON_LEASE_UNKNOWN:      {ErrLost, ReasonNotHeld},
-	lockstepv1.Reason_REASON_LEASE_ENDED:        {ErrLost, ReasonNotHeld},
-	lockstepv1.Reason_REASON_TIMED_OUT:          {ErrTimeout, ""},
-	lockstepv1.Reason_REASON_SECRET_REUSED:      {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_CANCELLED:          {ErrTimeout, ""},
-	lockstepv1.Reason_REASON_MOVED:              {ErrInvalid, ReasonMoved},
-	lockstepv1.Reason_REASON_MOVING:             {ErrUnavailable, ReasonMoving},
-	lockstepv1.Reason_REASON_CROSS_SHARD:        {ErrInvalid, ReasonCrossShard},
-	lockstepv1.Reason_REASON_SPREAD:             {ErrInvalid, ReasonSpread},
-	lockstepv1.Reason_REASON_ROUTES:             {ErrInvalid, ReasonRoutes},
-	lockstepv1.Reason_REASON_ALREADY_RUN:        {ErrInvalid, ReasonAlreadyRun},
-	lockstepv1.Reason_REASON_RUN_TOO_OLD:        {ErrInvalid, ReasonRunTooOld},
-	lockstepv1.Reason_REASON_RUN_ACTIVE:         {ErrInvalid, ReasonRunActive},
-	lockstepv1.Reason_REASON_RUN_UNKNOWN:        {ErrInvalid, ReasonRunUnknown},
+	lockstepv1.Reason_REASON_SESSION_UNKNOWN:     {ErrSessionExpired, ""},
+	lockstepv1.Reason_REASON_SESSION_EXPIRED:     {ErrSessionExpired, ""},
+	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:    {ErrNotPermitted, ""},
+	lockstepv1.Reason_REASON_FORBIDDEN:           {ErrNotPermitted, ReasonForbidden},
+	lockstepv1.Reason_REASON_LOCKOUT:             {ErrInvalid, ReasonLockout},
+	lockstepv1.Reason_REASON_QUOTA:               {ErrUnavailable, ReasonLimit},
+	lockstepv1.Reason_REASON_HELD:                {ErrHeld, ""},
+	lockstepv1.Reason_REASON_ADOPTED:             {ErrHeld, ReasonAdopted},
+	lockstepv1.Reason_REASON_REVOKED:             {ErrHeld, ReasonRevoked},
+	lockstepv1.Reason_REASON_UPGRADE_CONFLICT:    {ErrHeld, ReasonUpgradeConflict},
+	lockstepv1.Reason_REASON_DEADLOCK:            {ErrHeld, ReasonDeadlock},
+	lockstepv1.Reason_REASON_WAIT_DIE:            {ErrHeld, ReasonDeadlock},
+	lockstepv1.Reason_REASON_NOT_HOLDER:          {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_NO_GRANT:            {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_CONVERSION_REQUIRED: {ErrInvalid, ReasonConversionRequired},
+	lockstepv1.Reason_REASON_VERSION_MISMATCH:    {ErrInvalid, ReasonValueChanged},
+	lockstepv1.Reason_REASON_NOT_EXCLUSIVE:       {ErrInvalid, ReasonNotExclusive},
+	lockstepv1.Reason_REASON_ALREADY_WAITING:     {ErrInvalid, ReasonAlreadyWaiting},
+	lockstepv1.Reason_REASON_LOCK_ORDER:          {ErrInvalid, ReasonLockOrder},
+	lockstepv1.Reason_REASON_PERMITS_MISMATCH:    {ErrInvalid, ReasonPermitsMismatch},
+	lockstepv1.Reason_REASON_NAMESPACE_IN_USE:    {ErrInvalid, ReasonNamespaceInUse},
+	lockstepv1.Reason_REASON_NAMESPACE_ONLY_RULE: {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_INVALID:             {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_SEQUENCE_REUSED:     {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_SEQUENCE_TOO_HIGH:   {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_STALE_TERM:          {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_UNSPECIFIED:         {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED:  {ErrUnavailable, ReasonLimit},
+	lockstepv1.Reason_REASON_LEASE_UNKNOWN:       {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_LEASE_ENDED:         {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_TIMED_OUT:           {ErrTimeout, ""},
+	lockstepv1.Reason_REASON_SECRET_REUSED:       {ErrInvalid, ""},
+	lockstepv1.Reason_REASON_CANCELLED:           {ErrTimeout, ""},
+	lockstepv1.Reason_REASON_MOVED:               {ErrInvalid, ReasonMoved},
+	lockstepv1.Reason_REASON_MOVING:              {ErrUnavailable, ReasonMoving},
+	lockstepv1.Reason_REASON_CROSS_SHARD:         {ErrInvalid, ReasonCrossShard},
+	lockstepv1.Reason_REASON_SPREAD_ROOT:         {ErrInvalid, ReasonSpreadRoot},
+	lockstepv1.Reason_REASON_ROUTE_CONFLICT:      {ErrInvalid, ReasonRouteConflict},
+	lockstepv1.Reason_REASON_ALREADY_RUN:         {ErrInvalid, ReasonAlreadyRun},
+	lockstepv1.Reason_REASON_RUN_TOO_OLD:         {ErrInvalid, ReasonRunTooOld},
+	lockstepv1.Reason_REASON_RUN_ACTIVE:          {ErrInvalid, ReasonRunActive},
+	lockstepv1.Reason_REASON_RUN_UNKNOWN:         {ErrInvalid, ReasonRunUnknown},
 	// The request completed earlier, and the server has since discarded the response.
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }
@@ -163,7 +163,7 @@ var rejections = map[lockstepv1.Reason]struct {
 func rejected(op, path string, r *lockstepv1.Rejection) *Error {
 	e := &Error{
 		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
-		unconfirmed: r.GetUnconfirmed(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
+		unconfirmed: r.GetInactive(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
 		RetryAfter: time.Duration(r.GetRetryAfterNs()), run: r.GetRun(),
 	}
 	if h := r.GetHolder(); h != nil {
@@ -189,7 +189,9 @@ func sessionOver(r *lockstepv1.Rejection) bool {
 
 // unexpected returns the error for a response that does not match the request.
 func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
-	return &Error{Op: op, Path: path, Err: ErrInvalid, Reason: ReasonVersion, Detail: fmt.Sprintf("unexpected response type %T", f.GetBody())}
+	return &Error{
+		Op: op, Path: path, Err: ErrInvalid, Reason: ReasonIncompatibleVersion, Detail: fmt.Sprintf("unexpected response type %T", f.GetBody()),
+	}
 }
 
 // notSent returns the error for a call whose context was done before it could be sent.

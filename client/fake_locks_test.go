@@ -34,13 +34,13 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 	id := x.info.GetSession()
 	for _, h := range l.holders {
 		if h.GetSession() == id && h.GetOwner() == m.GetOwner() {
-			if h.GetRevocation() != 0 {
+			if h.GetRevocationNumber() != 0 {
 				return rejection(lockstepv1.Reason_REASON_REVOKED)
 			}
 			if h.GetMode() != m.GetMode() {
-				return rejection(lockstepv1.Reason_REASON_CONVERSION)
+				return rejection(lockstepv1.Reason_REASON_CONVERSION_REQUIRED)
 			}
-			h.Count++
+			h.HoldCount++
 			x.grantsAt = s.at()
 			return granted(h, l, x.grantsAt)
 		}
@@ -57,7 +57,7 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 	s.lastID++
 	w := &fakeWaiter{hold: time.Duration(m.GetHoldNs()), waiter: &lockstepv1.Waiter{
 		Waiter: s.lastID, Path: m.GetPath(), Session: id, Owner: m.GetOwner(), Mode: m.GetMode(),
-		Sequence: m.GetHeader().GetSequence(), Since: s.at(),
+		Sequence: m.GetHeader().GetSequence(), QueuedPosition: s.at(),
 	}}
 	l.queue = append(l.queue, w)
 	if m.GetWaitNs() > 0 {
@@ -68,7 +68,7 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 		})
 	}
 	return &lockstepv1.NodeFrame{
-		Body: &lockstepv1.NodeFrame_Queued{Queued: &lockstepv1.Queued{Waiter: w.waiter.GetWaiter(), Position: w.waiter.GetSince()}},
+		Body: &lockstepv1.NodeFrame_Queued{Queued: &lockstepv1.Queued{Waiter: w.waiter.GetWaiter(), Position: w.waiter.GetQueuedPosition()}},
 	}
 }
 
@@ -88,11 +88,11 @@ func (s *service) grant(
 	x.grantsAt = s.at()
 	g := &lockstepv1.Grant{
 		Path: path, Session: x.info.GetSession(), Owner: owner, Mode: mode, Token: s.lastToken,
-		Floor: floor, Count: 1, Since: x.grantsAt, Waiter: waiter,
+		Floor: floor, HoldCount: 1, GrantedPosition: x.grantsAt, Waiter: waiter,
 	}
 	l.holders = append(l.holders, g)
 	if hold > 0 {
-		g.UntilNs = uint64(mono.Now().Add(hold).UnixNano())
+		g.ExpiresAtNs = uint64(mono.Now().Add(hold).UnixNano())
 		l.ends[g.GetToken()] = mono.Now().Add(hold)
 		mono.AfterFunc(hold, func() {
 			s.mu.Lock()
@@ -144,8 +144,8 @@ func (s *service) wake(l *fakeLock) {
 			&lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Token: g.GetToken(), Position: x.grantsAt})
 		s.push(x, &lockstepv1.Event{
 			Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: x.grantsAt, Path: g.GetPath(), Session: g.GetSession(), Owner: g.GetOwner(),
-			Mode: g.GetMode(), Token: g.GetToken(), Floor: g.GetFloor(), Count: 1,
-			Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), UntilNs: g.GetUntilNs(),
+			Mode: g.GetMode(), Token: g.GetToken(), Floor: g.GetFloor(), HoldCount: 1,
+			Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), ExpiresAtNs: g.GetExpiresAtNs(),
 		})
 	}
 }
@@ -174,14 +174,14 @@ func (s *service) release(x *fakeSession, m *lockstepv1.Release) *lockstepv1.Nod
 	if g == nil || g.GetSession() != x.info.GetSession() || g.GetOwner() != m.GetOwner() {
 		return rejection(lockstepv1.Reason_REASON_NOT_HOLDER)
 	}
-	g.Count--
-	if g.GetCount() == 0 {
+	g.HoldCount--
+	if g.GetHoldCount() == 0 {
 		s.endGrant(g, lockstepv1.EndReason_END_REASON_RELEASED)
 	} else {
 		x.grantsAt = s.at()
 	}
 	return &lockstepv1.NodeFrame{
-		Body: &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{Remaining: g.GetCount(), Position: x.grantsAt}},
+		Body: &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{RemainingHolds: g.GetHoldCount(), Position: x.grantsAt}},
 	}
 }
 

@@ -60,7 +60,7 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		}
 		o.bind(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
-			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
+			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)},
 		}}}
 	case *lockstepv1.ClientFrame_GetSession:
 		x := s.sessions[b.GetSession.GetSession()]
@@ -82,12 +82,12 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	case *lockstepv1.ClientFrame_Release:
 		return o.sequenced(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
 	case *lockstepv1.ClientFrame_Cancel:
-		return o.sequenced(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTarget()) })
+		return o.sequenced(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
 	case *lockstepv1.ClientFrame_Revoke:
 		return o.sequenced(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.revoked(b.Revoke) })
-	case *lockstepv1.ClientFrame_RevocationSeen:
-		return o.sequenced(b.RevocationSeen.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
-			return s.revocationSeen(x, b.RevocationSeen.GetNumber())
+	case *lockstepv1.ClientFrame_AckRevocation:
+		return o.sequenced(b.AckRevocation.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
+			return s.revocationSeen(x, b.AckRevocation.GetRevocationNumber())
 		})
 	case *lockstepv1.ClientFrame_EndSession:
 		return o.sequenced(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
@@ -141,7 +141,7 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 	o.bind(x)
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
 		Session: x.info.GetSession(), TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
-		Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
+		Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)},
 	}}}
 }
 
@@ -155,17 +155,17 @@ func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession
 	case !o.bound[h.GetSession()]:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_BOUND}}}
 	}
-	for x.acked < h.GetAcknowledgedThrough() {
+	for x.acked < h.GetAckedThrough() {
 		x.acked++
 		delete(x.responses, x.acked)
 	}
-	seen := position(h.GetSeenThrough())
+	seen := position(h.GetEventsSeenThrough())
 	x.ended = slices.DeleteFunc(x.ended, func(w *lockstepv1.WaitOutcome) bool { return position(w.GetPosition()).Compare(seen) <= 0 })
 	if h.GetSequence() <= x.acked {
 		return rejection(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
 	}
 	if h.GetSequence() > x.acked+maxOutstanding {
-		return rejection(lockstepv1.Reason_REASON_SEQUENCE_WINDOW)
+		return rejection(lockstepv1.Reason_REASON_SEQUENCE_TOO_HIGH)
 	}
 	if a := x.responses[h.GetSequence()]; a != nil {
 		return clone(a)
@@ -188,7 +188,7 @@ func clone(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
 }
 
 func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
-	st := &lockstepv1.SessionState{Session: x.info, Ended: x.ended, Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)}}
+	st := &lockstepv1.SessionState{Session: x.info, WaitOutcomes: x.ended, Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)}}
 	for _, sequence := range slices.Sorted(maps.Keys(x.responses)) {
 		st.Responses = append(st.Responses, x.responses[sequence])
 	}
@@ -214,13 +214,15 @@ func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
 func (s *service) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
 	var paths []string
 	for p := range s.locks {
-		if p > m.GetAfter() {
+		if p > m.GetAfterPath() {
 			paths = append(paths, p)
 		}
 	}
 	slices.Sort(paths)
 	list := &lockstepv1.LockList{
-		Info: &lockstepv1.ReadInfo{Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.index, N: 9}},
+		ReadInfo: &lockstepv1.ReadInfo{
+			Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.index, Ordinal: 9},
+		},
 	}
 	for i, p := range paths {
 		if uint32(i) == m.GetLimit() {

@@ -11,17 +11,17 @@ func (s *service) revocation(path string, token Token) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.find(path, uint64(token))
-	if g.GetRevocation() == 0 {
+	if g.GetRevocationNumber() == 0 {
 		s.lastID++
-		g.Revocation = s.lastID
+		g.RevocationNumber = s.lastID
 		x := s.sessions[g.GetSession()]
 		x.grantsAt = s.at()
 		s.push(x, &lockstepv1.Event{
 			Kind: lockstepv1.EventKind_EVENT_KIND_REVOKING, Position: x.grantsAt, Path: path, Owner: g.GetOwner(),
-			Token: g.GetToken(), Revocation: g.GetRevocation(),
+			Token: g.GetToken(), RevocationNumber: g.GetRevocationNumber(),
 		})
 	}
-	return g.GetRevocation()
+	return g.GetRevocationNumber()
 }
 
 func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
@@ -30,12 +30,12 @@ func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
 		return rejection(lockstepv1.Reason_REASON_NO_GRANT)
 	}
 	response := &lockstepv1.Revoked{}
-	if m.GetNow() {
+	if m.GetImmediate() {
 		s.endGrant(g, lockstepv1.EndReason_END_REASON_BROKEN)
 	} else {
 		s.lastID++
-		g.Revocation = s.lastID
-		response.Number = g.GetRevocation()
+		g.RevocationNumber = s.lastID
+		response.RevocationNumber = g.GetRevocationNumber()
 	}
 	response.Position = s.at()
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Revoked{Revoked: response}}
@@ -44,7 +44,7 @@ func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
 func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.NodeFrame {
 	for _, l := range s.locks {
 		for _, g := range slices.Clone(l.holders) {
-			if g.GetSession() == x.info.GetSession() && g.GetRevocation() == number {
+			if g.GetSession() == x.info.GetSession() && g.GetRevocationNumber() == number {
 				s.endGrant(g, lockstepv1.EndReason_END_REASON_REVOKED)
 			}
 		}

@@ -241,7 +241,7 @@ func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartb
 		case !o.bound[h.GetSession()]:
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
 		default:
-			result.TtlNs, result.GraceNs, result.GrantsPosition = x.info.GetTtlNs(), x.info.GetGraceNs(), x.grantsAt
+			result.TtlNs, result.GraceNs, result.LastGrantChange = x.info.GetTtlNs(), x.info.GetGraceNs(), x.grantsAt
 			if s.problem == nil {
 				x.expiry.Reset(time.Duration(x.info.GetTtlNs()))
 			}
@@ -257,7 +257,7 @@ func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartb
 
 func (s *service) at() *lockstepv1.Position {
 	s.index++
-	return &lockstepv1.Position{Index: s.index, N: 1}
+	return &lockstepv1.Position{Index: s.index, Ordinal: 1}
 }
 
 // with calls f while holding the mutex.

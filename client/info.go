@@ -15,26 +15,26 @@ type GrantInfo struct {
 	Token   Token     `json:"token"`
 	// Floor is less than Token and at least as high as the token of every earlier conflicting grant.
 	Floor Token `json:"floor"`
-	// Count is the number of unreleased acquisitions.
-	Count uint32 `json:"count"`
-	// Since and SinceTime are the log position and log time at which the lock was granted.
-	Since     Position `json:"since"`
-	SinceTime LogTime  `json:"since_ns"`
+	// HoldCount is the number of unreleased acquisitions.
+	HoldCount uint32 `json:"hold_count"`
+	// GrantedPosition and GrantedAt are the log position and log time at which the lock was granted.
+	GrantedPosition Position `json:"granted_position"`
+	GrantedAt       LogTime  `json:"granted_at_ns"`
 	// Waiter identifies the queued request that led to the grant. It is 0 if the lock was granted immediately.
 	Waiter WaiterID `json:"waiter,omitempty"`
-	// Until is the log time at which the grant expires, or 0 if it has no hold limit.
-	Until LogTime `json:"until_ns,omitempty"`
-	// First is the grant's original token, or 0 if the grant was never converted.
-	First Token `json:"first,omitempty"`
+	// ExpiresAt is the log time at which the grant expires, or 0 if it has no hold limit.
+	ExpiresAt LogTime `json:"expires_at_ns,omitempty"`
+	// FirstToken is the grant's original token, or 0 if the grant was never converted.
+	FirstToken Token `json:"first_token,omitempty"`
 	// Permits is the number of permits held, if the lock is a semaphore.
 	Permits uint32 `json:"permits,omitempty"`
-	// Revocation identifies the pending revocation, or is 0 if there is none.
-	Revocation uint64 `json:"revocation,omitempty"`
+	// RevocationNumber identifies the pending revocation, or is 0 if there is none.
+	RevocationNumber uint64 `json:"revocation_number,omitempty"`
 	// Persistent is set if the grant outlives its session.
 	Persistent bool `json:"persistent,omitempty"`
-	// Lease is true if Session identifies a lease. It is only populated in LockInfo.Holders and
+	// IsLease is true if Session identifies a lease. It is only populated in LockInfo.Holders and
 	// BlockingLock.Holders.
-	Lease bool `json:"lease,omitempty"`
+	IsLease bool `json:"is_lease,omitempty"`
 	// Link is the URL passed to WithLink, and TraceID is the request's hex-encoded trace ID. They are
 	// only populated when locks are listed or explained.
 	Link    string `json:"link,omitempty"`
@@ -43,37 +43,37 @@ type GrantInfo struct {
 
 // WaiterInfo describes a queued request.
 type WaiterInfo struct {
-	Waiter    WaiterID  `json:"waiter"`
-	Path      string    `json:"path"`
-	Session   SessionID `json:"session"`
-	Owner     OwnerID   `json:"owner"`
-	Mode      Mode      `json:"mode"`
-	Sequence  uint64    `json:"sequence"`
-	Since     Position  `json:"since"`
-	SinceTime LogTime   `json:"since_ns"`
+	Waiter         WaiterID  `json:"waiter"`
+	Path           string    `json:"path"`
+	Session        SessionID `json:"session"`
+	Owner          OwnerID   `json:"owner"`
+	Mode           Mode      `json:"mode"`
+	Sequence       uint64    `json:"sequence"`
+	QueuedPosition Position  `json:"queued_position"`
+	QueuedAt       LogTime   `json:"queued_at_ns"`
 	// Deadline is the log time at which the request times out, or 0 if there is no limit.
 	Deadline LogTime `json:"deadline_ns,omitempty"`
-	// Ahead is the number of requests before this one.
-	Ahead uint32 `json:"ahead"`
-	// Converts is the token of the grant being converted, or 0 if the request is for a new grant.
-	Converts Token `json:"converts,omitempty"`
+	// WaitersAhead is the number of requests before this one.
+	WaitersAhead uint32 `json:"waiters_ahead"`
+	// ConvertingToken is the token of the grant being converted, or 0 if the request is for a new grant.
+	ConvertingToken Token `json:"converting_token,omitempty"`
 	// Permits is the number of semaphore permits requested, and Of is the semaphore's total.
-	Permits uint32 `json:"permits,omitempty"`
-	Of      uint32 `json:"of,omitempty"`
+	Permits      uint32 `json:"permits,omitempty"`
+	TotalPermits uint32 `json:"total_permits,omitempty"`
 	// Priority is the request's priority, whether or not the namespace's policy uses it.
 	Priority uint32 `json:"priority,omitempty"`
-	// And lists the other locks in a multi-lock request. The request is listed under each of its locks
+	// AdditionalLocks lists the other locks in a multi-lock request. The request is listed under each of its locks
 	// with the same Waiter.
-	And []LockRequest `json:"and,omitempty"`
+	AdditionalLocks []LockRequest `json:"additional_locks,omitempty"`
 	// Cluster is the cluster that reported the request. See LockInfo.Cluster.
 	Cluster string `json:"cluster,omitempty"`
 }
 
 // LockDelayInfo describes a lock delay, during which a lost grant continues to block conflicting requests.
 type LockDelayInfo struct {
-	Mode  Mode    `json:"mode"`
-	Token Token   `json:"token"`
-	Until LogTime `json:"until_ns"`
+	Mode      Mode    `json:"mode"`
+	Token     Token   `json:"token"`
+	ExpiresAt LogTime `json:"expires_at_ns"`
 	// Permits is the number of blocked permits if the lock is a semaphore.
 	Permits uint32 `json:"permits,omitempty"`
 }
@@ -95,8 +95,8 @@ type LockInfo struct {
 	WaitingSession SessionID `json:"waiting_session,omitempty"`
 	WaitingSince   LogTime   `json:"waiting_since_ns,omitempty"`
 	Attempts       Attempts  `json:"attempts,omitzero"`
-	// MoreHolders is the number of holders omitted from a search result, which includes only the 100 oldest.
-	MoreHolders uint32 `json:"more_holders,omitempty"`
+	// OmittedHolders is the number of holders omitted from a search result, which includes only the 100 oldest.
+	OmittedHolders uint32 `json:"omitted_holders,omitempty"`
 	// Cluster is the cluster that reported the lock, or empty outside a federation. Log times, session
 	// IDs and waiter IDs are only meaningful within that cluster.
 	Cluster string `json:"cluster,omitempty"`
@@ -135,22 +135,22 @@ type SessionInfo struct {
 	// Remaining is the time until a lease expires. It is 0 if the lease has no TTL or is still queued.
 	Remaining time.Duration `json:"remaining_ns,omitempty"`
 	// Unresponsive is how long the session has gone without a heartbeat, as recorded in the log.
-	Unresponsive time.Duration `json:"unresponsive_ns,omitempty"`
-	Grants       uint32        `json:"grants"`
-	Waiters      uint32        `json:"waiters"`
-	Opened       Position      `json:"opened"`
-	OpenedTime   LogTime       `json:"opened_ns"`
-	// Heard is the time since the leader received the last heartbeat, or 0 if unknown.
-	Heard time.Duration `json:"heard_ns,omitempty"`
-	// Requests is the session's recent request rate per second, and Address is the client's address.
+	Unresponsive   time.Duration `json:"unresponsive_ns,omitempty"`
+	Grants         uint32        `json:"grants"`
+	Waiters        uint32        `json:"waiters"`
+	OpenedPosition Position      `json:"opened_position"`
+	OpenedAt       LogTime       `json:"opened_at_ns"`
+	// HeartbeatAge is the time since the leader received the last heartbeat, or 0 if unknown.
+	HeartbeatAge time.Duration `json:"heartbeat_age_ns,omitempty"`
+	// RequestsPerSecond is the session's recent request rate per second, and Address is the client's address.
 	// Only the leader reports these fields.
-	Requests float64 `json:"requests_per_second,omitempty"`
-	Address  string  `json:"address,omitempty"`
-	// Lease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
-	Lease bool `json:"lease,omitempty"`
-	// Ending is true if a session has missed heartbeats or a lease is about to expire. For leases, that
+	RequestsPerSecond float64 `json:"requests_per_second,omitempty"`
+	Address           string  `json:"address,omitempty"`
+	// IsLease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
+	IsLease bool `json:"is_lease,omitempty"`
+	// NearExpiry is true if a session has missed heartbeats or a lease is about to expire. For leases, that
 	// means the last quarter of the TTL or the last minute, whichever is shorter.
-	Ending bool `json:"ending,omitempty"`
+	NearExpiry bool `json:"near_expiry,omitempty"`
 	// Cluster is the cluster that reported the session. See LockInfo.Cluster.
 	Cluster string `json:"cluster,omitempty"`
 }
@@ -169,26 +169,26 @@ type ReadInfo struct {
 	Position Position `json:"position"`
 	// Linearizable is true if the response reflects the latest state at some point during the call.
 	Linearizable bool `json:"linearizable"`
-	// Age is an upper bound on the age of a stale response, or -1 if unknown.
-	Age time.Duration `json:"age_ns"`
+	// Staleness is an upper bound on the age of a stale response, or -1 if unknown.
+	Staleness time.Duration `json:"staleness_ns"`
 	// Now is the log time of the read.
 	Now LogTime `json:"now_ns,omitempty"`
 	// More is set if more pages follow.
 	More bool `json:"more,omitempty"`
 	// Cluster is the cluster that served the read. See LockInfo.Cluster.
 	Cluster string `json:"cluster,omitempty"`
-	// Parts has one entry per cluster if the read spanned several clusters. The other fields then
+	// Clusters has one entry per cluster if the read spanned several clusters. The other fields then
 	// describe one of those entries.
-	Parts []ReadInfo `json:"parts,omitempty"`
+	Clusters []ReadInfo `json:"clusters,omitempty"`
 
-	clocks []clockMark
+	clockMarks []clockMark
 }
 
 // Of returns the entry in Parts for the named cluster, or r if there is none.
 func (r *ReadInfo) Of(cluster string) *ReadInfo {
-	for i := range r.Parts {
-		if r.Parts[i].Cluster == cluster {
-			return &r.Parts[i]
+	for i := range r.Clusters {
+		if r.Clusters[i].Cluster == cluster {
+			return &r.Clusters[i]
 		}
 	}
 	return r
@@ -197,24 +197,24 @@ func (r *ReadInfo) Of(cluster string) *ReadInfo {
 // clockMark maps a log time to the leader's wall-clock time. The offset between the two is constant
 // until the next clockMark.
 type clockMark struct {
-	from LogTime
-	at   time.Time
+	logTime  LogTime
+	wallTime time.Time
 }
 
 // At converts a log time from this response to the leader's wall-clock time. It returns the zero time
 // if the mapping is unknown. Log time stops while there is no leader. If t falls on such a pause, At
 // returns the start of the pause.
 func (r *ReadInfo) At(t LogTime) time.Time {
-	if len(r.clocks) == 0 {
+	if len(r.clockMarks) == 0 {
 		return time.Time{}
 	}
-	mark := r.clocks[0]
-	for _, m := range r.clocks {
-		if m.from < t {
+	mark := r.clockMarks[0]
+	for _, m := range r.clockMarks {
+		if m.logTime < t {
 			mark = m
 		}
 	}
-	return mark.at.Add(t.Sub(mark.from))
+	return mark.wallTime.Add(t.Sub(mark.logTime))
 }
 
 // Passed returns the wall-clock time between two log times from this response. Unlike [LogTime.Sub],
@@ -303,38 +303,38 @@ type Event struct {
 	Position Position  `json:"position"`
 	Kind     EventKind `json:"kind"`
 	Time     LogTime   `json:"time_ns"`
-	// Clock is the leader's wall-clock time, or zero if unknown.
-	Clock     time.Time `json:"-"`
-	Path      string    `json:"path,omitempty"`
-	Session   SessionID `json:"session,omitempty"`
-	Principal string    `json:"principal,omitempty"`
-	Label     string    `json:"label,omitempty"` // session label; set by watches for EventQueued and EventGranted
-	Owner     OwnerID   `json:"owner,omitempty"`
-	Mode      Mode      `json:"mode,omitempty"`
-	Token     Token     `json:"token,omitempty"`
-	Floor     Token     `json:"floor,omitempty"`
-	Previous  Token     `json:"previous,omitempty"`
-	Count     uint32    `json:"count,omitempty"`
-	Permits   uint32    `json:"permits,omitempty"`
-	Waiter    WaiterID  `json:"waiter,omitempty"`
-	Sequence  uint64    `json:"sequence,omitempty"`
-	// Until is the log time at which a grant or lock delay expires, or a wait times out. It is 0 if there is no limit.
-	Until  LogTime   `json:"until_ns,omitempty"`
-	Reason EndReason `json:"reason,omitempty"`
-	Node   string    `json:"node,omitempty"`
-	Term   uint64    `json:"term,omitempty"`
+	// WallTime is the leader's wall-clock time, or zero if unknown.
+	WallTime      time.Time `json:"-"`
+	Path          string    `json:"path,omitempty"`
+	Session       SessionID `json:"session,omitempty"`
+	Principal     string    `json:"principal,omitempty"`
+	Label         string    `json:"label,omitempty"` // session label; set by watches for EventQueued and EventGranted
+	Owner         OwnerID   `json:"owner,omitempty"`
+	Mode          Mode      `json:"mode,omitempty"`
+	Token         Token     `json:"token,omitempty"`
+	Floor         Token     `json:"floor,omitempty"`
+	PreviousToken Token     `json:"previous_token,omitempty"`
+	HoldCount     uint32    `json:"hold_count,omitempty"`
+	Permits       uint32    `json:"permits,omitempty"`
+	Waiter        WaiterID  `json:"waiter,omitempty"`
+	Sequence      uint64    `json:"sequence,omitempty"`
+	// ExpiresAt is the log time at which a grant or lock delay expires, or a wait times out. It is 0 if there is no limit.
+	ExpiresAt LogTime   `json:"expires_at_ns,omitempty"`
+	Reason    EndReason `json:"reason,omitempty"`
+	Node      string    `json:"node,omitempty"`
+	Term      uint64    `json:"term,omitempty"`
 	// Value is the new value for EventValueSet.
 	Value *Value `json:"value,omitempty"`
-	// Revocation is the ID of the revocation that the event refers to, if any.
-	Revocation uint64 `json:"revocation,omitempty"`
-	// Age is the age of the preempted owner for EventWaitEnded and EventRevoking. Older owners have
+	// RevocationNumber is the ID of the revocation that the event refers to, if any.
+	RevocationNumber uint64 `json:"revocation_number,omitempty"`
+	// OwnerAge is the age of the preempted owner for EventWaitEnded and EventRevoking. Older owners have
 	// smaller values.
-	Age uint64 `json:"age,omitempty"`
+	OwnerAge uint64 `json:"owner_age,omitempty"`
 	// Revoker is the operator who revoked the grant. It is set for EventRevoking, and for
 	// EventGrantEnded if the grant ended immediately.
 	Revoker *Revoker `json:"revoker,omitempty"`
-	// Lease is true if Session identifies a lease.
-	Lease bool `json:"lease,omitempty"`
+	// IsLease is true if Session identifies a lease.
+	IsLease bool `json:"is_lease,omitempty"`
 	// Locks is a snapshot of the watched locks. It is only set for EventListing.
 	Locks []LockInfo `json:"locks,omitempty"`
 	// Cluster is the cluster that reported the event. Cluster, Position and Time are unset if a snapshot

@@ -239,7 +239,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 		return err == nil, err
 	}
 	l.grants = append(l.grants[:0], grantInfo(response.GetGrant()))
-	for _, g := range response.GetAnd() {
+	for _, g := range response.GetAdditionalGrants() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
 	forEach(l.grants, l.origin().grant)

@@ -26,8 +26,8 @@ const (
 // LeaseRequest describes a lease. Only Path is required.
 type LeaseRequest struct {
 	Path string
-	// And lists additional locks, in any order. All locks are acquired atomically.
-	And []LockRequest
+	// AdditionalLocks lists additional locks, in any order. All locks are acquired atomically.
+	AdditionalLocks []LockRequest
 	// TTL is how long the lease lasts unless it is extended. It must be between 1ms and 30 days, or
 	// NoTTL. If zero, DefaultLeaseTTL is used.
 	TTL time.Duration
@@ -93,11 +93,11 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
 	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != "", failIfMoving: r.FailIfMoving}
 	paths := []string{r.Path}
-	for _, other := range r.And {
+	for _, other := range r.AdditionalLocks {
 		paths = append(paths, other.Path)
 	}
 	q.path = slices.Min(paths) // route by the first path
-	turn := t.homeCluster().defaultSession.order.join(paths, options.mode == ModeShared && len(r.And) == 0)
+	turn := t.homeCluster().defaultSession.order.join(paths, options.mode == ModeShared && len(r.AdditionalLocks) == 0)
 	defer turn.leave()
 	var l *Lease
 	var strays []*Lease
@@ -140,7 +140,7 @@ func (c *Cluster) newLeaseSecret() string {
 // check rejects oversized fields and options that do not apply to leases. The server validates the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
 	err := cmp.Or(o.err, checkString("the path", r.Path), checkString("the label", r.Label), checkString("the client kind", r.ClientKind))
-	for _, other := range r.And {
+	for _, other := range r.AdditionalLocks {
 		err = cmp.Or(err, checkString("the path", other.Path))
 	}
 	switch {
@@ -150,7 +150,7 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	case len(r.Value) > MaxValue:
 		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValue)
 	default:
-		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.And...))
+		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.AdditionalLocks...))
 	}
 	return invalid("acquire", "%v", err)
 }
@@ -158,20 +158,22 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
 		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: r.ClientKind,
-		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of, Link: o.link,
-		WaitNs: int64(o.wait), DelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
+		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, TotalPermits: o.of, Link: o.link,
+		WaitNs: int64(o.wait), LockDelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}
 	if r.TTL != NoTTL {
 		m.HoldNs = int64(cmp.Or(r.TTL, DefaultLeaseTTL))
 	}
-	for _, w := range r.And {
+	for _, w := range r.AdditionalLocks {
 		switch {
-		case w.Permits != 0 || w.Of != 0:
+		case w.Permits != 0 || w.TotalPermits != 0:
 			w.Mode = ModePermit
 		case w.Mode == 0:
-			w.Mode, w.Permits, w.Of = o.mode, o.permits, o.of
+			w.Mode, w.Permits, w.TotalPermits = o.mode, o.permits, o.of
 		}
-		m.And = append(m.And, &lockstepv1.LockRequest{Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, Of: w.Of})
+		m.AdditionalLocks = append(m.AdditionalLocks, &lockstepv1.LockRequest{
+			Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, TotalPermits: w.TotalPermits,
+		})
 	}
 	return m
 }

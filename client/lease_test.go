@@ -15,7 +15,9 @@ func TestLeaseIsOwnedBySecret(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		ctx := t.Context()
 		first, _ := h.connect(t)
-		l, err := first.AcquireLease(ctx, client.LeaseRequest{Path: "/c", And: []client.LockRequest{{Path: "/b"}}, Value: []byte("mine")})
+		l, err := first.AcquireLease(ctx, client.LeaseRequest{
+			Path: "/c", AdditionalLocks: []client.LockRequest{{Path: "/b"}}, Value: []byte("mine"),
+		})
 		require.NoError(t, err)
 		require.Len(t, l.Grants(), 2)
 		assert.Equal(t, "/c", l.Grants()[0].Path)
@@ -27,7 +29,7 @@ func TestLeaseIsOwnedBySecret(t *testing.T) {
 		assert.Equal(t, "mine", string(value.Data))
 		sessions, err := h.client.Home().ListSessions(ctx).Collect()
 		require.NoError(t, err)
-		assert.True(t, sessions[len(sessions)-1].Lease)
+		assert.True(t, sessions[len(sessions)-1].IsLease)
 		_, err = h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/d", Secret: l.Secret()})
 		require.ErrorIs(t, err, client.ErrInvalid)
 

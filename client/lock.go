@@ -58,8 +58,8 @@ func (l *Lock) Owner() OwnerID { return l.owner }
 //   - [ErrLost]: the grant ended before the client received it.
 //   - [ErrSessionExpired]: the session has ended.
 //   - [ErrNotPermitted]: the client does not have the acquire permission.
-//   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion],
-//     [ReasonAlreadyWaiting], [ReasonPermits], [ReasonOrder], [ReasonMoved] and [ReasonCrossShard].
+//   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversionRequired],
+//     [ReasonAlreadyWaiting], [ReasonPermitsMismatch], [ReasonLockOrder], [ReasonMoved] and [ReasonCrossShard].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
 	grants, err := l.session.acquire(ctx, l.options.forRequest(opts), l)
 	if err != nil {

@@ -57,9 +57,9 @@ func newAcquire(o *lockOptions, caller *lockCall, l *Lock, and ...*Lock) *acquir
 	a.msg.Mode = lockstepv1.Mode(o.mode)
 	a.msg.WaitNs = int64(o.wait)
 	a.msg.HoldNs = int64(o.hold)
-	a.msg.DelayNs = int64(o.delay)
+	a.msg.LockDelayNs = int64(o.delay)
 	a.msg.Permits = o.permits
-	a.msg.Of = o.of
+	a.msg.TotalPermits = o.of
 	a.msg.Priority = o.priority
 	a.msg.Persistent = o.persistent
 	a.msg.Link = o.link
@@ -67,8 +67,8 @@ func newAcquire(o *lockOptions, caller *lockCall, l *Lock, and ...*Lock) *acquir
 	a.frame.Body = &a.body
 	for _, other := range and {
 		a.parts = append(a.parts, part{lock: other})
-		a.msg.And = append(a.msg.And, &lockstepv1.LockRequest{
-			Path: other.path, Mode: lockstepv1.Mode(other.options.mode), Permits: other.options.permits, Of: other.options.of,
+		a.msg.AdditionalLocks = append(a.msg.AdditionalLocks, &lockstepv1.LockRequest{
+			Path: other.path, Mode: lockstepv1.Mode(other.options.mode), Permits: other.options.permits, TotalPermits: other.options.of,
 		})
 	}
 	if len(and) > 0 {

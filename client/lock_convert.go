@@ -138,4 +138,4 @@ func (c *conversion) decidedLocked(d decision) {
 }
 
 // holding returns the grant's first token, which identifies it across conversions.
-func (g *GrantInfo) holding() Token { return cmp.Or(g.First, g.Token) }
+func (g *GrantInfo) holding() Token { return cmp.Or(g.FirstToken, g.Token) }

@@ -23,7 +23,7 @@ func TestConvertEndedGrant(t *testing.T) {
 				x := s.sessions[before.GetSession()]
 				converted := &lockstepv1.Grant{
 					Path: "/a", Session: before.GetSession(), Owner: before.GetOwner(), Mode: lockstepv1.Mode_MODE_SHARED,
-					Token: before.GetToken() + 1, Floor: before.GetToken(), First: before.GetToken(), Count: 1,
+					Token: before.GetToken() + 1, Floor: before.GetToken(), FirstToken: before.GetToken(), HoldCount: 1,
 				}
 				x.responses[f.GetConvert().GetHeader().GetSequence()] = &lockstepv1.NodeFrame{
 					Sequence: f.GetConvert().GetHeader().GetSequence(),

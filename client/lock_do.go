@@ -170,7 +170,7 @@ func (l *Lock) rejectNested(ctx context.Context, call *lockCall, o *lockOptions)
 		case l.path != g.Path():
 		case outer.Mode != ModePermit && wanted != ModePermit:
 			blocks = excludes(outer.Mode, wanted)
-		case g.lock.options.of == l.options.of: // otherwise the server rejects with ReasonPermits
+		case g.lock.options.of == l.options.of: // otherwise the server rejects with ReasonPermitsMismatch
 			permits += uint64(outer.Permits)
 			blocks = permits > uint64(l.options.of)
 		}

@@ -66,7 +66,7 @@ func TestExtendMovesHoldDeadline(t *testing.T) {
 		assert.Equal(t, before, h.grant.State(), "it counts from the sending, and nothing else changes")
 		<-watched
 		assert.Equal(t, client.EventExtended, seen.Kind)
-		assert.Equal(t, 10*time.Second, seen.Until.Sub(seen.Time))
+		assert.Equal(t, 10*time.Second, seen.ExpiresAt.Sub(seen.Time))
 
 		<-held.Done()
 		assert.Equal(t, before.HeldUntil, mono.Now())

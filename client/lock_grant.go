@@ -82,7 +82,7 @@ func (h *held) askForHoldLocked() {
 	q.session = s
 	q.timed = true
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
-		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHold: true,
+		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHoldTime: true,
 	}}
 	s.link.submit(&q.call)
 }
@@ -209,7 +209,7 @@ func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 	if h != nil {
 		h.loseLocked(h.unknown())
 	}
-	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
+	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.ExpiresAt != 0, holdKnown: info.ExpiresAt == 0}
 	h.endsOnJeopardy = s.isDefault
 	g.byLock[ownedLock{h.owner, h.path}] = h
 	return h

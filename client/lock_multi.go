@@ -18,8 +18,8 @@ type LockRequest struct {
 	Mode Mode `json:"mode"`
 	// Permits is the number of semaphore permits to acquire, and Of is the semaphore's total. Leave Mode
 	// unset when using them.
-	Permits uint32 `json:"permits,omitempty"`
-	Of      uint32 `json:"of,omitempty"`
+	Permits      uint32 `json:"permits,omitempty"`
+	TotalPermits uint32 `json:"total_permits,omitempty"`
 }
 
 // Locks is a handle for several locks that are acquired atomically.
@@ -49,8 +49,8 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	for _, w := range requested {
 		lock := &Lock{session: s, path: w.Path, options: first.options, owner: first.owner}
 		switch {
-		case w.Permits != 0 || w.Of != 0:
-			lock.options.mode, lock.options.permits, lock.options.of = ModePermit, w.Permits, w.Of
+		case w.Permits != 0 || w.TotalPermits != 0:
+			lock.options.mode, lock.options.permits, lock.options.of = ModePermit, w.Permits, w.TotalPermits
 		case w.Mode != 0:
 			lock.options.mode, lock.options.permits, lock.options.of = w.Mode, 0, 0
 		}
@@ -77,7 +77,7 @@ func CheckRequests(requested []LockRequest) error {
 			return reject("%s is listed twice: list each lock once, with the strongest mode you need", w.Path)
 		}
 		seen[w.Path] = true
-		if w.Mode != 0 && w.Mode != ModePermit && (w.Permits != 0 || w.Of != 0) {
+		if w.Mode != 0 && w.Mode != ModePermit && (w.Permits != 0 || w.TotalPermits != 0) {
 			return reject("%s: %s", w.Path, modeWithPermits)
 		}
 	}

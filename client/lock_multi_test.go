@@ -56,7 +56,7 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		blockers, err := holder.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 
-		requested := []client.LockRequest{{Path: "/c", Permits: 2, Of: 5}, {Path: "/a"}, {Path: "/b", Mode: client.ModeShared}}
+		requested := []client.LockRequest{{Path: "/c", Permits: 2, TotalPermits: 5}, {Path: "/a"}, {Path: "/b", Mode: client.ModeShared}}
 		_, err = waiting.Locks(requested).TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)
 		require.ErrorContains(t, err, "/a, /b and /c")
@@ -69,7 +69,9 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 		require.Len(t, waiters, 1)
 		assert.Equal(t, client.ModeShared, waiters[0].Mode)
 		assert.Equal(t,
-			[]client.LockRequest{{Path: "/a", Mode: client.ModeExclusive}, {Path: "/c", Mode: client.ModePermit, Permits: 2, Of: 5}}, waiters[0].And)
+			[]client.LockRequest{
+				{Path: "/a", Mode: client.ModeExclusive}, {Path: "/c", Mode: client.ModePermit, Permits: 2, TotalPermits: 5},
+			}, waiters[0].AdditionalLocks)
 
 		require.NoError(t, blockers.Release(t.Context()))
 		g := <-done

@@ -164,7 +164,7 @@ func (r *release) decidedLocked(d decision) {
 	r.session.grants.inFlight.decrement(r.grant.Owner())
 	r.session.wakeLocked()
 	released := d.response.GetReleased()
-	if released != nil && released.GetRemaining() == 0 || errors.Is(d.err, ReasonNotHeld) {
+	if released != nil && released.GetRemainingHolds() == 0 || errors.Is(d.err, ReasonNotHeld) {
 		r.grant.held.loseLocked(errReleased)
 	}
 	if d.err == nil && released == nil {

@@ -115,8 +115,8 @@ func (h *held) confirmRevocationLocked() {
 			})
 		}
 	})
-	r.frame.Body = &lockstepv1.ClientFrame_RevocationSeen{
-		RevocationSeen: &lockstepv1.RevocationSeen{Header: &r.header, Number: h.revocation},
+	r.frame.Body = &lockstepv1.ClientFrame_AckRevocation{
+		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: h.revocation},
 	}
 	r.issueLocked()
 }

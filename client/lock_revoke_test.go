@@ -18,7 +18,7 @@ func (s *service) seen(t *testing.T, g *Grant) *int {
 	n := new(int)
 	s.with(func() {
 		s.intercept = func(f *lockstepv1.ClientFrame) bool {
-			if f.GetRevocationSeen() != nil {
+			if f.GetAckRevocation() != nil {
 				*n++
 				assert.False(t, g.Held(), "validity ends first")
 			}
@@ -110,7 +110,7 @@ func TestReacquireAfterRevocation(t *testing.T) {
 		g := acquired(t, lock)
 		s.with(func() {
 			// Delay the acknowledgment of the revocation.
-			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetRevocationSeen() != nil }
+			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetAckRevocation() != nil }
 		})
 		s.revocation("/a", g.Token())
 		synctest.Wait()

@@ -56,7 +56,7 @@ var processDials = dialLimiter{queues: map[string]*dialQueue{}}
 // Errors:
 //   - [ErrUnavailable]: no node responded in time.
 //   - [ErrNotPermitted]: the client or server certificate was rejected.
-//   - [ErrInvalid] with [ReasonWrongCluster] or [ReasonVersion]: the nodes belong to a different
+//   - [ErrInvalid] with [ReasonWrongCluster] or [ReasonIncompatibleVersion]: the nodes belong to a different
 //     cluster or use an incompatible protocol version.
 //   - [ErrInvalid]: the configuration is incomplete or invalid.
 func Open(ctx context.Context, opts ...Option) (*Client, error) {

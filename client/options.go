@@ -19,7 +19,7 @@ type sessionOptions struct {
 	label     string
 	host      string
 	kind      string
-	outers    []Outer
+	outers    []EnclosingOwner
 	isDefault bool
 }
 
@@ -48,8 +48,8 @@ func WithHost(host string) SessionOption { return func(o *sessionOptions) { o.ho
 // each other's sessions. The tag is not authenticated, so check SessionInfo.Principal as well.
 func WithClientKind(kind string) SessionOption { return func(o *sessionOptions) { o.kind = kind } }
 
-// Outer identifies an owner in another session that holds its locks until this process finishes.
-type Outer struct {
+// EnclosingOwner identifies an owner in another session that holds its locks until this process finishes.
+type EnclosingOwner struct {
 	Session SessionID
 	Owner   OwnerID
 }
@@ -57,7 +57,7 @@ type Outer struct {
 // WithOuters declares that this process is running under locks held by the given owners, listed from
 // outermost to innermost. The deadlock detector treats them as blocked whenever this session is
 // waiting, provided they belong to the same principal. Only the last [MaxOuters] are used.
-func WithOuters(outers ...Outer) SessionOption {
+func WithOuters(outers ...EnclosingOwner) SessionOption {
 	return func(o *sessionOptions) { o.outers = outers[max(0, len(outers)-MaxOuters):] }
 }
 
@@ -142,7 +142,7 @@ func WithMode(m Mode) LockOption {
 
 // WithPermits treats the lock as a semaphore and acquires n of its total permits. All users must agree on the
 // total. While the semaphore is in use, requests with a different total or with a mode fail with
-// [ReasonPermits]. Permits are granted in queue order, so small requests cannot starve a large one.
+// [ReasonPermitsMismatch]. Permits are granted in queue order, so small requests cannot starve a large one.
 func WithPermits(n, total uint32) LockOption {
 	return lockOnlyOption("WithPermits", func(o *lockOptions) {
 		o.mode = ModePermit

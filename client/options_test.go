@@ -43,7 +43,7 @@ func TestInapplicableOptionsAreRejected(t *testing.T) {
 			"the client's next owner":    acquire(WithOwner(session.Lock("/b").Owner() + 100)),
 			"no owner":                   acquire(WithOwner(0)),
 			"a hold of no time":          acquire(WithHold(0)),
-			"one of several, with both":  together(LockRequest{Path: "/a", Mode: ModeShared, Permits: 1, Of: 3}),
+			"one of several, with both":  together(LockRequest{Path: "/a", Mode: ModeShared, Permits: 1, TotalPermits: 3}),
 			"a conversion with priority": g.Convert(t.Context(), ModeShared, WithPriority(1)),
 			"a grace period of no time":  gracelessErr,
 			"a write for no grant":       write(ForToken(0)),

@@ -8,10 +8,12 @@ import (
 	"lockstep/internal/logpos"
 )
 
-func position(p *lockstepv1.Position) Position { return Position(logpos.At(p.GetIndex(), p.GetN())) }
+func position(p *lockstepv1.Position) Position {
+	return Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
+}
 
 func wirePosition(p Position) *lockstepv1.Position {
-	return &lockstepv1.Position{Index: logpos.Position(p).Index(), N: logpos.Position(p).N()}
+	return &lockstepv1.Position{Index: logpos.Position(p).Index(), Ordinal: logpos.Position(p).Ordinal()}
 }
 
 func later(a, b Position) Position {
@@ -23,16 +25,16 @@ func later(a, b Position) Position {
 
 // The message conversion functions are generated from these directives. See tools/generate.
 //
-//lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo TraceID=TraceId
+//lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo Cluster=-
 //lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo Cluster=-
 //lockstep:copy value(*lockstepv1.Value) *Value
 //lockstep:copy rulesInfo(*lockstepv1.Rules) Rules
-//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Requests=RequestsPerSecond Cluster=-
+//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Cluster=-
 //lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
-//lockstep:copy event(*lockstepv1.Event) Event Clock=timeOfDay(ClockNs) Locks=- Cluster=-
-//lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Parts=-
-//lockstep:copy mark(*lockstepv1.ClockMark) clockMark from=LogTimeNs at=timeOfDay(ClockNs)
+//lockstep:copy event(*lockstepv1.Event) Event WallTime=timeOfDay(WallTimeNs) Locks=- Cluster=-
+//lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Clusters=-
+//lockstep:copy mark(*lockstepv1.ClockMark) clockMark logTime=LogTimeNs wallTime=timeOfDay(WallTimeNs)
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
@@ -72,7 +74,7 @@ func (o origin) position(p *Position) {
 	}
 }
 
-func (o origin) grant(g *GrantInfo) { o.position(&g.Since) }
+func (o origin) grant(g *GrantInfo) { o.position(&g.GrantedPosition) }
 
 func (o origin) rejection(err error) {
 	if e, is := errors.AsType[*Error](err); is && e.Holder != nil {
@@ -87,12 +89,12 @@ func (o origin) lock(l *LockInfo) {
 
 func (o origin) waiter(w *WaiterInfo) {
 	w.Cluster = o.Cluster
-	o.position(&w.Since)
+	o.position(&w.QueuedPosition)
 }
 
 func (o origin) session(s *SessionInfo) {
 	s.Cluster = o.Cluster
-	o.position(&s.Opened)
+	o.position(&s.OpenedPosition)
 }
 
 func (o origin) read(r *ReadInfo) {

@@ -84,7 +84,7 @@ func (o readOptions) consistency() *lockstepv1.Consistency {
 		return nil
 	}
 	bound := int64(*o.stale)
-	return &lockstepv1.Consistency{StaleNs: &bound}
+	return &lockstepv1.Consistency{MaxStalenessNs: &bound}
 }
 
 func readOptionsOf(opts []ReadOption) readOptions {
@@ -245,7 +245,7 @@ func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (Loc
 	if response.GetLock() != nil {
 		lock = from.origin().lockInfo(response.GetLock())
 	}
-	return lock, from.origin().readInfo(response.GetInfo()), nil
+	return lock, from.origin().readInfo(response.GetReadInfo()), nil
 }
 
 // List is a paginated result whose pages are fetched on demand. It is not safe for concurrent use.
@@ -328,10 +328,10 @@ func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) 
 	options := readOptionsOf(opts)
 	source := prefixRead[page[*lockstepv1.Lock]]{target: t, op: "list locks", prefix: prefix, options: options}
 	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
-		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: last.GetPath()}
+		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
 		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-		return page[*lockstepv1.Lock]{items: l.GetLocks(), read: l.GetInfo(), more: l.GetMore()}, err
+		return page[*lockstepv1.Lock]{items: l.GetLocks(), read: l.GetReadInfo(), more: l.GetMore()}, err
 	}
 	return listByPath(ctx, source, origin.lockInfo, fetch)
 }
@@ -342,11 +342,11 @@ func (c *Cluster) ListSessions(ctx context.Context, opts ...ReadOption) *List[Se
 	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().sessionInfo(m) }
 	return paged(convert, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
 		m := &lockstepv1.ListSessions{
-			Consistency: options.consistency(), Limit: options.page, After: last.GetSession(), WithoutLeases: options.noLeases,
+			Consistency: options.consistency(), Limit: options.page, AfterSession: last.GetSession(), WithoutLeases: options.noLeases,
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		l, err := read(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
-		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore(), c.origin()}, err
+		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.origin()}, err
 	})
 }
 
@@ -370,7 +370,7 @@ func listWaiters(ctx context.Context, t Target, prefix string, opts []ReadOption
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: m}}
 		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
-		return page[*lockstepv1.Waiter]{items: l.GetWaiters(), read: l.GetInfo(), more: l.GetMore()}, err
+		return page[*lockstepv1.Waiter]{items: l.GetWaiters(), read: l.GetReadInfo(), more: l.GetMore()}, err
 	}
 	return listByPath(ctx, source, origin.waiterInfo, fetch)
 }

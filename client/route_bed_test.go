@@ -98,12 +98,12 @@ func (f *federated) spread() (atA, atB string) {
 }
 
 func (f *federated) moveSlots(to string) {
-	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders", Slots: 16}, to, federation.MoveOptions{}))
+	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders", SlotCount: 16}, to, federation.MoveOptions{}))
 }
 
 // drain makes b reject new requests for /orders for the given duration.
 func (f *federated) drain(length time.Duration) {
-	d := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "c"}
+	d := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "c"}
 	require.NoError(f.t, errOf(admin.New(f.open("b")).Drain(f.t.Context(), d, length)))
 }
 

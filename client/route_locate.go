@@ -38,7 +38,7 @@ func (c *Client) locate(ctx context.Context, prefix string, options readOptions,
 		defer mu.Unlock()
 		failed[cluster] = errors.Is(err, ErrUnavailable)
 		if err == nil {
-			at.positions[cluster] = new(cluster.origin().readInfo(list.GetInfo()).Position)
+			at.positions[cluster] = new(cluster.origin().readInfo(list.GetReadInfo()).Position)
 		}
 		return list, err
 	}

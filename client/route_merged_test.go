@@ -64,13 +64,13 @@ func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, placesOf(found.Locks))
 			require.EqualValues(t, 4, found.Total)
-			require.True(t, found.Read.More)
-			require.Equal(t, "b1", found.Read.Of("b").Node)
+			require.True(t, found.ReadInfo.More)
+			require.Equal(t, "b1", found.ReadInfo.Of("b").Node)
 		}
-		found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{After: "/orders/1"})
+		found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{AfterPath: "/orders/1"})
 		require.NoError(t, err)
 		require.Equal(t, []string{"/orders/2@b", "/z/1@a"}, placesOf(found.Locks))
-		require.False(t, found.Read.More)
+		require.False(t, found.ReadInfo.More)
 
 		graph, err := inspect.New(c).WaitGraph(t.Context(), "/", 2)
 		require.NoError(t, err)
@@ -124,7 +124,7 @@ func TestRouting_PositionsNameTheirCluster(t *testing.T) {
 		c := f.open("a")
 		x, err := inspect.New(c).Explain(t.Context(), "/orders/1", 1)
 		require.NoError(t, err)
-		at, err := client.ParsePosition(x.Read.Position.String())
+		at, err := client.ParsePosition(x.ReadInfo.Position.String())
 		require.NoError(t, err)
 		require.Equal(t, "b", at.Cluster())
 		resume := func(c *client.Client, prefix string) []string { return f.watch(c, prefix, client.WatchAfter(at))() }

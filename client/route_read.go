@@ -91,7 +91,7 @@ func (g prefixRead[A]) ask(ctx context.Context, cluster *Cluster, alone bool) sh
 		return err
 	})
 	if err == nil {
-		s.table, err = cluster.parseTable(s.response.GetInfo().GetRoutes())
+		s.table, err = cluster.parseTable(s.response.GetReadInfo().GetRoutes())
 	}
 	s.err = cluster.annotateError(err)
 	return s
@@ -100,7 +100,7 @@ func (g prefixRead[A]) ask(ctx context.Context, cluster *Cluster, alone bool) sh
 // learn merges the responses' routing tables into latest, since any single table may be partly
 // outdated. If the responses contradict the client's table, the merged routes replace it.
 func (g prefixRead[A]) learn(r *router, latest routes.Routes, shares []share[A]) routes.Routes {
-	merged := routes.Table{Confirmed: true}
+	merged := routes.Table{Active: true}
 	outdated := false
 	for _, s := range shares {
 		if s.table != nil {
@@ -134,10 +134,10 @@ func covering[A clientapi.Response](all routes.Routes, prefix string, shares []s
 
 // readOf returns the ReadInfo for shares[i], with Parts populated if there are several shares.
 func readOf[A clientapi.Response](shares []share[A], i int) ReadInfo {
-	read := shares[i].from.origin().readInfo(shares[i].response.GetInfo())
+	read := shares[i].from.origin().readInfo(shares[i].response.GetReadInfo())
 	if len(shares) > 1 {
 		for _, s := range shares {
-			read.Parts = append(read.Parts, s.from.origin().readInfo(s.response.GetInfo()))
+			read.Clusters = append(read.Clusters, s.from.origin().readInfo(s.response.GetReadInfo()))
 		}
 	}
 	return read
@@ -156,8 +156,8 @@ func inParallel(clusters []*Cluster, do func(i int, cluster *Cluster)) {
 // pathItem is an item in a listing sorted by path.
 type pathItem interface{ GetPath() string }
 
-// GetInfo implements clientapi.Response.
-func (p page[T]) GetInfo() *lockstepv1.ReadInfo { return p.read }
+// GetReadInfo implements clientapi.Response.
+func (p page[T]) GetReadInfo() *lockstepv1.ReadInfo { return p.read }
 
 // listByPath is like paged, but merges the pages of all clusters that have paths at or below prefix.
 func listByPath[T pathItem, U any](

@@ -166,7 +166,7 @@ func (r *router) chooseRouteSources(suspect string) []string {
 // supersedes reports whether next has a newer route for any path that old assigns to cluster.
 func supersedes(next, old routes.Routes, cluster string) (later bool) {
 	old.MergeFunc(next, func(before, newest routes.Route) routes.Route {
-		later = later || before.Cluster == cluster && newest.Number > before.Number
+		later = later || before.Cluster == cluster && newest.Version > before.Version
 		return newest
 	})
 	return later

@@ -153,9 +153,9 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 		return // the configuration can include unrelated clusters
 	case old == nil:
 		defer close(r.learned)
-	case old.Confirmed && !table.Confirmed:
+	case old.Active && !table.Active:
 		return // don't trust a restored cluster's epoch until the others confirm it
-	case !table.Confirmed, old.Confirmed && !prefer:
+	case !table.Active, old.Active && !prefer:
 		next = *old
 	}
 	next.Clusters = r.clusters().Merge(table.Clusters...)
@@ -194,7 +194,7 @@ func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() b
 // from an inactive cluster is not enough, because it may omit other clusters.
 func (r *router) needsTable() bool {
 	table := r.table.Load()
-	return r.home.federated.Load() && (table == nil || !table.Confirmed)
+	return r.home.federated.Load() && (table == nil || !table.Active)
 }
 
 // goLocked runs work in the background, unless the client is closed.
@@ -248,7 +248,7 @@ func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 		return nil, nil
 	}
 	if err := table.Validate(); err != nil {
-		return nil, &Error{Op: "get routes", Err: ErrInvalid, Reason: ReasonVersion, Cause: err}
+		return nil, &Error{Op: "get routes", Err: ErrInvalid, Reason: ReasonIncompatibleVersion, Cause: err}
 	}
 	c.federated.Store(true)
 	return table, nil
@@ -258,9 +258,9 @@ func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 // table comes from the cluster's response, and is nil if it serves the whole prefix. If every cluster
 // agrees with the same routes, their responses have no gaps or overlaps.
 func agrees(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
-	expected := &routes.Table{Cluster: cluster, Confirmed: true, Routes: slices.Clone(all)}
+	expected := &routes.Table{Cluster: cluster, Active: true, Routes: slices.Clone(all)}
 	for i := range expected.Routes {
-		expected.Routes[i].Source = "" // otherwise all clusters would agree to leave out a pending range
+		expected.Routes[i].SourceCluster = "" // otherwise all clusters would agree to leave out a pending range
 	}
 	switch {
 	case len(all) == 0:

@@ -52,7 +52,7 @@ func routedCalls(ctx context.Context, path string) map[string]func(*client.Clien
 			return lease(c, secret)
 		},
 		"leftovers": func(c *client.Client) error {
-			_, _, err := admin.New(c).ListLeftovers(ctx, path, "")
+			_, _, err := admin.New(c).ListOrphans(ctx, path, "")
 			return err
 		},
 	}
@@ -111,19 +111,19 @@ func (f *federated) divide() {
 		require.NoError(t, err)
 		return table
 	}
-	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), Revision: 1})
+	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
 	update := admin.ClusterUpdate{Federation: nodestest.Name, Clusters: both}
 	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
-	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "b"}
+	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "b"}
 	var err error
-	drain.Number, err = a.Drain(ctx, drain, time.Minute)
+	drain.DrainNumber, err = a.Drain(ctx, drain, time.Minute)
 	require.NoError(t, err)
 	values, err := a.RangeValues(ctx, drain.Range, admin.RecordKey{})
 	require.NoError(t, err)
 	merged := tableOf(a)
 	merged.Cluster = "b"
 	require.NoError(t, b.ActivateCluster(ctx, merged, admin.Assertions{}))
-	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.Number, values.Page))
+	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.DrainNumber, values.Page))
 	state, err := b.Range(ctx, drain.Range)
 	require.NoError(t, err)
 	require.NoError(t, a.TransferRange(ctx, drain, state.Digest))
@@ -289,7 +289,7 @@ func TestRouting_OldTableHeals(t *testing.T) {
 func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		announce := func(revision uint32, addresses ...string) {
-			news := routes.Clusters{{Name: "b", Addresses: addresses, Revision: revision}}
+			news := routes.Clusters{{Name: "b", Addresses: addresses, AddressRevision: revision}}
 			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.Name, Clusters: news}))
 		}
 		announce(10, "gone:1")
@@ -344,7 +344,7 @@ func TestRouting_NestedWaitInAnotherClusterNeedsALimit(t *testing.T) {
 func TestRouting_LeaseIsFoundByItsSecret(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		c, heir, ctx := f.open("a"), f.open("c"), t.Context()
-		apart := client.LeaseRequest{Path: "/users/1", And: []client.LockRequest{{Path: "/orders/1"}}}
+		apart := client.LeaseRequest{Path: "/users/1", AdditionalLocks: []client.LockRequest{{Path: "/orders/1"}}}
 		require.ErrorIs(t, errOf(c.AcquireLease(ctx, apart)), client.ReasonCrossShard)
 
 		require.NoError(t, errOf(f.Operator.Add(ctx, f.StartCluster(t, "d").Addresses(), federation.SyncOptions{})))

@@ -80,7 +80,7 @@ func (c *Cluster) hasPosition(p Position, route routes.Route) bool {
 	if p.Cluster() != "" {
 		return p.Cluster() == c.Name()
 	}
-	return p == Position{} || route.Number == 0
+	return p == Position{} || route.Version == 0
 }
 
 // routedWatch is a watch that follows its paths from cluster to cluster.
@@ -393,8 +393,8 @@ func (m *mergedWatch) handle(p *watchPart, item watchItem) {
 func (m *mergedWatch) addListing(p *watchPart, listing Event) {
 	p.listed = true
 	m.listing.Locks = append(m.listing.Locks, listing.Locks...)
-	if listing.Clock.After(m.listing.Clock) {
-		m.listing.Clock = listing.Clock
+	if listing.WallTime.After(m.listing.WallTime) {
+		m.listing.WallTime = listing.WallTime
 	}
 	if slices.ContainsFunc(m.parts, func(p *watchPart) bool { return !p.listed }) {
 		return

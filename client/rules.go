@@ -99,11 +99,11 @@ type Rules struct {
 	// Path is where the rules were set. It is empty for the server's defaults.
 	Path string `json:"path,omitempty"`
 	// Hierarchy is set if locking a path also locks its descendants.
-	Hierarchy bool          `json:"hierarchy"`
-	Policy    Policy        `json:"policy"`
-	Deadlocks Deadlocks     `json:"deadlocks"`
-	Step      time.Duration `json:"step_ns"`
-	Seed      uint64        `json:"seed,omitempty"`
+	Hierarchy      bool          `json:"hierarchy"`
+	Policy         Policy        `json:"policy"`
+	DeadlockScheme Deadlocks     `json:"deadlock_scheme"`
+	AgingStep      time.Duration `json:"aging_step_ns"`
+	Seed           uint64        `json:"seed,omitempty"`
 }
 
 // ListRules lists the rules in effect at path, or all configured rules if path is empty. It returns
@@ -123,6 +123,6 @@ func listRules(ctx context.Context, t Target, path string, opts []ReadOption) *L
 		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
 		l, from, err := readAtOwner(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
-		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo(), origin: from.origin()}, err
+		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetReadInfo(), origin: from.origin()}, err
 	})
 }

@@ -26,9 +26,9 @@ func TestPermitsAreShared(t *testing.T) {
 		last, err := s.Lock("/pool", client.WithPermits(1, 3)).TryAcquire(t.Context())
 		require.NoError(t, err)
 		_, err = s.Lock("/pool", client.WithPermits(1, 4)).Acquire(t.Context())
-		require.ErrorIs(t, err, client.ReasonPermits)
+		require.ErrorIs(t, err, client.ReasonPermitsMismatch)
 		_, err = s.Lock("/pool").Acquire(t.Context())
-		require.ErrorIs(t, err, client.ReasonPermits)
+		require.ErrorIs(t, err, client.ReasonPermitsMismatch)
 		require.NoError(t, two.Release(t.Context()))
 		require.NoError(t, last.Release(t.Context()))
 	})
@@ -71,7 +71,9 @@ func TestDeadlockAbortsYoungest(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, rules, 1)
 		assert.Equal(t,
-			client.Rules{Path: "/", Hierarchy: true, Policy: client.PolicyPriority, Deadlocks: client.DeadlocksDetect, Step: time.Second}, rules[0])
+			client.Rules{
+				Path: "/", Hierarchy: true, Policy: client.PolicyPriority, DeadlockScheme: client.DeadlocksDetect, AgingStep: time.Second,
+			}, rules[0])
 		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleHierarchy(false)), client.ReasonNamespaceInUse)
 		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/x/y", admin.RuleDeadlocks(client.DeadlocksTimeout)), client.ErrInvalid)
 	})
@@ -109,7 +111,7 @@ func TestDeadlockOfInnerSessionsIsFound(t *testing.T) {
 		}
 		results := make(chan error, len(outer))
 		for path, wanted := range map[string]string{"/x": "/y", "/y": "/x"} {
-			inner, err := cl.NewSession(t.Context(), client.WithOuters(client.Outer{Session: outer[path].ID(), Owner: 1}))
+			inner, err := cl.NewSession(t.Context(), client.WithOuters(client.EnclosingOwner{Session: outer[path].ID(), Owner: 1}))
 			require.NoError(t, err)
 			go func() {
 				_, err := inner.Lock(wanted).Acquire(ctx)

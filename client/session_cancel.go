@@ -59,7 +59,7 @@ func (r *request) withdrawLocked(why error) (problem error) {
 		s.link.discard(&r.call)
 	}
 	c := s.newRequest(r.op, r.path, r.cancelledLocked)
-	c.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &c.header, Target: r.sequence}}
+	c.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &c.header, TargetSequence: r.sequence}}
 	c.issueLocked()
 	return problem
 }

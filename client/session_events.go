@@ -72,7 +72,7 @@ func (f *feed) respondLocked(frame *lockstepv1.NodeFrame, from *conn) {
 		f.seen = at
 		if granted := frame.GetGranted(); granted != nil {
 			s.grants.adopt(s, grantInfo(granted.GetGrant()))
-			for _, g := range granted.GetAnd() {
+			for _, g := range granted.GetAdditionalGrants() {
 				s.grants.adopt(s, grantInfo(g))
 			}
 		}
@@ -98,7 +98,7 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 	case lockstepv1.EventKind_EVENT_KIND_CONVERTED:
 		if h != nil {
 			info := eventInfo(e)
-			info.First = h.info.holding()
+			info.FirstToken = h.info.holding()
 			s.grants.adopt(s, info)
 		}
 		r.grantEventLocked(e)
@@ -111,10 +111,10 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 	case lockstepv1.EventKind_EVENT_KIND_REVOKING:
 		if h != nil {
 			h.revoker = revoker(e.GetRevoker())
-			h.revokingLocked(e.GetRevocation())
+			h.revokingLocked(e.GetRevocationNumber())
 		}
 	case lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, lockstepv1.EventKind_EVENT_KIND_SESSION_ENDED,
-		lockstepv1.EventKind_EVENT_KIND_SESSION_GONE:
+		lockstepv1.EventKind_EVENT_KIND_SESSION_DELETED:
 		s.endLocked(s.endedErrorLocked())
 	}
 }
@@ -123,7 +123,8 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 func eventInfo(e *lockstepv1.Event) GrantInfo {
 	return GrantInfo{
 		Path: e.GetPath(), Session: SessionID(e.GetSession()), Owner: OwnerID(e.GetOwner()), Mode: Mode(e.GetMode()),
-		Token: Token(e.GetToken()), Floor: Token(e.GetFloor()), Count: e.GetCount(), Permits: e.GetPermits(), Until: LogTime(e.GetUntilNs()),
+		Token: Token(e.GetToken()), Floor: Token(e.GetFloor()), HoldCount: e.GetHoldCount(), Permits: e.GetPermits(),
+		ExpiresAt: LogTime(e.GetExpiresAtNs()),
 	}
 }
 
@@ -198,9 +199,9 @@ func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.
 		if !h.holdKnown {
 			h.setHold(asked, time.Duration(hg.GetHoldRemainingNs()))
 		}
-		if info.Revocation != 0 && h.revocation == 0 {
+		if info.RevocationNumber != 0 && h.revocation == 0 {
 			testprobe.Reached(testprobe.ClientFoundARevocation)
-			h.revokingLocked(info.Revocation)
+			h.revokingLocked(info.RevocationNumber)
 		}
 	}
 	for _, h := range s.grants.byLock {
@@ -216,7 +217,7 @@ func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) 
 	for _, response := range state.GetResponses() {
 		f.respondLocked(response, from)
 	}
-	for _, o := range state.GetEnded() {
+	for _, o := range state.GetWaitOutcomes() {
 		switch r := s.window.open[o.GetSequence()]; {
 		case r == nil:
 		case o.GetToken() == 0:

@@ -161,7 +161,7 @@ func TestRejectedCleanupIsRetried(t *testing.T) {
 			s.mute = true
 			s.intercept = func(f *lockstepv1.ClientFrame) bool {
 				count := &states
-				if f.GetRevocationSeen() != nil {
+				if f.GetAckRevocation() != nil {
 					count = &reports
 				} else if !isGetSession(f) {
 					return false

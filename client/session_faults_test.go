@@ -153,12 +153,12 @@ func TestSessionSurvivesLostBinding(t *testing.T) {
 
 func TestPermanentErrors(t *testing.T) {
 	for code, want := range map[lockstepv1.Code]error{
-		lockstepv1.Code_CODE_INVALID:       ErrInvalid,
-		lockstepv1.Code_CODE_NOT_PERMITTED: ErrNotPermitted,
-		lockstepv1.Code_CODE_TOO_STALE:     ReasonTooStale,
-		lockstepv1.Code_CODE_VERSION:       ReasonVersion,
-		lockstepv1.Code_CODE_WRONG_CLUSTER: ReasonWrongCluster,
-		lockstepv1.Code_CODE_WRONG_EPOCH:   ReasonNewEpoch,
+		lockstepv1.Code_CODE_INVALID:              ErrInvalid,
+		lockstepv1.Code_CODE_NOT_PERMITTED:        ErrNotPermitted,
+		lockstepv1.Code_CODE_TOO_STALE:            ReasonTooStale,
+		lockstepv1.Code_CODE_INCOMPATIBLE_VERSION: ReasonIncompatibleVersion,
+		lockstepv1.Code_CODE_WRONG_CLUSTER:        ReasonWrongCluster,
+		lockstepv1.Code_CODE_WRONG_EPOCH:          ReasonNewEpoch,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
 			run(t, func(t *testing.T) {
@@ -254,15 +254,15 @@ func TestBadResponses(t *testing.T) {
 			}
 		})
 		_, err := session.Lock("/b").Acquire(t.Context())
-		require.ErrorIs(t, err, ReasonVersion)
-		require.ErrorIs(t, g.Validate(t.Context()), ReasonVersion)
+		require.ErrorIs(t, err, ReasonIncompatibleVersion)
+		require.ErrorIs(t, g.Validate(t.Context()), ReasonIncompatibleVersion)
 		_, err = c.NewSession(t.Context())
-		require.ErrorIs(t, err, ReasonVersion)
+		require.ErrorIs(t, err, ReasonIncompatibleVersion)
 		for _, err := range c.ListLocks(t.Context(), "/").All() {
-			require.ErrorIs(t, err, ReasonVersion)
+			require.ErrorIs(t, err, ReasonIncompatibleVersion)
 		}
 		for _, err := range c.Home().ListSessions(t.Context()).All() {
-			require.ErrorIs(t, err, ReasonVersion)
+			require.ErrorIs(t, err, ReasonIncompatibleVersion)
 		}
 	})
 }

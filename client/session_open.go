@@ -69,7 +69,9 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.kind,
 	}
 	for _, outer := range options.outers {
-		opens.Outers = append(opens.Outers, &lockstepv1.OpenSession_Outer{Session: uint64(outer.Session), Owner: uint64(outer.Owner)})
+		opens.EnclosingOwners = append(opens.EnclosingOwners, &lockstepv1.OpenSession_EnclosingOwner{
+			Session: uint64(outer.Session), Owner: uint64(outer.Owner),
+		})
 	}
 	o.frame.Body = &lockstepv1.ClientFrame_OpenSession{OpenSession: opens}
 	return o.await(ctx)

@@ -141,10 +141,10 @@ func (r *request) issueLocked() {
 	}
 	r.sequence, s.window.open[sequence] = sequence, r
 	seen := logpos.Position(s.feed.seen)
-	r.seen.Index, r.seen.N = seen.Index(), seen.N()
+	r.seen.Index, r.seen.Ordinal = seen.Index(), seen.Ordinal()
 	r.header.Session = uint64(s.id)
-	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
-	r.header.SeenThrough = &r.seen
+	r.header.Sequence, r.header.AckedThrough = sequence, s.window.acked
+	r.header.EventsSeenThrough = &r.seen
 	s.link.submit(&r.call)
 }
 
@@ -202,7 +202,7 @@ func (r *request) grantEventLocked(e *lockstepv1.Event) {
 	if r == nil {
 		return
 	}
-	if others := r.frame.GetAcquire().GetAnd(); len(others) == 0 || others[len(others)-1].GetPath() == e.GetPath() {
+	if others := r.frame.GetAcquire().GetAdditionalLocks(); len(others) == 0 || others[len(others)-1].GetPath() == e.GetPath() {
 		r.decideLocked(decision{token: Token(e.GetToken()) - Token(len(others))})
 	}
 }

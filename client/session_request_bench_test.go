@@ -119,7 +119,7 @@ func (s *echoStream) Write(p []byte) (int, error) {
 func (s *echoStream) respond() *lockstepv1.NodeFrame {
 	s.index++
 	f := &lockstepv1.NodeFrame{Id: s.request.GetId()}
-	at := &lockstepv1.Position{Index: s.index, N: 1}
+	at := &lockstepv1.Position{Index: s.index, Ordinal: 1}
 	switch r := s.request.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
 		f.Body = &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
@@ -129,7 +129,7 @@ func (s *echoStream) respond() *lockstepv1.NodeFrame {
 		f.Session, f.Sequence = r.Acquire.GetHeader().GetSession(), r.Acquire.GetHeader().GetSequence()
 		f.Body = &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Position: at, Grant: &lockstepv1.Grant{
 			Path: r.Acquire.GetPath(), Session: r.Acquire.GetHeader().GetSession(), Owner: r.Acquire.GetOwner(),
-			Mode: r.Acquire.GetMode(), Token: s.index, Floor: s.index - 1, Count: 1, Since: at,
+			Mode: r.Acquire.GetMode(), Token: s.index, Floor: s.index - 1, HoldCount: 1, GrantedPosition: at,
 		}}}
 	case *lockstepv1.ClientFrame_Release:
 		f.Session, f.Sequence = r.Release.GetHeader().GetSession(), r.Release.GetHeader().GetSequence()

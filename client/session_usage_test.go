@@ -38,11 +38,11 @@ func TestSessionsReportClientUsage(t *testing.T) {
 		all, err := list.Collect()
 		require.NoError(t, err)
 		require.Len(t, all, 2)
-		assert.Greater(t, all[0].Requests, 10.0)
-		assert.Less(t, all[1].Requests, 1.0)
+		assert.Greater(t, all[0].RequestsPerSecond, 10.0)
+		assert.Less(t, all[1].RequestsPerSecond, 1.0)
 		assert.NotEmpty(t, all[0].Address)
-		assert.Less(t, all[0].Heard, 5*time.Second)
-		assert.Greater(t, all[1].Heard, 4*time.Second)
+		assert.Less(t, all[0].HeartbeatAge, 5*time.Second)
+		assert.Greater(t, all[1].HeartbeatAge, 4*time.Second)
 		assert.Equal(t, client.StateJeopardy, all[1].State)
 	})
 }
@@ -82,13 +82,13 @@ func TestStatusReportsLatencies(t *testing.T) {
 			cl, _ := c.Connect(t)
 			status, err := admin.New(cl).Status(t.Context(), "")
 			// Nodes measure latency on demand, and may drop clients while still joining.
-			for tries := 0; len(status.Distances) < 2 && tries < 10; tries++ {
+			for tries := 0; len(status.PeerLatencies) < 2 && tries < 10; tries++ {
 				<-c.Clocks().Mono.After(2 * time.Second)
 				status, err = admin.New(cl).Status(t.Context(), "")
 			}
 			require.NoError(t, err)
-			require.Len(t, status.Distances, 2)
-			for _, d := range status.Distances {
+			require.Len(t, status.PeerLatencies, 2)
+			for _, d := range status.PeerLatencies {
 				assert.InDelta(t, 2*latency.Milliseconds(), d.RoundTrip.Milliseconds(), 20, d.Node)
 			}
 			assert.Positive(t, status.HeartbeatTimeout)

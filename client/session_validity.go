@@ -48,7 +48,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	if s.cause != nil || s.ending {
 		return
 	}
-	changed := position(r.GetGrantsPosition())
+	changed := position(r.GetLastGrantChange())
 	behind := changed.Compare(s.feed.seen) > 0
 	if behind {
 		testprobe.Reached(testprobe.ClientBeatOvertookEvents)

@@ -23,30 +23,30 @@ const (
 	EventSessionExpired EventKind = 7
 	// EventSessionEnded: A session was closed, and the server is releasing its grants. Sets Session.
 	EventSessionEnded EventKind = 8
-	// EventSessionGone: A session was deleted after all of its grants were released. Sets Session.
-	EventSessionGone EventKind = 9
-	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and Until (the wait
+	// EventSessionDeleted: A session was deleted after all of its grants were released. Sets Session.
+	EventSessionDeleted EventKind = 9
+	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and ExpiresAt (the wait
 	// deadline). Conversions also set Token.
 	EventQueued EventKind = 10
-	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, Count and Until (the expiry
-	// time). Waiter and Sequence are also set if the request waited.
+	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, HoldCount and ExpiresAt.
+	// Waiter and Sequence are also set if the request waited.
 	EventGranted EventKind = 11
-	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and Count.
+	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and HoldCount.
 	EventReentered EventKind = 12
-	// EventLeftOnce: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
-	// Mode, Token and Count (the number of remaining acquisitions).
-	EventLeftOnce EventKind = 13
+	// EventReentryReleased: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
+	// Mode, Token and HoldCount (the number of remaining acquisitions).
+	EventReentryReleased EventKind = 13
 	// EventGrantEnded: A grant has ended. Sets Path, Session, Owner, Mode, Token and Reason.
 	EventGrantEnded EventKind = 14
 	// EventWaitEnded: A request left the queue without being granted. Sets Path, Session, Owner, Mode, Waiter,
 	// Sequence and Reason. Conversions also set Token.
 	EventWaitEnded EventKind = 15
-	// EventClosed: A lock delay has started. Sets Path, Mode, Until and Token, which identifies the grant that ended.
-	EventClosed EventKind = 16
-	// EventReopened: A lock delay has ended. Sets Path, Mode and Token.
-	EventReopened EventKind = 17
-	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, Previous (the old
-	// token), Floor, Count and Until. Waiter and Sequence are also set if the request waited.
+	// EventDelayStarted: A lock delay has started. Sets Path, Mode, ExpiresAt and Token, which identifies the grant that ended.
+	EventDelayStarted EventKind = 16
+	// EventDelayEnded: A lock delay has ended. Sets Path, Mode and Token.
+	EventDelayEnded EventKind = 17
+	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, PreviousToken,
+	// Floor, HoldCount and ExpiresAt. Waiter and Sequence are also set if the request waited.
 	EventConverted EventKind = 18
 	// EventValueSet: A value was written. Sets Path, Session (the writer), Token (0 for an unfenced write) and Value.
 	EventValueSet EventKind = 19
@@ -57,13 +57,13 @@ const (
 	EventRulesSet EventKind = 25
 	// EventACLSet: The access control list has changed. Sets Path ("/"), Session and Principal. See admin.Client.SetACL.
 	EventACLSet EventKind = 26
-	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, Revocation and Reason.
+	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, RevocationNumber and Reason.
 	EventRevoking EventKind = 21
-	// EventLeftBehind: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
+	// EventOrphaned: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
 	// Owner, Mode, Token and Reason.
-	EventLeftBehind EventKind = 22
+	EventOrphaned EventKind = 22
 	// EventExtended: A grant was extended. For a key, the expiry may also have been shortened or removed. Sets Path,
-	// Session, Owner, Mode, Token and Until (the new expiry time).
+	// Session, Owner, Mode, Token and ExpiresAt.
 	EventExtended EventKind = 27
 	// EventRoutesSet: The cluster's routing table has changed. Sets Path ("/" or a namespace), Session and Principal.
 	EventRoutesSet EventKind = 28
@@ -76,22 +76,22 @@ var eventKindNames = []string{
 	EventSessionAlive:    "session alive",
 	EventSessionExpired:  "session expired",
 	EventSessionEnded:    "session ended",
-	EventSessionGone:     "session gone",
+	EventSessionDeleted:  "session deleted",
 	EventQueued:          "queued",
 	EventGranted:         "granted",
 	EventReentered:       "reentered",
-	EventLeftOnce:        "left once",
+	EventReentryReleased: "reentry released",
 	EventGrantEnded:      "grant ended",
 	EventWaitEnded:       "wait ended",
-	EventClosed:          "closed",
-	EventReopened:        "reopened",
+	EventDelayStarted:    "delay started",
+	EventDelayEnded:      "delay ended",
 	EventConverted:       "converted",
 	EventValueSet:        "value set",
 	EventValueCleared:    "value cleared",
 	EventRulesSet:        "rules set",
 	EventACLSet:          "permissions set",
 	EventRevoking:        "revoking",
-	EventLeftBehind:      "left behind",
+	EventOrphaned:        "orphaned",
 	EventExtended:        "extended",
 	EventRoutesSet:       "routes set",
 }
@@ -121,16 +121,16 @@ func grantInfo(in *lockstepv1.Grant) (out GrantInfo) {
 	out.Mode = Mode(in.GetMode())
 	out.Token = Token(in.GetToken())
 	out.Floor = Token(in.GetFloor())
-	out.Count = in.GetCount()
-	out.Since = position(in.GetSince())
-	out.SinceTime = LogTime(in.GetSinceNs())
+	out.HoldCount = in.GetHoldCount()
+	out.GrantedPosition = position(in.GetGrantedPosition())
+	out.GrantedAt = LogTime(in.GetGrantedAtNs())
 	out.Waiter = WaiterID(in.GetWaiter())
-	out.Until = LogTime(in.GetUntilNs())
-	out.First = Token(in.GetFirst())
+	out.ExpiresAt = LogTime(in.GetExpiresAtNs())
+	out.FirstToken = Token(in.GetFirstToken())
 	out.Permits = in.GetPermits()
-	out.Revocation = in.GetRevocation()
+	out.RevocationNumber = in.GetRevocationNumber()
 	out.Persistent = in.GetPersistent()
-	out.Lease = in.GetLease()
+	out.IsLease = in.GetIsLease()
 	out.Link = in.GetLink()
 	out.TraceID = in.GetTraceId()
 	return out
@@ -141,7 +141,7 @@ func fromLockRequest(in *lockstepv1.LockRequest) (out LockRequest) {
 	out.Path = in.GetPath()
 	out.Mode = Mode(in.GetMode())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
+	out.TotalPermits = in.GetTotalPermits()
 	return out
 }
 
@@ -153,18 +153,18 @@ func waiterInfo(in *lockstepv1.Waiter) (out WaiterInfo) {
 	out.Owner = OwnerID(in.GetOwner())
 	out.Mode = Mode(in.GetMode())
 	out.Sequence = in.GetSequence()
-	out.Since = position(in.GetSince())
-	out.SinceTime = LogTime(in.GetSinceNs())
+	out.QueuedPosition = position(in.GetQueuedPosition())
+	out.QueuedAt = LogTime(in.GetQueuedAtNs())
 	out.Deadline = LogTime(in.GetDeadlineNs())
-	out.Ahead = in.GetAhead()
-	out.Converts = Token(in.GetConverts())
+	out.WaitersAhead = in.GetWaitersAhead()
+	out.ConvertingToken = Token(in.GetConvertingToken())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
+	out.TotalPermits = in.GetTotalPermits()
 	out.Priority = in.GetPriority()
-	if list := in.GetAnd(); len(list) > 0 {
-		out.And = make([]LockRequest, len(list))
+	if list := in.GetAdditionalLocks(); len(list) > 0 {
+		out.AdditionalLocks = make([]LockRequest, len(list))
 		for i := range list {
-			out.And[i] = fromLockRequest(list[i])
+			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
 	return out
@@ -174,7 +174,7 @@ func waiterInfo(in *lockstepv1.Waiter) (out WaiterInfo) {
 func fromLockDelay(in *lockstepv1.LockDelay) (out LockDelayInfo) {
 	out.Mode = Mode(in.GetMode())
 	out.Token = Token(in.GetToken())
-	out.Until = LogTime(in.GetUntilNs())
+	out.ExpiresAt = LogTime(in.GetExpiresAtNs())
 	out.Permits = in.GetPermits()
 	return out
 }
@@ -210,7 +210,7 @@ func lockInfo(in *lockstepv1.Lock) (out LockInfo) {
 	out.WaitingSession = SessionID(in.GetWaitingSession())
 	out.WaitingSince = LogTime(in.GetWaitingSinceNs())
 	out.Attempts = fromAttempts(in.GetAttempts())
-	out.MoreHolders = in.GetMoreHolders()
+	out.OmittedHolders = in.GetOmittedHolders()
 	finishLockInfo(&out, in)
 	return out
 }
@@ -223,7 +223,7 @@ func value(in *lockstepv1.Value) (out *Value) {
 	out = new(Value)
 	out.Data = in.GetData()
 	out.Version = Version(in.GetVersion())
-	out.Grant = Token(in.GetGrant())
+	out.GrantToken = Token(in.GetGrantToken())
 	return out
 }
 
@@ -232,8 +232,8 @@ func rulesInfo(in *lockstepv1.Rules) (out Rules) {
 	out.Path = in.GetPath()
 	out.Hierarchy = in.GetHierarchy()
 	out.Policy = Policy(in.GetPolicy())
-	out.Deadlocks = Deadlocks(in.GetDeadlocks())
-	out.Step = time.Duration(in.GetStepNs())
+	out.DeadlockScheme = Deadlocks(in.GetDeadlockScheme())
+	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	return out
 }
@@ -253,13 +253,13 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Unresponsive = time.Duration(in.GetUnresponsiveNs())
 	out.Grants = in.GetGrants()
 	out.Waiters = in.GetWaiters()
-	out.Opened = position(in.GetOpened())
-	out.OpenedTime = LogTime(in.GetOpenedNs())
-	out.Heard = time.Duration(in.GetHeardNs())
-	out.Requests = in.GetRequestsPerSecond()
+	out.OpenedPosition = position(in.GetOpenedPosition())
+	out.OpenedAt = LogTime(in.GetOpenedAtNs())
+	out.HeartbeatAge = time.Duration(in.GetHeartbeatAgeNs())
+	out.RequestsPerSecond = in.GetRequestsPerSecond()
 	out.Address = in.GetAddress()
-	out.Lease = in.GetLease()
-	out.Ending = in.GetEnding()
+	out.IsLease = in.GetIsLease()
+	out.NearExpiry = in.GetNearExpiry()
 	return out
 }
 
@@ -281,7 +281,7 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Position = position(in.GetPosition())
 	out.Kind = EventKind(in.GetKind())
 	out.Time = LogTime(in.GetTimeNs())
-	out.Clock = timeOfDay(in.GetClockNs())
+	out.WallTime = timeOfDay(in.GetWallTimeNs())
 	out.Path = in.GetPath()
 	out.Session = SessionID(in.GetSession())
 	out.Principal = in.GetPrincipal()
@@ -290,20 +290,20 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Mode = Mode(in.GetMode())
 	out.Token = Token(in.GetToken())
 	out.Floor = Token(in.GetFloor())
-	out.Previous = Token(in.GetPrevious())
-	out.Count = in.GetCount()
+	out.PreviousToken = Token(in.GetPreviousToken())
+	out.HoldCount = in.GetHoldCount()
 	out.Permits = in.GetPermits()
 	out.Waiter = WaiterID(in.GetWaiter())
 	out.Sequence = in.GetSequence()
-	out.Until = LogTime(in.GetUntilNs())
+	out.ExpiresAt = LogTime(in.GetExpiresAtNs())
 	out.Reason = EndReason(in.GetReason())
 	out.Node = in.GetNode()
 	out.Term = in.GetTerm()
 	out.Value = value(in.GetValue())
-	out.Revocation = in.GetRevocation()
-	out.Age = in.GetAge()
+	out.RevocationNumber = in.GetRevocationNumber()
+	out.OwnerAge = in.GetOwnerAge()
 	out.Revoker = revoker(in.GetRevoker())
-	out.Lease = in.GetLease()
+	out.IsLease = in.GetIsLease()
 	return out
 }
 
@@ -312,12 +312,12 @@ func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 	out.Node = in.GetNode()
 	out.Position = position(in.GetPosition())
 	out.Linearizable = in.GetLinearizable()
-	out.Age = time.Duration(in.GetAgeNs())
+	out.Staleness = time.Duration(in.GetStalenessNs())
 	out.Now = LogTime(in.GetNowNs())
-	if list := in.GetClocks(); len(list) > 0 {
-		out.clocks = make([]clockMark, len(list))
+	if list := in.GetClockMarks(); len(list) > 0 {
+		out.clockMarks = make([]clockMark, len(list))
 		for i := range list {
-			out.clocks[i] = mark(list[i])
+			out.clockMarks[i] = mark(list[i])
 		}
 	}
 	return out
@@ -325,8 +325,8 @@ func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 
 // mark converts *lockstepv1.ClockMark to clockMark.
 func mark(in *lockstepv1.ClockMark) (out clockMark) {
-	out.from = LogTime(in.GetLogTimeNs())
-	out.at = timeOfDay(in.GetClockNs())
+	out.logTime = LogTime(in.GetLogTimeNs())
+	out.wallTime = timeOfDay(in.GetWallTimeNs())
 	return out
 }
 
@@ -342,9 +342,9 @@ func member(in *lockstepv1.Member) (out Member) {
 func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
 	out.Name = in.GetName()
 	out.Epoch = in.GetEpoch()
-	out.Stage = in.GetStage()
+	out.StateChanges = in.GetStateChanges()
 	out.Addresses = in.GetAddresses()
-	out.Revision = in.GetRevision()
+	out.AddressRevision = in.GetAddressRevision()
 	out.FormerAddresses = in.GetFormerAddresses()
 	return out
 }
@@ -352,8 +352,8 @@ func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) 
 // fromRange converts *lockstepv1.Range to routes.Range.
 func fromRange(in *lockstepv1.Range) (out routes.Range) {
 	out.Prefix = in.GetPrefix()
-	out.First = in.GetFirst()
-	out.Slots = in.GetSlots()
+	out.FirstSlot = in.GetFirstSlot()
+	out.SlotCount = in.GetSlotCount()
 	return out
 }
 
@@ -361,10 +361,10 @@ func fromRange(in *lockstepv1.Range) (out routes.Range) {
 func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = fromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
-	out.Number = in.GetNumber()
-	out.Source = in.GetSource()
+	out.Version = in.GetVersion()
+	out.SourceCluster = in.GetSourceCluster()
 	out.Digest = in.GetDigest()
-	out.Arrival = in.GetArrival()
+	out.AcceptedVersion = in.GetAcceptedVersion()
 	return out
 }
 
@@ -376,8 +376,8 @@ func routeTable(in *lockstepv1.RouteTable) (out *routes.Table) {
 	out = new(routes.Table)
 	out.Federation = in.GetFederation()
 	out.Cluster = in.GetCluster()
-	out.Confirmed = in.GetConfirmed()
-	out.Counter = in.GetCounter()
+	out.Active = in.GetActive()
+	out.LastToken = in.GetLastToken()
 	if list := in.GetClusters(); len(list) > 0 {
 		out.Clusters = make(routes.Clusters, len(list))
 		for i := range list {

@@ -65,8 +65,8 @@ func (p Position) origin() origin { return origin(logpos.Position(p).Log()) }
 func (p Position) String() string {
 	at := logpos.Position(p)
 	text := strconv.FormatUint(at.Index(), 10)
-	if at.N() != ^uint32(0) {
-		text += fmt.Sprintf(".%d", at.N())
+	if at.Ordinal() != ^uint32(0) {
+		text += fmt.Sprintf(".%d", at.Ordinal())
 	}
 	if epoch := at.Log().Epoch; epoch != 0 {
 		text += fmt.Sprintf("-%d", epoch)
@@ -221,11 +221,11 @@ const (
 	// LockQueued means that the lock has no holders and no lock delay, but its waiters are blocked, for
 	// example by the holder of a parent lock.
 	LockQueued LockState = 3
-	// LockClosed means that the lock has no holders but is blocked by a lock delay.
-	LockClosed LockState = 4
+	// LockDelayed means that the lock has no holders but is blocked by a lock delay.
+	LockDelayed LockState = 4
 )
 
-var lockStateNames = []string{LockFree: "FREE", LockHeld: "HELD", LockQueued: "QUEUED", LockClosed: "CLOSED"}
+var lockStateNames = []string{LockFree: "FREE", LockHeld: "HELD", LockQueued: "QUEUED", LockDelayed: "DELAYED"}
 
 // String returns the state's name in uppercase.
 func (s LockState) String() string { return nameOf(lockStateNames, "STATE", uint8(s)) }

@@ -14,11 +14,11 @@ import (
 )
 
 func TestTokensAreStringsInJSON(t *testing.T) {
-	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, Since: Position(logpos.At(3, 2))})
+	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, GrantedPosition: Position(logpos.At(3, 2))})
 	require.NoError(t, err)
 	assert.Contains(t, string(b), `"token":"9223372036854775809"`)
 	assert.Contains(t, string(b), `"mode":"shared"`)
-	assert.Contains(t, string(b), `"since":"3.2"`)
+	assert.Contains(t, string(b), `"granted_position":"3.2"`)
 	var back GrantInfo
 	require.Error(t, json.Unmarshal([]byte(`{"token":"x"}`), &back))
 }

@@ -40,28 +40,28 @@ func (v *Version) UnmarshalText(text []byte) error {
 type Value struct {
 	Data    []byte
 	Version Version
-	// Grant is the token of the grant that the value is tied to (see UntilReleased), or 0 for a permanent value.
-	Grant Token
+	// GrantToken is the token of the grant that the value is tied to (see UntilReleased), or 0 for a permanent value.
+	GrantToken Token
 }
 
 func (v *Value) clone() *Value {
 	if v == nil {
 		return nil
 	}
-	return &Value{Data: slices.Clone(v.Data), Version: v.Version, Grant: v.Grant}
+	return &Value{Data: slices.Clone(v.Data), Version: v.Version, GrantToken: v.GrantToken}
 }
 
 // valueJSON is the JSON encoding of a Value. Valid UTF-8 data is stored in Text, and any other data in Base64.
 type valueJSON struct {
-	Text    string  `json:"text,omitempty"`
-	Base64  []byte  `json:"base64,omitempty"`
-	Version Version `json:"version"`
-	Grant   Token   `json:"grant,omitempty"`
+	Text       string  `json:"text,omitempty"`
+	Base64     []byte  `json:"base64,omitempty"`
+	Version    Version `json:"version"`
+	GrantToken Token   `json:"grant_token,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
 func (v Value) MarshalJSON() ([]byte, error) {
-	j := valueJSON{Version: v.Version, Grant: v.Grant}
+	j := valueJSON{Version: v.Version, GrantToken: v.GrantToken}
 	if utf8.Valid(v.Data) {
 		j.Text = string(v.Data)
 	} else {
@@ -76,7 +76,7 @@ func (v *Value) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &j); err != nil {
 		return err
 	}
-	*v = Value{Data: j.Base64, Version: j.Version, Grant: j.Grant}
+	*v = Value{Data: j.Base64, Version: j.Version, GrantToken: j.GrantToken}
 	if j.Text != "" {
 		v.Data = []byte(j.Text)
 	}

@@ -137,9 +137,9 @@ func TestAbandonedWriteIsWithdrawn(t *testing.T) {
 
 func TestValuesAsJSON(t *testing.T) {
 	for text, v := range map[string]client.Value{
-		`{"text":"ü","version":"7"}`:                  {Data: []byte("ü"), Version: 7},
-		`{"base64":"/wA=","version":"7","grant":"3"}`: {Data: []byte{0xff, 0}, Version: 7, Grant: 3},
-		`{"version":"0"}`:                             {},
+		`{"text":"ü","version":"7"}`:                        {Data: []byte("ü"), Version: 7},
+		`{"base64":"/wA=","version":"7","grant_token":"3"}`: {Data: []byte{0xff, 0}, Version: 7, GrantToken: 3},
+		`{"version":"0"}`:                                   {},
 	} {
 		data, err := json.Marshal(v)
 		require.NoError(t, err)

@@ -108,7 +108,7 @@ func (h *watchHub) startLocked(w *watch) {
 	start := &lockstepv1.StartWatch{Watch: s.wire, Prefix: t.prefix, Exact: t.exact, WithListing: w.listing}
 	if w.after != nil && !w.listing {
 		testprobe.Reached(testprobe.ClientResumedAWatch)
-		s.after, start.After = w.after, wirePosition(*w.after)
+		s.after, start.AfterPosition = w.after, wirePosition(*w.after)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
 	s.add(w)
@@ -230,11 +230,11 @@ func (h *watchHub) listedLocked(s *subscription, page *lockstepv1.LockList) {
 	if page.GetMore() {
 		return
 	}
-	read := readInfo(page.GetInfo())
+	read := readInfo(page.GetReadInfo())
 	listing := Event{Kind: EventListing, Position: read.Position, Locks: s.listed}
 	if len(s.listed) > 0 {
 		listing.Time = s.listed[0].Now
-		listing.Clock = read.At(listing.Time)
+		listing.WallTime = read.At(listing.Time)
 	}
 	s.listed = nil
 	for w := range s.watches {
@@ -259,7 +259,7 @@ func (h *watchHub) eventsLocked(s *subscription, batch *lockstepv1.WatchEvents) 
 			h.leaveLocked(w)
 		}
 	}
-	s.reached(position(batch.GetThrough()))
+	s.reached(position(batch.GetThroughPosition()))
 }
 
 // endedLocked handles a subscription that was ended by the server.
@@ -273,7 +273,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	switch end.GetReason() {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		testprobe.Reached(testprobe.ClientHistoryWasGone)
-		oldest := position(end.GetOldest())
+		oldest := position(end.GetOldestPosition())
 		h.originLocked().position(&oldest)
 		for w := range s.watches {
 			if !w.caughtUpLocked(oldest) {

@@ -169,6 +169,6 @@ func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 		require.NoError(t, err)
 		var held *client.Error
 		require.ErrorAs(t, errOf(session(t, cl).Lock("/held").TryAcquire(t.Context())), &held)
-		assert.Equal(t, lock.Holders[0].Since, held.Holder.Since, "a rejection's position includes the epoch")
+		assert.Equal(t, lock.Holders[0].GrantedPosition, held.Holder.GrantedPosition, "a rejection's position includes the epoch")
 	})
 }

@@ -32,22 +32,22 @@ func watches(s *service) *watched {
 		w.starts = append(w.starts, start)
 		id := start.GetWatch()
 		after := w.last
-		if start.GetAfter() != nil {
-			after = start.GetAfter().GetIndex()
+		if start.GetAfterPosition() != nil {
+			after = start.GetAfterPosition().GetIndex()
 		}
 		switch {
 		case start.GetWithListing():
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
 				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 1}}}},
-				More:  true, Info: &lockstepv1.ReadInfo{Position: at(w.last)},
+				More:  true, ReadInfo: &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
-				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}},
-				Info:  &lockstepv1.ReadInfo{Position: at(w.last)},
+				Locks:    []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}},
+				ReadInfo: &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
 		case after < w.oldest:
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
-				Reason: lockstepv1.WatchEnded_REASON_HISTORY_GONE, Oldest: at(w.oldest),
+				Reason: lockstepv1.WatchEnded_REASON_HISTORY_GONE, OldestPosition: at(w.oldest),
 			}}})
 			return
 		}
@@ -60,11 +60,11 @@ func watches(s *service) *watched {
 	return w
 }
 
-func at(index uint64) *lockstepv1.Position { return &lockstepv1.Position{Index: index, N: 1} }
+func at(index uint64) *lockstepv1.Position { return &lockstepv1.Position{Index: index, Ordinal: 1} }
 
 func happened(id, n uint64) *lockstepv1.WatchFrame {
 	return &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Events{Events: &lockstepv1.WatchEvents{
-		Events: []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: at(n), Token: n}}, Through: at(n),
+		Events: []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: at(n), Token: n}}, ThroughPosition: at(n),
 	}}}
 }
 

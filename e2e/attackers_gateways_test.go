@@ -111,8 +111,8 @@ func (h *hostile) http2Frames() error {
 func (h *hostile) costlyBodies() error {
 	requests := []string{
 		post("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),
-		post("LeaseService/Acquire", `{"and":[`+strings.Repeat("{},", 20_000)+"{}]}"),
-		strings.Repeat(post("LeaseService/Acquire", `{"and":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
+		post("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 20_000)+"{}]}"),
+		strings.Repeat(post("LeaseService/Acquire", `{"additionalLocks":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
 		strings.Repeat("GET /openapi.json HTTP/1.1\r\nHost: n\r\n\r\n", 500),
 	}
 	h.sockets(16*len(h.nodes), []string{"127.9.0.4"}, func(i int, socket net.Conn) {

@@ -49,7 +49,7 @@ func (h *hostile) raids(n int, attack func(r *floodSession) error) error {
 }
 
 // raid opens a session on a new connection, nested in the given owners.
-func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) (*floodSession, error) {
+func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_EnclosingOwner) (*floodSession, error) {
 	conn, err := h.network.Dial(context.Background(), address)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) 
 	_, _ = rand.Read(secret) // never fails
 	for r.session == 0 {
 		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
-			Secret: secret, TtlNs: int64(24 * time.Hour), GraceNs: int64(8 * time.Hour), Label: strings.Repeat("l", 256), Outers: outers,
+			Secret: secret, TtlNs: int64(24 * time.Hour), GraceNs: int64(8 * time.Hour), Label: strings.Repeat("l", 256), EnclosingOwners: outers,
 		}}})
 		if err != nil {
 			return nil, err
@@ -115,7 +115,7 @@ func (r *floodSession) header() *lockstepv1.RequestHeader {
 	r.sequence++
 	h := &lockstepv1.RequestHeader{Session: r.session, Sequence: r.sequence}
 	if r.acknowledges {
-		h.AcknowledgedThrough = r.sequence - 1
+		h.AckedThrough = r.sequence - 1
 	}
 	return h
 }
@@ -131,7 +131,7 @@ func (r *floodSession) await() {
 func (r *floodSession) acquire(wait time.Duration, paths ...string) error {
 	a := &lockstepv1.Acquire{Header: r.header(), Owner: r.sequence, Path: paths[0], Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait)}
 	for _, path := range paths[1:] {
-		a.And = append(a.And, &lockstepv1.LockRequest{Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE})
+		a.AdditionalLocks = append(a.AdditionalLocks, &lockstepv1.LockRequest{Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE})
 	}
 	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: a}})
 }
@@ -139,7 +139,7 @@ func (r *floodSession) acquire(wait time.Duration, paths ...string) error {
 func (r *floodSession) cancel() error {
 	target := r.sequence
 	return r.send(&lockstepv1.ClientFrame{
-		Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: r.header(), Target: target}},
+		Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: r.header(), TargetSequence: target}},
 	})
 }
 
@@ -276,7 +276,7 @@ func (h *hostile) nested() error {
 		if _, err := r.chain(1500); err != nil {
 			return err
 		}
-		inner, err := h.raid(r.address, &lockstepv1.OpenSession_Outer{Session: r.session, Owner: 1})
+		inner, err := h.raid(r.address, &lockstepv1.OpenSession_EnclosingOwner{Session: r.session, Owner: 1})
 		for i := 0; i < 500 && err == nil; i++ {
 			err = inner.ask(uint64(i+1), r.link(0))
 			time.Sleep(4 * time.Millisecond)
@@ -315,7 +315,7 @@ func (h *hostile) leftBehind() error {
 			path := fmt.Sprintf("/hostile/%d/%d/a/b", r.session, i)
 			err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 				Header: r.header(), Owner: r.sequence, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Persistent: i%3 == 0,
-				HoldNs: int64(time.Hour), DelayNs: int64(time.Hour),
+				HoldNs: int64(time.Hour), LockDelayNs: int64(time.Hour),
 			}}})
 			if i%3 == 2 && err == nil {
 				err = r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
@@ -366,7 +366,7 @@ func (h *hostile) searches() error {
 			}
 			frame, _ := transport.AppendMessage(nil,
 				&lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{
-					Prefix: "/hostile", Principal: "nobody", WaitNs: 1,
+					Prefix: "/hostile", Principal: "nobody", TimeoutNs: 1,
 				}}}) // encoding cannot fail
 			if _, err := stream.Write(frame); err != nil {
 				return err
@@ -396,7 +396,7 @@ func (h *hostile) longNames() error {
 func (h *hostile) ages() error {
 	return h.raids(4, func(r *floodSession) error {
 		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{
-			Header: r.header(), Path: "/hostile", Deadlocks: lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT,
+			Header: r.header(), Path: "/hostile", DeadlockScheme: lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT,
 		}}})
 		for i := 0; err == nil; i++ {
 			err = r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{

@@ -206,7 +206,7 @@ func (h *hostile) floods() error {
 
 // long sends invalid requests that are slow to decode.
 func (h *hostile) long() error {
-	open := &lockstepv1.OpenSession{Outers: slices.Repeat([]*lockstepv1.OpenSession_Outer{{}}, 30_000)}
+	open := &lockstepv1.OpenSession{EnclosingOwners: slices.Repeat([]*lockstepv1.OpenSession_EnclosingOwner{{}}, 30_000)}
 	for _, address := range h.nodes {
 		for range 5 {
 			go h.flood(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)

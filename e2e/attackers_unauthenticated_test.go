@@ -65,12 +65,12 @@ func relayForOperator(asNode transport.Network, address string, node *lockstepv1
 		return h
 	}
 	for conn.Context().Err() == nil {
-		said := &lockstepv1.Introduction{
-			Disk: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: node.GetClusterId(), Start: 1, Process: rand.Uint64(),
+		said := &lockstepv1.PeerHandshake{
+			DiskId: fmt.Sprintf("%032x", rand.Uint64()), ClusterId: node.GetClusterId(), StartCount: 1, ProcessId: rand.Uint64(),
 			Term: 1, LastTerm: 1, LastIndex: 1,
 		}
 		// Continue regardless of the response.
-		_, _ = greet(conn, transport.PurposeHeartbeat, hello(&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: said}))
+		_, _ = greet(conn, transport.PurposeHeartbeat, hello(&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: said}))
 		response, err := greet(conn, transport.PurposeOps, hello(&lockstepv1.Hello{
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1,
 		}))
@@ -94,7 +94,7 @@ func greet(conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hel
 	}
 	welcome := new(lockstepv1.Welcome)
 	err = transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
-	if p := welcome.GetProblem(); p.GetCode() == lockstepv1.Code_CODE_VERSION {
+	if p := welcome.GetProblem(); p.GetCode() == lockstepv1.Code_CODE_INCOMPATIBLE_VERSION {
 		panic("the attack gets no further than its Hello: " + p.GetDetail())
 	}
 	return welcome, err

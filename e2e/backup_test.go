@@ -104,7 +104,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 		restored.Start(t)
 		harness.Eventually(t, "the restored node to wait for the others", func() bool {
 			s := c.Status(restored)
-			return s != nil && contains(s.Waits, "start")
+			return s != nil && contains(s.JoinWaitReason, "start")
 		})
 		assert.Nil(t, c.Leader(), "one copy is not enough")
 		assert.Equal(t, before, highest.Load())

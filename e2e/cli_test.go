@@ -295,7 +295,7 @@ func holdEnds(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 76, code, out)
 	harness.Eventually(t, "the lock delay", func() bool {
 		_, out := c.Run(t, "locks", "/cli/settles")
-		return contains(out, "CLOSED")
+		return contains(out, "DELAYED")
 	})
 	code, out = c.Run(t, "lock", "/cli/settles", "--try", "--", "true")
 	assert.Equal(t, 75, code, out)

@@ -145,7 +145,7 @@ func (k *counter) count(t *testing.T) uint32 {
 	for l, err := range k.client.ListLocks(ctx, k.path).All() {
 		require.NoError(t, err)
 		for _, h := range l.Holders {
-			n += h.Count
+			n += h.HoldCount
 		}
 	}
 	return n

@@ -29,7 +29,7 @@ func TestJoinRejoinsUnlessTakenOrRevoked(t *testing.T) {
 	awaitListed := func(name string, want bool) {
 		harness.Eventually(t, "the listing of "+name, func() bool {
 			value, err := observer.Value(t.Context(), "/web/"+name)
-			return err == nil && (value.Grant != 0) == want
+			return err == nil && (value.GrantToken != 0) == want
 		})
 	}
 	survivor, replaced := join("a", "5s"), join("b", "5s")

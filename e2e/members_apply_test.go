@@ -44,10 +44,10 @@ func TestMembersApply(t *testing.T) {
 	require.Len(t, members(t, c), 3)
 
 	// A member's disk is only replaced if the member is running on an empty one.
-	disk := members(t, c)[n3.Name].Disk
+	disk := members(t, c)[n3.Name].DiskID
 	n3.Kill(t)
 	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 is unreachable")
-	require.Equal(t, disk, members(t, c)[n3.Name].Disk)
+	require.Equal(t, disk, members(t, c)[n3.Name].DiskID)
 	rejects(75, "no voter was removed", append(apply(n1, n3), "--yes")...)
 	require.False(t, mayStop(n1, "1s"))
 	c.Wipe(t, n3)

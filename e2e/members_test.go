@@ -45,7 +45,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	wiped, other := c.Followers(leader)[0], c.Followers(leader)[1]
 	code, out := c.Run(t, "set", "/config", "precious")
 	require.Zero(t, code, out)
-	disk := members(t, c)[wiped.Name].Disk
+	disk := members(t, c)[wiped.Name].DiskID
 
 	wiped.Kill(t)
 	c.Wipe(t, wiped)
@@ -53,7 +53,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	var status *admin.Status
 	harness.Eventually(t, "the node to say what to do", func() bool {
 		status = c.Status(wiped)
-		return status != nil && contains(status.Waits, "lockstep members replace "+wiped.Name)
+		return status != nil && contains(status.JoinWaitReason, "lockstep members replace "+wiped.Name)
 	})
 	assert.Empty(t, status.ClusterID)
 	code, out = c.Run(t, "status", "--wait", "1ms")
@@ -69,7 +69,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	c.WaitServing(t, wiped)
 	m := members(t, c)[wiped.Name]
 	assert.True(t, m.Voter && m.Connected && !m.Joining, m)
-	assert.NotEqual(t, disk, m.Disk)
+	assert.NotEqual(t, disk, m.DiskID)
 
 	// The new disk counts towards the quorum, and has all data.
 	other.Kill(t)
@@ -110,7 +110,7 @@ func TestFourthNodeIsAdded(t *testing.T) {
 	add := c.CLI(t, "members", "add", fourth.Name, fourth.Address)
 	add.Line(t, "Waiting for n4 to start")
 	m := members(t, c)[fourth.Name]
-	assert.True(t, m.Joining && !m.Voter && !m.Connected && m.Disk == "", m)
+	assert.True(t, m.Joining && !m.Voter && !m.Connected && m.DiskID == "", m)
 	fourth.Start(t)
 	require.Zero(t, add.Wait(t), add.Output())
 	add.Line(t, "n4 is now a voter.")

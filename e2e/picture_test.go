@@ -41,7 +41,7 @@ func snapshotState(t *testing.T, c *client.Client) state {
 	}
 	for i, err := range c.Home().ListSessions(ctx).All() {
 		require.NoError(t, err)
-		i.State, i.Unresponsive, i.Heard, i.Requests, i.Address = 0, 0, 0, 0, ""
+		i.State, i.Unresponsive, i.HeartbeatAge, i.RequestsPerSecond, i.Address = 0, 0, 0, 0, ""
 		s.Sessions = append(s.Sessions, i)
 	}
 	return s

@@ -17,12 +17,12 @@ import (
 //lockstep:command 41
 type AcceptRange struct {
 	Request
-	// Range and Number identify the pending route.
-	Range  routes.Range
-	Number Token
-	// Digest and Recopies come from the target's RangeSummary.
-	Digest   uint64
-	Recopies uint64
+	// Range and RouteVersion identify the pending route.
+	Range        routes.Range
+	RouteVersion Token
+	// Digest and CopyRequests come from the target's RangeSummary.
+	Digest       uint64
+	CopyRequests uint64
 	// AllowLoss accepts the copy even if its digest does not match. Use it only if the source has also
 	// lost its copy.
 	AllowLoss bool
@@ -40,11 +40,11 @@ func (c *AcceptRange) check() error { return cmp.Or(c.checkHeader(), c.Range.Val
 // awaitedRoute looks up a pending route to this cluster by exact range and number. The cluster must be active.
 func (st *state) awaitedRoute(r routes.Range, number Token) (routes.Route, bool) {
 	table := st.Routes()
-	if table == nil || !table.Confirmed {
+	if table == nil || !table.Active {
 		return routes.Route{}, false
 	}
 	for _, route := range table.Routes {
-		if route.Range == r && Token(route.Number) == number {
+		if route.Range == r && Token(route.Version) == number {
 			return route, table.Awaits(route)
 		}
 	}
@@ -55,36 +55,36 @@ func (st *state) awaitedRoute(r routes.Range, number Token) (routes.Route, bool)
 // stale view is safe because only CopyValues can modify a pending range with no holders, and Apply
 // detects that. The cost is linear in the number of locks in the namespace.
 func (v *View) RejectAccept(c *AcceptRange) *Rejected {
-	isLater := func(r routes.Route) bool { return Token(r.Number) > c.Number }
+	isLater := func(r routes.Route) bool { return Token(r.Version) > c.RouteVersion }
 	if table := v.Routes(); table != nil && slices.ContainsFunc(table.Routes.In(c.Range), isLater) {
 		return nil // Apply rejects it unless it is a retry of a successful request
 	}
-	if _, pending := v.awaitedRoute(c.Range, c.Number); !pending {
-		return &Rejected{Reason: ReasonRoutes, Detail: notPending}
+	if _, pending := v.awaitedRoute(c.Range, c.RouteVersion); !pending {
+		return &Rejected{Reason: ReasonRouteConflict, Detail: notPending}
 	}
 	for l := range v.inRange(c.Range, "") {
 		if l.holders.len() > 0 { // ending a grant could still change a value or run record
-			return &Rejected{Reason: ReasonRoutes, Detail: "the range still has grants from a backup: run `lockstep routes sync`"}
+			return &Rejected{Reason: ReasonRouteConflict, Detail: "the range still has grants from a backup: run `lockstep routes sync`"}
 		}
 	}
-	if summary := v.Summarize(c.Range); summary.Digest != c.Digest || summary.Recopies != c.Recopies {
-		return &Rejected{Reason: ReasonRoutes, Detail: copyChanged}
+	if summary := v.Summarize(c.Range); summary.Digest != c.Digest || summary.CopyRequests != c.CopyRequests {
+		return &Rejected{Reason: ReasonRouteConflict, Detail: copyChanged}
 	}
 	return nil
 }
 
 func (e *Engine) acceptRange(s *session, c *AcceptRange) Result {
-	switch route, pending := e.awaitedRoute(c.Range, c.Number); {
+	switch route, pending := e.awaitedRoute(c.Range, c.RouteVersion); {
 	case !pending:
 		return e.rejectRoutes(notPending)
-	case c.Recopies != e.federation.recopies:
+	case c.CopyRequests != e.federation.recopies:
 		return e.rejectRoutes(copyChanged)
 	case c.Digest != route.Digest && !c.AllowLoss:
-		return e.rejectRoutes("the copy of %v differs from what cluster %s sent: run `lockstep routes sync`", c.Range, route.Source)
+		return e.rejectRoutes("the copy of %v differs from what cluster %s sent: run `lockstep routes sync`", c.Range, route.SourceCluster)
 	}
-	// Allocate a new Route.Number instead of reusing the one that the source assigned. Otherwise,
+	// Allocate a new Route.Version instead of reusing the one that the source assigned. Otherwise,
 	// restoring a backup could reinstate a move that an earlier restore rolled back.
 	next, number := *e.Routes(), uint64(e.lastToken+1)
-	next.Routes = next.Routes.With(routes.Route{Range: c.Range, Cluster: next.Cluster, Number: number, Arrival: number})
+	next.Routes = next.Routes.With(routes.Route{Range: c.Range, Cluster: next.Cluster, Version: number, AcceptedVersion: number})
 	return e.putTable(s, c.Range.Prefix, next)
 }

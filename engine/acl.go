@@ -20,9 +20,9 @@ import (
 //lockstep:command 21
 type SetACL struct {
 	Request
-	// List is the new ACL. Its Revoked and Passwords fields are applied incrementally, so submitting an
+	// ACL is the new ACL. Its Revoked and Passwords fields are applied incrementally, so submitting an
 	// outdated list cannot reinstate a revoked credential. See authz.List.After.
-	List authz.List
+	ACL authz.List
 	// Version is the ACL version that the change is based on.
 	Version uint64
 	// AllowLockout permits a change that removes the caller's operator permissions or turns off access
@@ -55,7 +55,7 @@ func (st *state) cutoffsAfter(added []authz.Revoked) (all []waiterCutoff) {
 		all = slices.Clone(st.acl.cutoffs)
 	}
 	for _, r := range added {
-		if r.Before != 0 {
+		if r.IssuedBefore != 0 {
 			all = append(all, waiterCutoff{r.Principal, st.lastWaiter})
 		}
 	}
@@ -106,7 +106,7 @@ func (st *state) HidesSession(owner, principal string) bool {
 }
 
 func (c *SetACL) check() error {
-	return cmp.Or(c.checkHeader(), c.List.Check(checkPrincipal))
+	return cmp.Or(c.checkHeader(), c.ACL.Check(checkPrincipal))
 }
 
 func checkPrincipal(name string) error { return checkText("principal", name, MaxPrincipalBytes) }
@@ -114,23 +114,23 @@ func checkPrincipal(name string) error { return checkText("principal", name, Max
 // setACL replaces the access control list, rejecting changes that would lock operators out.
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
-	of := c.List.Of(s.client.Principal)
-	list, err := old.After(&c.List)
+	of := c.ACL.Of(s.client.Principal)
+	list, err := old.After(&c.ACL)
 	switch {
 	case c.Version != version:
-		return e.reject(ReasonVersion)
+		return e.reject(ReasonVersionMismatch)
 	case err != nil:
 		return e.invalid(err.Error())
-	case len(c.List.Rules) > 0 && !c.List.Governed():
+	case len(c.ACL.Rules) > 0 && !c.ACL.Governed():
 		return e.lockout("no principal would be able to change the ACL: grant the admin permission on / to an operator first")
-	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
+	case !c.AllowLockout && len(c.ACL.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("removing the last rule turns off access control: confirm the change to proceed")
 	case !c.AllowLockout && !of.Operator():
 		return e.lockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
 			s.client.Principal))
 	}
-	next := &acl{List: list, version: version + 1, cutoffs: e.cutoffsAfter(old.Missing(c.List.Revoked))}
-	if len(c.List.Rules) > 0 || len(next.cutoffs) > 0 {
+	next := &acl{List: list, version: version + 1, cutoffs: e.cutoffsAfter(old.Missing(c.ACL.Revoked))}
+	if len(c.ACL.Rules) > 0 || len(next.cutoffs) > 0 {
 		next.review.from(1)
 	}
 	e.acl = next
@@ -157,9 +157,9 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	switch c := c.(type) {
 	case *Acquire:
 		path = c.Path
-		for i := range c.And {
-			if !of.May(verb, c.And[i].Path) {
-				path = c.And[i].Path
+		for i := range c.AdditionalLocks {
+			if !of.May(verb, c.AdditionalLocks[i].Path) {
+				path = c.AdditionalLocks[i].Path
 			}
 		}
 	case *Convert:
@@ -171,7 +171,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 		verb, path = authz.Value, c.Path
 	case *Revoke:
 		verb, path = authz.Force, c.Path
-		if e.creatorOf(Leftover{c.Path, LeftoverGrant, c.Token}) == s.user {
+		if e.creatorOf(OrphanedResource{c.Path, OrphanedGrant, c.Token}) == s.user {
 			return nil // a principal may always release its own persistent grants
 		}
 	case *SetRules:
@@ -183,7 +183,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 		if verb == 0 {
 			return nil
 		}
-	case *Cancel, *RevocationSeen, *EndSession:
+	case *Cancel, *AckRevocation, *EndSession:
 		return nil
 	default:
 		bug("command %T is not a request", c)

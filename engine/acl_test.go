@@ -43,7 +43,7 @@ func TestReviewOfPermissionsTakesSeveralEntries(t *testing.T) {
 		}
 	}
 	operators := authz.List{Rules: []authz.Rule{{Principal: "ops", Path: "/", Permissions: authz.Admin}}}
-	count(apply(&SetACL{Request: header(1), List: operators}))
+	count(apply(&SetACL{Request: header(1), ACL: operators}))
 	require.Less(t, ended, 100)
 	require.Positive(t, ended)
 	count(apply(&Release{Request: header(1), Owner: 1, Path: "/x", Token: held.Token}))
@@ -62,7 +62,7 @@ func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 	apply(&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "ops"})
 	require.IsType(t, &Done{}, apply(&SetACL{
 		Request: Request{Session: 1, Sequence: 1},
-		List:    authz.List{Revoked: []authz.Revoked{{Principal: "node/n2", Before: 7}}},
+		ACL:     authz.List{Revoked: []authz.Revoked{{Principal: "node/n2", IssuedBefore: 7}}},
 	}))
 }
 
@@ -70,14 +70,14 @@ func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 func (tr *trial) revokeCredentials(revoked ...authz.Revoked) {
 	tr.Helper()
 	_, version := tr.ACL()
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), Version: version, List: authz.List{Revoked: revoked}}))
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), Version: version, ACL: authz.List{Revoked: revoked}}))
 }
 
 func TestRevokingAPrincipalEndsItsQueuedRequests(t *testing.T) {
 	tr := newTrial(t, nil)
 	ann, bob := tr.open("ann"), tr.open("bob")
 	acquire := func(s SessionID, owner OwnerID, m Mode, and ...LockRequest) Result {
-		return tr.do(&Acquire{Request: tr.request(s), Owner: owner, Path: "/x", Mode: m, And: and, Wait: WaitForever})
+		return tr.do(&Acquire{Request: tr.request(s), Owner: owner, Path: "/x", Mode: m, AdditionalLocks: and, Wait: WaitForever})
 	}
 	acquire(bob, 1, Shared)
 	token := acquire(ann, 1, Shared).(*Granted).Grant.Token
@@ -92,7 +92,7 @@ func TestRevokingAPrincipalEndsItsQueuedRequests(t *testing.T) {
 	tr.revokeCredentials(authz.Revoked{Principal: "ann", Serial: "a1"})
 	require.EqualValues(t, 4, tr.UsageOf("ann").Waiters, "the requests may belong to another certificate")
 
-	byName := authz.Revoked{Principal: "an*", Before: 7}
+	byName := authz.Revoked{Principal: "an*", IssuedBefore: 7}
 	tr.revokeCredentials(byName)
 	require.Zero(t, tr.UsageOf("ann").Waiters)
 	require.EqualValues(t, 1, tr.UsageOf("ann").Grants, "the holder may still be running")
@@ -113,7 +113,7 @@ func TestRevokedWaitersAreNotGrantedBeforeTheirRemoval(t *testing.T) {
 	for owner := range OwnerID(100) {
 		enqueue(owner + 1)
 	}
-	tr.revokeCredentials(authz.Revoked{Principal: "ann", Before: 7})
+	tr.revokeCredentials(authz.Revoked{Principal: "ann", IssuedBefore: 7})
 	enqueue(101)
 
 	// Neither another ACL change nor a restart may interrupt the removal.

@@ -24,7 +24,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	}
 	w := &e.buffers.request
 	*w = waiter{
-		session: s.id, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
+		session: s.id, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.LockDelay,
 		persistent: c.Persistent, priority: c.Priority, requested: c.appendRequested(w.requested[:0]), places: w.places, source: c.Source,
 	}
 	for i := range w.requested {
@@ -41,7 +41,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		case len(w.requested) == 1:
 			return e.reenter(s, l, g, &w.requested[0])
 		default:
-			return e.reject(ReasonConversion)
+			return e.reject(ReasonConversionRequired)
 		}
 	}
 	if rejection := e.checkRules(s, w); rejection != nil {
@@ -79,7 +79,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 
 // appendRequested appends every requested lock to dst, in path order.
 func (c *Acquire) appendRequested(dst []LockRequest) []LockRequest {
-	return append(append(dst, LockRequest{c.Path, c.Mode, c.Permits, c.Of}), c.And...)
+	return append(append(dst, LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}), c.AdditionalLocks...)
 }
 
 // grantNow grants a request that did not have to wait.
@@ -102,7 +102,7 @@ func (e *Engine) grantedResponse(w *waiter, first Token) Result {
 		if i == 0 {
 			response.Grant = l.holder(g)
 		} else {
-			response.And = append(response.And, l.holder(g))
+			response.AdditionalGrants = append(response.AdditionalGrants, l.holder(g))
 		}
 	}
 	return response
@@ -124,8 +124,8 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	if g.terms().revocation != 0 {
 		return e.reject(ReasonRevoked)
 	}
-	if g.mode != want.Mode || g.terms().permits != want.Permits || l.of != want.Of {
-		return e.reject(ReasonConversion)
+	if g.mode != want.Mode || g.terms().permits != want.Permits || l.of != want.TotalPermits {
+		return e.reject(ReasonConversionRequired)
 	}
 	if g.count >= MaxCount {
 		return e.exhausted(limitCount)
@@ -134,7 +134,7 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	l = e.touchLock(l)
 	g = l.holders.change(e.generation, g.token, func(g *grant) { g.count++ })
 	s.grantsChanged = e.emit(Event{
-		Kind: EventReentered, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Count: g.count,
+		Kind: EventReentered, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, HoldCount: g.count,
 	})
 	return e.present(l, g)
 }
@@ -144,13 +144,13 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 func (e *Engine) checkRules(s *session, w *waiter) Result {
 	for i := range w.requested {
 		want := &w.requested[i]
-		if l, found := e.findLock(want.Path); found && l.requests() > 0 && l.of != want.Of {
+		if l, found := e.findLock(want.Path); found && l.requests() > 0 && l.of != want.TotalPermits {
 			testprobe.Reached(testprobe.EngineRejectedOtherPermits)
-			return e.reject(ReasonPermits)
+			return e.reject(ReasonPermitsMismatch)
 		}
-		if e.rulesOf(want.Path).Scheme == Ordered && s.holdsBehind(w.owner, want.Path) {
+		if e.rulesOf(want.Path).DeadlockScheme == Ordered && s.holdsBehind(w.owner, want.Path) {
 			testprobe.Reached(testprobe.EngineRejectedOutOfOrder)
-			return e.reject(ReasonOrder)
+			return e.reject(ReasonLockOrder)
 		}
 	}
 	return nil
@@ -168,7 +168,7 @@ func (e *Engine) keyOf(w *waiter, wait Waiting) queue.Key {
 // keyFor computes a queue key from the current rules and drain state.
 func (e *Engine) keyFor(w *waiter, a queue.Arrival) queue.Key {
 	r, policy := e.orderOf(w)
-	key := policy.Key(a, r.Step, r.Seed)
+	key := policy.Key(a, r.AgingStep, r.Seed)
 	key.Nested = e.nestedInDrain(w.session, w.owner) && e.affectedByDrain(w)
 	return key
 }
@@ -211,12 +211,12 @@ func (e *Engine) holderBlockers(w *waiter) (first *Grant) {
 // wait queues a blocked request and applies the namespace's deadlock scheme, which may reject it.
 // slot is the index of a blocked slot.
 func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
-	scheme := e.rulesOf(w.path()).Scheme
+	scheme := e.rulesOf(w.path()).DeadlockScheme
 	if scheme == WaitDie && e.blockedByOlder(w) {
 		testprobe.Reached(testprobe.EngineLetAnElderGoFirst)
 		s.keepAge(w.owner, w.age)
-		rejection := e.reject(ReasonDied)
-		rejection.Age = w.age
+		rejection := e.reject(ReasonWaitDie)
+		rejection.OwnerAge = w.age
 		return rejection
 	}
 	q := *w // w is a reused buffer
@@ -237,7 +237,7 @@ func (e *Engine) wait(s *session, w *waiter, slot int, wait Waiting) Result {
 		}
 	}
 	l, _ := e.findLock(q.path())
-	return &Queued{Waiter: q.id, Position: e.position(), Ahead: uint32(queue.Ahead(&l.line.waiters, q.key))}
+	return &Queued{Waiter: q.id, Position: e.position(), WaitersAhead: uint32(queue.Ahead(&l.line.waiters, q.key))}
 }
 
 // enqueue assigns a WaiterID to a request and adds it to the queues.
@@ -249,7 +249,7 @@ func (e *Engine) enqueue(s *session, w *waiter, slot int, wait Waiting) {
 	if wait != WaitForever {
 		w.deadline = logtime.Add(e.time, time.Duration(wait))
 	}
-	w.since = e.emitWait(s, w, Event{Kind: EventQueued, Until: w.deadline})
+	w.since = e.emitWait(s, w, Event{Kind: EventQueued, ExpiresAt: w.deadline})
 	e.queueAgain(s, w)
 	e.stick(w, slot)
 }
@@ -278,7 +278,7 @@ func (l *lock) enter(generation uint64, w *waiter, m Mode) {
 	queue.Enter(&l.line.waiters, generation, w.key, m, w)
 	if want := w.wanted(l.path); want != nil {
 		l.line.wanted++
-		l.of = want.Of
+		l.of = want.TotalPermits
 	}
 	l.line.ranks.enter(w, l.path, m)
 }

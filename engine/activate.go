@@ -20,8 +20,8 @@ type ActivateCluster struct {
 	Table routes.Table
 	// OldClusterStopped confirms that the previous cluster's nodes and lock holders have permanently stopped.
 	OldClusterStopped bool
-	// First confirms that no cluster in the federation has ever served requests. This cluster then owns all paths.
-	First bool
+	// NewFederation confirms that no cluster in the federation has ever served requests. This cluster then owns all paths.
+	NewFederation bool
 	// Token is set by the leader from its wall clock (see TokenAt), so it may differ between retries.
 	Token Token
 }
@@ -29,7 +29,7 @@ type ActivateCluster struct {
 func (*ActivateCluster) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
 func (c *ActivateCluster) check() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", c.First || len(c.Table.Routes) > 0))
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", c.NewFederation || len(c.Table.Routes) > 0))
 }
 
 // TokenAt returns the highest token that a cluster with a correct clock could have issued by time t.
@@ -47,31 +47,31 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 	switch {
 	case merged.Cluster != old.Cluster:
 		return e.rejectRoutes("this is cluster %s, not %s: check the address", old.Cluster, merged.Cluster)
-	case old.Confirmed:
+	case old.Active:
 		return &Done{Position: e.position()} // ignore the table, which may include a move that a restore rolled back
-	case c.First && (len(old.Routes) > 0 || len(old.Clusters) > 1):
+	case c.NewFederation && (len(old.Routes) > 0 || len(old.Clusters) > 1):
 		return e.rejectRoutes("cluster %s is not the first cluster in federation %s: omit --first", old.Cluster, old.Federation)
 	case c.OldClusterStopped:
 		// The old cluster may have kept issuing tokens after this cluster was created or restored.
-		merged.Counter = max(merged.Counter, uint64(c.Token))
-	case c.First && e.epoch > 1, len(old.Routes) > 0, len(merged.Routes.OwnedBy(old.Cluster)) > 0:
+		merged.LastToken = max(merged.LastToken, uint64(c.Token))
+	case c.NewFederation && e.epoch > 1, len(old.Routes) > 0, len(merged.Routes.OwnedBy(old.Cluster)) > 0:
 		return e.rejectRoutes("cluster %s replaces an earlier cluster: after the old nodes and lock holders have stopped, "+
 			"run `lockstep routes activate` with --old-cluster-stopped", old.Cluster)
-	case c.First:
+	case c.NewFederation:
 		return e.ownEverything(s, *old)
 	case e.hasData():
 		return e.rejectRoutes("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added", old.Cluster)
 	}
-	if c.First {
+	if c.NewFederation {
 		merged.Routes = routes.AllTo(old.Cluster)
 	}
 	return e.mergeRoutes(s, &merged)
 }
 
-// ownEverything routes all paths to this cluster. It leaves Route.Number at 0, because increasing it
+// ownEverything routes all paths to this cluster. It leaves Route.Version at 0, because increasing it
 // would fence out the current holders.
 func (e *Engine) ownEverything(s *session, table routes.Table) Result {
-	table.Confirmed = true
+	table.Active = true
 	table.Routes = routes.AllTo(table.Cluster)
 	return e.putTable(s, everything, table)
 }

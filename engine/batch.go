@@ -66,44 +66,44 @@ func DecodeBatch(data []byte) (Batch, error) {
 func (x codec) command(c Command) codec {
 	if r := c.header(); r != nil {
 		x = x.session(&r.Session).uint(&r.Sequence).uint(&r.AckedThrough)
-		x = x.uint(&r.SeenThrough.Index).uint32(&r.SeenThrough.N)
+		x = x.uint(&r.EventsSeenThrough.Index).uint32(&r.EventsSeenThrough.Ordinal)
 	}
 	return x.body(c)
 }
 
 func (x codec) openSession(c *OpenSession) codec {
 	x = x.hash(&c.SecretHash).duration(&c.TTL).duration(&c.Grace).string(&c.Principal)
-	return x.string(&c.Label).string(&c.Host).string(&c.ClientKind).outers(&c.Outers)
+	return x.string(&c.Label).string(&c.Host).string(&c.ClientKind).outers(&c.EnclosingOwners)
 }
 
 func (x codec) acquire(c *Acquire) codec {
-	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.Delay)
+	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.LockDelay)
 	special := c.special()
 	x = x.flagAndSource(&special, &c.Source)
 	if !special {
 		return x // the common case
 	}
-	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.Of).uint32(&c.Priority).requested(&c.And)
+	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.TotalPermits).uint32(&c.Priority).requested(&c.AdditionalLocks)
 	return x.must(c.special())
 }
 
 func (x codec) acquireLease(c *AcquireLease) codec {
 	x = x.hash(&c.SecretHash).string(&c.Principal).string(&c.Label).string(&c.Host).string(&c.ClientKind)
 	x = x.string(&c.Path).byte((*byte)(&c.Mode))
-	x = x.uint32(&c.Permits).uint32(&c.Of).requested(&c.And).int((*int64)(&c.Wait)).uint32(&c.Priority)
-	return x.duration(&c.Hold).duration(&c.Delay).string(&c.Data).flagAndSource(&c.Checked, &c.Source).version(&c.Version)
+	x = x.uint32(&c.Permits).uint32(&c.TotalPermits).requested(&c.AdditionalLocks).int((*int64)(&c.Wait)).uint32(&c.Priority)
+	return x.duration(&c.Hold).duration(&c.LockDelay).string(&c.Data).flagAndSource(&c.CheckVersion, &c.Source).version(&c.IfVersion)
 }
 
 // special reports whether the request sets any rarely used fields.
 func (c *Acquire) special() bool {
-	return c.Permits != 0 || c.Of != 0 || len(c.And) != 0 || c.Priority != 0 || c.Persistent
+	return c.Permits != 0 || c.TotalPermits != 0 || len(c.AdditionalLocks) != 0 || c.Priority != 0 || c.Persistent
 }
 
 func (x codec) requested(requested *[]LockRequest) codec {
 	x = elements(x, requested, minWantBytes)
 	for i := range *requested {
 		w := &(*requested)[i]
-		x = x.string(&w.Path).byte((*byte)(&w.Mode)).uint32(&w.Permits).uint32(&w.Of)
+		x = x.string(&w.Path).byte((*byte)(&w.Mode)).uint32(&w.Permits).uint32(&w.TotalPermits)
 	}
 	return x
 }
@@ -112,7 +112,7 @@ func (x codec) requested(requested *[]LockRequest) codec {
 func (x codec) revoke(c *Revoke) codec {
 	const now, forMove = 1, 2
 	var flags byte
-	if c.Now {
+	if c.Immediate {
 		flags |= now
 	}
 	if c.ForMove {
@@ -120,7 +120,7 @@ func (x codec) revoke(c *Revoke) codec {
 	}
 	x = x.string(&c.Path).token(&c.Token).byte(&flags)
 	if !x.writes() {
-		c.Now, c.ForMove = flags&now != 0, flags&forMove != 0
+		c.Immediate, c.ForMove = flags&now != 0, flags&forMove != 0
 	}
 	return x.must(flags <= now|forMove).string(&c.Reason)
 }

@@ -18,69 +18,72 @@ import (
 
 // everyCommand returns one command of each kind, with every field set.
 func everyCommand() []Command {
-	r := Request{Session: 1 << 40, Sequence: 300, AckedThrough: 200, SeenThrough: Position{Index: 1 << 33, N: 129}}
+	r := Request{Session: 1 << 40, Sequence: 300, AckedThrough: 200, EventsSeenThrough: Position{Index: 1 << 33, Ordinal: 129}}
 	return []Command{
 		&BecomeLeader{Node: "n1", Term: 3},
 		&Tick{Term: 3},
 		&OpenSession{SecretHash: [32]byte{1, 2, 31: 9}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p", Label: "ü"},
-		&OpenSession{SecretHash: [32]byte{3}, TTL: MaxTTL, Grace: time.Hour, Principal: "p", Outers: []Outer{
+		&OpenSession{SecretHash: [32]byte{3}, TTL: MaxTTL, Grace: time.Hour, Principal: "p", EnclosingOwners: []EnclosingOwner{
 			{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9},
 		}},
 		&EndSession{r},
 		&Unresponsive{Term: 3, Session: 4, Observed: time.Second},
 		&Alive{Term: 3, Session: 4},
 		&ExpireSession{Term: 3, Session: 4},
-		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, Delay: time.Minute},
+		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, LockDelay: time.Minute},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Wait: Waiting(time.Minute)},
 		&Acquire{
-			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, Of: 1 << 20, Priority: 7,
-			And: []LockRequest{{Path: "/a/c", Mode: Shared}, {Path: "/d", Mode: mode.Permit, Permits: 1, Of: 3}},
+			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, TotalPermits: 1 << 20, Priority: 7,
+			AdditionalLocks: []LockRequest{{Path: "/a/c", Mode: Shared}, {Path: "/d", Mode: mode.Permit, Permits: 1, TotalPermits: 3}},
 		},
-		&SetRules{Request: r, Path: "/a", Hierarchy: Off, Policy: Hybrid, Scheme: WaitDie, Step: time.Minute, Seed: 1 << 60},
+		&SetRules{Request: r, Path: "/a", Hierarchy: Off, Policy: Hybrid, DeadlockScheme: WaitDie, AgingStep: time.Minute, Seed: 1 << 60},
 		&Release{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50},
-		&Cancel{Request: r, Target: 299},
+		&Cancel{Request: r, TargetSequence: 299},
 		&Convert{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Mode: SharedIntentExclusive, Wait: Waiting(time.Minute)},
-		&SetValue{Request: r, Path: "/a/b", Token: 1 << 50, Data: "\x00\xffv", Checked: true, Version: 1 << 49, Ephemeral: true},
+		&SetValue{Request: r, Path: "/a/b", Token: 1 << 50, Data: "\x00\xffv", CheckVersion: true, IfVersion: 1 << 49, Ephemeral: true},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Persistent: true},
-		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Now: true},
+		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Immediate: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 7, Reason: "the deployment is stuck"},
-		&RevocationSeen{Request: r, Number: 1 << 50},
-		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: authz.List{
+		&AckRevocation{Request: r, RevocationNumber: 1 << 50},
+		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, ACL: authz.List{
 			Rules:   []authz.Rule{{Principal: "o*", Path: "/", Permissions: authz.Admin}},
 			Quotas:  []authz.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
-			Revoked: []authz.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
+			Revoked: []authz.Revoked{{Principal: "p", IssuedBefore: 1 << 32}, {Principal: "q", Serial: "1f"}},
 		}},
 		&AcquireLease{
 			SecretHash: [32]byte{4}, Principal: "p", Label: "l", Host: "h", ClientKind: "k",
-			Path: "/b", Mode: Exclusive, And: []LockRequest{{Path: "/a", Mode: Shared}},
-			Wait: WaitForever, Priority: 7, Hold: time.Minute, Delay: 1, Data: "v", Checked: true, Version: 9,
+			Path: "/b", Mode: Exclusive, AdditionalLocks: []LockRequest{{Path: "/a", Mode: Shared}},
+			Wait: WaitForever, Priority: 7, Hold: time.Minute, LockDelay: 1, Data: "v", CheckVersion: true, IfVersion: 9,
 		},
-		&AcquireLease{SecretHash: [32]byte{5}, Path: "/p", Mode: mode.Permit, Permits: 2, Of: 3},
+		&AcquireLease{SecretHash: [32]byte{5}, Path: "/p", Mode: mode.Permit, Permits: 2, TotalPermits: 3},
 		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63, Adopter: 7},
 		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
 		&RaiseClusterVersion{Term: 3, Version: 1},
-		&SetACL{Request: r, List: authz.List{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
+		&SetACL{Request: r, ACL: authz.List{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
 		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Host: "h", IsRetry: true, Keys: []KeyChange{
-			{Path: "/a", Token: 3, Until: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true}, {Path: "/b", Blocked: true},
+			{Path: "/a", ExpectedToken: 3, ExpectedExpiry: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true},
+			{Path: "/b", ExpectedBlocked: true},
 		}},
 		&RequireRoutes{Federation: "f", Cluster: "a"},
 		&InitRoutes{Request: r, Federation: "f", Cluster: "a"},
 		&SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{
-			{Name: "a", Epoch: 2, Stage: 3, Addresses: []string{"h"}, Revision: 4},
+			{Name: "a", Epoch: 2, StateChanges: 3, Addresses: []string{"h"}, AddressRevision: 4},
 		}},
 		&SetRoutes{Request: r, Table: routes.Table{
-			Federation: "f", Cluster: "a", Counter: 9, Clusters: routes.Clusters{{Name: "a"}},
-			Routes: routes.Routes{{Range: rangeOf("/"), Cluster: "a", Number: 5}},
+			Federation: "f", Cluster: "a", LastToken: 9, Clusters: routes.Clusters{{Name: "a"}},
+			Routes: routes.Routes{{Range: rangeOf("/"), Cluster: "a", Version: 5}},
 		}},
-		&ActivateCluster{Request: r, OldClusterStopped: true, First: true, Token: 7, Table: routes.Table{
+		&ActivateCluster{Request: r, OldClusterStopped: true, NewFederation: true, Token: 7, Table: routes.Table{
 			Federation: "f", Cluster: "a", Clusters: routes.Clusters{{Name: "a", FormerAddresses: []string{"h"}}},
 		}},
-		&Spread{Request: r, Path: "/a"},
-		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1, Writable: true},
-		&TransferRange{Request: r, Number: 5, Digest: 6},
-		&AcceptRange{Request: r, Range: rangeOf("/a"), Number: 5, Digest: 6, Recopies: 7, AllowLoss: true},
-		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}}},
+		&SpreadNamespace{Request: r, Path: "/a"},
+		&Drain{Request: r, Range: rangeOf("/a@16+8"), TargetCluster: "b", DrainNumber: 5, Timeout: 1, Writable: true},
+		&TransferRange{Request: r, DrainNumber: 5, Digest: 6},
+		&AcceptRange{Request: r, Range: rangeOf("/a"), RouteVersion: 5, Digest: 6, CopyRequests: 7, AllowLoss: true},
+		&CopyValues{
+			Request: r, Range: rangeOf("/a"), FencingNumber: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}},
+		},
 		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Peek: true, Limits: []RateLimit{
 			{Path: "/a", Key: "k", Rate: 2, Period: time.Second, Burst: 4, Cost: 3},
 		}},
@@ -214,7 +217,7 @@ func FuzzPoison(f *testing.F) {
 		&BecomeLeader{Node: "n", Term: 1},
 		&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second},
 		&OpenSession{SecretHash: [32]byte{2}, TTL: 3 * time.Second, Grace: time.Second},
-		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Delay: time.Second},
+		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive, LockDelay: time.Second},
 		&Acquire{Request: Request{Session: 2, Sequence: 1}, Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever},
 		&Acquire{Request: Request{Session: 2, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared, Hold: time.Second},
 	}
@@ -229,7 +232,7 @@ func FuzzPoison(f *testing.F) {
 		&Release{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
 		&ExpireSession{Term: 1, Session: 2},
 		&EndSession{Request{Session: 1, Sequence: 3}},
-		&Cancel{Request: Request{Session: 2, Sequence: 3}, Target: 1},
+		&Cancel{Request: Request{Session: 2, Sequence: 3}, TargetSequence: 1},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
 		&Acquire{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared},
@@ -240,16 +243,16 @@ func FuzzPoison(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
 		&SetValue{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1, Data: "v", Ephemeral: true},
 		&SetValue{Request: Request{Session: 1, Sequence: 2}, Path: "/c", Data: "v"},
-		&SetValue{Request: Request{Session: 1, Sequence: 3}, Path: "/c", Checked: true, Version: 4},
+		&SetValue{Request: Request{Session: 1, Sequence: 3}, Path: "/c", CheckVersion: true, IfVersion: 4},
 		&Release{Request: Request{Session: 1, Sequence: 4}, Owner: 1, Path: "/a", Token: 1},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
 		&Acquire{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/c", Mode: Exclusive, Persistent: true},
 		&Revoke{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1},
-		&RevocationSeen{Request: Request{Session: 1, Sequence: 3}, Number: 1},
+		&AckRevocation{Request: Request{Session: 1, Sequence: 3}, RevocationNumber: 1},
 		&ExpireSession{Term: 1, Session: 1},
 		&Revoke{Request: Request{Session: 2, Sequence: 4}, Path: "/c", Token: 3},
-		&Revoke{Request: Request{Session: 2, Sequence: 5}, Path: "/b", Token: 2, Now: true},
+		&Revoke{Request: Request{Session: 2, Sequence: 5}, Path: "/b", Token: 2, Immediate: true},
 	}}), uint16(1))
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		batch, err := DecodeBatch(data)

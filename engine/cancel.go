@@ -7,26 +7,26 @@ import (
 
 // cancel cancels a request, which may be waiting, already complete or not yet received.
 func (e *Engine) cancel(s *session, c *Cancel) Result {
-	if w, waits := cow.Get(&s.own.asked, c.Target); waits {
+	if w, waits := cow.Get(&s.own.asked, c.TargetSequence); waits {
 		e.endWait(w, EndCancelled)
 		return &Cancelled{Outcome: Withdrawn, Position: e.position()}
 	}
 	for _, o := range s.endedWaits {
-		if o.Sequence == c.Target {
+		if o.Sequence == c.TargetSequence {
 			return e.tooLate(s, o.Token, o.Token+MaxLocksAtOnce-1, o.Waiter)
 		}
 	}
-	if c.Target <= s.ackedThrough {
+	if c.TargetSequence <= s.ackedThrough {
 		return e.reject(ReasonSequenceAcknowledged)
 	}
-	if i, found := s.findReply(c.Target); found {
+	if i, found := s.findReply(c.TargetSequence); found {
 		return e.cancelAnswered(s, s.replies[i].result)
 	}
-	if c.Target > s.ackedThrough+ReplyWindow {
-		return e.reject(ReasonSequenceWindow)
+	if c.TargetSequence > s.ackedThrough+ReplyWindow {
+		return e.reject(ReasonSequenceTooHigh)
 	}
 	testprobe.Reached(testprobe.EngineCancelledBeforeItCame)
-	e.keep(s, c.Target, anyRequest, e.reject(ReasonCancelled))
+	e.keep(s, c.TargetSequence, anyRequest, e.reject(ReasonCancelled))
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
 
@@ -34,7 +34,7 @@ func (e *Engine) cancel(s *session, c *Cancel) Result {
 func (e *Engine) cancelAnswered(s *session, response Result) Result {
 	switch response := response.(type) {
 	case *Granted:
-		return e.tooLate(s, response.Grant.Token, response.Grant.Token+Token(len(response.And)), response.Grant.Waiter)
+		return e.tooLate(s, response.Grant.Token, response.Grant.Token+Token(len(response.AdditionalGrants)), response.Grant.Waiter)
 	case *Rejected:
 		if response.Reason == ReasonCancelled {
 			return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
@@ -59,16 +59,16 @@ func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 		switch grant := l.holder(g); {
 		case grant.Waiter != of: // belongs to another request, or was converted
 		case response.Outcome == WasGranted:
-			response.And = append(response.And, grant)
+			response.AdditionalGrants = append(response.AdditionalGrants, grant)
 		default:
 			testprobe.Reached(testprobe.EngineCancelledTooLate)
 			response.Outcome, response.Grant = WasGranted, grant
-			if grant.Until != 0 {
-				response.HoldRemaining = max(0, grant.Until.Sub(e.time))
+			if grant.ExpiresAt != 0 {
+				response.HoldRemaining = max(0, grant.ExpiresAt.Sub(e.time))
 			}
 		}
 	}
-	if len(response.And) > 0 {
+	if len(response.AdditionalGrants) > 0 {
 		testprobe.Reached(testprobe.EngineCancelledSeveralTooLate)
 	}
 	return response

@@ -33,7 +33,7 @@ func (v *CapacityView) Measure(r capacity.Report) {
 	sessions := cow.Len(&v.sessions) - v.leases
 	v.measureBudget(r, capacity.Sessions, sessions, uint64(v.limits.Sessions), func(u *user) int { return int(u.Sessions) })
 	v.measureBudget(r, capacity.Locks, cow.Len(&v.locks), uint64(v.limits.Locks), func(u *user) int { return u.share })
-	v.measureBudget(r, capacity.MemoryBytes, v.memory, v.limits.Memory(), func(u *user) int { return u.Memory })
+	v.measureBudget(r, capacity.MemoryBytes, v.memory, v.limits.Memory(), func(u *user) int { return u.MemoryBytes })
 	v.measureBudget(r, capacity.ValueBytes, int(v.valueBytes), uint64(v.limits.ValueBytes), func(u *user) int { return u.ValueBytes })
 	v.measureBudget(r, capacity.Policies, cow.Len(&v.rules), MaxRules, func(u *user) int { return int(u.Rules) })
 	limiters, runs := v.recordTotals()
@@ -72,7 +72,7 @@ func (v *CapacityView) measurePrincipals(r capacity.Report) {
 		}
 		observe(capacity.WaitingLeases, u.unclaimed, v.limits.WaitingLeases())
 		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
-		observe(capacity.LockQuota, u.Grants+u.Wanted+u.Leftovers, u.quota.Locks)
+		observe(capacity.LockQuota, u.Grants+u.Wanted+u.OrphanedLocks, u.quota.Locks)
 		observe(capacity.WaiterQuota, u.Waiters, u.quota.Waiters)
 		observe(capacity.LimiterQuota, u.Limiters, keyedShare(u.quota.Limiters))
 		observe(capacity.RunQuota, u.Runs, u.quota.Runs)

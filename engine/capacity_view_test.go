@@ -85,7 +85,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 			if !c.quota.Empty() {
 				list.Quotas = []authz.Quota{c.quota}
 			}
-			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: list}))
 			s := tr.open("a")
 			token := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: "/a/held", Mode: Exclusive}).(*Granted).Grant.Token
 			assert.Less(t, tr.usage(limit).Percent(), 20.0)

@@ -41,8 +41,8 @@ func (c *Revoke) check() error {
 	return cmp.Or(c.checkHeader(), checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
 }
 
-func (c *RevocationSeen) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("revocation number", c.Number > 0))
+func (c *AckRevocation) check() error {
+	return cmp.Or(c.checkHeader(), checkSome("revocation number", c.RevocationNumber > 0))
 }
 
 func (c *RaiseClusterVersion) check() error {
@@ -100,8 +100,8 @@ func (r *Request) checkHeader() error {
 }
 
 func (c *OpenSession) check() error {
-	if len(c.Outers) > MaxOuters {
-		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.Outers), MaxOuters)
+	if len(c.EnclosingOwners) > MaxOuters {
+		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.EnclosingOwners), MaxOuters)
 	}
 	return cmp.Or(
 		checkTTL(c.TTL, c.Grace),
@@ -127,8 +127,8 @@ func (c *Acquire) check() error {
 	switch {
 	case c.Owner == 0:
 		return errors.New("no owner was specified")
-	case len(c.And) >= MaxLocksAtOnce:
-		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.And)+1, MaxLocksAtOnce)
+	case len(c.AdditionalLocks) >= MaxLocksAtOnce:
+		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.AdditionalLocks)+1, MaxLocksAtOnce)
 	case c.Priority > MaxPriority:
 		return fmt.Errorf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
 	}
@@ -140,19 +140,19 @@ func (c *Acquire) check() error {
 			return err
 		}
 	}
-	if err := checkSpan("delay", c.Delay, 0, MaxDelay); err != nil {
+	if err := checkSpan("delay", c.LockDelay, 0, MaxDelay); err != nil {
 		return err
 	}
 	return c.checkHeader()
 }
 
 func (c *Acquire) checkLocks() error {
-	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.Of}).check(); err != nil || len(c.And) == 0 {
+	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}).check(); err != nil || len(c.AdditionalLocks) == 0 {
 		return err
 	}
 	before := LockRequest{Path: c.Path, Mode: c.Mode}
-	for i := range c.And {
-		w := &c.And[i]
+	for i := range c.AdditionalLocks {
+		w := &c.AdditionalLocks[i]
 		switch err := w.check(); {
 		case err != nil:
 			return err
@@ -170,10 +170,10 @@ func (w *LockRequest) check() error {
 	switch {
 	case !w.Mode.Valid():
 		return fmt.Errorf("unknown mode %d", uint8(w.Mode))
-	case w.Mode != mode.Permit && (w.Permits != 0 || w.Of != 0):
+	case w.Mode != mode.Permit && (w.Permits != 0 || w.TotalPermits != 0):
 		return errors.New("permits cannot be combined with a lock mode: omit the mode to use a semaphore")
-	case w.Mode == mode.Permit && (w.Permits == 0 || w.Permits > w.Of || w.Of > MaxPermits):
-		return fmt.Errorf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", w.Permits, w.Of, MaxPermits)
+	case w.Mode == mode.Permit && (w.Permits == 0 || w.Permits > w.TotalPermits || w.TotalPermits > MaxPermits):
+		return fmt.Errorf("invalid permits %d/%d: must be between 1 and the semaphore size (at most %d)", w.Permits, w.TotalPermits, MaxPermits)
 	default:
 		return checkPath(w.Path)
 	}
@@ -187,13 +187,13 @@ func (c *SetRules) check() error {
 		return errors.New("cannot remove and set rules in the same request: send two separate requests")
 	case c.Policy != 0 && !c.Policy.Valid():
 		return fmt.Errorf("unknown policy %d", uint8(c.Policy))
-	case c.Scheme != 0 && !c.Scheme.Valid():
-		return fmt.Errorf("unknown deadlock scheme %d", uint8(c.Scheme))
-	case c.Hierarchy == 0 && c.Policy == 0 && c.Scheme == 0 && c.Step == 0 && c.Seed == 0:
+	case c.DeadlockScheme != 0 && !c.DeadlockScheme.Valid():
+		return fmt.Errorf("unknown deadlock scheme %d", uint8(c.DeadlockScheme))
+	case c.Hierarchy == 0 && c.Policy == 0 && c.DeadlockScheme == 0 && c.AgingStep == 0 && c.Seed == 0:
 		return errors.New("no rule was specified: set at least one")
 	}
-	if c.Step != 0 {
-		if err := checkSpan("waiting step", c.Step, MinStep, MaxStep); err != nil {
+	if c.AgingStep != 0 {
+		if err := checkSpan("waiting step", c.AgingStep, MinStep, MaxStep); err != nil {
 			return err
 		}
 	}
@@ -226,9 +226,9 @@ func (c *Cancel) check() error {
 	switch err := c.checkHeader(); {
 	case err != nil:
 		return err
-	case c.Target == 0 || c.Target > MaxSequence:
-		return fmt.Errorf("invalid target sequence number %d: must be between 1 and %d", c.Target, uint64(MaxSequence))
-	case c.Target == c.Sequence:
+	case c.TargetSequence == 0 || c.TargetSequence > MaxSequence:
+		return fmt.Errorf("invalid target sequence number %d: must be between 1 and %d", c.TargetSequence, uint64(MaxSequence))
+	case c.TargetSequence == c.Sequence:
 		return errors.New("a request cannot cancel itself")
 	default:
 		return nil

@@ -175,7 +175,7 @@ func (x codec) hash(v *[32]byte) codec {
 
 func (x codec) version(v *Version) codec { return x.uint((*uint64)(v)) }
 
-func (x codec) position(v *Position) codec { return x.uint(&v.Index).uint32(&v.N) }
+func (x codec) position(v *Position) codec { return x.uint(&v.Index).uint32(&v.Ordinal) }
 
 // elements encodes the length of a list. The caller encodes the elements.
 func elements[T any](x codec, list *[]T, size int) codec {

@@ -51,7 +51,7 @@ func (x codec) header(st *state, n *recordCounts) codec {
 	x = elements(x.allRules(st), &st.deadlocks, minDeadlockBytes)
 	for i := range st.deadlocks {
 		s := &st.deadlocks[i]
-		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.Length).links(&s.Links)
+		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.CycleLength).links(&s.Links)
 		if len(s.Labels) != len(s.Links) { // only while decoding
 			s.Labels = make([]string, len(s.Links))
 		}
@@ -86,12 +86,12 @@ func (x codec) allRules(st *state) codec {
 }
 
 func (x codec) rules(r *rules) codec {
-	x = x.string(&r.path).bool(&r.Hierarchy).byte((*byte)(&r.Policy)).byte((*byte)(&r.Scheme))
-	x = x.span(&r.Step, MaxStep).uint(&r.Seed).position(&r.since)
+	x = x.string(&r.path).bool(&r.Hierarchy).byte((*byte)(&r.Policy)).byte((*byte)(&r.DeadlockScheme))
+	x = x.span(&r.AgingStep, MaxStep).uint(&r.Seed).position(&r.since)
 	if x.writes() {
 		return x
 	}
-	return x.must(r.path == everything || lockpath.Validate(r.path) == nil).must(r.Policy.Valid() && r.Scheme.Valid())
+	return x.must(r.path == everything || lockpath.Validate(r.path) == nil).must(r.Policy.Valid() && r.DeadlockScheme.Valid())
 }
 
 // accessList encodes an access control list.
@@ -111,7 +111,7 @@ func (x codec) accessList(l *authz.List) codec {
 	x = elements(x, &l.Revoked, minRevokedBytes)
 	for i := range l.Revoked {
 		r := &l.Revoked[i]
-		x = x.string(&r.Principal).string(&r.Serial).int(&r.Before).string(&r.Password)
+		x = x.string(&r.Principal).string(&r.Serial).int(&r.IssuedBefore).string(&r.Password)
 	}
 	return x
 }
@@ -199,7 +199,7 @@ func (x codec) outcomes(s *session) codec {
 	x = elements(x, &s.endedWaits, minOutcomeBytes)
 	for i := range s.endedWaits {
 		o := &s.endedWaits[i]
-		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.Age)
+		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.OwnerAge)
 	}
 	return x
 }
@@ -213,13 +213,13 @@ func (x codec) ages(s *session) codec {
 	outers := s.outers()
 	x = x.outers(&outers)
 	if !x.writes() && len(outers) > 0 {
-		s.within = new([]Outer)
+		s.within = new([]EnclosingOwner)
 		*s.within = outers
 	}
 	return x
 }
 
-func (x codec) outers(outers *[]Outer) codec {
+func (x codec) outers(outers *[]EnclosingOwner) codec {
 	x = elements(x, outers, minOuterBytes)
 	for i := range *outers {
 		x = x.session(&(*outers)[i].Session).owner(&(*outers)[i].Owner)
@@ -316,7 +316,7 @@ func (x codec) anyValue(v **Value) codec {
 	if !x.writes() {
 		*v = &Value{Data: data}
 	}
-	return x.version(&(*v).Version).token(&(*v).Grant)
+	return x.version(&(*v).Version).token(&(*v).GrantToken)
 }
 
 func (x codec) lockDelays(l *lock) codec {
@@ -358,7 +358,7 @@ func (x codec) anyLockDelays(l *lock) codec {
 }
 
 func (x codec) lockDelay(c *lockDelay) codec {
-	return x.mode(&c.Mode).uint32(&c.Permits).token(&c.Token).logTime(&c.Until).position(&c.since)
+	return x.mode(&c.Mode).uint32(&c.Permits).token(&c.Token).logTime(&c.ExpiresAt).position(&c.since)
 }
 
 // waiterRecord encodes a queued request. The places and sum fields are omitted because Restore recomputes them.

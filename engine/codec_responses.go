@@ -23,16 +23,16 @@ func (x codec) respond(result *Result) codec {
 }
 
 func (x codec) granted(a *Granted) codec {
-	return x.grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+	return x.grants(&a.Grant, &a.AdditionalGrants).span(&a.HoldRemaining, MaxHold).position(&a.Position)
 }
 
 func (x codec) cancelled(a *Cancelled) codec {
-	return x.byte((*byte)(&a.Outcome)).grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+	return x.byte((*byte)(&a.Outcome)).grants(&a.Grant, &a.AdditionalGrants).span(&a.HoldRemaining, MaxHold).position(&a.Position)
 }
 
 func (x codec) rejected(a *Rejected) codec {
 	x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).cause(&a.Cause).span(&a.RetryAfter, time.Duration(MaxLogTime))
-	x = x.uint(&a.Age).links(&a.Links).position(&a.Position)
+	x = x.uint(&a.OwnerAge).links(&a.Links).position(&a.Position)
 	if a.Reason.hasCustomDetail() {
 		return x.string(&a.Detail)
 	}
@@ -44,7 +44,7 @@ func (x codec) rejected(a *Rejected) codec {
 
 func (x codec) cause(c *Cause) codec {
 	x = x.string(&c.Limit).uint32(&c.Quota).byte((*byte)(&c.Permission)).string(&c.Path)
-	return x.byte((*byte)(&c.EndReason)).string(&c.Cluster).bool(&c.Unconfirmed)
+	return x.byte((*byte)(&c.EndReason)).string(&c.Cluster).bool(&c.Inactive)
 }
 
 const minGrantBytes = 13
@@ -64,12 +64,12 @@ func (x codec) grant(g *Grant) codec {
 	if g.Path == "" {
 		return x
 	}
-	more := g.First != 0 || g.Permits != 0 || g.Revocation != 0 || g.Persistent
+	more := g.FirstToken != 0 || g.Permits != 0 || g.RevocationNumber != 0 || g.Persistent
 	x = x.session(&g.Session).owner(&g.Owner).markedMode(&g.Mode, &more)
-	x = x.token(&g.Token).token(&g.Floor).uint32(&g.Count)
-	x = x.position(&g.Since).logTime(&g.SinceTime).waiter(&g.Waiter).logTime(&g.Until)
+	x = x.token(&g.Token).token(&g.Floor).uint32(&g.HoldCount)
+	x = x.position(&g.GrantedPosition).logTime(&g.GrantedAt).waiter(&g.Waiter).logTime(&g.ExpiresAt)
 	if more {
-		x = x.extras(&g.First, &g.Permits, &g.Revocation, &g.Persistent, &g.Source)
+		x = x.extras(&g.FirstToken, &g.Permits, &g.RevocationNumber, &g.Persistent, &g.Source)
 		x = x.must(g.Source == nil)
 	}
 	return x

@@ -11,14 +11,15 @@ const (
 )
 
 func (x codec) pathRange(r *routes.Range) codec {
-	return x.string(&r.Prefix).uint32(&r.First).uint32(&r.Slots)
+	return x.string(&r.Prefix).uint32(&r.FirstSlot).uint32(&r.SlotCount)
 }
 
 func (x codec) clusters(all *routes.Clusters) codec {
 	x = elements(x, (*[]routes.Cluster)(all), minClusterBytes)
 	for i := range *all {
 		c := &(*all)[i]
-		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.Stage).uint32(&c.Revision).addresses(&c.Addresses).addresses(&c.FormerAddresses)
+		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.StateChanges).uint32(&c.AddressRevision).
+			addresses(&c.Addresses).addresses(&c.FormerAddresses)
 	}
 	return x
 }
@@ -32,11 +33,11 @@ func (x codec) addresses(all *[]string) codec {
 }
 
 func (x codec) table(t *routes.Table) codec {
-	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Confirmed).uint(&t.Counter).clusters(&t.Clusters)
+	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Active).uint(&t.LastToken).clusters(&t.Clusters)
 	x = elements(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
 	for i := range t.Routes {
 		r := &t.Routes[i]
-		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Number).string(&r.Source).uint(&r.Digest).uint(&r.Arrival)
+		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Version).string(&r.SourceCluster).uint(&r.Digest).uint(&r.AcceptedVersion)
 	}
 	return x
 }
@@ -65,7 +66,7 @@ func (x codec) federation(st *state) codec {
 	if f == nil {
 		return x
 	}
-	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.To).token(&f.drain.Number).logTime(&f.drain.Until)
+	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.TargetCluster).token(&f.drain.DrainNumber).logTime(&f.drain.ExpiresAt)
 	x = x.bool(&f.drain.Writable)
 	x = elements(x.uint(&f.recopies), &f.copies, minCopyMarkBytes)
 	for i := range f.copies {

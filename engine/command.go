@@ -36,8 +36,8 @@ type Request struct {
 	Sequence uint64
 	// AckedThrough acknowledges all responses up to and including this sequence number.
 	AckedThrough uint64
-	// SeenThrough is the position up to which the client has processed the session's events.
-	SeenThrough Position
+	// EventsSeenThrough is the position up to which the client has processed the session's events.
+	EventsSeenThrough Position
 }
 
 // RequestOf returns the Request of a command, or nil if the command has none.
@@ -83,9 +83,9 @@ type OpenSession struct {
 	Label      string
 	Host       string
 	ClientKind string
-	// Outers lists the owners that the session is nested in. Entries for unknown sessions or other
+	// EnclosingOwners lists the owners that the session is nested in. Entries for unknown sessions or other
 	// principals are ignored.
-	Outers []Outer
+	EnclosingOwners []EnclosingOwner
 }
 
 // EndSession releases all grants and ends the session.
@@ -128,18 +128,18 @@ type Acquire struct {
 	Path  string
 	Mode  Mode
 	// Permits is the number of permits requested, and Of is the semaphore size. Both are set only in Permit mode.
-	Permits uint32
-	Of      uint32
-	// And lists additional locks. Their paths must be unique, in ascending order, and sort after Path.
-	And  []LockRequest
-	Wait Waiting
+	Permits      uint32
+	TotalPermits uint32
+	// AdditionalLocks lists additional locks. Their paths must be unique, in ascending order, and sort after Path.
+	AdditionalLocks []LockRequest
+	Wait            Waiting
 	// Priority ranges from 0 to MaxPriority. It is used by the Priority and Hybrid policies.
 	Priority uint32
 	// Hold is the hold limit, measured from when the lock is granted, or 0 for no limit. Reentrant
 	// acquisitions do not extend it.
 	Hold time.Duration
-	// Delay is how long the lock remains unavailable if the grant expires or is broken.
-	Delay time.Duration
+	// LockDelay is how long the lock remains unavailable if the grant expires or is broken.
+	LockDelay time.Duration
 	// Persistent keeps the lock held after the session ends. See persistent.go.
 	Persistent bool
 	// Source optionally identifies the caller's job or trace. Reentrant acquisitions keep the original source.
@@ -163,7 +163,7 @@ func (c *Release) lock() (string, authz.Permissions) { return c.Path, 0 }
 //lockstep:command 12
 type Cancel struct {
 	Request
-	Target uint64
+	TargetSequence uint64
 }
 
 // Convert changes a grant's mode. Downgrades take effect immediately. Upgrades may have to wait, but
@@ -188,12 +188,12 @@ func (c *Convert) lock() (string, authz.Permissions) { return c.Path, authz.Acqu
 //lockstep:command 20
 type SetRules struct {
 	Request
-	Path      string
-	Hierarchy Switch
-	Policy    Policy
-	Scheme    Scheme
-	Step      time.Duration
-	Seed      uint64
+	Path           string
+	Hierarchy      Switch
+	Policy         Policy
+	DeadlockScheme Scheme
+	AgingStep      time.Duration
+	Seed           uint64
 }
 
 // Switch turns a rule on or off, or leaves it unchanged.
@@ -216,9 +216,9 @@ const (
 //lockstep:command 16
 type Revoke struct {
 	Request
-	Path  string
-	Token Token
-	Now   bool
+	Path      string
+	Token     Token
+	Immediate bool
 	// Reason is a human-readable explanation from the operator.
 	Reason string
 	// ForMove tells the holder that the lock is moving to another cluster.
@@ -227,10 +227,10 @@ type Revoke struct {
 
 func (c *Revoke) lock() (string, authz.Permissions) { return c.Path, authz.Force }
 
-// RevocationSeen acknowledges a revocation. The client sends it after it has stopped using the grant.
+// AckRevocation acknowledges a revocation. The client sends it after it has stopped using the grant.
 //
 //lockstep:command 17
-type RevocationSeen struct {
+type AckRevocation struct {
 	Request
-	Number uint64
+	RevocationNumber uint64
 }

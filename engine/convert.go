@@ -29,7 +29,7 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 		return e.present(l, g)
 	}
 	if g.mode == mode.Permit {
-		return e.reject(ReasonPermits)
+		return e.reject(ReasonPermitsMismatch)
 	}
 	if _, running := e.recordStore.running[g.token]; running {
 		return e.reject(ReasonRunActive) // a run needs its exclusive grant until it ends
@@ -120,7 +120,7 @@ func (lr *lockReader) upgradeConflict(l *lock, g *grant, w *waiter) (first *gran
 // queueConflict returns the first holder whose pending conversion is waiting for w's grant. Queuing w
 // behind it could close a cycle. It returns nil if there is none, or if deadlock detection is enabled.
 func (st *state) queueConflict(l *lock, w *waiter) (first *grant) {
-	if st.rulesOf(l.path).Scheme.detects() {
+	if st.rulesOf(l.path).DeadlockScheme.detects() {
 		return nil
 	}
 	id := WaiterID(0)
@@ -198,7 +198,7 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	locks, floor := e.reach(places)
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		Previous: g.token, Floor: floor, Count: g.count, Until: g.terms().until, Client: s.client, Source: g.terms().source,
+		PreviousToken: g.token, Floor: floor, HoldCount: g.count, ExpiresAt: g.terms().until, Client: s.client, Source: g.terms().source,
 	}
 	announce(locks, places, token)
 	next := g.terms()
@@ -214,7 +214,7 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 		next.waiter = w.id
 		ev.Waiter = w.id
 		ev.Sequence = w.sequence
-		ev.Since = w.sinceTime
+		ev.StartedAt = w.sinceTime
 	}
 	g.setTerms(next)
 	g.setSince(e.emit(ev))

@@ -31,12 +31,12 @@ const (
 type CopyValues struct {
 	Request
 	Range routes.Range
-	// Number is a fencing token that prevents a stalled move from overwriting newer data. The command is
+	// FencingNumber is a fencing token that prevents a stalled move from overwriting newer data. The command is
 	// rejected if the cluster has seen a higher number for any of its paths. When copying, use the
-	// source's Draining.Number. When deleting, use the owning cluster's token counter, read while no
+	// source's ActiveDrain.DrainNumber. When deleting, use the owning cluster's token counter, read while no
 	// drain was in progress. While a route is pending, the target accepts only that route's Number, and
 	// the source rejects all writes to the range.
-	Number Token
+	FencingNumber Token
 	// Values is sorted by kind, path and ID. It may be empty.
 	Values []CopiedValue
 }
@@ -68,7 +68,7 @@ type copyMark struct {
 func (*CopyValues) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
 func (c *CopyValues) check() error {
-	if len(c.Values) > MaxCopiedValues || EpochOf(c.Number) >= MaxEpoch {
+	if len(c.Values) > MaxCopiedValues || EpochOf(c.FencingNumber) >= MaxEpoch {
 		return fmt.Errorf("a copy request can have at most %d values, and its number must fit in 53 bits", MaxCopiedValues)
 	}
 	for i, v := range c.Values {
@@ -101,11 +101,11 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 	}
 	next := *e.federation
 	next.copies = slices.DeleteFunc(slices.Clone(next.copies), func(m copyMark) bool { return m.Range == c.Range })
-	next.copies = append(next.copies, unreached([]copyMark{{c.Range, c.Number}}, next.table.Routes)...)
+	next.copies = append(next.copies, unreached([]copyMark{{c.Range, c.FencingNumber}}, next.table.Routes)...)
 	if len(next.copies) > maxCopies {
 		return e.rejectRoutes("the cluster is already tracking copies of %d ranges: move some of those ranges first", maxCopies)
 	}
-	if _, pending := e.awaitedRoute(c.Range, c.Number); pending {
+	if _, pending := e.awaitedRoute(c.Range, c.FencingNumber); pending {
 		next.recopies++
 	}
 	e.federation = &next
@@ -131,10 +131,10 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 		return rejection
 	}
 	table := e.Routes()
-	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.Number })
+	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.FencingNumber })
 	outdated := slices.ContainsFunc(later, func(m copyMark) bool { return m.Range == c.Range }) ||
-		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Stores(r) || Token(r.Number) > c.Number })
-	if _, pending := e.awaitedRoute(c.Range, c.Number); pending {
+		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Stores(r) || Token(r.Version) > c.FencingNumber })
+	if _, pending := e.awaitedRoute(c.Range, c.FencingNumber); pending {
 		later, outdated = nil, false // any newer copy is from a move that a restore rolled back
 	}
 	var records, bytes int
@@ -165,15 +165,15 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 // redundant once every route in its range has an equal or higher Number.
 func unreached(marks []copyMark, all routes.Routes) []copyMark {
 	return slices.DeleteFunc(slices.Clone(marks), func(m copyMark) bool {
-		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Number) < m.number })
+		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.number })
 	})
 }
 
 // RangeSummary summarizes the data that a cluster stores for a range, even if it does not serve the range.
 type RangeSummary struct {
-	// Busy is the number of locks that are held or under a lock delay. Locks lists the first few.
-	Busy  uint64
-	Locks []LockInfo
+	// BusyLocks is the number of locks that are held or under a lock delay. Locks lists the first few.
+	BusyLocks uint64
+	Locks     []LockInfo
 	// Values, ValueBytes and Digest are the count, total size and fingerprint of the values.
 	Values, ValueBytes, Digest uint64
 	// FreeLocks and FreeValueBytes are the remaining capacity of the whole cluster.
@@ -182,8 +182,8 @@ type RangeSummary struct {
 	// because limiters keep refilling in both clusters.
 	Limiters, Runs         uint64
 	FreeLimiters, FreeRuns uint64
-	// Recopies is the number of CopyValues commands applied to ranges that were waiting to be accepted.
-	Recopies uint64
+	// CopyRequests is the number of CopyValues commands applied to ranges that were waiting to be accepted.
+	CopyRequests uint64
 }
 
 // inRange yields the lock records in r that sort after the given path. The cluster must have a routing table.
@@ -198,7 +198,7 @@ func (v *View) inRange(r routes.Range, after string) iter.Seq[*lock] {
 }
 
 func (v *View) copyOf(l *lock) CopiedValue {
-	principal, _ := cow.Get(&v.left, Leftover{Path: l.path, Kind: LeftoverValue})
+	principal, _ := cow.Get(&v.left, OrphanedResource{Path: l.path, Kind: OrphanedValue})
 	return CopiedValue{Path: l.path, Data: l.value.Data, Version: l.value.Version, Principal: principal}
 }
 
@@ -248,7 +248,7 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 		s.Runs++
 		s.Digest = fingerprint.Of(s.Digest, encoded)
 	}
-	s.Recopies = v.federation.recopies
+	s.CopyRequests = v.federation.recopies
 	limiters, runs := v.recordTotals()
 	s.FreeLimiters = v.limits.Limiters() - uint64(limiters)
 	s.FreeRuns = v.limits.Runs() - uint64(runs)
@@ -256,7 +256,7 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 }
 
 func (s *RangeSummary) addBusy(l *lock) {
-	s.Busy++
+	s.BusyLocks++
 	if len(s.Locks) == busyListed {
 		return
 	}

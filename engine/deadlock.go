@@ -28,8 +28,8 @@ type Deadlock struct {
 	Links []Link
 	// Labels holds each link's session label, because the sessions may no longer exist.
 	Labels []string
-	// Length is the full cycle length. Links is truncated to MaxLinks.
-	Length uint32
+	// CycleLength is the full cycle length. Links is truncated to MaxLinks.
+	CycleLength uint32
 }
 
 // deadlockDetector searches for deadlocks and schedules the searches that do not fit in an entry. It
@@ -86,7 +86,7 @@ func (e *Engine) breakDeadlock(w *waiter, how search) searchResult {
 		return result
 	}
 	e.loseWait(result.victim, EndDeadlock)
-	if result.deadlock.Length > 0 {
+	if result.deadlock.CycleLength > 0 {
 		result.deadlock.Position = e.position()
 		e.remember(result.deadlock)
 	}
@@ -132,7 +132,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, how search, budget int) sear
 			victim = g.ChooseVictim(cycle, g.isYounger)
 		}
 		links, length := g.describe(cycle, victim)
-		result.deadlock = Deadlock{Time: dd.time, Links: links, Labels: dd.labelsOf(links), Length: length}
+		result.deadlock = Deadlock{Time: dd.time, Links: links, Labels: dd.labelsOf(links), CycleLength: length}
 		testprobe.Reached(testprobe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
 		return result
@@ -151,11 +151,11 @@ func (dd *deadlockDetector) awaited(w *waiter) bool {
 		}
 	}
 	s, _ := cow.Get(&dd.sessions, w.session)
-	return dd.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers(), dd.awaitedFor)
+	return dd.awaitedFor(EnclosingOwner{w.session, w.owner}) || slices.ContainsFunc(s.outers(), dd.awaitedFor)
 }
 
 // awaitedFor reports whether any request might be blocked by one of o's grants.
-func (dd *deadlockDetector) awaitedFor(o Outer) bool {
+func (dd *deadlockDetector) awaitedFor(o EnclosingOwner) bool {
 	s, lives := cow.Get(&dd.sessions, o.Session)
 	if !lives {
 		return false
@@ -198,7 +198,7 @@ func (e *Engine) recheckWaiter(w *waiter) {
 		return
 	}
 	s, _ := cow.Get(&e.sessions, w.session)
-	if _, waits := cow.Get(&e.waiting, w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
+	if _, waits := cow.Get(&e.waiting, w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).DeadlockScheme.detects() {
 		return
 	}
 	if !e.breakDeadlock(w, searchInline).isConclusive {
@@ -218,7 +218,7 @@ func (e *Engine) respondInstead(w *waiter, links []Link) Result {
 		return e.grantedResponse(w, outcome.Token)
 	}
 	rejection := e.reject(ReasonDeadlock)
-	rejection.Age, rejection.Links = w.age, links
+	rejection.OwnerAge, rejection.Links = w.age, links
 	if len(s.outers()) > 0 { // lets the client detect that it is blocked by its own outer owner
 		rejection.Holder = e.holderBlockers(w)
 	}

@@ -32,7 +32,7 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 		c.apply(&OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: fmt.Sprint(i)})
 	}
 	if rng.IntN(2) == 0 {
-		out := c.apply(&SetACL{Request: c.request(1), List: authz.List{Rules: []authz.Rule{
+		out := c.apply(&SetACL{Request: c.request(1), ACL: authz.List{Rules: []authz.Rule{
 			{Principal: "*", Path: "/", Permissions: authz.Acquire},
 			{Principal: "0", Path: "/", Permissions: authz.Admin},
 			{Principal: "1", Path: "/a", Permissions: authz.Force},
@@ -41,7 +41,7 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 	}
 	rules := &SetRules{
 		Request: c.request(1), Path: everything, Hierarchy: Switch(1 + rng.IntN(2)), Policy: Policy(1 + rng.IntN(5)),
-		Scheme: scheme, Seed: rng.Uint64(),
+		DeadlockScheme: scheme, Seed: rng.Uint64(),
 	}
 	c.apply(rules)
 	return c
@@ -63,7 +63,7 @@ func (c *randomOwners) follow() bool {
 func (c *randomOwners) request(s SessionID) Request {
 	c.next[s]++
 	return Request{
-		Session: s, Sequence: c.next[s], AckedThrough: c.next[s] - 1, SeenThrough: Position{Index: c.e.Index(), N: 1 << 20},
+		Session: s, Sequence: c.next[s], AckedThrough: c.next[s] - 1, EventsSeenThrough: Position{Index: c.e.Index(), Ordinal: 1 << 20},
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *randomOwners) draw(rng *rand.Rand) Command {
 		switch {
 		case rng.IntN(6) > 0:
 		case path == "/pool":
-			requested = append(requested, LockRequest{Path: path, Mode: mode.Permit, Permits: 1 + rng.Uint32N(2), Of: 3})
+			requested = append(requested, LockRequest{Path: path, Mode: mode.Permit, Permits: 1 + rng.Uint32N(2), TotalPermits: 3})
 		default:
 			requested = append(requested,
 				LockRequest{Path: path, Mode: []Mode{Shared, Exclusive, Exclusive, IntentShared, IntentExclusive}[rng.IntN(5)]})
@@ -94,7 +94,8 @@ func (c *randomOwners) draw(rng *rand.Rand) Command {
 	}
 	first := requested[0]
 	return &Acquire{
-		Request: c.request(s), Owner: owner, Path: first.Path, Mode: first.Mode, Permits: first.Permits, Of: first.Of, And: requested[1:],
+		Request: c.request(s), Owner: owner, Path: first.Path, Mode: first.Mode, Permits: first.Permits,
+		TotalPermits: first.TotalPermits, AdditionalLocks: requested[1:],
 		Wait: WaitForever, Priority: rng.Uint32N(3),
 	}
 }
@@ -111,7 +112,7 @@ func (c *randomOwners) left() (waiters []WaiterID) {
 				waiters = append(waiters, w.ID)
 			}
 			for _, m := range c.e.SessionRevocations(s+1, 100) {
-				c.apply(&RevocationSeen{Request: c.request(s + 1), Number: m.Number})
+				c.apply(&AckRevocation{Request: c.request(s + 1), RevocationNumber: m.Number})
 				again = true
 			}
 			for _, g := range c.e.SessionGrants(s + 1) {
@@ -144,10 +145,10 @@ func (c *randomOwners) twin(v *View) *randomOwners {
 // applyUndetected applies cmd and leaves any resulting deadlock in place. It disables detection after
 // cmd, but before the deferred search, because Timeout rejects conversions that could deadlock.
 func (c *randomOwners) applyUndetected(cmd Command) {
-	c.apply(&SetRules{Request: c.request(1), Path: everything, Scheme: Detect})
+	c.apply(&SetRules{Request: c.request(1), Path: everything, DeadlockScheme: Detect})
 	c.e.limits.DeferSearches = true
 	*cmd.header() = c.request(cmd.header().Session)
-	disable := &SetRules{Request: c.request(1), Path: everything, Scheme: Timeout}
+	disable := &SetRules{Request: c.request(1), Path: everything, DeadlockScheme: Timeout}
 	c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd, disable}}})
 }
 
@@ -203,7 +204,7 @@ func TestProp_DeadlockDetectionIsExact(t *testing.T) {
 // requireCircle checks that each link of a deadlock is blocked by the next.
 func requireCircle(t *testing.T, e *Engine, told Deadlock) {
 	t.Helper()
-	require.Len(t, told.Links, int(told.Length))
+	require.Len(t, told.Links, int(told.CycleLength))
 	for i, link := range told.Links {
 		next := told.Links[(i+1)%len(told.Links)]
 		found := false
@@ -224,7 +225,7 @@ func requireCircle(t *testing.T, e *Engine, told Deadlock) {
 func bystanders(tb testing.TB, n int) (d *testDriver, last *Acquire) {
 	tb.Helper()
 	const each = 4_000
-	d = newTestDriver(tb, n/each+2, SetRules{Scheme: Detect})
+	d = newTestDriver(tb, n/each+2, SetRules{DeadlockScheme: Detect})
 	d.acquire(0, 1, "/a", NoWait)
 	d.acquire(0, 2, "/b", NoWait)
 	for i := range n {
@@ -262,18 +263,18 @@ func (d *testDriver) ask(session int, requested ...[]LockRequest) []Result {
 	entry := Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now}}
 	for i, want := range requested {
 		entry.Commands = append(entry.Commands, &Acquire{
-			Request: d.header(session), Owner: OwnerID(i + 1), Path: want[0].Path, Mode: Exclusive, And: want[1:], Wait: WaitForever,
+			Request: d.header(session), Owner: OwnerID(i + 1), Path: want[0].Path, Mode: Exclusive, AdditionalLocks: want[1:], Wait: WaitForever,
 		})
 	}
 	out := d.e.Apply(entry)
-	d.seen = Position{Index: d.e.Index(), N: 1 << 20}
+	d.seen = Position{Index: d.e.Index(), Ordinal: 1 << 20}
 	return out.Results
 }
 
 // A request may be rejected as too expensive to check only if its wait-for graph exceeds the full search budget.
 func TestDeadlockTooLargeToSearch(t *testing.T) {
 	const length = 3 * chained
-	d := newTestDriver(t, 5, SetRules{Scheme: Detect})
+	d := newTestDriver(t, 5, SetRules{DeadlockScheme: Detect})
 	d.chain(1, "/chain", length)
 	d.acquire(0, 1, "/first", NoWait)
 	d.acquire(0, 2, "/first", WaitForever)
@@ -303,7 +304,7 @@ func TestDeadlockTooLargeToSearch(t *testing.T) {
 func TestDeadlocksAreFoundInLaterEntries(t *testing.T) {
 	searchesLong(t)
 	const length = chained
-	d := newTestDriver(t, 5, SetRules{Scheme: Detect})
+	d := newTestDriver(t, 5, SetRules{DeadlockScheme: Detect})
 	var requested [][]LockRequest
 	for s := range 4 {
 		namespace := fmt.Sprintf("/t%d", s)
@@ -371,11 +372,11 @@ func TestRoundRestart(t *testing.T) {
 // queued behind it.
 func TestExistingDeadlockHasOneVictim(t *testing.T) {
 	d, last := bystanders(t, 100)
-	d.do(&SetRules{Request: d.header(0), Path: everything, Scheme: Timeout})
+	d.do(&SetRules{Request: d.header(0), Path: everything, DeadlockScheme: Timeout})
 	last.Request = d.header(0)
 	d.do(last)
 	waiting := d.e.Counts().Waiters
-	d.do(&SetRules{Request: d.header(0), Path: everything, Scheme: Detect})
+	d.do(&SetRules{Request: d.header(0), Path: everything, DeadlockScheme: Detect})
 	require.Equal(t, waiting-1, d.e.Counts().Waiters)
 	require.Len(t, d.e.deadlocks, 1)
 }

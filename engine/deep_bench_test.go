@@ -28,8 +28,8 @@ func BenchmarkDeepest(b *testing.B) {
 	requested := deepest(8)
 	start := func(b *testing.B) *testDriver {
 		b.Helper()
-		d := newTestDriver(b, 2, SetRules{Scheme: Detect})
-		d.do(&SetACL{Request: d.header(0), AllowLockout: true, List: authz.List{
+		d := newTestDriver(b, 2, SetRules{DeadlockScheme: Detect})
+		d.do(&SetACL{Request: d.header(0), AllowLockout: true, ACL: authz.List{
 			Rules: []authz.Rule{
 				{Principal: "o", Path: "/", Permissions: authz.Admin},
 				{Principal: "bench", Path: "/eve", Permissions: authz.Acquire},
@@ -39,7 +39,7 @@ func BenchmarkDeepest(b *testing.B) {
 		return d
 	}
 	ask := func(d *testDriver, owner OwnerID, wait Waiting) {
-		d.do(&Acquire{Request: d.header(0), Owner: owner, Path: requested[0].Path, Mode: Exclusive, And: requested[1:], Wait: wait})
+		d.do(&Acquire{Request: d.header(0), Owner: owner, Path: requested[0].Path, Mode: Exclusive, AdditionalLocks: requested[1:], Wait: wait})
 	}
 	for _, waiting := range []int{0, 1000} {
 		b.Run(fmt.Sprintf("enqueue+cancel/%d", waiting), func(b *testing.B) {
@@ -52,7 +52,7 @@ func BenchmarkDeepest(b *testing.B) {
 			kept := liveHeap() - before
 			computed(b, func() {
 				ask(d, 2, WaitForever)
-				d.do(&Cancel{Request: d.header(0), Target: d.sequence[0] - 1})
+				d.do(&Cancel{Request: d.header(0), TargetSequence: d.sequence[0] - 1})
 			})
 			if waiting > 0 {
 				b.ReportMetric(kept/float64(waiting)/1024, "KiB/waiter")

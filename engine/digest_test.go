@@ -8,7 +8,7 @@ import (
 
 func sharedLocks(t *testing.T, holders int, paths ...string) *testDriver {
 	t.Helper()
-	d := newTestDriver(t, 1, SetRules{Scheme: Detect})
+	d := newTestDriver(t, 1, SetRules{DeadlockScheme: Detect})
 	for _, path := range paths {
 		for i := range holders {
 			d.do(&Acquire{Request: d.header(0), Owner: OwnerID(i + 1), Path: path, Mode: Shared})

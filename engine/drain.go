@@ -22,12 +22,12 @@ const MaxDrain = time.Minute
 //lockstep:command 33
 type Drain struct {
 	Request
-	Range routes.Range
-	To    string
-	// Number identifies the drain to extend or cancel. Use 0 to start a new drain.
-	Number Token
-	// For is the drain timeout, measured from now in log time. A value of 0 cancels the drain.
-	For time.Duration
+	Range         routes.Range
+	TargetCluster string
+	// DrainNumber identifies the drain to extend or cancel. Use 0 to start a new drain.
+	DrainNumber Token
+	// Timeout is the drain timeout, measured from now in log time. A value of 0 cancels the drain.
+	Timeout time.Duration
 	// Writable allows writes that do not require a grant to continue, because holders may need them to finish
 	// their work. The first Drain without this flag makes the range read-only so that it can be copied.
 	Writable bool
@@ -37,8 +37,8 @@ type Drain struct {
 //
 //lockstep:response 17
 type Drained struct {
-	Number   Token
-	Position Position
+	DrainNumber Token
+	Position    Position
 }
 
 // TransferRange routes a drained range to the target cluster. This is the commit point of a move. The
@@ -50,18 +50,18 @@ type Drained struct {
 //lockstep:command 34
 type TransferRange struct {
 	Request
-	Number Token
+	DrainNumber Token
 	// Digest is the digest of the target's copy. It must be read after the target has applied a
 	// CopyValues command with this Number.
 	Digest uint64
 }
 
-// Draining describes the drain in progress. The zero value means that there is none.
-type Draining struct {
-	Range  routes.Range
-	To     string
-	Number Token
-	Until  LogTime
+// ActiveDrain describes the drain in progress. The zero value means that there is none.
+type ActiveDrain struct {
+	Range         routes.Range
+	TargetCluster string
+	DrainNumber   Token
+	ExpiresAt     LogTime
 	// Writable is true until a Drain command freezes the range.
 	Writable bool
 }
@@ -74,44 +74,44 @@ func (*TransferRange) lock() (string, authz.Permissions) { return everything, au
 
 func (c *Drain) check() error {
 	return cmp.Or(
-		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.To), checkSpan("drain", c.For, 0, MaxDrain),
+		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.TargetCluster), checkSpan("drain", c.Timeout, 0, MaxDrain),
 	)
 }
 
 func (c *TransferRange) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("drain number", c.Number > 0))
+	return cmp.Or(c.checkHeader(), checkSome("drain number", c.DrainNumber > 0))
 }
 
 // Draining returns the drain in progress, if any.
-func (st *state) Draining() Draining {
+func (st *state) Draining() ActiveDrain {
 	if st.federation == nil {
-		return Draining{}
+		return ActiveDrain{}
 	}
 	return st.federation.drain
 }
 
 func (e *Engine) drain(_ *session, c *Drain) Result {
 	d := e.Draining()
-	if c.Number != 0 && c.Number != d.Number {
+	if c.DrainNumber != 0 && c.DrainNumber != d.DrainNumber {
 		return e.rejectRoutes(drainIsOver)
 	}
-	if rejection := e.checkDrain(c.Range, c.To); rejection != nil {
+	if rejection := e.checkDrain(c.Range, c.TargetCluster); rejection != nil {
 		return rejection
 	}
-	if d.Number == 0 {
+	if d.DrainNumber == 0 {
 		e.lastToken++
-		d = Draining{Range: c.Range, To: c.To, Number: e.lastToken, Writable: true}
+		d = ActiveDrain{Range: c.Range, TargetCluster: c.TargetCluster, DrainNumber: e.lastToken, Writable: true}
 	}
-	if d.Range != c.Range || d.To != c.To {
-		rejection := e.rejectRoutes("%v is already being moved to %s: try again when that move has finished", d.Range, d.To)
-		rejection.RetryAfter = d.Until.Sub(e.time)
+	if d.Range != c.Range || d.TargetCluster != c.TargetCluster {
+		rejection := e.rejectRoutes("%v is already being moved to %s: try again when that move has finished", d.Range, d.TargetCluster)
+		rejection.RetryAfter = d.ExpiresAt.Sub(e.time)
 		return rejection
 	}
-	d.Until = logtime.Add(e.time, c.For)
+	d.ExpiresAt = logtime.Add(e.time, c.Timeout)
 	d.Writable = d.Writable && c.Writable
 	e.putDrain(d)
 	e.lapseDrain()
-	return &Drained{Number: d.Number, Position: e.position()}
+	return &Drained{DrainNumber: d.DrainNumber, Position: e.position()}
 }
 
 // checkDrain returns a rejection if r cannot be moved to the given cluster.
@@ -124,7 +124,7 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 	switch prefixes := table.Routes.Prefixes(); {
 	case !known || target.State() != routes.Active || to == table.Cluster:
 		return e.rejectRoutes("invalid target %s: must be another active cluster in the federation; see `lockstep routes`", to)
-	case (r.Slots != 0) != table.Routes.IsSpread(r.Prefix):
+	case (r.SlotCount != 0) != table.Routes.IsSpread(r.Prefix):
 		return e.rejectRoutes("cannot move %v: spread namespaces must be moved by slot, and other namespaces as a whole", r)
 	case !table.ServesRange(r):
 		return e.rejectRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
@@ -134,9 +134,9 @@ func (e *Engine) checkDrain(r routes.Range, to string) Result {
 	return nil
 }
 
-func (e *Engine) putDrain(d Draining) {
+func (e *Engine) putDrain(d ActiveDrain) {
 	next := *e.federation
-	changed := next.drain.Number != d.Number
+	changed := next.drain.DrainNumber != d.DrainNumber
 	next.drain = d
 	e.federation = &next
 	if changed {
@@ -146,8 +146,8 @@ func (e *Engine) putDrain(d Draining) {
 
 // lapseDrain cancels the current drain if it has timed out.
 func (e *Engine) lapseDrain() {
-	if f := e.federation; f != nil && f.drain.Number != 0 && f.drain.Until <= e.time {
-		e.putDrain(Draining{})
+	if f := e.federation; f != nil && f.drain.DrainNumber != 0 && f.drain.ExpiresAt <= e.time {
+		e.putDrain(ActiveDrain{})
 	}
 }
 
@@ -157,30 +157,30 @@ func (e *Engine) lapseDrain() {
 func (v *View) RejectGive(c *TransferRange) *Rejected {
 	d := v.Draining()
 	switch {
-	case c.Number > v.lastToken:
-		return &Rejected{Reason: ReasonRoutes, Detail: "the drain has not started"}
-	case c.Number != d.Number:
+	case c.DrainNumber > v.lastToken:
+		return &Rejected{Reason: ReasonRouteConflict, Detail: "the drain has not started"}
+	case c.DrainNumber != d.DrainNumber:
 		return nil // let Apply decide, since this may be a retry of a successful request
 	case d.Writable:
-		return &Rejected{Reason: ReasonRoutes, Detail: "the range is still writable: freeze it before copying it"}
+		return &Rejected{Reason: ReasonRouteConflict, Detail: "the range is still writable: freeze it before copying it"}
 	}
 	switch summary := v.Summarize(d.Range); {
-	case summary.Busy > 0:
-		return &Rejected{Reason: ReasonRoutes, Detail: "the range is still in use: wait until it is idle"}
+	case summary.BusyLocks > 0:
+		return &Rejected{Reason: ReasonRouteConflict, Detail: "the range is still in use: wait until it is idle"}
 	case summary.Digest != c.Digest:
-		return &Rejected{Reason: ReasonRoutes, Detail: "the values on the target do not match the source: retry the move"}
+		return &Rejected{Reason: ReasonRouteConflict, Detail: "the values on the target do not match the source: retry the move"}
 	}
 	return nil
 }
 
 func (e *Engine) transferRange(s *session, c *TransferRange) Result {
 	d := e.Draining()
-	if c.Number != d.Number {
+	if c.DrainNumber != d.DrainNumber {
 		return e.rejectRoutes(drainIsOver)
 	}
 	next := *e.Routes()
 	next.Routes = next.Routes.With(routes.Route{
-		Range: d.Range, Cluster: d.To, Number: uint64(e.lastToken + 1), Source: next.Cluster, Digest: c.Digest,
+		Range: d.Range, Cluster: d.TargetCluster, Version: uint64(e.lastToken + 1), SourceCluster: next.Cluster, Digest: c.Digest,
 	})
 	return e.putTable(s, d.Range.Prefix, next)
 }

@@ -18,7 +18,7 @@ func (w *world) routesOne(t *rapid.T) Command {
 	path := oneOf(t, propPaths, "path")
 	r := routes.Range{Prefix: oneOf(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
 	if table != nil && table.Routes.IsSpread(r.Prefix) {
-		r.First, r.Slots = routes.Slot(path), 1
+		r.FirstSlot, r.SlotCount = routes.Slot(path), 1
 	}
 	switch kind := pick(t, 10, "step"); {
 	case table == nil:
@@ -26,17 +26,17 @@ func (w *world) routesOne(t *rapid.T) Command {
 	case len(table.Clusters) == 1:
 		return &SetClusters{Request: header, Federation: "f", Clusters: routes.Clusters{{Name: "there"}}}
 	case kind < 4:
-		return &Drain{Request: header, Range: r, To: "there", For: MaxDrain, Writable: kind < 2}
+		return &Drain{Request: header, Range: r, TargetCluster: "there", Timeout: MaxDrain, Writable: kind < 2}
 	case kind < 6:
-		return &TransferRange{Request: header, Number: w.known.Draining().Number}
+		return &TransferRange{Request: header, DrainNumber: w.known.Draining().DrainNumber}
 	case kind < 7:
-		return &Spread{Request: header, Path: "/a"}
+		return &SpreadNamespace{Request: header, Path: "/a"}
 	case kind < 8:
 		value := oneOf(t, []CopiedValue{{Path: path}, {Path: path, Data: "12345", Version: Version(last + 2), Principal: "r"}}, "value")
-		return &CopyValues{Request: header, Range: r, Number: last, Values: []CopiedValue{value}}
+		return &CopyValues{Request: header, Range: r, FencingNumber: last, Values: []CopiedValue{value}}
 	}
 	back := *table
-	back.Routes = table.Routes.With(routes.Route{Range: r, Cluster: "here", Number: uint64(last + 5)})
+	back.Routes = table.Routes.With(routes.Route{Range: r, Cluster: "here", Version: uint64(last + 5)})
 	return &SetRoutes{Request: header, Table: back}
 }
 
@@ -50,11 +50,11 @@ func TestProp_IdleRangeDoesNotChangeUnderItsDrain(t *testing.T) {
 			before := w.known.View()
 			w.apply(w.entry(t, 1))
 			d := before.Draining()
-			if d.Number == 0 || d.Number != w.known.Draining().Number || before.Summarize(d.Range).Busy > 0 {
+			if d.DrainNumber == 0 || d.DrainNumber != w.known.Draining().DrainNumber || before.Summarize(d.Range).BusyLocks > 0 {
 				continue
 			}
 			after := w.known.View().Summarize(d.Range)
-			require.Zero(t, after.Busy)
+			require.Zero(t, after.BusyLocks)
 			if !d.Writable {
 				require.Equal(t, before.Summarize(d.Range).Digest, after.Digest)
 				compared++

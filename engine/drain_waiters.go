@@ -20,18 +20,18 @@ const maxDrainScan = 256
 // isDraining reports whether a path is in the draining range.
 func (st *state) isDraining(path string) bool {
 	f := st.federation
-	return f != nil && f.drain.Number != 0 && f.table.Routes.Contains(f.drain.Range, path)
+	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.Contains(f.drain.Range, path)
 }
 
 // nestedInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
 // Only "/" and slot ranges require a scan, because their paths are not contiguous.
 func (st *state) nestedInDrain(id SessionID, owner OwnerID) bool {
-	if st.federation == nil || st.federation.drain.Number == 0 {
+	if st.federation == nil || st.federation.drain.DrainNumber == 0 {
 		return false
 	}
 	s, _ := cow.Get(&st.sessions, id)
 	prefix, examined := st.federation.drain.Range.Prefix, 0
-	for _, o := range append([]Outer{{id, owner}}, s.outers()...) {
+	for _, o := range append([]EnclosingOwner{{id, owner}}, s.outers()...) {
 		holder, found := cow.Get(&st.sessions, o.Session)
 		if !found {
 			continue
@@ -122,7 +122,7 @@ func waitersFollowRoutes(e *Engine, w *waiter) error {
 	case e.requeued.next != 0:
 	case e.hasMoved(w):
 		return violated("its lock has moved")
-	case (w.parked || w.key.Nested) && e.Draining().Number == 0:
+	case (w.parked || w.key.Nested) && e.Draining().DrainNumber == 0:
 		return violated("parked: %v, nested: %v, without a drain", w.parked, w.key.Nested)
 	}
 	return nil

@@ -84,8 +84,8 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if at := (e.time/searchInterval + 1) * searchInterval; searches && (!found || at < due) {
 		due, found = at, true
 	}
-	if d := e.Draining(); d.Number != 0 && (!found || d.Until < due) {
-		due, found = d.Until, true
+	if d := e.Draining(); d.DrainNumber != 0 && (!found || d.ExpiresAt < due) {
+		due, found = d.ExpiresAt, true
 	}
 	if next, _, some := cow.Min(&e.recordStore.expiries); some && (!found || next.at < due) {
 		due, found = next.at, true

@@ -64,7 +64,7 @@ func (e *Engine) free(s *session) {
 		return // out of budget, so a later entry will finish the cleanup
 	}
 	e.freeable--
-	e.emit(Event{Kind: EventSessionGone, Session: s.id})
+	e.emit(Event{Kind: EventSessionDeleted, Session: s.id})
 	cow.Delete(&e.ending, 0, s.id)
 	cow.Delete(&e.sessions, e.generation, s.id)
 	delete(e.bySecret, s.secretHash)

@@ -223,11 +223,13 @@ func BenchmarkRestore(b *testing.B) {
 func BenchmarkFullSemaphore(b *testing.B) {
 	for _, n := range []int{10, 50_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			d := newTestDriver(b, 1, SetRules{Scheme: Detect})
+			d := newTestDriver(b, 1, SetRules{DeadlockScheme: Detect})
 			owner := OwnerID(0)
 			acquire := func() {
 				owner++
-				d.do(&Acquire{Request: d.header(0), Owner: owner, Path: "/s", Mode: mode.Permit, Permits: 1, Of: uint32(n), Wait: WaitForever})
+				d.do(&Acquire{
+					Request: d.header(0), Owner: owner, Path: "/s", Mode: mode.Permit, Permits: 1, TotalPermits: uint32(n), Wait: WaitForever,
+				})
 			}
 			for range n {
 				acquire()

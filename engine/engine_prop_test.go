@@ -83,7 +83,7 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 		return
 	}
 	for _, w := range cow.All(&e.waiting) {
-		if s, _ := cow.Get(&e.sessions, w.session); e.rulesOf(w.path()).Scheme != Detect || !e.fit(s, w) {
+		if s, _ := cow.Get(&e.sessions, w.session); e.rulesOf(w.path()).DeadlockScheme != Detect || !e.fit(s, w) {
 			continue
 		}
 		newest := true
@@ -176,14 +176,14 @@ func unplaced(t require.TestingT, out Outcome) (lines []string) {
 		switch r := r.(type) {
 		case *Granted:
 			c := *r
-			c.Position, c.Grant.Since = Position{}, Position{}
+			c.Position, c.Grant.GrantedPosition = Position{}, Position{}
 			lines = append(lines, fmt.Sprintf("%+v", &c))
 		case *Rejected:
 			c := *r
 			c.Position = Position{}
 			if c.Holder != nil {
 				holder := *c.Holder
-				holder.Since, c.Holder = Position{}, &holder
+				holder.GrantedPosition, c.Holder = Position{}, &holder
 			}
 			lines = append(lines, fmt.Sprintf("%+v", &c))
 		default:
@@ -208,8 +208,8 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 			entry := w.entry(t, 1+pick(t, 8, "commands"))
 			for _, c := range entry.Commands {
 				switch c.(type) {
-				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *EndSession, *Revoke, *RevocationSeen:
-					if seen := &c.header().SeenThrough; seen.N == 1<<31 {
+				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *EndSession, *Revoke, *AckRevocation:
+					if seen := &c.header().EventsSeenThrough; seen.Ordinal == 1<<31 {
 						seen.Index = 1 << 60 // positions differ, so acknowledge either everything
 					} else {
 						*seen = Position{} // or nothing

@@ -55,7 +55,7 @@ func (es *entryState) reset(commands, moves int) {
 
 // emit records an event and returns its position.
 func (es *entryState) emit(ev Event) Position {
-	ev.Position = Position{Index: es.st.index, N: uint32(len(es.events) + 1)}
+	ev.Position = Position{Index: es.st.index, Ordinal: uint32(len(es.events) + 1)}
 	ev.Time, ev.Command = es.st.time, es.command
 	es.events = append(es.events, ev)
 	return ev.Position
@@ -64,5 +64,5 @@ func (es *entryState) emit(ev Event) Position {
 // position returns the position of the most recent event. A client receives all of its events up to a
 // response's position before it receives that response.
 func (es *entryState) position() Position {
-	return Position{Index: es.st.index, N: uint32(len(es.events))}
+	return Position{Index: es.st.index, Ordinal: uint32(len(es.events))}
 }

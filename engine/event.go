@@ -26,34 +26,34 @@ func (r EndReason) ageAfter(age uint64) uint64 {
 
 // Event describes one state change. Kind determines which fields are set.
 type Event struct {
-	Position Position
-	Kind     EventKind
-	Mode     Mode
-	Reason   EndReason
-	Count    uint32
-	Permits  uint32
-	// Further is set on every wait event of a multi-lock request except the event for its first lock. It
+	Position  Position
+	Kind      EventKind
+	Mode      Mode
+	Reason    EndReason
+	HoldCount uint32
+	Permits   uint32
+	// IsAdditionalLock is set on every wait event of a multi-lock request except the event for its first lock. It
 	// is not sent to clients because it could reveal locks that they cannot read.
-	Further bool
+	IsAdditionalLock bool
 	// Command is the 1-based index of the command that caused the event, or 0 if no command did.
-	Command  uint32
-	Time     LogTime
-	Path     string
-	Session  SessionID
-	Owner    OwnerID
-	Token    Token
-	Floor    Token
-	Previous Token
-	Waiter   WaiterID
-	Sequence uint64
-	Until    LogTime
-	// Since is the start time of the wait or grant that this event ends, or 0 for other events.
-	Since LogTime
-	Term  uint64
-	// Revocation is the number that the holder must use to acknowledge the revocation.
-	Revocation uint64
-	// Age is the deadlock victim's age. See Rejected.Age.
-	Age uint64
+	Command       uint32
+	Time          LogTime
+	Path          string
+	Session       SessionID
+	Owner         OwnerID
+	Token         Token
+	Floor         Token
+	PreviousToken Token
+	Waiter        WaiterID
+	Sequence      uint64
+	ExpiresAt     LogTime
+	// StartedAt is the start time of the wait or grant that this event ends, or 0 for other events.
+	StartedAt LogTime
+	Term      uint64
+	// RevocationNumber is the number that the holder must use to acknowledge the revocation.
+	RevocationNumber uint64
+	// OwnerAge is the deadlock victim's age. See Rejected.OwnerAge.
+	OwnerAge uint64
 	// Name is the node or the principal, depending on Kind.
 	Name  string
 	Value *Value

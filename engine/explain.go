@@ -14,16 +14,16 @@ const (
 	maxLocksExamined = 1000
 )
 
-// Explained describes a waiting request and what is blocking it.
-type Explained struct {
-	Waiter Waiter
-	By     []Blocker
-	// More is set if there are more blockers than are listed in By.
-	More bool
-	// Hidden is set if FilteredView omitted blockers that the caller cannot read.
-	Hidden bool
-	// Moving is set if the request cannot be granted because one of its locks is moving to another cluster.
-	Moving bool
+// ExplainedWaiter describes a waiting request and what is blocking it.
+type ExplainedWaiter struct {
+	Waiter   Waiter
+	Blockers []Blocker
+	// HasMoreBlockers is set if there are more blockers than are listed in By.
+	HasMoreBlockers bool
+	// HasHiddenBlockers is set if FilteredView omitted blockers that the caller cannot read.
+	HasHiddenBlockers bool
+	// LockIsMoving is set if the request cannot be granted because one of its locks is moving to another cluster.
+	LockIsMoving bool
 }
 
 // Blocker describes something that blocks a request on the lock at Path. Exactly one of Holder,
@@ -35,20 +35,20 @@ type Blocker struct {
 	Holder *Grant
 	// WaitsFor is the path that the holder is itself waiting for, if any. Nested is set if that wait
 	// comes from a nested session.
-	WaitsFor  string
-	Nested    bool
-	LockDelay *LockDelay
-	// Ahead is the first conflicting request that is earlier in the queue.
-	Ahead *Waiter
+	WaitsFor           string
+	NestedSessionWaits bool
+	LockDelay          *LockDelay
+	// WaiterAhead is the first conflicting request that is earlier in the queue.
+	WaiterAhead *Waiter
 }
 
 // Explain returns up to limit waiters for a lock, in queue order, along with their blockers.
-func (st *state) Explain(path string, limit int) []Explained {
+func (st *state) Explain(path string, limit int) []ExplainedWaiter {
 	lr := lockReader{state: *st, searchSteps: SearchStepsPerEntry}
 	return lr.explainAll(path, limit)
 }
 
-func (lr *lockReader) explainAll(path string, limit int) (all []Explained) {
+func (lr *lockReader) explainAll(path string, limit int) (all []ExplainedWaiter) {
 	l, found := cow.Get(&lr.locks, path)
 	if !found || l.line == nil {
 		return nil
@@ -66,14 +66,14 @@ func (lr *lockReader) explainAll(path string, limit int) (all []Explained) {
 	return all
 }
 
-func (lr *lockReader) explain(queued *waiter, path string, ahead int) Explained {
-	x := Explained{Waiter: queued.info(path, ahead), Moving: queued.parked || lr.mustPark(queued)}
+func (lr *lockReader) explain(queued *waiter, path string, ahead int) ExplainedWaiter {
+	x := ExplainedWaiter{Waiter: queued.info(path, ahead), LockIsMoving: queued.parked || lr.mustPark(queued)}
 	tell := func(o Blocker) bool {
-		x.More = len(x.By) == MaxObstacles
-		if !x.More {
-			x.By = append(x.By, o)
+		x.HasMoreBlockers = len(x.Blockers) == MaxObstacles
+		if !x.HasMoreBlockers {
+			x.Blockers = append(x.Blockers, o)
 		}
-		return !x.More
+		return !x.HasMoreBlockers
 	}
 	s, _ := cow.Get(&lr.sessions, queued.session)
 	w := lr.detached(queued)
@@ -86,14 +86,14 @@ func (lr *lockReader) explain(queued *waiter, path string, ahead int) Explained 
 		}
 		holder := func(o blocker) bool {
 			want := w.wanted(p.path)
-			return o.permit && l.taken+want.Permits <= want.Of || tell(lr.holding(o, p.mode)) // not a blocker if enough permits are free
+			return o.permit && l.taken+want.Permits <= want.TotalPermits || tell(lr.holding(o, p.mode)) // not a blocker if enough permits are free
 		}
 		if !lr.holdersBlockers(l, w, p.mode, holder) {
 			return x
 		}
 		if first := firstAhead(l, w, lr.blockersOf(l, s, w, p.mode)); first != nil {
 			info := first.info(l.path, queue.Ahead(&l.line.waiters, first.key))
-			if !tell(Blocker{Path: p.path, Mode: p.mode, Ahead: &info}) {
+			if !tell(Blocker{Path: p.path, Mode: p.mode, WaiterAhead: &info}) {
 				return x
 			}
 		}
@@ -123,7 +123,7 @@ func (lr *lockReader) holding(o blocker, m Mode) Blocker {
 	holder := o.lock.listed(o.grant)
 	at := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
 	if s, lives := cow.Get(&lr.sessions, holder.Session); lives {
-		at.WaitsFor, at.Nested = lr.awaitedBy(s, holder.Owner)
+		at.WaitsFor, at.NestedSessionWaits = lr.awaitedBy(s, holder.Owner)
 	}
 	return at
 }
@@ -133,7 +133,7 @@ func (lr *lockReader) awaitedBy(s *session, owner OwnerID) (path string, nested 
 	if w := lr.waitOf(s.id, owner); w != nil {
 		return w.path(), false
 	}
-	if w := lr.nextInside(Outer{s.id, owner}, 0); w != nil && s.state != SessionExpired {
+	if w := lr.nextInside(EnclosingOwner{s.id, owner}, 0); w != nil && s.state != SessionExpired {
 		return w.path(), true
 	}
 	return "", false

@@ -23,10 +23,10 @@ func TestProp_EveryWaitIsExplained(t *testing.T) {
 			for path := range cow.All(&c.e.locks) {
 				for _, x := range c.e.Explain(path, 100) {
 					told++
-					require.NotEmpty(t, x.By, "seed %d: waiter %d waits for %s, and for no reason", seed, x.Waiter.ID, path)
-					for _, by := range x.By {
-						require.True(t, by.Holder != nil || by.Ahead != nil, "there are no lock-delays here")
-						require.True(t, by.Ahead == nil || by.Ahead.ID != x.Waiter.ID)
+					require.NotEmpty(t, x.Blockers, "seed %d: waiter %d waits for %s, and for no reason", seed, x.Waiter.ID, path)
+					for _, by := range x.Blockers {
+						require.True(t, by.Holder != nil || by.WaiterAhead != nil, "there are no lock-delays here")
+						require.True(t, by.WaiterAhead == nil || by.WaiterAhead.ID != x.Waiter.ID)
 					}
 				}
 			}
@@ -42,16 +42,16 @@ func TestExplainReportsLockDelaysInHierarchy(t *testing.T) {
 	q := uint64(0)
 	next := func() Request { q++; return Request{Session: 1, Sequence: q} }
 	open(&SetRules{Request: next(), Path: "/a", Hierarchy: On})
-	open(&Acquire{Request: next(), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, Delay: time.Hour})
+	open(&Acquire{Request: next(), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, LockDelay: time.Hour})
 	s.now = 2 * time.Second
 	open(&Acquire{Request: next(), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever})
 	open(&Acquire{Request: next(), Owner: 3, Path: "/a/b/c", Mode: Exclusive, Wait: WaitForever})
 	whole, part := s.engine.Explain("/a", 9), s.engine.Explain("/a/b/c", 9)
-	closed := &LockDelay{Mode: Shared, Token: 1, Until: LogTime(2*time.Second + time.Hour)}
-	require.Equal(t, []Blocker{{Path: "/a/b", LockDelay: closed}}, whole[0].By)
-	require.Len(t, part[0].By, 2)
-	require.EqualValues(t, 1, part[0].By[0].Ahead.ID, "who requested the whole came first")
-	require.Equal(t, Blocker{Path: "/a/b", Mode: IntentExclusive, LockDelay: closed}, part[0].By[1])
+	closed := &LockDelay{Mode: Shared, Token: 1, ExpiresAt: LogTime(2*time.Second + time.Hour)}
+	require.Equal(t, []Blocker{{Path: "/a/b", LockDelay: closed}}, whole[0].Blockers)
+	require.Len(t, part[0].Blockers, 2)
+	require.EqualValues(t, 1, part[0].Blockers[0].WaiterAhead.ID, "who requested the whole came first")
+	require.Equal(t, Blocker{Path: "/a/b", Mode: IntentExclusive, LockDelay: closed}, part[0].Blockers[1])
 }
 
 // A view's sessions and waiters do not change while the engine applies entries. Run with -race.
@@ -61,7 +61,7 @@ func TestExplainDuringApply(t *testing.T) {
 		Grants      [][]Grant
 		Waiters     [][]Waiter
 		Revocations [][]Revocation
-		Explained   [][]Explained
+		Explained   [][]ExplainedWaiter
 	}
 	ask := func(v *View) (all told) {
 		for s := range v.Sessions(0) {

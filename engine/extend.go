@@ -64,7 +64,7 @@ func (e *Engine) moveEnd(s *session, l *lock, g *grant, until LogTime) (*lock, *
 		cow.Insert(&e.due, 0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 	}
 	s.grantsChanged = e.emit(Event{
-		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: until, Client: s.client,
+		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, ExpiresAt: until, Client: s.client,
 	})
 	return l, g
 }

@@ -17,8 +17,8 @@ import (
 type federation struct {
 	// table is the routing table. Its Counter field is filled in only when an operator reads it.
 	table *routes.Table
-	drain Draining
-	// copies records the highest CopyValues.Number seen for each range, so that stale copies can be rejected.
+	drain ActiveDrain
+	// copies records the highest CopyValues.FencingNumber seen for each range, so that stale copies can be rejected.
 	copies []copyMark
 	// recopies counts the CopyValues commands applied to pending ranges. See AcceptRange.
 	recopies uint64
@@ -44,7 +44,7 @@ func (s *FilteredView) Routes() *routes.Table {
 	}
 	table := *s.view.Routes()
 	if s.of.Operator() {
-		table.Counter = uint64(s.view.lastToken)
+		table.LastToken = uint64(s.view.lastToken)
 		return &table
 	}
 	table.Routes = table.Routes.Redact(s.ReadsAnyBelow)
@@ -55,9 +55,9 @@ func (s *FilteredView) Routes() *routes.Table {
 func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesAll(prefix) }
 
 // Draining is like View.Draining, but returns the zero value to non-operators.
-func (s *FilteredView) Draining() Draining {
+func (s *FilteredView) Draining() ActiveDrain {
 	if !s.of.Operator() {
-		return Draining{}
+		return ActiveDrain{}
 	}
 	return s.view.Draining()
 }
@@ -71,8 +71,8 @@ func (s *FilteredView) RejectRead(prefix string) *Rejected {
 		return nil
 	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
 		return s.view.rejectForeign(prefix)
-	case !table.Confirmed:
-		return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
+	case !table.Active:
+		return routeRejection(ReasonMoving, Cause{Inactive: true}, RetryHint)
 	}
 	return nil
 }
@@ -90,10 +90,10 @@ func (st *state) rejectForeign(path string) *Rejected {
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
 		return routeRejection(ReasonMoved, Cause{Cluster: owner}, 0)
 	}
-	if table.Confirmed { // the route is pending
+	if table.Active { // the route is pending
 		return routeRejection(ReasonMoving, Cause{}, movingHint)
 	}
-	return routeRejection(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
+	return routeRejection(ReasonMoving, Cause{Inactive: true}, RetryHint)
 }
 
 // use describes how a command accesses a path.
@@ -110,7 +110,7 @@ type use struct {
 func (lr *lockReader) usesOf(s *session, c Command) (uses []use) {
 	switch c := c.(type) {
 	case *Acquire:
-		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.And) == 0 || lr.nestedInDrain(s.id, c.Owner))
+		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.nestedInDrain(s.id, c.Owner))
 		for _, want := range c.appendRequested(nil) {
 			uses = append(uses, use{path: want.Path, isNew: !nested})
 		}
@@ -118,7 +118,7 @@ func (lr *lockReader) usesOf(s *session, c Command) (uses []use) {
 		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
 	case *ChangeKeys:
 		for _, k := range c.Keys {
-			uses = append(uses, use{path: k.Path, isNew: k.Action == KeyPut && k.Token == 0})
+			uses = append(uses, use{path: k.Path, isNew: k.Action == KeyPut && k.ExpectedToken == 0})
 		}
 	case *Revoke:
 		// A restored cluster may have grants in other clusters' ranges. Allow those to be revoked.
@@ -157,7 +157,7 @@ func (st *state) rejectUses(uses []use) *Rejected {
 	}
 	for _, u := range uses {
 		if table.Routes.IsSpread(u.path) {
-			return routeRejection(ReasonSpread, Cause{}, 0)
+			return routeRejection(ReasonSpreadRoot, Cause{}, 0)
 		}
 		if u.path != first && (!table.Serves(u.path) || !moveTogether(table.Routes, first, u.path)) {
 			return routeRejection(ReasonCrossShard, Cause{}, 0)
@@ -199,7 +199,7 @@ func (st *state) routeFloor(path string) Token {
 	if st.federation == nil {
 		return 0
 	}
-	return Token(st.federation.table.Routes.Find(path).Number)
+	return Token(st.federation.table.Routes.Find(path).Version)
 }
 
 // unconfirm returns the inactive routing state for a new epoch. A restored table cannot be trusted,
@@ -209,17 +209,17 @@ func (f *federation) unconfirm(first Token) *federation {
 		return nil
 	}
 	table := *f.table
-	table.Confirmed = false
+	table.Active = false
 	table.Clusters = table.Clusters.Merge(routes.Cluster{Name: table.Cluster, Epoch: uint64(first)})
 	return &federation{table: &table}
 }
 
-// rejectRoutes returns a ReasonRoutes rejection with a formatted message.
+// rejectRoutes returns a ReasonRouteConflict rejection with a formatted message.
 func (es *entryState) rejectRoutes(format string, args ...any) *Rejected {
-	return &Rejected{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: es.position()}
+	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: es.position()}
 }
 
-// routesWellFormed checks that the table is valid, that no Route.Number or drain number exceeds the
+// routesWellFormed checks that the table is valid, that no Route.Version or drain number exceeds the
 // token counter, and that any draining range is served by this cluster.
 func routesWellFormed(e *Engine) error {
 	f := e.federation
@@ -229,11 +229,11 @@ func routesWellFormed(e *Engine) error {
 	if err := f.table.Validate(); err != nil {
 		return err
 	}
-	if highest := max(Token(f.table.Highest()), f.drain.Number); highest > e.lastToken {
+	if highest := max(Token(f.table.Highest()), f.drain.DrainNumber); highest > e.lastToken {
 		return violated("number %d after the last token, %d", highest, e.lastToken)
 	}
-	if f.drain != (Draining{}) && (f.drain.Range.Validate() != nil || e.checkDrain(f.drain.Range, f.drain.To) != nil) {
-		return violated("%v cannot be drained for %q", f.drain.Range, f.drain.To)
+	if f.drain != (ActiveDrain{}) && (f.drain.Range.Validate() != nil || e.checkDrain(f.drain.Range, f.drain.TargetCluster) != nil) {
+		return violated("%v cannot be drained for %q", f.drain.Range, f.drain.TargetCluster)
 	}
 	return nil
 }

@@ -121,9 +121,9 @@ func (s *FilteredView) waiter(w Waiter) Waiter {
 	if s.ReadsAll() {
 		return w
 	}
-	w.And = slices.DeleteFunc(slices.Clone(w.And), func(r LockRequest) bool { return !s.Reads(r.Path) })
-	if len(w.And) == 0 {
-		w.And = nil
+	w.AdditionalLocks = slices.DeleteFunc(slices.Clone(w.AdditionalLocks), func(r LockRequest) bool { return !s.Reads(r.Path) })
+	if len(w.AdditionalLocks) == 0 {
+		w.AdditionalLocks = nil
 	}
 	return w
 }
@@ -242,14 +242,14 @@ func (s *FilteredView) session(record *session, seen *map[SessionID]usage) (Sess
 	u := s.usageOf(record, seen)
 	info.Grants = u.grants
 	info.Waiters = u.waiters
-	info.GrantsChanged = Position{}
+	info.LastGrantChange = Position{}
 	info.LastSequence = 0
 	visible := u != usage{}
 	return info, visible
 }
 
 // Explain is like View.Explain. For hidden blockers, it reports only that they exist.
-func (s *FilteredView) Explain(path string, limit int) []Explained {
+func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
 	if !s.Reads(path) {
 		return nil
 	}
@@ -260,22 +260,22 @@ func (s *FilteredView) Explain(path string, limit int) []Explained {
 	for i := range all {
 		x := &all[i]
 		x.Waiter = s.waiter(x.Waiter)
-		by := x.By[:0]
-		for _, o := range x.By {
+		by := x.Blockers[:0]
+		for _, o := range x.Blockers {
 			if !s.Reads(o.Path) {
-				x.Hidden = true
+				x.HasHiddenBlockers = true
 				continue
 			}
 			if !s.Reads(o.WaitsFor) {
-				o.WaitsFor, o.Nested = "", false
+				o.WaitsFor, o.NestedSessionWaits = "", false
 			}
-			if o.Ahead != nil {
-				ahead := s.waiter(*o.Ahead)
-				o.Ahead = &ahead
+			if o.WaiterAhead != nil {
+				ahead := s.waiter(*o.WaiterAhead)
+				o.WaiterAhead = &ahead
 			}
 			by = append(by, o)
 		}
-		x.By = by
+		x.Blockers = by
 	}
 	return all
 }

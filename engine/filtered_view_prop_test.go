@@ -79,7 +79,7 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 	for i, w := range all {
 		seen = append(seen, w.ID)
 		require.True(t, may(w.Path))
-		for _, want := range w.And {
+		for _, want := range w.AdditionalLocks {
 			require.True(t, may(want.Path))
 		}
 		require.Equal(t, all[i+1:], slices.AppendSeq([]Waiter{}, filtered.Waiters("/", w.Path, w.ID)),
@@ -87,7 +87,9 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 	}
 	require.ElementsMatch(t, waiters, seen)
 	require.True(t,
-		slices.IsSortedFunc(all, func(a, b Waiter) int { return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Ahead, b.Ahead)) }))
+		slices.IsSortedFunc(all, func(a, b Waiter) int {
+			return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.WaitersAhead, b.WaitersAhead))
+		}))
 
 	var sessions, shown []SessionID
 	for s := range view.Sessions(0) {
@@ -119,9 +121,9 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 		}
 		for _, x := range filtered.Explain(path, MaxObstacles) {
 			require.True(t, may(path) && may(x.Waiter.Path))
-			for _, by := range x.By {
+			for _, by := range x.Blockers {
 				require.True(t, may(by.Path))
-				require.True(t, by.Ahead == nil || may(by.Ahead.Path))
+				require.True(t, by.WaiterAhead == nil || may(by.WaiterAhead.Path))
 				require.True(t, by.WaitsFor == "" || may(by.WaitsFor))
 			}
 		}

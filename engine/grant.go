@@ -78,18 +78,18 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	g.setTerms(t)
 	ev := Event{
 		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits,
-		Token: g.token, Floor: g.floor, Count: 1, Until: g.terms().until, Client: s.client, Source: w.source,
+		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.terms().until, Client: s.client, Source: w.source,
 	}
 	if w.id != 0 {
 		ev.Waiter = w.id
 		ev.Sequence = w.sequence
-		ev.Since = w.sinceTime
+		ev.StartedAt = w.sinceTime
 	}
 	g.setSince(e.emit(ev))
 	s.grantsChanged = g.since()
 	l.taken = l.taken + want.Permits
 	l.kept = l.kept + want.Permits
-	l.of = want.Of
+	l.of = want.TotalPermits
 	l.holders.add(e.generation, g)
 	e.countLockIfNewlyUsed(l)
 	e.indexGrant(s, l, &g)
@@ -134,7 +134,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 		s.grants++
 		u.Grants++
 	} else {
-		u = e.creatorOf(Leftover{l.path, LeftoverGrant, g.token})
+		u = e.creatorOf(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
 	e.charge(u, shareOf(l.path), g.memory())
 	e.grants++
@@ -151,7 +151,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 		s.grants--
 		u.Grants--
 	} else {
-		u = e.removeLeftover(Leftover{l.path, LeftoverGrant, g.token})
+		u = e.removeLeftover(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
 	e.charge(u, -shareOf(l.path), -g.memory())
 	e.grants--
@@ -183,7 +183,7 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	maker := e.dropGrant(s, l, &g)
 	ev := Event{
 		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits, Token: token,
-		Reason: reason, Since: g.sinceTime, Revoker: by, Source: g.terms().source,
+		Reason: reason, StartedAt: g.sinceTime, Revoker: by, Source: g.terms().source,
 	}
 	if s != nil {
 		ev.Client = s.client
@@ -247,21 +247,21 @@ func (l *lock) unbind() {
 // close starts a lock delay and charges it to the same principal as the grant.
 func (e *Engine) close(l *lock, g *grant, maker *user) {
 	t := g.terms()
-	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, Until: logtime.Add(e.time, t.delay)}}
-	c.since = e.emit(Event{Kind: EventClosed, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, Until: c.Until})
+	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, ExpiresAt: logtime.Add(e.time, t.delay)}}
+	c.since = e.emit(Event{Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt})
 	if l.line == nil {
 		l.line = newLine()
 	}
 	cow.Insert(&l.line.lockDelays, e.generation, c.since, c)
 	l.line.delaySum += c.fingerprint()
 	e.countLockIfNewlyUsed(l)
-	e.addLeftover(Leftover{l.path, LeftoverDelay, c.Token}, maker)
+	e.addLeftover(OrphanedResource{l.path, OrphanedDelay, c.Token}, maker)
 	e.indexLockDelay(l, &c)
 }
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
-	e.charge(e.creatorOf(Leftover{l.path, LeftoverDelay, c.Token}), shareOf(l.path), lockEntryBytes)
-	cow.Insert(&e.due, 0, dueKey{c.Until, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
+	e.charge(e.creatorOf(OrphanedResource{l.path, OrphanedDelay, c.Token}), shareOf(l.path), lockEntryBytes)
+	cow.Insert(&e.due, 0, dueKey{c.ExpiresAt, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
 }
 
 // reopen ends a lock delay.
@@ -275,9 +275,9 @@ func (e *Engine) reopen(path string, since Position) {
 	if queue.Len(&l.line.waiters) > 0 {
 		testprobe.Reached(testprobe.EngineReopenedForWaiters)
 	}
-	cow.Delete(&e.due, 0, dueKey{c.Until, c.since})
-	e.charge(e.removeLeftover(Leftover{path, LeftoverDelay, c.Token}), -shareOf(path), -lockEntryBytes)
-	e.emit(Event{Kind: EventReopened, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
+	cow.Delete(&e.due, 0, dueKey{c.ExpiresAt, c.since})
+	e.charge(e.removeLeftover(OrphanedResource{path, OrphanedDelay, c.Token}), -shareOf(path), -lockEntryBytes)
+	e.emit(Event{Kind: EventDelayEnded, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
 	l.part(c.Mode, c.Permits)
 	e.withdraw(path, c.Mode)
 	e.touchAll(l)

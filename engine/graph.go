@@ -36,7 +36,7 @@ type groupKey struct {
 	ranks *ranks
 	mode  Mode
 	last  WaiterID
-	outer Outer
+	outer EnclosingOwner
 }
 
 // graphOf builds the wait-for graph for w. The graph is incomplete if the search budget runs out.
@@ -181,7 +181,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 				return
 			}
 			if as(has.mode) == m && blockers(has) {
-				if to, waits := g.unfinished(Outer{has.session, has.owner}); waits {
+				if to, waits := g.unfinished(EnclosingOwner{has.session, has.owner}); waits {
 					yield(to, has)
 				}
 			}
@@ -204,8 +204,8 @@ const stepsPerCarrier = 4
 // carrying is equivalent to counting, but iterates over waiters that hold locks instead of over
 // holders. This is faster when there are many holders and few of them are waiting.
 func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, has *grant)) {
-	met := map[Outer]bool{}
-	meet := func(o Outer) {
+	met := map[EnclosingOwner]bool{}
+	meet := func(o EnclosingOwner) {
 		if cow.Len(&g.inner) > 0 {
 			if met[o] || !g.spendStep() {
 				return
@@ -228,7 +228,7 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 		if !g.fit(s, v) {
 			continue
 		}
-		meet(Outer{v.session, v.owner})
+		meet(EnclosingOwner{v.session, v.owner})
 		for _, o := range s.outers() {
 			meet(o)
 		}

@@ -62,7 +62,7 @@ func TestProp_HoldersAreASortedList(t *testing.T) {
 // between.
 func TestManyHoldersIsNotCopied(t *testing.T) {
 	const n = 4_000
-	d := newTestDriver(t, 2, SetRules{Scheme: Detect})
+	d := newTestDriver(t, 2, SetRules{DeadlockScheme: Detect})
 	for i := range n {
 		d.do(&Acquire{Request: d.header(0), Owner: OwnerID(i + 1), Path: "/hot", Mode: Shared})
 	}
@@ -83,7 +83,7 @@ func TestManyHoldersIsNotCopied(t *testing.T) {
 func TestUpgradeBlockedByYoungerUpgrades(t *testing.T) {
 	searchesLong(t)
 	for _, n := range []int{3, 750, 1_500, 3_000} {
-		d := newTestDriver(t, 2, SetRules{Scheme: WoundWait})
+		d := newTestDriver(t, 2, SetRules{DeadlockScheme: WoundWait})
 		convert := func(g Grant, m Mode) *Convert {
 			return &Convert{Request: d.header(int(g.Session) - 1), Owner: g.Owner, Path: g.Path, Token: g.Token, Mode: m, Wait: WaitForever}
 		}

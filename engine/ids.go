@@ -25,14 +25,14 @@ type LogTime = logtime.Time
 // Position identifies an event by its Raft index and its 1-based number within that entry. The zero
 // Position sorts before all others.
 type Position struct {
-	Index uint64
-	N     uint32
+	Index   uint64
+	Ordinal uint32
 }
 
 // Compare returns -1, 0 or +1 if p is before, at or after q.
 func (p Position) Compare(q Position) int {
 	switch {
-	case p.Index < q.Index || p.Index == q.Index && p.N < q.N:
+	case p.Index < q.Index || p.Index == q.Index && p.Ordinal < q.Ordinal:
 		return -1
 	case p == q:
 		return 0
@@ -42,4 +42,4 @@ func (p Position) Compare(q Position) int {
 }
 
 // String formats a position as index.n.
-func (p Position) String() string { return fmt.Sprintf("%d.%d", p.Index, p.N) }
+func (p Position) String() string { return fmt.Sprintf("%d.%d", p.Index, p.Ordinal) }

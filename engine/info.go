@@ -13,21 +13,21 @@ type Grant struct {
 	Token      Token
 	// Floor is the token of the last incompatible grant before this one.
 	Floor Token
-	// Count is the number of acquisitions that still have to be released.
-	Count uint32
+	// HoldCount is the number of acquisitions that still have to be released.
+	HoldCount uint32
 	// Permits is the number of semaphore permits held.
 	Permits uint32
-	// Since and SinceTime are the log position and log time at which the lock was granted.
-	Since     Position
-	SinceTime LogTime
+	// GrantedPosition and GrantedAt are the log position and log time at which the lock was granted.
+	GrantedPosition Position
+	GrantedAt       LogTime
 	// Waiter is the ID that the request had while queued, or 0 if it was granted immediately.
 	Waiter WaiterID
-	// Until is the log time at which the grant expires, or 0 if it has no hold limit.
-	Until LogTime
-	// First is the grant's original token, or 0 if it was never converted.
-	First Token
-	// Revocation is the pending revocation number, or 0 if the grant is not being revoked.
-	Revocation uint64
+	// ExpiresAt is the log time at which the grant expires, or 0 if it has no hold limit.
+	ExpiresAt LogTime
+	// FirstToken is the grant's original token, or 0 if it was never converted.
+	FirstToken Token
+	// RevocationNumber is the pending revocation number, or 0 if the grant is not being revoked.
+	RevocationNumber uint64
 	// Source identifies the holder's job or trace, if any. It is set only when listing or explaining locks.
 	Source *Source
 }
@@ -40,30 +40,30 @@ type Waiter struct {
 	Owner   OwnerID
 	Mode    Mode
 	// Permits is the number of permits requested, and Of is the semaphore size.
-	Permits uint32
-	Of      uint32
-	// And lists the other locks in a multi-lock request. They are granted atomically.
-	And      []LockRequest
-	Priority uint32
-	Sequence uint64
-	// Since and SinceTime are the log position and log time at which the request was queued.
-	Since     Position
-	SinceTime LogTime
+	Permits      uint32
+	TotalPermits uint32
+	// AdditionalLocks lists the other locks in a multi-lock request. They are granted atomically.
+	AdditionalLocks []LockRequest
+	Priority        uint32
+	Sequence        uint64
+	// QueuedPosition and QueuedAt are the log position and log time at which the request was queued.
+	QueuedPosition Position
+	QueuedAt       LogTime
 	// Deadline is the log time at which the wait times out, or 0 if it never does.
 	Deadline LogTime
-	// Ahead is the number of earlier requests in the queue.
-	Ahead uint32
-	// Converts is the token of the grant being converted, or 0 for a new acquisition.
-	Converts Token
+	// WaitersAhead is the number of earlier requests in the queue.
+	WaitersAhead uint32
+	// ConvertingToken is the token of the grant being converted, or 0 for a new acquisition.
+	ConvertingToken Token
 }
 
 // LockDelay keeps blocking conflicting requests for a time after a grant expires or is broken. It has no owner.
 type LockDelay struct {
 	Mode Mode
 	// Permits is the number of semaphore permits withheld during the delay.
-	Permits uint32
-	Token   Token
-	Until   LogTime
+	Permits   uint32
+	Token     Token
+	ExpiresAt LogTime
 }
 
 // LockInfo describes one lock.
@@ -97,8 +97,8 @@ type SessionInfo struct {
 	State SessionState
 	// Ended is set if the client closed the session.
 	Ended bool
-	// Lease is set for leases. A lease with a TTL of 0 never expires.
-	Lease      bool
+	// IsLease is set for leases. A lease with a TTL of 0 never expires.
+	IsLease    bool
 	Principal  string
 	Label      string
 	Host       string
@@ -107,14 +107,14 @@ type SessionInfo struct {
 	TTL        time.Duration
 	Grace      time.Duration
 	// Unresponsive is how long the session has gone without a heartbeat, as recorded in the log.
-	Unresponsive time.Duration
-	Grants       uint32
-	Waiters      uint32
-	Opened       Position
-	OpenedTime   LogTime
-	// GrantsChanged is the position of the last change to the session's grants.
-	GrantsChanged Position
-	LastSequence  uint64
+	Unresponsive   time.Duration
+	Grants         uint32
+	Waiters        uint32
+	OpenedPosition Position
+	OpenedAt       LogTime
+	// LastGrantChange is the position of the last change to the session's grants.
+	LastGrantChange Position
+	LastSequence    uint64
 }
 
 // WaitOutcome is the result of a wait. Token is set if the lock was granted, and Reason is set otherwise.
@@ -124,8 +124,8 @@ type WaitOutcome struct {
 	Token    Token
 	Reason   EndReason
 	Position Position
-	// Age is the deadlock victim's age. See Rejected.Age.
-	Age uint64
+	// OwnerAge is the deadlock victim's age. See Rejected.OwnerAge.
+	OwnerAge uint64
 }
 
 // Leadership identifies the most recent leader recorded in the log.

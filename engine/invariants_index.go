@@ -84,7 +84,7 @@ func deadlinesIndexed(e *Engine, l *lock) error {
 		return nil
 	}
 	for _, c := range cow.All(&l.line.lockDelays) {
-		if item, found := cow.Get(&e.due, dueKey{c.Until, c.since}); !found || item.kind != dueLockDelay || item.token != c.Token {
+		if item, found := cow.Get(&e.due, dueKey{c.ExpiresAt, c.since}); !found || item.kind != dueLockDelay || item.token != c.Token {
 			return violated("the lock delay of token %d is not indexed", c.Token)
 		}
 	}

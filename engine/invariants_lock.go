@@ -251,8 +251,8 @@ func lockNotFromTheFuture(e *Engine, l *lock) error {
 		return nil
 	}
 	for _, c := range cow.All(&l.line.lockDelays) {
-		if c.since.Index > e.index || c.Token > e.lastToken || c.Until == 0 {
-			return violated("lock delay of token %d of %v until %d", c.Token, c.since, c.Until)
+		if c.since.Index > e.index || c.Token > e.lastToken || c.ExpiresAt == 0 {
+			return violated("lock delay of token %d of %v until %d", c.Token, c.since, c.ExpiresAt)
 		}
 	}
 	return nil

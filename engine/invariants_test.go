@@ -197,7 +197,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ValuesWellFormed", "a version to come", func(e *Engine) {
 			get(e, "/v").value = &Value{Data: "kept", Version: Version(e.lastToken) + 1}
 		}},
-		{"ValuesWellFormed", "one that went with its grant", func(e *Engine) { get(e, "/v").value = &Value{Data: "kept", Version: 1, Grant: 1} }},
+		{
+			"ValuesWellFormed", "one that went with its grant",
+			func(e *Engine) { get(e, "/v").value = &Value{Data: "kept", Version: 1, GrantToken: 1} },
+		},
 		{"ValuesCounted", "a total", func(e *Engine) { e.valueBytes++ }},
 		{"ValuesCounted", "more than is allowed", func(e *Engine) { e.limits.ValueBytes = 3 }},
 		{"LocksOfTheLiving", "grant with an unknown session", func(e *Engine) { held(e, "/b").session = 99 }},
@@ -264,14 +267,14 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"DeadlinesIndexed", "a waiter without deadline", func(e *Engine) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
 		}},
-		{"DeadlinesIndexed", "a lock delay without deadline", func(e *Engine) { closed(e, func(c *lockDelay) { c.Until++ }) }},
+		{"DeadlinesIndexed", "a lock delay without deadline", func(e *Engine) { closed(e, func(c *lockDelay) { c.ExpiresAt++ }) }},
 		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) {
-			e.detector.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1)
+			e.detector.deferChecksFrom(pendingCheck{"p", EnclosingOwner{3, 99}}, 1)
 		}},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { of(e, 3).secretHash[9]++ }},
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
 		{"UsersAreCharged", "something that is gone", func(e *Engine) {
-			cow.Insert(&e.left, e.generation, Leftover{"/v", LeftoverRules, 0}, "p")
+			cow.Insert(&e.left, e.generation, OrphanedResource{"/v", OrphanedRules, 0}, "p")
 		}},
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory without an owner", func(e *Engine) { e.charge(nil, 0, 1) }},
@@ -285,10 +288,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsersAreCharged", "another principal's waiter", func(e *Engine) { keyed(e, limiterKey).waiters[0].principal = "q" }},
 		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
 			e.requireRoutes(&RequireRoutes{"f", "c"})
-			e.putDrain(Draining{Range: rangeOf("/a"), To: "c", Number: 1})
+			e.putDrain(ActiveDrain{Range: rangeOf("/a"), TargetCluster: "c", DrainNumber: 1})
 		}},
 		{"DigestIsTheSum", "an untracked change to one of two holders", func(e *Engine) { add(e, "/b", 2, Shared); held(e, "/b").count++ }},
-		{"DigestIsTheSum", "an untracked change to a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.Until++ }) }},
+		{"DigestIsTheSum", "an untracked change to a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.ExpiresAt++ }) }},
 		{"DigestIsTheSum", "a change without notice", func(e *Engine) {
 			e.Digest()
 			s, _ := cow.Get(&e.sessions, 3)

@@ -24,7 +24,7 @@ func usersAreCharged(e *Engine) error {
 	}
 	c.keyedRecords()
 	for path := range cow.All(&e.rules) {
-		c.maker(Leftover{Path: path, Kind: LeftoverRules})
+		c.maker(OrphanedResource{Path: path, Kind: OrphanedRules})
 	}
 	if len(c.uncharged) > 0 {
 		return violated("no principal is charged for %+v", c.uncharged[0])
@@ -50,7 +50,7 @@ type census struct {
 	*Engine
 	users        map[string]*user
 	left, memory int
-	uncharged    []Leftover
+	uncharged    []OrphanedResource
 }
 
 func (c *census) of(principal string) *user {
@@ -64,12 +64,12 @@ func (c *census) charge(u *user, share, memory int) {
 	c.memory += memory
 	if u != nil {
 		u.share += share
-		u.Memory += memory
+		u.MemoryBytes += memory
 	}
 }
 
 // maker counts a leftover and returns the user that it is charged to.
-func (c *census) maker(l Leftover) *user {
+func (c *census) maker(l OrphanedResource) *user {
 	principal, known := cow.Get(&c.Engine.left, l)
 	if !known {
 		c.uncharged = append(c.uncharged, l)
@@ -108,7 +108,7 @@ func (c *census) session(s *session) {
 func (c *census) lock(l *lock) {
 	for g := range l.holders.all() {
 		if g.session == 0 {
-			c.charge(c.maker(Leftover{l.path, LeftoverGrant, g.token}), shareOf(l.path), g.memory())
+			c.charge(c.maker(OrphanedResource{l.path, OrphanedGrant, g.token}), shareOf(l.path), g.memory())
 		} else if extra := g.memory() - lockEntryBytes; extra > 0 { // census.session has counted the rest
 			s, _ := cow.Get(&c.sessions, g.session)
 			c.charge(c.of(s.client.Principal), 0, extra)
@@ -116,11 +116,11 @@ func (c *census) lock(l *lock) {
 	}
 	if l.line != nil {
 		for _, d := range cow.All(&l.line.lockDelays) {
-			c.charge(c.maker(Leftover{l.path, LeftoverDelay, d.Token}), shareOf(l.path), lockEntryBytes)
+			c.charge(c.maker(OrphanedResource{l.path, OrphanedDelay, d.Token}), shareOf(l.path), lockEntryBytes)
 		}
 	}
 	if l.value != nil {
-		if u := c.maker(Leftover{Path: l.path, Kind: LeftoverValue}); u != nil {
+		if u := c.maker(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
 			c.charge(u, shareOf(l.path), 0)
 		}

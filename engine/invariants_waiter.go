@@ -95,7 +95,7 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 // pendingChecksHaveWaiters checks that every pending deadlock check refers to a waiter from the same principal.
 func pendingChecksHaveWaiters(e *Engine) error {
 	for d, r := range cow.All(&e.pendingChecks) {
-		w := e.nextWait(d.Outer, 1)
+		w := e.nextWait(d.EnclosingOwner, 1)
 		if _, ordered := cow.Get(&e.detector.checkOrder, checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
 			return violated("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}

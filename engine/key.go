@@ -42,14 +42,14 @@ type KeyAction uint8
 // KeyChange specifies the expected state of a key and the change to apply.
 type KeyChange struct {
 	Path string
-	// Token, Until and Blocked are the expected KeyState.
-	Token   Token
-	Until   LogTime
-	Blocked bool
-	Action  KeyAction
+	// ExpectedToken, ExpectedExpiry and ExpectedBlocked are the expected KeyState.
+	ExpectedToken   Token
+	ExpectedExpiry  LogTime
+	ExpectedBlocked bool
+	Action          KeyAction
 	// Data is the value for KeyPut. It may be empty.
 	Data string
-	// Hold is the TTL for KeyPut and KeyHold. If it is 0, the key never expires.
+	// Hold is the TTL for KeyPut and KeySetExpiry. If it is 0, the key never expires.
 	Hold time.Duration
 	// Forced reports the existing grant as broken instead of released. It is implied if another
 	// principal owns the key.
@@ -71,8 +71,8 @@ type Keys struct {
 // KeyState is the state of a key.
 type KeyState struct {
 	// Token is 0 if the key does not exist. Until is 0 if the key never expires.
-	Token Token
-	Until LogTime
+	Token     Token
+	ExpiresAt LogTime
 	// Blocked is set if the key does not exist and a grant, lock delay or waiter prevents its creation.
 	Blocked bool
 	Data    string
@@ -131,7 +131,7 @@ func (k *KeyChange) check() error {
 		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), plainPlaces)
 	case k.Action > KeyDelete:
 		return errors.New("unknown key action")
-	case k.Action != 0 && k.Blocked, k.Action > KeyPut && k.Token == 0:
+	case k.Action != 0 && k.ExpectedBlocked, k.Action > KeyPut && k.ExpectedToken == 0:
 		return errors.New("the action is not valid for the key's expected state")
 	case len(k.Data) > MaxValueBytes:
 		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(k.Data), MaxValueBytes)
@@ -147,7 +147,7 @@ func (x codec) keyChanges(keys *[]KeyChange) codec {
 	x = elements(x, keys, minKeyChangeBytes)
 	for i := range *keys {
 		k := &(*keys)[i]
-		x = x.string(&k.Path).token(&k.Token).int((*int64)(&k.Until)).bool(&k.Blocked)
+		x = x.string(&k.Path).token(&k.ExpectedToken).int((*int64)(&k.ExpectedExpiry)).bool(&k.ExpectedBlocked)
 		x = x.byte((*byte)(&k.Action)).string(&k.Data).duration(&k.Hold).bool(&k.Forced)
 	}
 	return x

@@ -24,7 +24,7 @@ func BenchmarkKeys(b *testing.B) {
 			if !response.Changed {
 				b.Fatal(response)
 			}
-			k.Token, k.Until, k.Action = response.Keys[0].Token, response.Keys[0].Until, KeyPut+KeyDelete-k.Action
+			k.ExpectedToken, k.ExpectedExpiry, k.Action = response.Keys[0].Token, response.Keys[0].ExpiresAt, KeyPut+KeyDelete-k.Action
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 		case KeyPut:
 			e.deleteKey(c, k)
 			e.putKey(u, c, k)
-		case KeyHold:
+		case KeySetExpiry:
 			e.holdKey(k)
 		case KeyDelete:
 			e.deleteKey(c, k)
@@ -49,18 +49,18 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 
 // deleteKey deletes a key if it exists.
 func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
-	if k.Token == 0 {
+	if k.ExpectedToken == 0 {
 		return
 	}
 	if !k.Forced && e.keyRecord(k.Path).client.Principal == c.Principal {
-		e.endGrant(k.Path, k.Token, EndReleased)
+		e.endGrant(k.Path, k.ExpectedToken, EndReleased)
 		return
 	}
 	by := &Revoker{Client: new(c.client()), Reason: "the key was deleted"}
 	if k.Action == KeyPut {
 		by.Reason = "the key was overwritten"
 	}
-	e.endGrantBy(k.Path, k.Token, EndBroken, by)
+	e.endGrantBy(k.Path, k.ExpectedToken, EndBroken, by)
 }
 
 func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
@@ -81,6 +81,6 @@ func (e *Engine) holdKey(k *KeyChange) {
 		until = logtime.Add(e.time, k.Hold)
 	}
 	l, _ := e.findLock(k.Path)
-	g, _ := l.holders.get(k.Token)
+	g, _ := l.holders.get(k.ExpectedToken)
 	e.moveEnd(s, l, g, until)
 }

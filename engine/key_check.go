@@ -26,7 +26,7 @@ func (e *Engine) DryRun(c *ChangeKeys) (response Result, needsLog bool) {
 func (e *Engine) Admits(c *ChangeKeys) bool {
 	u, k := e.userOf(c.Principal), &c.Keys[0]
 	defer e.forgetUser(u)
-	return len(c.Keys) == 1 && k.Action == KeyPut && k.Token == 0 && e.checkRoutes(nil, c) == nil &&
+	return len(c.Keys) == 1 && k.Action == KeyPut && k.ExpectedToken == 0 && e.checkRoutes(nil, c) == nil &&
 		e.hidesKeys(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
@@ -43,7 +43,7 @@ func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	for i := range c.Keys {
 		k := &c.Keys[i]
 		state, s := e.keyAt(k.Path)
-		if state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked {
+		if state.Token != k.ExpectedToken || state.ExpiresAt != k.ExpectedExpiry || state.Blocked != k.ExpectedBlocked {
 			return e.keys(c, false /* changed */)
 		}
 		if rejection == nil && k.Action != 0 {
@@ -85,7 +85,8 @@ func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
 		return nil
 	case s.user != u && !u.permissions.May(authz.Force, k.Path): // any reader can see the value, so it does not prove ownership
 		return e.permissionDenied(authz.Force, k.Path)
-	case k.Action == KeyDelete, k.Action == KeyHold && k.Hold != 0 && (k.Until == 0 || logtime.Add(e.time, k.Hold) <= k.Until):
+	case k.Action == KeyDelete, k.Action == KeySetExpiry && k.Hold != 0 &&
+		(k.ExpectedExpiry == 0 || logtime.Add(e.time, k.Hold) <= k.ExpectedExpiry):
 		return nil // the action does not extend the key's lifetime
 	case k.Action == KeyPut && e.blockers(k.Path, false /* grants */): // do not jump the queue
 		return e.reject(ReasonHeld)
@@ -100,12 +101,12 @@ func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
 	for i := range c.Keys {
 		if k := &c.Keys[i]; k.Action == KeyPut {
 			memory += leaseBytes + lockEntryBytes + len(k.Data)
-			if k.Token == 0 || e.keyRecord(k.Path).user != u {
+			if k.ExpectedToken == 0 || e.keyRecord(k.Path).user != u {
 				w.requested = append(w.requested, LockRequest{Path: k.Path, Mode: Exclusive})
 			}
 		}
 	}
-	if rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+memory, u.Memory+memory); rejection != nil {
+	if rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+memory, u.MemoryBytes+memory); rejection != nil {
 		return rejection
 	}
 	if len(w.requested) == 0 {
@@ -131,7 +132,7 @@ func (lr *lockReader) keyAt(path string) (KeyState, *session) {
 	if l, found := lr.findLock(path); found && l.holders.len() == 1 {
 		for g := range l.holders.all() {
 			if s, lives := cow.Get(&lr.sessions, g.session); lives && s.isKey() {
-				return KeyState{Token: g.token, Until: g.terms().until, Data: s.lease.data}, s
+				return KeyState{Token: g.token, ExpiresAt: g.terms().until, Data: s.lease.data}, s
 			}
 		}
 	}

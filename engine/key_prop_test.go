@@ -21,17 +21,17 @@ func (w *world) keysOne(t *rapid.T) *ChangeKeys {
 		if path != one && (lockpath.Depth(path) != lockpath.Depth(one) || pick(t, 3, "and") < 2) {
 			continue
 		}
-		k := changeOf(w.known, path, oneOf(t, []KeyAction{KeyHold, KeyDelete, KeyPut, KeyHold, 0}, "action"), w.span(t))
+		k := changeOf(w.known, path, oneOf(t, []KeyAction{KeySetExpiry, KeyDelete, KeyPut, KeySetExpiry, 0}, "action"), w.span(t))
 		k.Data, k.Forced = "val"[:pick(t, 4, "bytes")], pick(t, 3, "forced") == 2
 		switch pick(t, 10, "odd") {
 		case 8:
 			k.Hold = 0
 		case 9:
-			k.Token, k.Until, k.Blocked = 0, 0, false
+			k.ExpectedToken, k.ExpectedExpiry, k.ExpectedBlocked = 0, 0, false
 		}
-		if k.Blocked {
+		if k.ExpectedBlocked {
 			k.Action = 0
-		} else if k.Token == 0 {
+		} else if k.ExpectedToken == 0 {
 			k.Action = min(k.Action, KeyPut)
 		}
 		c.Keys = append(c.Keys, k)

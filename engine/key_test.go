@@ -24,7 +24,9 @@ func keysOf(n int, keys ...KeyChange) *ChangeKeys {
 // changeOf returns a change that expects the current state of a key.
 func changeOf(e *Engine, path string, action KeyAction, hold time.Duration) KeyChange {
 	state, _ := e.keyAt(path)
-	return KeyChange{Path: path, Token: state.Token, Until: state.Until, Blocked: state.Blocked, Action: action, Hold: hold}
+	return KeyChange{
+		Path: path, ExpectedToken: state.Token, ExpectedExpiry: state.ExpiresAt, ExpectedBlocked: state.Blocked, Action: action, Hold: hold,
+	}
 }
 
 // putsBelow returns changes that create n keys with a one-minute TTL.
@@ -42,7 +44,8 @@ func keyCommands(first Token) []Command {
 		keysOf(0, KeyChange{Path: "/k", Action: KeyPut, Data: "\x00\xff"}, KeyChange{Path: "/l", Action: KeyPut}),
 		keysOf(1, KeyChange{Path: "/k", Action: KeyPut}),
 		keysOf(2,
-			KeyChange{Path: "/k", Token: first, Action: KeyHold, Hold: MaxKeyHold}, KeyChange{Path: "/l", Token: first + 1, Action: KeyPut}),
+			KeyChange{Path: "/k", ExpectedToken: first, Action: KeySetExpiry, Hold: MaxKeyHold},
+			KeyChange{Path: "/l", ExpectedToken: first + 1, Action: KeyPut}),
 	}
 }
 
@@ -58,7 +61,7 @@ func TestSnapshotWithKeysIsPinned(t *testing.T) { pinned(t, "testdata/snapshot_k
 
 func TestCorruptKeysAreRejectedOrValid(t *testing.T) {
 	rejectedOrSound(t, withKeys(), func(e *Engine) []Command {
-		return append(keyCommands(1), keysOf(3, changeOf(e, "/k", KeyHold, time.Minute), changeOf(e, "/l", KeyDelete, 0)))
+		return append(keyCommands(1), keysOf(3, changeOf(e, "/k", KeySetExpiry, time.Minute), changeOf(e, "/l", KeyDelete, 0)))
 	})
 }
 
@@ -76,10 +79,10 @@ func TestInvalidKeys(t *testing.T) {
 		{"ascending order", []KeyChange{{Path: "/a"}, {Path: "/a"}}},
 		{"same number of segments", []KeyChange{{Path: "/a"}, {Path: "/a/b"}}},
 		{"9 segments", []KeyChange{{Path: strings.Repeat("/a", 9)}}},
-		{"unknown", []KeyChange{{Path: "/a", Token: 1, Action: KeyDelete + 1}}},
-		{"action is not valid", []KeyChange{{Path: "/a", Action: KeyHold}}},
+		{"unknown", []KeyChange{{Path: "/a", ExpectedToken: 1, Action: KeyDelete + 1}}},
+		{"action is not valid", []KeyChange{{Path: "/a", Action: KeySetExpiry}}},
 		{"action is not valid", []KeyChange{{Path: "/a", Action: KeyDelete}}},
-		{"action is not valid", []KeyChange{{Path: "/a", Action: KeyPut, Blocked: true}}},
+		{"action is not valid", []KeyChange{{Path: "/a", Action: KeyPut, ExpectedBlocked: true}}},
 		{"4097 bytes", []KeyChange{{Path: "/a", Action: KeyPut, Data: strings.Repeat("v", MaxValueBytes+1)}}},
 		{"hold", []KeyChange{{Path: "/a", Action: KeyPut, Hold: MinHold - 1}}},
 		{"hold", []KeyChange{{Path: "/a", Action: KeyPut, Hold: MaxKeyHold + 1}}},
@@ -119,7 +122,7 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 	} {
 		t.Run(limit, func(t *testing.T) {
 			tr := newTrial(t, c.limits)
-			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: c.list, AllowLockout: true}))
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: c.list, AllowLockout: true}))
 			tr.changed(tr.do(keysOf(0, putsBelow("/a", 1)...)))
 			keys := slices.Insert(putsBelow("/k", c.fit+1), 0, changeOf(tr.Engine, "/a/00", KeyDelete, 0))
 			for i := range keys {
@@ -142,12 +145,12 @@ func TestFullMemoryRejectsOnlyNewKeys(t *testing.T) {
 	tr.rejected(limitMemory, tr.do(keysOf(1, putsBelow("/l", 1)...)))
 	tr.rejected(limitMemory, tr.do(keysOf(2, putsBelow("/k", 1)...))) // responding "unchanged" would require a receipt
 
-	hold := keysOf(3, changeOf(tr.Engine, "/k/00", KeyHold, time.Hour))
+	hold := keysOf(3, changeOf(tr.Engine, "/k/00", KeySetExpiry, time.Hour))
 	hold.Principal = "without anything"
 	tr.changed(tr.do(hold))
 	tr.at(time.Second, hold)
 	end := keysOf(4, changeOf(tr.Engine, "/k/00", KeyDelete, 0))
-	assert.EqualValues(t, time.Hour, end.Keys[0].Until, "a repetition without a receipt moves nothing")
+	assert.EqualValues(t, time.Hour, end.Keys[0].ExpectedExpiry, "a repetition without a receipt moves nothing")
 	tr.changed(tr.do(end))
 	tr.changed(tr.do(end))
 	assert.LessOrEqual(t, tr.memory, int(tr.limits.Memory()))
@@ -157,12 +160,12 @@ func TestFullMemoryRejectsOnlyNewKeys(t *testing.T) {
 func TestOldEpochKeysKeptForLongestHold(t *testing.T) {
 	e := New(DefaultConfig(1))
 	applyAfter(e, time.Second, keyCommands(1)[0])
-	applyAfter(e, 0, keysOf(2, changeOf(e, "/k", KeyHold, time.Hour)))
-	applyAfter(e, 0, keysOf(3, changeOf(e, "/k", KeyHold, time.Minute)))
+	applyAfter(e, 0, keysOf(2, changeOf(e, "/k", KeySetExpiry, time.Hour)))
+	applyAfter(e, 0, keysOf(3, changeOf(e, "/k", KeySetExpiry, time.Minute)))
 	applyAfter(e, 59*time.Second)
 	e = renewed(t, e, 2)
 	results := applyAfter(e, time.Hour-1,
-		keysOf(4, changeOf(e, "/k", KeyHold, time.Minute)), keysOf(5, changeOf(e, "/k", KeyPut, 0)),
+		keysOf(4, changeOf(e, "/k", KeySetExpiry, time.Minute)), keysOf(5, changeOf(e, "/k", KeyPut, 0)),
 		keysOf(6, changeOf(e, "/k", 0, 0), changeOf(e, "/l", KeyDelete, 0)))
 	assert.Equal(t, `[rejected (lease ended) broken rejected (lease ended) broken changed ["\x00\xff" token=1 until=1h1m0s] [free]]`,
 		fmt.Sprint(results))

@@ -40,16 +40,16 @@ type Leased struct {
 	Session SessionID
 	// Grant is the grant for AcquireLease.Path, and And holds the others in path order. Both are empty
 	// while the lease is waiting.
-	Grant Grant
-	And   []Grant
+	Grant            Grant
+	AdditionalGrants []Grant
 	// HoldRemaining is the remaining TTL as of Time, or 0 if the lease has no TTL or is waiting.
 	HoldRemaining time.Duration
 	Time          LogTime
-	// Waiter and Ahead are the waiter ID and the number of earlier requests. They are set only while the
+	// Waiter and WaitersAhead are the waiter ID and the number of earlier requests. They are set only while the
 	// lease is waiting.
-	Waiter   WaiterID
-	Ahead    uint32
-	Position Position
+	Waiter       WaiterID
+	WaitersAhead uint32
+	Position     Position
 }
 
 // WaitingLease looks up a lease by secret hash and reports whether it is waiting.
@@ -92,17 +92,17 @@ func (e *Engine) leased(s *session) Result {
 	if s.waiters > 0 {
 		_, w, _ := cow.Min(&s.own.waits)
 		l, _ := e.findLock(w.path())
-		response.Waiter, response.Ahead = w.id, uint32(queue.Ahead(&l.line.waiters, w.key))
+		response.Waiter, response.WaitersAhead = w.id, uint32(queue.Ahead(&l.line.waiters, w.key))
 	}
 	for l, g := range e.grantsOf(s) {
 		if l.path == s.lease.path {
 			response.Grant = l.holder(g)
 		} else {
-			response.And = append(response.And, l.holder(g))
+			response.AdditionalGrants = append(response.AdditionalGrants, l.holder(g))
 		}
 	}
-	if response.Grant.Until != 0 {
-		response.HoldRemaining = response.Grant.Until.Sub(e.time)
+	if response.Grant.ExpiresAt != 0 {
+		response.HoldRemaining = response.Grant.ExpiresAt.Sub(e.time)
 	}
 	return response
 }

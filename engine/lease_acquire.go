@@ -30,22 +30,22 @@ type AcquireLease struct {
 	Host       string
 	ClientKind string
 	// The following fields work as in Acquire, except that locks may be listed in any order.
-	Path     string
-	Mode     Mode
-	Permits  uint32
-	Of       uint32
-	And      []LockRequest
-	Wait     Waiting
-	Priority uint32
-	Hold     time.Duration
-	Delay    time.Duration
+	Path            string
+	Mode            Mode
+	Permits         uint32
+	TotalPermits    uint32
+	AdditionalLocks []LockRequest
+	Wait            Waiting
+	Priority        uint32
+	Hold            time.Duration
+	LockDelay       time.Duration
 	// Data is an optional value for the lock at Path. It is written when the lease is claimed and
 	// cleared when the grant ends.
 	Data string
 	// If Checked is set, the value at Path must have the given Version, both when the request arrives
 	// and when the caller receives the grant.
-	Checked bool
-	Version Version
+	CheckVersion bool
+	IfVersion    Version
 	// Source optionally identifies the caller's job or trace.
 	Source *Source
 }
@@ -54,16 +54,17 @@ type AcquireLease struct {
 func (c *AcquireLease) acquire() Acquire {
 	a := Acquire{
 		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
-		Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of, And: c.And, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
+		Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits, AdditionalLocks: c.AdditionalLocks,
+		Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, LockDelay: c.LockDelay,
 	}
-	if len(c.And) > 0 {
+	if len(c.AdditionalLocks) > 0 {
 		a.sort()
 	}
 	return a
 }
 
 func (c *Acquire) sort() {
-	if len(c.And) >= MaxLocksAtOnce {
+	if len(c.AdditionalLocks) >= MaxLocksAtOnce {
 		return // validation will reject the request anyway
 	}
 	all := c.appendRequested(nil)
@@ -71,8 +72,8 @@ func (c *Acquire) sort() {
 	c.Path = all[0].Path
 	c.Mode = all[0].Mode
 	c.Permits = all[0].Permits
-	c.Of = all[0].Of
-	c.And = all[1:]
+	c.TotalPermits = all[0].TotalPermits
+	c.AdditionalLocks = all[1:]
 }
 
 func (c *AcquireLease) check() error {
@@ -81,7 +82,7 @@ func (c *AcquireLease) check() error {
 		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
 	case c.Data != "" && c.Mode != Exclusive:
 		return errors.New("only an exclusive lease can have a value")
-	case c.Version != 0 && !c.Checked:
+	case c.IfVersion != 0 && !c.CheckVersion:
 		return errors.New("a version was specified without enabling the version check")
 	}
 	request := c.acquire()
@@ -183,14 +184,14 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 
 // checkLeaseValue returns a rejection if the version check fails or the lease's value cannot be written.
 func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
-	if c.Data == "" && !c.Checked {
+	if c.Data == "" && !c.CheckVersion {
 		return nil
 	}
 	switch l, _ := e.findLock(c.Path); {
 	case c.Data != "" && !e.permissionsOf(s).May(authz.Value, c.Path):
 		return e.permissionDenied(authz.Value, c.Path)
-	case c.Checked && c.Version != l.version():
-		return e.reject(ReasonVersion)
+	case c.CheckVersion && c.IfVersion != l.version():
+		return e.reject(ReasonVersionMismatch)
 	case c.Data != "":
 		return e.checkValueCapacity(s, l, &SetValue{Path: c.Path, Data: c.Data})
 	}

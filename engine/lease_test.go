@@ -21,14 +21,16 @@ func hashOf(n int) [32]byte { return [32]byte{byte(n), byte(n >> 8), byte(n >> 1
 
 // leaseOf returns the nth lease request. It waits for the lock and has a one-minute TTL.
 func leaseOf(n int, path string, and ...LockRequest) *AcquireLease {
-	return &AcquireLease{SecretHash: hashOf(n), Principal: "p", Path: path, Mode: Exclusive, And: and, Wait: WaitForever, Hold: time.Minute}
+	return &AcquireLease{
+		SecretHash: hashOf(n), Principal: "p", Path: path, Mode: Exclusive, AdditionalLocks: and, Wait: WaitForever, Hold: time.Minute,
+	}
 }
 
 // leaseCommands creates a lease in each state. Lease 0 holds two locks and a value, 1 is waiting, 2 is
 // released, 3 is granted but unclaimed, and 4 was released before it arrived.
 func leaseCommands() []Command {
 	first := leaseOf(0, "/m", LockRequest{Path: "/l", Mode: Shared})
-	first.Data, first.Label, first.Delay = "v", "l", time.Second
+	first.Data, first.Label, first.LockDelay = "v", "l", time.Second
 	return []Command{
 		first, leaseOf(1, "/m"), leaseOf(2, "/n"), leaseOf(3, "/n"),
 		&ReleaseLease{SecretHash: hashOf(2), Principal: "p"},
@@ -109,12 +111,12 @@ func TestLongestReceiptIsRestored(t *testing.T) {
 	tr := newTrial(t, nil)
 	tr.fine(tr.do(&SetACL{
 		Request: tr.request(1),
-		List:    authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}}},
+		ACL:     authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}}},
 	}))
 	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
 	require.Equal(t, ReasonForbidden, tr.do(c).(*Rejected).Reason)
-	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, leaseBytes, "the memory reserved for a lease covers its receipt")
+	require.LessOrEqual(t, tr.UsageOf("stranger").MemoryBytes, leaseBytes, "the memory reserved for a lease covers its receipt")
 	_, err := Restore(bytes.NewReader(snapshot(t, tr.Engine)), Config{})
 	require.NoError(t, err)
 }
@@ -152,7 +154,7 @@ func TestLimitLeaseLockChanges(t *testing.T) {
 		above := strings.Repeat("/d", levels)
 		many := leaseOf(0, above+"/first")
 		for i := range MaxLocksAtOnce - 1 {
-			many.And = append(many.And, LockRequest{Path: fmt.Sprint(above, "/", i), Mode: Shared})
+			many.AdditionalLocks = append(many.AdditionalLocks, LockRequest{Path: fmt.Sprint(above, "/", i), Mode: Shared})
 		}
 		tr.fine(tr.do(many))
 		tr.fine(tr.do(leaseOf(1, above+"/single")))

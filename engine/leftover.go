@@ -10,32 +10,32 @@ import (
 	"lockstep/engine/fingerprint"
 )
 
-// Leftover is a resource that can outlive the session that created it. It remains charged to that
+// OrphanedResource is a resource that can outlive the session that created it. It remains charged to that
 // session's principal until it is deleted, so clients cannot bypass their limits by closing sessions.
-type Leftover struct {
+type OrphanedResource struct {
 	Path string
-	Kind LeftoverKind
+	Kind OrphanKind
 	// Token identifies a persistent grant, or the grant that triggered a lock delay. It is 0 for other kinds.
 	Token Token
 }
 
-// LeftoverKind is the type of a Leftover. The values are part of the snapshot format.
-type LeftoverKind uint8
+// OrphanKind is the type of an OrphanedResource. The values are part of the snapshot format.
+type OrphanKind uint8
 
-// Leftover kinds.
+// Kinds of orphaned resources.
 const (
-	LeftoverGrant LeftoverKind = 1
-	LeftoverDelay LeftoverKind = 2
-	LeftoverValue LeftoverKind = 3
-	LeftoverRules LeftoverKind = 4
+	OrphanedGrant OrphanKind = 1
+	OrphanedDelay OrphanKind = 2
+	OrphanedValue OrphanKind = 3
+	OrphanedRules OrphanKind = 4
 )
 
-func (l Leftover) compare(k Leftover) int {
+func (l OrphanedResource) compare(k OrphanedResource) int {
 	return cmp.Or(strings.Compare(l.Path, k.Path), cmp.Compare(l.Kind, k.Kind), cmp.Compare(l.Token, k.Token))
 }
 
 // addLeftover records a leftover and charges it to u.
-func (e *Engine) addLeftover(l Leftover, u *user) {
+func (e *Engine) addLeftover(l OrphanedResource, u *user) {
 	cow.Insert(&e.left, e.generation, l, u.Principal)
 	e.digest.sum += e.sumOf(l, u.Principal)
 	e.users[u.Principal] = u // forgetUser may have just removed it
@@ -43,7 +43,7 @@ func (e *Engine) addLeftover(l Leftover, u *user) {
 }
 
 // removeLeftover deletes a leftover and returns the user that it was charged to.
-func (e *Engine) removeLeftover(l Leftover) *user {
+func (e *Engine) removeLeftover(l OrphanedResource) *user {
 	u := e.creatorOf(l)
 	cow.Delete(&e.left, e.generation, l)
 	e.digest.sum -= e.sumOf(l, u.Principal)
@@ -53,7 +53,7 @@ func (e *Engine) removeLeftover(l Leftover) *user {
 }
 
 // creatorOf returns the user that a leftover is charged to, or nil if it does not exist.
-func (e *Engine) creatorOf(l Leftover) *user {
+func (e *Engine) creatorOf(l OrphanedResource) *user {
 	if cow.Len(&e.left) == 0 {
 		return nil
 	}
@@ -64,36 +64,36 @@ func (e *Engine) creatorOf(l Leftover) *user {
 	return e.users[principal]
 }
 
-func (u *user) counterOf(k LeftoverKind) *uint32 {
+func (u *user) counterOf(k OrphanKind) *uint32 {
 	switch k {
-	case LeftoverValue:
+	case OrphanedValue:
 		return &u.Values
-	case LeftoverRules:
+	case OrphanedRules:
 		return &u.Rules
-	case LeftoverGrant, LeftoverDelay:
+	case OrphanedGrant, OrphanedDelay:
 	}
-	return &u.Leftovers
+	return &u.OrphanedLocks
 }
 
-func (e *Engine) sumOf(l Leftover, principal string) uint64 {
+func (e *Engine) sumOf(l OrphanedResource, principal string) uint64 {
 	e.buffers.encoded = appendLeftover(e.buffers.encoded[:0], l, principal)
 	return fingerprint.Of(seedLeft, e.buffers.encoded)
 }
 
-func appendLeftover(dst []byte, l Leftover, principal string) []byte {
+func appendLeftover(dst []byte, l OrphanedResource, principal string) []byte {
 	return writer(dst).left(&l, &principal).data
 }
 
-func (x codec) left(l *Leftover, principal *string) codec {
+func (x codec) left(l *OrphanedResource, principal *string) codec {
 	x = x.string(&l.Path).byte((*byte)(&l.Kind)).token(&l.Token).string(principal)
-	return x.must(l.Kind >= LeftoverGrant && l.Kind <= LeftoverRules)
+	return x.must(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
 }
 
-// Leftovers yields the leftovers at and below prefix with their principals, starting after the given leftover.
-func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftover, string] {
-	return func(yield func(Leftover, string) bool) {
+// Orphans yields the leftovers at and below prefix with their principals, starting after the given leftover.
+func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[OrphanedResource, string] {
+	return func(yield func(OrphanedResource, string) bool) {
 		for _, span := range s.of.Readable(prefix) {
-			from := Leftover{Path: span.From}
+			from := OrphanedResource{Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
@@ -101,7 +101,7 @@ func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftov
 				if l.Path >= span.To {
 					break
 				}
-				foreign := l.Kind != LeftoverRules && !s.view.Routes().Serves(l.Path)
+				foreign := l.Kind != OrphanedRules && !s.view.Routes().Serves(l.Path)
 				if l != after && !foreign && !yield(l, principal) {
 					return
 				}

@@ -65,7 +65,7 @@ const (
 	MaxPlaces = 256
 	// MaxPriority is the highest priority of a request.
 	MaxPriority = queue.MaxPriority
-	// DefaultStep is the default for Rules.Step. MinStep and MaxStep are the allowed range.
+	// DefaultStep is the default for Rules.AgingStep. MinStep and MaxStep are the allowed range.
 	DefaultStep = time.Second
 	MinStep     = time.Millisecond
 	MaxStep     = time.Hour

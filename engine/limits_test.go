@@ -93,7 +93,7 @@ func TestLimitLocks(t *testing.T) {
 
 func TestLimitRequestsPerLock(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.RequestsPerLock = 2 })
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, Delay: time.Hour}))
+	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, LockDelay: time.Hour}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/a", Mode: Shared}))
 	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
 	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
@@ -150,7 +150,7 @@ func TestLimitWaitsPerSession(t *testing.T) {
 	tr.fine(tr.at(time.Second, &Tick{Term: 1}))
 	tr.rejected("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	seen := tr.request(2)
-	seen.SeenThrough = Position{Index: tr.Index()}
+	seen.EventsSeenThrough = Position{Index: tr.Index()}
 	tr.fine(tr.do(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 }
 
@@ -158,7 +158,7 @@ func TestHotLockLeavesWaitsForOtherLocks(t *testing.T) {
 	tr := newTrial(t, func(l *Limits) { l.WaitsPerSession = 16 })
 	wait := func(path string, and ...LockRequest) Result {
 		r := tr.request(2)
-		return tr.do(&Acquire{Request: r, Owner: OwnerID(r.Sequence), Path: path, Mode: Exclusive, And: and, Wait: WaitForever})
+		return tr.do(&Acquire{Request: r, Owner: OwnerID(r.Sequence), Path: path, Mode: Exclusive, AdditionalLocks: and, Wait: WaitForever})
 	}
 	for i, path := range []string{"/b", "/c", "/d"} {
 		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: path, Mode: Exclusive}))
@@ -203,7 +203,7 @@ func TestLimitCount(t *testing.T) {
 	}
 	tr.rejected("acquisitions per grant", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	g, _ := tr.FindGrant("/a", 1, 1)
-	assert.EqualValues(t, MaxCount, g.Count)
+	assert.EqualValues(t, MaxCount, g.HoldCount)
 }
 
 func TestLimitValues(t *testing.T) {
@@ -230,10 +230,10 @@ func TestReplyWindow(t *testing.T) {
 	}
 	s, _ := cow.Get(&tr.sessions, 1)
 	assert.Len(t, s.replies, ReplyWindow)
-	assert.Equal(t, ReasonSequenceWindow, release(ReplyWindow+1, 0).(*Rejected).Reason)
+	assert.Equal(t, ReasonSequenceTooHigh, release(ReplyWindow+1, 0).(*Rejected).Reason)
 	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Rejected).Reason)
-	assert.Equal(t, ReasonSequenceWindow, tr.do(&Cancel{
-		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, Target: ReplyWindow + 3,
+	assert.Equal(t, ReasonSequenceTooHigh, tr.do(&Cancel{
+		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, TargetSequence: ReplyWindow + 3,
 	}).(*Rejected).Reason)
 	s, _ = cow.Get(&tr.sessions, 1)
 	assert.Len(t, s.replies, ReplyWindow)
@@ -308,9 +308,9 @@ func TestCommandLimits(t *testing.T) {
 		{"too short a hold", acquire(func(c *Acquire) { c.Hold = MinHold - 1 }), "invalid hold"},
 		{"too long a hold", acquire(func(c *Acquire) { c.Hold = MaxHold + 1 }), "invalid hold"},
 		{"negative hold", acquire(func(c *Acquire) { c.Hold = -1 }), "invalid hold"},
-		{"longest delay", acquire(func(c *Acquire) { c.Delay = MaxDelay }), ""},
-		{"too long a delay", acquire(func(c *Acquire) { c.Delay = MaxDelay + 1 }), "invalid delay"},
-		{"negative delay", acquire(func(c *Acquire) { c.Delay = -1 }), "invalid delay"},
+		{"longest delay", acquire(func(c *Acquire) { c.LockDelay = MaxDelay }), ""},
+		{"too long a delay", acquire(func(c *Acquire) { c.LockDelay = MaxDelay + 1 }), "invalid delay"},
+		{"negative delay", acquire(func(c *Acquire) { c.LockDelay = -1 }), "invalid delay"},
 		{"no owner", acquire(func(c *Acquire) { c.Owner = 0 }), "no owner"},
 		{"a mode to come", acquire(func(c *Acquire) { c.Mode = 7 }), "unknown mode 7"},
 		{"no mode", acquire(func(c *Acquire) { c.Mode = 255 }), "unknown mode 255"},
@@ -333,13 +333,13 @@ func TestCommandLimits(t *testing.T) {
 		{"too long a value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes+1) }), "value is too large: 4097"},
 		{"a value that goes with nothing", set(func(c *SetValue) { c.Ephemeral = true }), "requires the grant's token"},
 		{"no value that goes", set(func(c *SetValue) { c.Ephemeral, c.Token, c.Data = true, 1, "" }), "value must not be empty"},
-		{"a version that is not checked", set(func(c *SetValue) { c.Version = 1 }), "without enabling the version check"},
+		{"a version that is not checked", set(func(c *SetValue) { c.IfVersion = 1 }), "without enabling the version check"},
 		{"value of no path", set(func(c *SetValue) { c.Path = "" }), "must not be empty"},
 		{"value without session", set(func(c *SetValue) { c.Session = 0 }), "no session"},
-		{"cancel of itself", &Cancel{Request: r, Target: 1}, "cannot cancel itself"},
+		{"cancel of itself", &Cancel{Request: r, TargetSequence: 1}, "cannot cancel itself"},
 		{"cancel of nothing", &Cancel{Request: r}, "invalid target sequence number 0"},
-		{"cancel beyond the last sequence", &Cancel{Request: r, Target: MaxSequence + 1}, "invalid target sequence number"},
-		{"cancel without session", &Cancel{Target: 5}, "no session"},
+		{"cancel beyond the last sequence", &Cancel{Request: r, TargetSequence: MaxSequence + 1}, "invalid target sequence number"},
+		{"cancel without session", &Cancel{TargetSequence: 5}, "no session"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			rejection := Check(c.c)
@@ -378,10 +378,10 @@ func TestConfigRejectsInvalidLimits(t *testing.T) {
 func TestOverflowingDeadlinesAreClamped(t *testing.T) {
 	tr := newTrial(t, nil)
 	tr.fine(tr.at(time.Duration(MaxLogTime),
-		&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, Delay: MaxDelay}))
+		&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, LockDelay: MaxDelay}))
 	g, held := tr.FindGrant("/a", 1, 1)
 	require.True(t, held)
-	assert.Equal(t, MaxLogTime, g.Until)
+	assert.Equal(t, MaxLogTime, g.ExpiresAt)
 }
 
 func TestOutOfOrderEntriesPanic(t *testing.T) {

@@ -104,7 +104,7 @@ type grant struct {
 // since returns the position at which the grant got its token.
 func (g *grant) since() Position { return Position{g.sinceIndex, g.sinceN} }
 
-func (g *grant) setSince(p Position) { g.sinceIndex, g.sinceN = p.Index, p.N }
+func (g *grant) setSince(p Position) { g.sinceIndex, g.sinceN = p.Index, p.Ordinal }
 
 // lockDelay is a LockDelay with its start position.
 type lockDelay struct {
@@ -319,8 +319,9 @@ func (l *lock) holder(g *grant) Grant {
 	t := g.terms()
 	return Grant{
 		Path: l.path, Session: g.session, Owner: g.owner, Mode: g.mode, Token: g.token, Floor: floor,
-		Count: g.count, Permits: t.permits, Since: g.since(), SinceTime: g.sinceTime, Waiter: t.waiter, Until: t.until, First: t.first,
-		Revocation: t.revocation, Persistent: g.persistent,
+		HoldCount: g.count, Permits: t.permits, GrantedPosition: g.since(), GrantedAt: g.sinceTime,
+		Waiter: t.waiter, ExpiresAt: t.until, FirstToken: t.first,
+		RevocationNumber: t.revocation, Persistent: g.persistent,
 	}
 }
 

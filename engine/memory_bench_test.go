@@ -36,10 +36,10 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 		},
 		"outcomes": func(d *testDriver, i int) Command {
 			if i%2 == 1 {
-				return &Cancel{Request: d.header(i / 6000), Target: d.sequence[i/6000] - 1}
+				return &Cancel{Request: d.header(i / 6000), TargetSequence: d.sequence[i/6000] - 1}
 			}
 			r := d.header(i / 6000)
-			r.SeenThrough = Position{}
+			r.EventsSeenThrough = Position{}
 			return &Acquire{Request: r, Owner: 2, Path: "/l", Mode: Exclusive, Wait: WaitForever}
 		},
 		"long responses": func(d *testDriver, i int) Command {
@@ -47,7 +47,7 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 			r.AckedThrough = 0
 			c := &Acquire{Request: r, Owner: OwnerID(i + 1), Path: fmt.Sprintf("/%s/%d", long, i), Mode: Shared, Hold: time.Millisecond}
 			for n := range MaxLocksAtOnce - 1 {
-				c.And = append(c.And, LockRequest{Path: fmt.Sprintf("/%s/%d/%02d", long, i, n), Mode: Shared})
+				c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: fmt.Sprintf("/%s/%d/%02d", long, i, n), Mode: Shared})
 			}
 			return c
 		},

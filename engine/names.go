@@ -41,14 +41,14 @@ var sessionStateNames = []string{
 func (s SessionState) String() string { return named(sessionStateNames, uint8(s)) }
 
 var leftKindNames = []string{
-	LeftoverGrant: "persistent lock",
-	LeftoverDelay: "lock delay",
-	LeftoverValue: "value",
-	LeftoverRules: "rules",
+	OrphanedGrant: "persistent lock",
+	OrphanedDelay: "lock delay",
+	OrphanedValue: "value",
+	OrphanedRules: "rules",
 }
 
 // String returns the name of the kind.
-func (k LeftoverKind) String() string { return named(leftKindNames, uint8(k)) }
+func (k OrphanKind) String() string { return named(leftKindNames, uint8(k)) }
 
 var cancelOutcomeNames = []string{
 	NeverExecuted: "never executed",

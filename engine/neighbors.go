@@ -63,7 +63,7 @@ func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
 	for _, d := range info.LockDelays {
 		if blocks(d.Mode) {
 			closed = true
-			n.ClosedUntil = max(n.ClosedUntil, d.Until)
+			n.ClosedUntil = max(n.ClosedUntil, d.ExpiresAt)
 		}
 	}
 	if held {
@@ -86,9 +86,9 @@ type GrantDetails struct {
 	// Final is set if the lease cannot be extended because it was restored from a backup, has lost a
 	// grant, or is being revoked.
 	Final bool
-	// WaitsFor and Nested have the same meaning as in Blocker.
-	WaitsFor string
-	Nested   bool
+	// WaitsFor and NestedSessionWaits have the same meaning as in Blocker.
+	WaitsFor           string
+	NestedSessionWaits bool
 	// MayRevoke is set if the access control list lets the principal revoke the grant.
 	MayRevoke bool
 }
@@ -103,7 +103,7 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	if !found {
 		return d
 	}
-	creator, left := cow.Get(&s.view.left, Leftover{path, LeftoverGrant, token})
+	creator, left := cow.Get(&s.view.left, OrphanedResource{path, OrphanedGrant, token})
 	d.LockDelay = g.terms().delay
 	d.MayRevoke = s.of.May(authz.Force, path) || left && creator == s.principal
 	holder, lives := cow.Get(&s.view.sessions, g.session)
@@ -112,7 +112,7 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	}
 	lr := lockReader{state: s.view.state}
 	if awaited, nested := lr.awaitedBy(holder, g.owner); s.Reads(awaited) {
-		d.WaitsFor, d.Nested = awaited, nested
+		d.WaitsFor, d.NestedSessionWaits = awaited, nested
 	}
 	if holder.lease != nil {
 		d.Key = holder.isKey()

@@ -8,16 +8,16 @@ import (
 	"lockstep/engine/waitfor"
 )
 
-// Outer identifies an owner that a session is nested in, for example when one `lockstep lock` command
+// EnclosingOwner identifies an owner that a session is nested in, for example when one `lockstep lock` command
 // runs another. The outer owner cannot release its locks until the nested requests complete, so
 // deadlock detection treats it as waiting whenever the nested session is.
-type Outer struct {
+type EnclosingOwner struct {
 	Session SessionID
 	Owner   OwnerID
 }
 
 // outers returns the owners in which the session is nested.
-func (s *session) outers() []Outer {
+func (s *session) outers() []EnclosingOwner {
 	if s.within == nil {
 		return nil
 	}
@@ -26,8 +26,8 @@ func (s *session) outers() []Outer {
 
 // outersOf returns the valid outer owners for a new session. Other principals' owners are ignored,
 // because a client could otherwise fabricate deadlocks to get their requests rejected.
-func (st *state) outersOf(c *OpenSession) (outers []Outer) {
-	for _, o := range c.Outers {
+func (st *state) outersOf(c *OpenSession) (outers []EnclosingOwner) {
+	for _, o := range c.EnclosingOwners {
 		s, lives := cow.Get(&st.sessions, o.Session)
 		if lives && s.lease == nil && s.client.Principal == c.Principal && !slices.Contains(outers, o) {
 			outers = append(outers, o)
@@ -38,7 +38,7 @@ func (st *state) outersOf(c *OpenSession) (outers []Outer) {
 
 // innerKey indexes the waiters of nested sessions by outer owner.
 type innerKey struct {
-	Outer
+	EnclosingOwner
 	waiter WaiterID
 }
 
@@ -50,15 +50,15 @@ func (k innerKey) compare(l innerKey) int {
 func (s *session) carries(owner OwnerID) bool { return len(s.outers()) > 0 || s.holdsAnything(owner) }
 
 // waitsOf appends an owner's waiting requests to dst, including requests from nested sessions.
-func (lr *lockReader) waitsOf(o Outer, dst []*waiter) []*waiter {
+func (lr *lockReader) waitsOf(o EnclosingOwner, dst []*waiter) []*waiter {
 	if w := lr.waitOf(o.Session, o.Owner); w != nil {
 		dst = append(dst, w)
 	}
 	if s, lives := cow.Get(&lr.sessions, o.Session); !lives || s.state == SessionExpired {
 		return dst
 	}
-	for k, w := range cow.From(&lr.inner, innerKey{Outer: o}) {
-		if k.Outer != o || !lr.spendStep() {
+	for k, w := range cow.From(&lr.inner, innerKey{EnclosingOwner: o}) {
+		if k.EnclosingOwner != o || !lr.spendStep() {
 			break
 		}
 		if s, _ := cow.Get(&lr.sessions, w.session); lr.fit(s, w) {
@@ -70,7 +70,7 @@ func (lr *lockReader) waitsOf(o Outer, dst []*waiter) []*waiter {
 
 // unfinished returns the node that an owner is waiting on, or false if the owner is not waiting.
 // Multiple requests from nested sessions are combined into a group node.
-func (g *graph) unfinished(o Outer) (n int32, waits bool) {
+func (g *graph) unfinished(o EnclosingOwner) (n int32, waits bool) {
 	if cow.Len(&g.inner) == 0 { // fast path: no nested waiters
 		if w := g.waitOf(o.Session, o.Owner); w != nil {
 			return g.request(w), true

@@ -18,7 +18,7 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 		list.Passwords = changes
 		sequence++
 		batch, err := DecodeBatch(AppendBatch(nil, Batch{Time: e.Time(), Commands: []Command{
-			&SetACL{Request: Request{Session: 2, Sequence: sequence}, List: list, Version: version},
+			&SetACL{Request: Request{Session: 2, Sequence: sequence}, ACL: list, Version: version},
 		}}))
 		require.NoError(t, err)
 		first, digest := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0], e.Digest()
@@ -55,17 +55,17 @@ func TestFullRevocationListFitsASnapshotAndStillRevokes(t *testing.T) {
 		list.Revoked = append(list.Revoked, authz.Revoked{Principal: label, Serial: fmt.Sprintf("1%039x", i)})
 	}
 	for i := range authz.MaxRevokedNames {
-		list.Revoked = append(list.Revoked, authz.Revoked{Principal: name(i + 1), Before: 1 << 40})
+		list.Revoked = append(list.Revoked, authz.Revoked{Principal: name(i + 1), IssuedBefore: 1 << 40})
 	}
 	const rulesQuotasAndPasswords = 6 << 20
 	cutoffs := (&state{lastWaiter: 1 << 63}).cutoffsAfter(list.Revoked)
 	require.Less(t, len(appendACL(nil, &acl{List: list, cutoffs: cutoffs})), maxRecordBytes-rulesQuotasAndPasswords)
 	for r, fits := range map[authz.Revoked]bool{
 		{Serial: "a1"}:                              false,
-		{Principal: "ann", Before: 1}:               false,
-		{Principal: name(1), Before: 1 << 41}:       true,
+		{Principal: "ann", IssuedBefore: 1}:         false,
+		{Principal: name(1), IssuedBefore: 1 << 41}: true,
 		{Principal: "ci", Password: "0123456789ab"}: true,
-		{Principal: "*", Before: 1}:                 true,
+		{Principal: "*", IssuedBefore: 1}:           true,
 	} {
 		_, err := list.After(&authz.List{Revoked: []authz.Revoked{r}})
 		require.Equal(t, fits, err == nil, "%+v: %v", r, err)

@@ -22,7 +22,7 @@ const searchInterval = LogTime(time.Second)
 // includes requests from nested sessions.
 type pendingCheck struct {
 	principal string
-	Outer
+	EnclosingOwner
 }
 
 func (d pendingCheck) compare(k pendingCheck) int {
@@ -41,13 +41,13 @@ func (k checkKey) compare(l checkKey) int {
 
 // deferCheck schedules a deadlock check for w.
 func (dd *deadlockDetector) deferCheck(s *session, w *waiter) {
-	dd.deferChecksFrom(pendingCheck{s.client.Principal, Outer{s.id, w.owner}}, w.id)
+	dd.deferChecksFrom(pendingCheck{s.client.Principal, EnclosingOwner{s.id, w.owner}}, w.id)
 }
 
 // deferNestedChecks schedules deadlock checks for an owner's nested sessions after the owner acquires
 // a lock. Waiters blocked by the new grant now depend on those sessions, which may complete a cycle.
 func (dd *deadlockDetector) deferNestedChecks(s *session, owner OwnerID) {
-	if o := (Outer{s.id, owner}); dd.nextInside(o, 1) != nil {
+	if o := (EnclosingOwner{s.id, owner}); dd.nextInside(o, 1) != nil {
 		dd.deferChecksFrom(pendingCheck{s.client.Principal, o}, 1)
 	}
 }
@@ -79,7 +79,7 @@ func (dd *deadlockDetector) dropPendingChecks(s *session, w *waiter) {
 	if cow.Len(&dd.pendingChecks) == 0 {
 		return
 	}
-	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers()...) {
+	for _, o := range append([]EnclosingOwner{{s.id, w.owner}}, s.outers()...) {
 		if dd.nextWait(o, 1) == nil {
 			dd.setPendingCheck(pendingCheck{s.client.Principal, o}, round{})
 		}
@@ -87,7 +87,7 @@ func (dd *deadlockDetector) dropPendingChecks(s *session, w *waiter) {
 }
 
 // nextWait returns the owner's first direct or nested waiter with an ID of at least from, or nil.
-func (st *state) nextWait(o Outer, from WaiterID) *waiter {
+func (st *state) nextWait(o EnclosingOwner, from WaiterID) *waiter {
 	inner := st.nextInside(o, from)
 	if s, lives := cow.Get(&st.sessions, o.Session); lives {
 		if w, asks := cow.Get(&s.own.asking, o.Owner); asks && w.id >= from && (inner == nil || w.id < inner.id) {
@@ -98,9 +98,9 @@ func (st *state) nextWait(o Outer, from WaiterID) *waiter {
 }
 
 // nextInside is like nextWait, but considers only nested sessions.
-func (st *state) nextInside(o Outer, from WaiterID) *waiter {
+func (st *state) nextInside(o EnclosingOwner, from WaiterID) *waiter {
 	for k, w := range cow.From(&st.inner, innerKey{o, from}) {
-		if k.Outer == o {
+		if k.EnclosingOwner == o {
 			return w
 		}
 		break
@@ -155,7 +155,7 @@ func (e *Engine) examine(principal string) {
 		}
 		r, _ := cow.Get(&e.pendingChecks, d)
 		next := r
-		w := e.nextWait(d.Outer, r.next)
+		w := e.nextWait(d.EnclosingOwner, r.next)
 		if w == nil {
 			next.end()
 			e.detector.setPendingCheck(d, next)
@@ -197,7 +197,7 @@ func (e *Engine) examineAll() {
 // examineOne checks one waiter for a deadlock. It skips the waiter if a graph traversal numbered higher than
 // *since has already visited it, because that traversal found no deadlock and the state has not changed.
 func (e *Engine) examineOne(w *waiter, how search, since *uint64) (sure bool) {
-	if s, _ := cow.Get(&e.sessions, w.session); w.visit > *since || !e.rulesOf(w.path()).Scheme.detects() || !e.fit(s, w) {
+	if s, _ := cow.Get(&e.sessions, w.session); w.visit > *since || !e.rulesOf(w.path()).DeadlockScheme.detects() || !e.fit(s, w) {
 		return true
 	}
 	result := e.breakDeadlock(w, how)

@@ -17,15 +17,15 @@ type multiUserDriver struct{ *testDriver }
 
 func newMultiUserDriver(t *testing.T) multiUserDriver {
 	t.Helper()
-	return multiUserDriver{newTestDriver(t, 1, SetRules{Scheme: Detect})}
+	return multiUserDriver{newTestDriver(t, 1, SetRules{DeadlockScheme: Detect})}
 }
 
 // open opens n sessions and returns the index of the first.
-func (d multiUserDriver) open(principal string, n int, outers ...Outer) (first int) {
+func (d multiUserDriver) open(principal string, n int, outers ...EnclosingOwner) (first int) {
 	first = len(d.sequence)
 	for i := range n {
 		d.do(&OpenSession{
-			SecretHash: [32]byte{31: byte(first + i)}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: principal, Outers: outers,
+			SecretHash: [32]byte{31: byte(first + i)}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: principal, EnclosingOwners: outers,
 		})
 		d.sequence = append(d.sequence, 0)
 	}
@@ -51,7 +51,7 @@ func (d multiUserDriver) busy(principal string, n int) (outer int) {
 	namespace := "/" + principal
 	d.chain(d.open(principal, 1), namespace, chained)
 	outer = d.open(principal, 1)
-	inner := d.open(principal, 1, Outer{SessionID(outer + 1), 1})
+	inner := d.open(principal, 1, EnclosingOwner{SessionID(outer + 1), 1})
 	for i := range n {
 		d.acquire(inner, OwnerID(i+1), namespace+"/00000", WaitForever)
 	}
@@ -108,7 +108,7 @@ func TestSearchBudgetIsPerPrincipal(t *testing.T) {
 	d := newMultiUserDriver(t)
 	d.busy("eve", 100)
 	inner, victim := len(d.sequence)-1, d.open("victim", 1)
-	d.do(&SetRules{Request: d.header(victim), Path: "/die", Scheme: WaitDie})
+	d.do(&SetRules{Request: d.header(victim), Path: "/die", DeadlockScheme: WaitDie})
 	d.acquire(victim, 1, "/die/a", NoWait)
 	closes := d.buildCycle("other", 2)
 	var commands []Command
@@ -118,7 +118,7 @@ func TestSearchBudgetIsPerPrincipal(t *testing.T) {
 	}
 	commands = append(commands, &Acquire{Request: d.header(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
 	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchInterval, Commands: commands}}).Results
-	for i, want := range []Reason{ReasonDied, ReasonDeadlock} {
+	for i, want := range []Reason{ReasonWaitDie, ReasonDeadlock} {
 		require.IsType(t, &Rejected{}, results[2*inlineSearches+i])
 		assert.Equal(t, want, results[2*inlineSearches+i].(*Rejected).Reason)
 	}
@@ -166,11 +166,11 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			writer, other := c.readers, c.readers+1
-			d := newTestDriver(t, c.readers+2, SetRules{Scheme: c.scheme})
+			d := newTestDriver(t, c.readers+2, SetRules{DeadlockScheme: c.scheme})
 			join := func(session int, owner OwnerID) {
 				a := &Acquire{Request: d.header(session), Owner: owner, Path: "/t/c", Mode: Exclusive, Wait: WaitForever}
 				if c.permits > 0 {
-					a.Mode, a.Permits, a.Of = mode.Permit, c.permits, c.permits
+					a.Mode, a.Permits, a.TotalPermits = mode.Permit, c.permits, c.permits
 				}
 				d.do(a)
 			}
@@ -197,7 +197,7 @@ func TestLongQueueIsNotADeadlock(t *testing.T) {
 // An upgrade is rejected if the search cannot rule out a deadlock.
 func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
 	const readers = 3000
-	d := newTestDriver(t, readers+1, SetRules{Scheme: Ordered})
+	d := newTestDriver(t, readers+1, SetRules{DeadlockScheme: Ordered})
 	held := d.do(&Acquire{Request: d.header(readers), Owner: 1, Path: "/t/a", Mode: Shared}).(*Granted)
 	d.acquire(readers, 2, "/t/b", NoWait)
 	for i := range readers {
@@ -214,7 +214,7 @@ func TestOrderedUpgradeTooLargeToSearch(t *testing.T) {
 func TestOrderedCycleTooLargeToSearch(t *testing.T) {
 	const readers = 6000
 	upgrader, other := readers, readers+1
-	d := newTestDriver(t, readers+2, SetRules{Scheme: Ordered})
+	d := newTestDriver(t, readers+2, SetRules{DeadlockScheme: Ordered})
 	share := func(session int, path string) *Granted {
 		return d.do(&Acquire{Request: d.header(session), Owner: 1, Path: path, Mode: Shared}).(*Granted)
 	}

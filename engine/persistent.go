@@ -20,10 +20,10 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	s.grants--
 	s.user.Grants--
 	e.charge(s.user, -shareOf(path), -g.memory())
-	e.addLeftover(Leftover{path, LeftoverGrant, token}, s.user)
+	e.addLeftover(OrphanedResource{path, OrphanedGrant, token}, s.user)
 	e.charge(s.user, shareOf(path), g.memory())
 	s.grantsChanged = e.emit(Event{
-		Kind: EventLeftBehind, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
+		Kind: EventOrphaned, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})
 	l.holders.change(e.generation, token, func(g *grant) { g.session, g.owner = 0, 0 })
 	e.runRecords.interruptRun(token)

@@ -13,8 +13,8 @@ type LockRequest struct {
 	Path string
 	Mode Mode
 	// Permits is the number of permits requested, and Of is the semaphore size. Both are set only in Permit mode.
-	Permits uint32
-	Of      uint32
+	Permits      uint32
+	TotalPermits uint32
 }
 
 // place identifies a lock that a request or grant needs, and the mode that it needs there. A request has one

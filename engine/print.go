@@ -54,14 +54,14 @@ func (ev Event) String() string {
 	p.number("session", uint64(ev.Session))
 	p.number("owner", uint64(ev.Owner))
 	p.number("token", uint64(ev.Token))
-	p.number("previous", uint64(ev.Previous))
+	p.number("previous", uint64(ev.PreviousToken))
 	p.number("floor", uint64(ev.Floor))
-	p.number("count", uint64(ev.Count))
+	p.number("count", uint64(ev.HoldCount))
 	p.number("waiter", uint64(ev.Waiter))
 	p.number("sequence", ev.Sequence)
-	p.duration("until", time.Duration(ev.Until))
-	p.number("age", ev.Age)
-	p.number("revocation", ev.Revocation)
+	p.duration("until", time.Duration(ev.ExpiresAt))
+	p.number("age", ev.OwnerAge)
+	p.number("revocation", ev.RevocationNumber)
 	p.number("term", ev.Term)
 	p.text(ev.Name)
 	if ev.Value != nil {
@@ -89,11 +89,11 @@ func (g Grant) String() string {
 	p.number("owner", uint64(g.Owner))
 	p.number("token", uint64(g.Token))
 	p.number("floor", uint64(g.Floor))
-	p.number("count", uint64(g.Count))
+	p.number("count", uint64(g.HoldCount))
 	p.number("waiter", uint64(g.Waiter))
-	p.duration("until", time.Duration(g.Until))
-	p.number("first", uint64(g.First))
-	p.number("revocation", g.Revocation)
+	p.duration("until", time.Duration(g.ExpiresAt))
+	p.number("first", uint64(g.FirstToken))
+	p.number("revocation", g.RevocationNumber)
 	if g.Persistent {
 		p.text("persistent")
 	}
@@ -103,11 +103,11 @@ func (g Grant) String() string {
 // String formats the waiter's path, mode and nonzero fields.
 func (w Waiter) String() string {
 	var p printer
-	p.word("waiter=%d %s %v session=%d owner=%d ahead=%d", w.ID, w.Path, w.Mode, w.Session, w.Owner, w.Ahead)
-	p.number("converts", uint64(w.Converts))
+	p.word("waiter=%d %s %v session=%d owner=%d ahead=%d", w.ID, w.Path, w.Mode, w.Session, w.Owner, w.WaitersAhead)
+	p.number("converts", uint64(w.ConvertingToken))
 	p.number("permits", uint64(w.Permits))
 	p.number("priority", uint64(w.Priority))
-	for _, want := range w.And {
+	for _, want := range w.AdditionalLocks {
 		p.word("and %v", want)
 	}
 	p.number("sequence", w.Sequence)
@@ -118,7 +118,7 @@ func (w Waiter) String() string {
 // String formats the path and the mode or permit count.
 func (w LockRequest) String() string {
 	if w.Permits != 0 {
-		return fmt.Sprintf("%s %d of %d permits", w.Path, w.Permits, w.Of)
+		return fmt.Sprintf("%s %d of %d permits", w.Path, w.Permits, w.TotalPermits)
 	}
 	return fmt.Sprintf("%s %v", w.Path, w.Mode)
 }
@@ -128,7 +128,7 @@ func (c LockDelay) String() string {
 	var p printer
 	p.mode(c.Mode)
 	p.number("permits", uint64(c.Permits))
-	p.word("token=%d until=%v", c.Token, time.Duration(c.Until))
+	p.word("token=%d until=%v", c.Token, time.Duration(c.ExpiresAt))
 	return p.String()
 }
 
@@ -143,7 +143,7 @@ func (l Link) String() string {
 // String formats the cycle of a deadlock.
 func (s Deadlock) String() string {
 	var p printer
-	p.word("%v a cycle of %d:", s.Position, s.Length)
+	p.word("%v a cycle of %d:", s.Position, s.CycleLength)
 	for i, l := range s.Links {
 		if i > 0 {
 			p.WriteByte(',')
@@ -159,11 +159,11 @@ func (r Rules) String() string {
 	if r.Hierarchy {
 		hierarchy = "on"
 	}
-	return fmt.Sprintf("hierarchy=%s policy=%v deadlocks=%v step=%v seed=%d", hierarchy, r.Policy, r.Scheme, r.Step, r.Seed)
+	return fmt.Sprintf("hierarchy=%s policy=%v deadlocks=%v step=%v seed=%d", hierarchy, r.Policy, r.DeadlockScheme, r.AgingStep, r.Seed)
 }
 
 // String formats the leftover's path, kind and token.
-func (l Leftover) String() string {
+func (l OrphanedResource) String() string {
 	var p printer
 	p.word("%s: %v", l.Path, l.Kind)
 	p.number("token", uint64(l.Token))
@@ -179,13 +179,13 @@ func (u Usage) String() string {
 	p.number("grants", uint64(u.Grants))
 	p.number("waiters", uint64(u.Waiters))
 	p.number("wanted", uint64(u.Wanted))
-	p.number("left", uint64(u.Leftovers))
+	p.number("left", uint64(u.OrphanedLocks))
 	p.number("rules", uint64(u.Rules))
 	p.number("values", uint64(u.Values))
 	p.number("bytes", uint64(u.ValueBytes))
 	p.number("limiters", uint64(u.Limiters))
 	p.number("runs", uint64(u.Runs))
-	p.number("memory", uint64(u.Memory))
+	p.number("memory", uint64(u.MemoryBytes))
 	return p.String()
 }
 
@@ -194,7 +194,7 @@ func (o WaitOutcome) String() string {
 	var p printer
 	p.word("waiter=%d sequence=%d at=%v", o.Waiter, o.Sequence, o.Position)
 	p.number("token", uint64(o.Token))
-	p.number("age", o.Age)
+	p.number("age", o.OwnerAge)
 	if o.Reason != 0 {
 		p.word("(%v)", o.Reason)
 	}
@@ -215,7 +215,7 @@ func (a *Done) String() string { return "done" }
 func (a *Granted) String() string {
 	var p printer
 	p.word("granted %v", a.Grant)
-	for _, g := range a.And {
+	for _, g := range a.AdditionalGrants {
 		p.word("and %v", g)
 	}
 	p.duration("remaining", a.HoldRemaining)
@@ -224,9 +224,11 @@ func (a *Granted) String() string {
 
 func (a *Leased) String() string {
 	if a.Waiter != 0 {
-		return fmt.Sprintf("lease %d %v", a.Session, &Queued{Waiter: a.Waiter, Ahead: a.Ahead})
+		return fmt.Sprintf("lease %d %v", a.Session, &Queued{Waiter: a.Waiter, WaitersAhead: a.WaitersAhead})
 	}
-	return fmt.Sprintf("lease %d %v", a.Session, &Granted{Grant: a.Grant, And: a.And, HoldRemaining: a.HoldRemaining})
+	return fmt.Sprintf("lease %d %v", a.Session, &Granted{
+		Grant: a.Grant, AdditionalGrants: a.AdditionalGrants, HoldRemaining: a.HoldRemaining,
+	})
 }
 
 func (a *Keys) String() string {
@@ -251,29 +253,31 @@ func (k KeyState) String() string {
 	}
 	var p printer
 	p.word("%q token=%d", k.Data, k.Token)
-	p.duration("until", time.Duration(k.Until))
+	p.duration("until", time.Duration(k.ExpiresAt))
 	if k.Created {
 		p.word("made")
 	}
 	return p.String()
 }
 
-func (a *Queued) String() string { return fmt.Sprintf("queued waiter=%d ahead=%d", a.Waiter, a.Ahead) }
-
-func (a *Revoked) String() string {
-	if a.Number == 0 {
-		return "revoked: the grant has ended"
-	}
-	return fmt.Sprintf("revoked: number=%d", a.Number)
+func (a *Queued) String() string {
+	return fmt.Sprintf("queued waiter=%d ahead=%d", a.Waiter, a.WaitersAhead)
 }
 
-func (a *Released) String() string { return fmt.Sprintf("released remaining=%d", a.Remaining) }
+func (a *Revoked) String() string {
+	if a.RevocationNumber == 0 {
+		return "revoked: the grant has ended"
+	}
+	return fmt.Sprintf("revoked: number=%d", a.RevocationNumber)
+}
+
+func (a *Released) String() string { return fmt.Sprintf("released remaining=%d", a.RemainingHolds) }
 
 func (a *Cancelled) String() string {
 	var p printer
 	p.word("cancelled (%v)", a.Outcome)
 	p.text(a.Grant.String())
-	for _, g := range a.And {
+	for _, g := range a.AdditionalGrants {
 		p.word("and %v", g)
 	}
 	p.duration("remaining", a.HoldRemaining)
@@ -296,7 +300,7 @@ func (a *Rejected) String() string {
 	for _, l := range a.Links {
 		p.word("| %v", l)
 	}
-	p.number("age", a.Age)
+	p.number("age", a.OwnerAge)
 	p.duration("retry after", a.RetryAfter)
 	return p.String()
 }
@@ -312,14 +316,14 @@ func (c Cause) describe() string {
 		return fmt.Sprintf("%d %s", c.Quota, c.Limit)
 	case c.EndReason != 0:
 		return c.EndReason.String()
-	case c.Unconfirmed:
+	case c.Inactive:
 		return "unconfirmed"
 	default:
 		return cmp.Or(c.Limit, c.Cluster)
 	}
 }
 
-func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.Number) }
+func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.DrainNumber) }
 
 func (a *RateDecision) String() string {
 	var p printer

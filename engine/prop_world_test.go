@@ -68,7 +68,7 @@ func (w *world) waits() (all []Waiter) {
 func (w *world) rivals() (all []Grant) {
 	for _, waits := range w.waits() {
 		for _, g := range w.grants() {
-			if waits.Converts != 0 && g.Path == waits.Path && g.Token != waits.Converts {
+			if waits.ConvertingToken != 0 && g.Path == waits.Path && g.Token != waits.ConvertingToken {
 				all = append(all, g)
 			}
 		}
@@ -175,7 +175,7 @@ func (w *world) openOne(t *rapid.T) Command {
 		c.Principal = "q"
 	}
 	for range pick(t, 4, "outers") {
-		c.Outers = append(c.Outers, Outer{w.someSession(t), OwnerID(1 + pick(t, 2, "outer owner"))})
+		c.EnclosingOwners = append(c.EnclosingOwners, EnclosingOwner{w.someSession(t), OwnerID(1 + pick(t, 2, "outer owner"))})
 	}
 	return c
 }
@@ -199,10 +199,10 @@ func (w *world) header(t *rapid.T) Request {
 	r.AckedThrough -= min(r.AckedThrough, oneOf(t, []uint64{0, 1, 2, 3, 30, 100}, "behind"))
 	switch pick(t, 4, "seen") {
 	case 0:
-		r.SeenThrough = Position{Index: w.index, N: 1 << 31} // everything so far
+		r.EventsSeenThrough = Position{Index: w.index, Ordinal: 1 << 31} // everything so far
 	case 1:
 		if len(s.endedWaits) > 0 {
-			r.SeenThrough = s.endedWaits[0].Position
+			r.EventsSeenThrough = s.endedWaits[0].Position
 		}
 	}
 	return r
@@ -243,18 +243,18 @@ func (w *world) acquireOne(t *rapid.T) Command {
 		c.Hold = w.span(t)
 	}
 	if pick(t, 3, "delays") == 0 {
-		c.Delay = w.span(t)
+		c.LockDelay = w.span(t)
 	}
 	c.Persistent = pick(t, 12, "persistent") == 0
 	c.Priority = uint32(pick(t, 3, "priority"))
 	if pick(t, 6, "permits") == 0 {
-		c.Path, c.Mode, c.Of = "/d", mode.Permit, uint32(3-pick(t, 8, "other number")/7)
-		c.Permits = uint32(1 + pick(t, int(c.Of), "of them"))
+		c.Path, c.Mode, c.TotalPermits = "/d", mode.Permit, uint32(3-pick(t, 8, "other number")/7)
+		c.Permits = uint32(1 + pick(t, int(c.TotalPermits), "of them"))
 	}
 	if pick(t, 5, "several") == 0 {
 		for _, path := range propPaths {
 			if path > c.Path && pick(t, 2, "and") == 0 {
-				c.And = append(c.And, LockRequest{Path: path, Mode: oneOf(t, propModes, "mode")})
+				c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: path, Mode: oneOf(t, propModes, "mode")})
 			}
 		}
 	}
@@ -264,8 +264,10 @@ func (w *world) acquireOne(t *rapid.T) Command {
 func (w *world) rulesOne(t *rapid.T) Command {
 	return &SetRules{
 		Request: w.header(t), Path: oneOf(t, []string{"/a", "/a", "/a/b", "/c", "/", "/"}, "path"), Hierarchy: Switch(pick(t, 3, "hierarchy")),
-		Policy: Policy(pick(t, 6, "policy")), Scheme: oneOf(t, []Scheme{0, 0, Detect, Detect, Timeout, WaitDie, WoundWait, Ordered}, "scheme"),
-		Step: time.Duration(pick(t, 3, "step")) * time.Second, Seed: uint64(pick(t, 3, "seed")),
+		Policy: Policy(pick(t, 6, "policy")), DeadlockScheme: oneOf(t, []Scheme{
+			0, 0, Detect, Detect, Timeout, WaitDie, WoundWait, Ordered,
+		}, "scheme"),
+		AgingStep: time.Duration(pick(t, 3, "step")) * time.Second, Seed: uint64(pick(t, 3, "seed")),
 	}
 }
 
@@ -300,10 +302,10 @@ func (w *world) convertOne(t *rapid.T) Command {
 func (w *world) cancelOne(t *rapid.T) Command {
 	if len(w.waits()) == 0 || pick(t, 2, "wrong") == 0 {
 		h := w.header(t)
-		return &Cancel{Request: h, Target: h.Sequence + 2 - min(h.Sequence+1, uint64(pick(t, 7, "back")))}
+		return &Cancel{Request: h, TargetSequence: h.Sequence + 2 - min(h.Sequence+1, uint64(pick(t, 7, "back")))}
 	}
 	waits := oneOf(t, w.waits(), "waits")
-	return &Cancel{Request: w.goodHeader(waits.Session), Target: waits.Sequence}
+	return &Cancel{Request: w.goodHeader(waits.Session), TargetSequence: waits.Sequence}
 }
 
 // setOne generates a SetValue command with an optional fencing token and an optional version check.
@@ -316,7 +318,7 @@ func (w *world) setOne(t *rapid.T) Command {
 	}
 	if pick(t, 3, "checked") == 0 {
 		l, _ := cow.Get(&w.known.locks, c.Path)
-		c.Checked, c.Version = true, l.version()+Version(pick(t, 3, "too late")/2)
+		c.CheckVersion, c.IfVersion = true, l.version()+Version(pick(t, 3, "too late")/2)
 	}
 	return c
 }

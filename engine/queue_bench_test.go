@@ -29,13 +29,13 @@ func newTestDriver(tb testing.TB, sessions int, rules SetRules) *testDriver {
 func (d *testDriver) header(session int) Request {
 	d.sequence[session]++
 	q := d.sequence[session]
-	return Request{Session: SessionID(session + 1), Sequence: q, AckedThrough: q - 1, SeenThrough: d.seen}
+	return Request{Session: SessionID(session + 1), Sequence: q, AckedThrough: q - 1, EventsSeenThrough: d.seen}
 }
 
 func (d *testDriver) do(c Command) Result {
 	d.batch[0] = c
 	out := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now, Commands: d.batch[:]}})
-	d.seen = Position{Index: d.e.Index(), N: 1 << 20}
+	d.seen = Position{Index: d.e.Index(), Ordinal: 1 << 20}
 	if rejected, bad := out.Results[0].(*Rejected); bad {
 		d.tb.Fatalf("%+v was rejected: %v", c, rejected)
 	}
@@ -112,7 +112,7 @@ func BenchmarkQueue(b *testing.B) {
 			run("enqueue+cancel", func() {
 				s := int(next % sessions)
 				d.acquire(s, next, path, Waiting(time.Hour))
-				d.do(&Cancel{Request: d.header(s), Target: d.sequence[s] - 1})
+				d.do(&Cancel{Request: d.header(s), TargetSequence: d.sequence[s] - 1})
 			})
 			run("enqueue+timeout", func() {
 				d.acquire(int(next%sessions), next, path, Waiting(time.Millisecond))
@@ -133,7 +133,7 @@ func BenchmarkQueue(b *testing.B) {
 // a deadlock.
 func BenchmarkDetect(b *testing.B) {
 	const chains, length, each = 100, 1_000, 2_000
-	d := newTestDriver(b, chains*length/each+1, SetRules{Scheme: Detect})
+	d := newTestDriver(b, chains*length/each+1, SetRules{DeadlockScheme: Detect})
 	session := func(chain, i int) int { return (chain*length + i) / each }
 	owner := func(chain, i int) OwnerID { return OwnerID(chain*length + i + 1) }
 	path := func(chain, i int) string { return fmt.Sprintf("/chain/%03d/%04d", chain, i) }
@@ -152,7 +152,7 @@ func BenchmarkDetect(b *testing.B) {
 		computed(b, func() {
 			d.acquire(last, 1, path(7, 0), WaitForever)
 			d.continueSearches()
-			d.do(&Cancel{Request: d.header(last), Target: d.sequence[last] - 1})
+			d.do(&Cancel{Request: d.header(last), TargetSequence: d.sequence[last] - 1})
 		})
 	})
 	b.Run("cycle", func(b *testing.B) {
@@ -173,12 +173,12 @@ func BenchmarkDetectAmongMany(b *testing.B) {
 		computed(b, func() {
 			last.Request = d.header(0)
 			d.do(last)
-			d.do(&Cancel{Request: d.header(0), Target: last.Sequence})
+			d.do(&Cancel{Request: d.header(0), TargetSequence: last.Sequence})
 			d.acquire(0, 2, "/a", WaitForever)
 		})
 	})
 	b.Run("too many", func(b *testing.B) {
-		d := newTestDriver(b, 11, SetRules{Scheme: Detect})
+		d := newTestDriver(b, 11, SetRules{DeadlockScheme: Detect})
 		d.chain(1, "/chain", 10*chained)
 		d.acquire(0, 1, "/first", NoWait)
 		d.acquire(0, 2, "/first", WaitForever)

@@ -13,7 +13,7 @@ func (e *Engine) overQuota(s *session, w *waiter, waits bool) Result {
 	}
 	e.refreshPermissions(s.user)
 	switch u, q := s.user, &s.user.quota; {
-	case q.Locks > 0 && int(u.Grants+u.Wanted+u.Leftovers)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
+	case q.Locks > 0 && int(u.Grants+u.Wanted+u.OrphanedLocks)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
 		return e.quotaReached(q.Locks, "locks held or waited for by this principal")
 	case q.Waiters > 0 && waits && u.Waiters >= q.Waiters:
 		return e.quotaReached(q.Waiters, "waiting requests of this principal")
@@ -34,7 +34,8 @@ func (e *Engine) addsLocks(s *session, w *waiter) bool {
 		if !found || l.line == nil {
 			return true
 		}
-		if _, first, closed := cow.Min(&l.line.lockDelays); !closed || e.creatorOf(Leftover{l.path, LeftoverDelay, first.Token}) != s.user {
+		if _, first, closed := cow.Min(&l.line.lockDelays); !closed ||
+			e.creatorOf(OrphanedResource{l.path, OrphanedDelay, first.Token}) != s.user {
 			return true
 		}
 	}

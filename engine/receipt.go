@@ -69,7 +69,7 @@ func (rs *receiptStore) receiptOf(hash [32]byte) (receipt, bool) {
 func (rs *receiptStore) userWithCapacity(principal string, more int) (*user, Result) {
 	u := rs.usage.userOf(principal)
 	rs.refreshPermissions(u)
-	rejection := rs.entry.exceeded(u.permissions, limitMemory, rs.limits.Memory(), rs.usage.memory+more, u.Memory+more)
+	rejection := rs.entry.exceeded(u.permissions, limitMemory, rs.limits.Memory(), rs.usage.memory+more, u.MemoryBytes+more)
 	if rejection != nil {
 		rs.usage.forgetUser(u)
 	}

@@ -111,7 +111,7 @@ func TestKeyFloodLeavesCapacityForLimitersWithoutKeys(t *testing.T) {
 			if !c.quota.Empty() {
 				list.Quotas = []authz.Quota{c.quota}
 			}
-			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: list}))
 			sent := 0
 			// take reports whether a request was allowed or got a place in the queue.
 			take := func(principal, path, key string, burst uint64) bool {
@@ -155,7 +155,7 @@ func TestFrequentJobLeavesSpaceInItsQuota(t *testing.T) {
 			{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "a", Path: "/a", Permissions: authz.Admin},
 		}}
 		list.Quotas = []authz.Quota{quota}
-		tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list}))
+		tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: list}))
 		tr.fine(tr.do(&Acquire{Request: tr.request(tr.open("a")), Owner: 1, Path: "/a", Mode: Exclusive}))
 		run := func(id string) Reason {
 			if rejection, ok := tr.do(&StartRun{Principal: "a", Path: "/a", ID: id, Token: 1}).(*Rejected); ok {

@@ -48,7 +48,7 @@ func (es *entryState) rejectWith(reason Reason, cause Cause) *Rejected {
 // hasCustomDetail reports whether rejections with this reason carry a free-form Detail. The text cannot be
 // derived from the Cause, so it is stored with the cached response and is part of snapshots and digests.
 func (r Reason) hasCustomDetail() bool {
-	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRoutes
+	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRouteConflict
 }
 
 // invalid rejects a command that is invalid in the current state.
@@ -69,7 +69,7 @@ func detailForLease(reason Reason, c Cause) string {
 	switch {
 	case reason == ReasonNotHolder:
 		return "the lease does not hold this lock with this token: use the path and token from the acquire response"
-	case reason == ReasonDied:
+	case reason == ReasonWaitDie:
 		return "the lock is in use, and leases cannot wait in a wait-die namespace: try again later"
 	case reason == ReasonDeadlock:
 		return "waiting for this lock would cause a deadlock: try again later"
@@ -94,7 +94,7 @@ func detail(reason Reason, c Cause) string {
 		return "wrong principal or secret for this session: use the credentials that the session was opened with"
 	case ReasonSequenceAcknowledged:
 		return "this sequence number was already acknowledged and cannot be retried"
-	case ReasonSequenceWindow:
+	case ReasonSequenceTooHigh:
 		return "the sequence number is too far ahead: acknowledge earlier responses first"
 	case ReasonSequenceReused:
 		return "the sequence number was already used for a different request: use a new one"
@@ -104,7 +104,7 @@ func detail(reason Reason, c Cause) string {
 		return "another client is holding or waiting for the lock"
 	case ReasonNotHolder:
 		return "this owner does not hold the lock with this token (it may have expired or been released): acquire the lock again"
-	case ReasonConversion:
+	case ReasonConversionRequired:
 		return "the owner already holds the lock in another mode: convert that grant, or release it first"
 	case ReasonAlreadyWaiting:
 		return "the owner is already waiting for a lock: use a separate owner, or acquire both locks in one request"
@@ -119,21 +119,21 @@ func detail(reason Reason, c Cause) string {
 		return "the command was proposed in an earlier term"
 	case ReasonUpgradeConflict:
 		return "another holder is already waiting to upgrade, so this upgrade could deadlock: release the lock and acquire it again"
-	case ReasonVersion:
+	case ReasonVersionMismatch:
 		return "the value has changed since it was read: read it again"
 	case ReasonNotExclusive:
 		return "writing a value or starting a run requires an exclusive lock: upgrade the lock first"
 	case ReasonDeadlock:
 		return "this request was chosen as the deadlock victim: release your locks, then try again"
-	case ReasonDied:
+	case ReasonWaitDie:
 		return "the request is blocked by an older owner in a wait-die namespace: release your locks, then try again"
-	case ReasonOrder:
+	case ReasonLockOrder:
 		return "locks in this namespace must be acquired in path order: first release the locks that sort after this path"
-	case ReasonPermits:
+	case ReasonPermitsMismatch:
 		return "all clients must use this path the same way: either as a regular lock, or as a semaphore with the same number of permits"
 	case ReasonNamespaceInUse:
 		return "cannot change the hierarchy setting while the namespace has holders or waiters"
-	case ReasonNamespaceRules:
+	case ReasonNamespaceOnlyRule:
 		return "only the queue policy can be set on an individual lock, and only if hierarchy is off: " +
 			"apply the setting to the namespace (the first path segment) instead"
 	case ReasonRevoked:
@@ -155,15 +155,15 @@ func detail(reason Reason, c Cause) string {
 	case ReasonMoved:
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
-		if c.Unconfirmed {
+		if c.Inactive {
 			return routes.InactiveDetail
 		}
 		return "the path is moving to another cluster: try again in a moment"
 	case ReasonCrossShard:
 		return "the locks belong to different clusters or slots: acquire them separately, or use the same {tag} in their paths"
-	case ReasonSpread:
+	case ReasonSpreadRoot:
 		return "the namespace is spread across clusters, so its root cannot be locked or store a value: use a path below it"
-	case ReasonLockout, ReasonRoutes:
+	case ReasonLockout, ReasonRouteConflict:
 		return "the change is not possible"
 	case ReasonLeaseUnknown:
 		return "no lease found for this secret (it may have expired): you do not hold the lock"

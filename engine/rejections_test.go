@@ -29,8 +29,8 @@ var rejections = []struct {
 		"Upgrade another owner's grant",
 		"acquire a /x shared; convert a /x owner=2 token=1 to=exclusive", nil, ReasonNotHolder,
 	},
-	{"Reacquire a lock in a different mode", "acquire a /x shared; acquire a /x", nil, ReasonConversion},
-	{"Include an already held lock in a multi-lock request", "acquire a /x; acquire a /x /y:exclusive", nil, ReasonConversion},
+	{"Reacquire a lock in a different mode", "acquire a /x shared; acquire a /x", nil, ReasonConversionRequired},
+	{"Include an already held lock in a multi-lock request", "acquire a /x; acquire a /x /y:exclusive", nil, ReasonConversionRequired},
 	{"Request a second lock while waiting", "acquire b /x; acquire a /x wait=forever; acquire a /y", nil, ReasonAlreadyWaiting},
 	{
 		"Upgrade while another upgrade is waiting",
@@ -43,14 +43,14 @@ var rejections = []struct {
 		"acquire a /x hold=1s; release a /x token=1; extend a /x token=1 hold=1s", nil, ReasonNotHolder,
 	},
 	{"Revoke a released grant", "acquire a /x; release a /x token=1; revoke b /x token=1", nil, ReasonNoGrant},
-	{"Use a regular lock as a semaphore", "acquire b /x shared; acquire a /x permits=1/3", nil, ReasonPermits},
-	{"Use a semaphore as a regular lock", "acquire b /x permits=1/3; acquire a /x shared", nil, ReasonPermits},
-	{"Use a different semaphore size", "acquire b /x permits=1/3; acquire a /x permits=1/4", nil, ReasonPermits},
-	{"Convert a semaphore grant", "acquire a /x permits=1/3; convert a /x token=1 to=exclusive", nil, ReasonPermits},
+	{"Use a regular lock as a semaphore", "acquire b /x shared; acquire a /x permits=1/3", nil, ReasonPermitsMismatch},
+	{"Use a semaphore as a regular lock", "acquire b /x permits=1/3; acquire a /x shared", nil, ReasonPermitsMismatch},
+	{"Use a different semaphore size", "acquire b /x permits=1/3; acquire a /x permits=1/4", nil, ReasonPermitsMismatch},
+	{"Convert a semaphore grant", "acquire a /x permits=1/3; convert a /x token=1 to=exclusive", nil, ReasonPermitsMismatch},
 	{"Request more permits than the total", "acquire a /x permits=4/3", nil, ReasonInvalid},
 	{"Request zero permits", "acquire a /x permits=0/3", nil, ReasonInvalid},
 	{"Specify both a mode and permits", "", func(r Request) Command {
-		return &Acquire{Request: r, Owner: 1, Path: "/x", Mode: Shared, Permits: 1, Of: 2}
+		return &Acquire{Request: r, Owner: 1, Path: "/x", Mode: Shared, Permits: 1, TotalPermits: 2}
 	}, ReasonInvalid},
 	{"Specify an unknown mode", "acquire a /x mode=9", nil, ReasonInvalid},
 	{"Convert to an unknown mode", "acquire a /x; convert a /x token=1 mode=9", nil, ReasonInvalid},
@@ -59,7 +59,7 @@ var rejections = []struct {
 	{"Request too many locks", "", func(r Request) Command {
 		c := &Acquire{Request: r, Owner: 1, Path: "/x", Mode: Shared}
 		for i := range MaxLocksAtOnce {
-			c.And = append(c.And, LockRequest{Path: fmt.Sprintf("/y/%d", i+1000), Mode: Shared})
+			c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: fmt.Sprintf("/y/%d", i+1000), Mode: Shared})
 		}
 		return c
 	}, ReasonInvalid},
@@ -71,19 +71,19 @@ var rejections = []struct {
 		"Cause a deadlock",
 		"rules a / deadlocks=detect; acquire b /y; acquire a /x; acquire b /x wait=forever; acquire a /y wait=forever", nil, ReasonDeadlock,
 	},
-	{"Wait for an older owner under wait-die", "rules a / deadlocks=wait-die; acquire b /x; acquire a /x wait=forever", nil, ReasonDied},
+	{"Wait for an older owner under wait-die", "rules a / deadlocks=wait-die; acquire b /x; acquire a /x wait=forever", nil, ReasonWaitDie},
 	{
 		"Acquire out of order in an ordered namespace",
-		"rules a / deadlocks=ordered; acquire a /t/2; acquire a /t/1", nil, ReasonOrder,
+		"rules a / deadlocks=ordered; acquire a /t/2; acquire a /t/1", nil, ReasonLockOrder,
 	},
 	{
 		"Change hierarchy while locks are held",
 		"acquire b /t/1; rules a /t hierarchy=off", nil, ReasonNamespaceInUse,
 	},
-	{"Set hierarchy or a deadlock scheme on one lock", "rules a /t/1 hierarchy=off", nil, ReasonNamespaceRules},
+	{"Set hierarchy or a deadlock scheme on one lock", "rules a /t/1 hierarchy=off", nil, ReasonNamespaceOnlyRule},
 	{
 		"Set a per-lock policy with hierarchy on",
-		"rules a /t hierarchy=on; rules a /t/1 policy=priority", nil, ReasonNamespaceRules,
+		"rules a /t hierarchy=on; rules a /t/1 policy=priority", nil, ReasonNamespaceOnlyRule,
 	},
 	{
 		"Specify an unknown queue policy",
@@ -91,14 +91,16 @@ var rejections = []struct {
 	},
 	{
 		"Specify an unknown deadlock scheme",
-		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Scheme: Ordered + 1} }, ReasonInvalid,
+		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", DeadlockScheme: Ordered + 1} }, ReasonInvalid,
 	},
 	{
 		"Specify a negative step",
-		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: Hybrid, Step: -time.Second} }, ReasonInvalid,
+		"", func(r Request) Command {
+			return &SetRules{Request: r, Path: "/t", Policy: Hybrid, AgingStep: -time.Second}
+		}, ReasonInvalid,
 	},
 	{"Send an empty rule change", "rules a /t", nil, ReasonInvalid},
-	{"Write a value with a stale version", "set a /x to=one; set a /x to=two version=0", nil, ReasonVersion},
+	{"Write a value with a stale version", "set a /x to=one; set a /x to=two version=0", nil, ReasonVersionMismatch},
 	{"Write a value under a shared lock", "acquire a /x shared; set a /x to=one token=1", nil, ReasonNotExclusive},
 	{
 		"Write a value with a stale token",
@@ -111,7 +113,7 @@ var rejections = []struct {
 	{"Exceed a cluster limit", "limit locks=1; acquire b /x; acquire a /y", nil, ReasonResourceExhausted},
 	{"Request too many deeply nested locks", "raise", func(r Request) Command {
 		requested := deepest(9)
-		return &Acquire{Request: r, Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]}
+		return &Acquire{Request: r, Owner: 1, Path: requested[0].Path, Mode: Shared, AdditionalLocks: requested[1:]}
 	}, ReasonResourceExhausted},
 	{
 		"Exceed the principal's share of a limit",
@@ -122,7 +124,7 @@ var rejections = []struct {
 	{"Set an ACL with no operator", "acl a a:/x:admin sure", nil, ReasonLockout},
 	{"Remove your own admin permission", "acl a b:/:admin", nil, ReasonLockout},
 	{"Remove the last ACL rule", "acl a a:/:admin; acl a", nil, ReasonLockout},
-	{"Update the ACL with a stale version", "acl a a:/:admin; acl a a:/:admin version=0", nil, ReasonVersion},
+	{"Update the ACL with a stale version", "acl a a:/:admin; acl a a:/:admin version=0", nil, ReasonVersionMismatch},
 	{"Set duplicate ACL rules", "acl a a:/:admin a:/:read", nil, ReasonInvalid},
 	{"Exceed the session quota", "acl a *:quota:sessions-1; open d principal=a", nil, ReasonQuota},
 	{"Exceed the lock quota", "acl a *:quota:locks-1; acquire a /x; acquire a /y", nil, ReasonQuota},
@@ -136,7 +138,7 @@ var rejections = []struct {
 	},
 	{"Reuse another principal's session secret", "open a principal=mallory", nil, ReasonWrongCredential},
 	{"Retry an acknowledged request", "acquire a /x seq=5 acked=4; acquire a /x seq=3", nil, ReasonSequenceAcknowledged},
-	{"Send too many unacknowledged requests", "acquire a /x seq=100", nil, ReasonSequenceWindow},
+	{"Send too many unacknowledged requests", "acquire a /x seq=100", nil, ReasonSequenceTooHigh},
 	{"Reuse a sequence number", "acquire a /x seq=1; acquire a /y seq=1", nil, ReasonSequenceReused},
 	{"Send a request that was already canceled", "cancel a target=2 seq=1; acquire a /x seq=2", nil, ReasonCancelled},
 	{"Extend or release a lease with the wrong secret", "lease k /x; release-lease wrong", nil, ReasonLeaseUnknown},
@@ -150,7 +152,7 @@ var rejections = []struct {
 	{"Reuse another lease's secret", "lease k /x; lease k /y", nil, ReasonSecretReused},
 	{"Retry a rejected lease with the same secret", "acquire a /x; rejected lease k /x; end a; lease k /x", nil, ReasonHeld},
 	{"Set a value on a shared lease", "lease k /x shared value=v", nil, ReasonInvalid},
-	{"Wait for a lease under wait-die", "rules a / deadlocks=wait-die; acquire a /x; lease k /x wait=1s", nil, ReasonDied},
+	{"Wait for a lease under wait-die", "rules a / deadlocks=wait-die; acquire a /x; lease k /x wait=1s", nil, ReasonWaitDie},
 	{"Queue too many leases", "limit waits=2; acquire a /x; lease k /x wait=1s; lease l /x wait=1s", nil, ReasonResourceExhausted},
 	{
 		"Change another principal's key",
@@ -176,16 +178,16 @@ var rejections = []struct {
 		"acquire a /x; start-run a /x 2030-01-01T00:00:00Z retention=1s; end a; at 1s; " +
 			"acquire b /x; start-run b /x 2030-01-01T00:00:00Z token=2", nil, ReasonRunTooOld,
 	},
-	{"Spread a namespace that has run records", running + "end a; init-routes b; spread b /x", nil, ReasonRoutes},
+	{"Spread a namespace that has run records", running + "end a; init-routes b; spread b /x", nil, ReasonRouteConflict},
 	{"Apply a former leader's command", "expire a term=7", nil, ReasonStaleTerm},
 	{"Use a path owned by another cluster", draining + "give a number=1; acquire b /x", nil, ReasonMoved},
 	{"Use a path that is being moved", draining + "acquire b /x", nil, ReasonMoving},
 	{"Use an inactive cluster", "require-routes; acquire b /x", nil, ReasonMoving},
 	{"Request locks from two clusters", draining + "give a number=1; acquire b /w /x:exclusive", nil, ReasonCrossShard},
-	{"Lock the root of a spread namespace", "init-routes a; spread a /x; acquire b /x", nil, ReasonSpread},
-	{"Spread a namespace that has a value", "init-routes a; set a /x to=v; spread a /x", nil, ReasonRoutes},
+	{"Lock the root of a spread namespace", "init-routes a; spread a /x; acquire b /x", nil, ReasonSpreadRoot},
+	{"Spread a namespace that has a value", "init-routes a; set a /x to=v; spread a /x", nil, ReasonRouteConflict},
 	{"Spread the Redis namespace", "init-routes a; spread a /redis", nil, ReasonInvalid},
-	{"Start a second move from the same cluster", draining + "drain b /y", nil, ReasonRoutes},
+	{"Start a second move from the same cluster", draining + "drain b /y", nil, ReasonRouteConflict},
 	{
 		"Copy values to a full cluster",
 		"limit locks=1; require-routes; cluster a there; activate a /:there:0; copy a /x number=9 /x/1:v:1 /x/2:v:2",

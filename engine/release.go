@@ -17,7 +17,7 @@ func (e *Engine) release(s *session, c *Release) Result {
 	l = e.touchLock(l)
 	g = l.holders.change(e.generation, g.token, func(g *grant) { g.count-- })
 	s.grantsChanged = e.emit(Event{
-		Kind: EventLeftOnce, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Count: g.count,
+		Kind: EventReentryReleased, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, HoldCount: g.count,
 	})
-	return &Released{Remaining: g.count, Position: e.position()}
+	return &Released{RemainingHolds: g.count, Position: e.position()}
 }

@@ -119,7 +119,7 @@ func TestNewEpochHonorsPossibleGrants(t *testing.T) {
 		assert.Equal(t, 10*time.Second, s.TTL)
 		left := map[string]time.Duration{}
 		for l := range e.View().Locks("/", "") {
-			left[l.Path] = l.Holders[0].Until.Sub(e.Time())
+			left[l.Path] = l.Holders[0].ExpiresAt.Sub(e.Time())
 		}
 		assert.Equal(t, map[string]time.Duration{"/timed": 10 * time.Second, "/extended": time.Hour, "/short": time.Minute}, left)
 	}

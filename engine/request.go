@@ -72,7 +72,7 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 		return nil, e.reject(ReasonSequenceAcknowledged)
 	}
 	if r.Sequence > s.ackedThrough+ReplyWindow {
-		return nil, e.reject(ReasonSequenceWindow)
+		return nil, e.reject(ReasonSequenceTooHigh)
 	}
 	if i, found := s.findReply(r.Sequence); found {
 		kept := &s.replies[i]

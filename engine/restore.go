@@ -181,7 +181,7 @@ func (rs restorer) restoreSession(data []byte, share uint64) error {
 // restoreLeftover restores the record of which principal a leftover is charged to. It must run before
 // the resource itself is restored.
 func (rs restorer) restoreLeftover(data []byte) error {
-	var l Leftover
+	var l OrphanedResource
 	var principal string
 	if !reader(data).left(&l, &principal).done() {
 		return ErrCorrupt
@@ -214,7 +214,7 @@ func (rs restorer) restoreLock(data []byte) error {
 		return nil
 	}
 	for _, c := range cow.All(&l.line.lockDelays) {
-		if rs.deadlineTaken(c.Until, c.since) {
+		if rs.deadlineTaken(c.ExpiresAt, c.since) {
 			return fmt.Errorf("%w: lock delay of token %d", ErrCorrupt, c.Token)
 		}
 		rs.indexLockDelay(l, &c)
@@ -294,7 +294,7 @@ func (rs restorer) restoreWaiter(data []byte, share uint64) error {
 	w.inside = rs.insideOf(s, w)
 	for _, p := range w.places {
 		l, found := cow.Get(&rs.locks, p.path)
-		if want := w.wanted(p.path); !found || want != nil && want.Of != l.of {
+		if want := w.wanted(p.path); !found || want != nil && want.TotalPermits != l.of {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
 		l.enter(rs.generation, w, p.mode)

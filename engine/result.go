@@ -41,8 +41,8 @@ type Done struct{ Position Position }
 //lockstep:response 2
 type Granted struct {
 	Grant Grant
-	// And holds the grants for any additional locks, in path order.
-	And []Grant
+	// AdditionalGrants holds the grants for any additional locks, in path order.
+	AdditionalGrants []Grant
 	// HoldRemaining is the time until the grant expires, or 0 if it has no hold limit.
 	HoldRemaining time.Duration
 	Position      Position
@@ -53,27 +53,27 @@ type Granted struct {
 //lockstep:response 3
 type Queued struct {
 	Waiter WaiterID
-	// Ahead is the number of earlier requests in the queue.
-	Ahead    uint32
-	Position Position
+	// WaitersAhead is the number of earlier requests in the queue.
+	WaitersAhead uint32
+	Position     Position
 }
 
 // Released is the response to Release.
 //
 //lockstep:response 4
 type Released struct {
-	// Remaining is the number of acquisitions that still have to be released.
-	Remaining uint32
-	Position  Position
+	// RemainingHolds is the number of acquisitions that still have to be released.
+	RemainingHolds uint32
+	Position       Position
 }
 
 // Revoked is the response to Revoke.
 //
 //lockstep:response 16
 type Revoked struct {
-	// Number is the revocation number that the holder must acknowledge, or 0 if the grant has ended.
-	Number   uint64
-	Position Position
+	// RevocationNumber is the revocation number that the holder must acknowledge, or 0 if the grant has ended.
+	RevocationNumber uint64
+	Position         Position
 }
 
 // CancelOutcome describes what happened to a canceled request.
@@ -87,7 +87,7 @@ const (
 	// WasGranted means that the request was already granted. The client must release the grant.
 	WasGranted CancelOutcome = 3
 	// WasEnded means that the request had already completed. Either it was not granted, or the client
-	// has acknowledged the grant with SeenThrough.
+	// has acknowledged the grant with EventsSeenThrough.
 	WasEnded CancelOutcome = 4
 	// WasLost means that the request was granted, but all of its grants have since ended.
 	WasLost CancelOutcome = 5
@@ -99,10 +99,10 @@ const (
 type Cancelled struct {
 	Outcome CancelOutcome
 	// If Outcome is WasGranted, these fields describe the grants that are still held.
-	Grant         Grant
-	And           []Grant
-	HoldRemaining time.Duration
-	Position      Position
+	Grant            Grant
+	AdditionalGrants []Grant
+	HoldRemaining    time.Duration
+	Position         Position
 }
 
 // Rejected is the response to a command that was rejected and had no effect.
@@ -119,9 +119,9 @@ type Rejected struct {
 	Cause
 	// RetryAfter is the suggested delay if a later retry may succeed.
 	RetryAfter time.Duration
-	// Age is the owner's seniority when choosing deadlock victims. It is set for ReasonDeadlock and
-	// ReasonDied. The owner keeps this age until its next grant, which prevents starvation.
-	Age uint64
+	// OwnerAge is the owner's seniority when choosing deadlock victims. It is set for ReasonDeadlock and
+	// ReasonWaitDie. The owner keeps this age until its next grant, which prevents starvation.
+	OwnerAge uint64
 	// Links describes the cycle for ReasonDeadlock, starting with the rejected request.
 	Links    []Link
 	Position Position
@@ -140,8 +140,8 @@ type Cause struct {
 	Permission authz.Permissions
 	// EndReason is the reason that the lease ended. It is set for ReasonLeaseEnded.
 	EndReason EndReason
-	// Unconfirmed is set for ReasonMoving if the cluster has not been activated.
-	Unconfirmed bool
+	// Inactive is set for ReasonMoving if the cluster has not been activated.
+	Inactive bool
 	// Quota is the configured maximum if Limit names a quota.
 	Quota uint32
 }

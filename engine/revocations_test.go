@@ -6,7 +6,7 @@ import "lockstep/engine/cow"
 type Revocation struct {
 	Number uint64
 	Token  Token
-	// Age has the same meaning as Event.Age.
+	// Age has the same meaning as Event.OwnerAge.
 	Age uint64
 }
 

@@ -24,12 +24,12 @@ func (e *Engine) revoke(s *session, c *Revoke) Result {
 	case g.session == 0: // no holder to notify
 		testprobe.Reached(testprobe.EngineClearedWhatWasLeftBehind)
 		e.endGrantBy(c.Path, c.Token, EndRevoked, by)
-	case c.Now:
+	case c.Immediate:
 		e.endGrantBy(c.Path, c.Token, EndBroken, by)
 	default:
 		number := e.revocation(l, g, EndRevoked, by)
 		e.settle()
-		return &Revoked{Number: number, Position: e.position()}
+		return &Revoked{RevocationNumber: number, Position: e.position()}
 	}
 	return &Revoked{Position: e.position()}
 }
@@ -59,7 +59,7 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 	}
 	s.grantsChanged = e.emit(Event{
 		Kind: EventRevoking, Path: l.path, Session: g.session, Owner: g.owner, Mode: g.mode, Token: g.token,
-		Revocation: number, Reason: reason, Age: reason.ageAfter(g.age), Client: s.client, Revoker: by,
+		RevocationNumber: number, Reason: reason, OwnerAge: reason.ageAfter(g.age), Client: s.client, Revoker: by,
 	})
 	// Cancel any pending conversion so that the client cannot obtain a new, valid token.
 	e.dropConversion(s, g, EndRevoked)
@@ -68,8 +68,8 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 
 // revocationSeen ends a grant once its holder has acknowledged the revocation. It does nothing if the
 // grant has already ended.
-func (e *Engine) revocationSeen(s *session, c *RevocationSeen) Result {
-	token, revoking := cow.Get(&s.own.revocations, c.Number)
+func (e *Engine) revocationSeen(s *session, c *AckRevocation) Result {
+	token, revoking := cow.Get(&s.own.revocations, c.RevocationNumber)
 	if !revoking {
 		testprobe.Reached(testprobe.EngineSawTheRevocationTooLate)
 		return &Done{Position: e.position()}

@@ -48,19 +48,19 @@ func (s Scheme) detects() bool { return s != Timeout }
 // Rules configures queuing, hierarchy and deadlock handling for a namespace.
 type Rules struct {
 	// Hierarchy is set if locking a path also locks all paths below it.
-	Hierarchy bool
-	Policy    Policy
-	Scheme    Scheme
-	// Step is how long a request must wait to gain one priority level under the Hybrid policy. Under the Deadline
+	Hierarchy      bool
+	Policy         Policy
+	DeadlockScheme Scheme
+	// AgingStep is how long a request must wait to gain one priority level under the Hybrid policy. Under the Deadline
 	// policy, a request that is within Step of its deadline cannot be overtaken by new requests.
-	Step time.Duration
+	AgingStep time.Duration
 	// Seed is the seed for the Random policy.
 	Seed uint64
 }
 
 // DefaultRules returns the rules that apply when none are configured.
 func DefaultRules() Rules {
-	return Rules{Hierarchy: defaultHierarchy, Policy: FIFO, Scheme: defaultScheme, Step: DefaultStep}
+	return Rules{Hierarchy: defaultHierarchy, Policy: FIFO, DeadlockScheme: defaultScheme, AgingStep: DefaultStep}
 }
 
 const (

@@ -30,7 +30,7 @@ func (tr *jobTrial) setQuotas(quotas ...authz.Quota) {
 	list := authz.List{Quotas: quotas, Rules: []authz.Rule{
 		{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "*", Path: "/cron", Permissions: authz.Admin},
 	}}
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: list, Version: tr.aclVersion}))
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: list, Version: tr.aclVersion}))
 	tr.aclVersion++
 }
 

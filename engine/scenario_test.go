@@ -145,14 +145,16 @@ func (s *scenario) command(w words) Command {
 	case "set":
 		c := &SetValue{
 			Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Data: w.text("to", ""),
-			Version: Version(w.number("version", 0)), Ephemeral: w.has("goes"),
+			IfVersion: Version(w.number("version", 0)), Ephemeral: w.has("goes"),
 		}
-		_, c.Checked = w.options["version"]
+		_, c.CheckVersion = w.options["version"]
 		return c
 	case "revoke":
-		return &Revoke{Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Now: w.has("now"), Reason: w.text("reason", "")}
+		return &Revoke{
+			Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Immediate: w.has("now"), Reason: w.text("reason", ""),
+		}
 	case "revocation-seen":
-		return &RevocationSeen{Request: s.header(w), Number: w.number("number", 0)}
+		return &AckRevocation{Request: s.header(w), RevocationNumber: w.number("number", 0)}
 	case "lease", "extend-lease", "release-lease":
 		return s.lease(w)
 	case "keys":
@@ -162,7 +164,7 @@ func (s *scenario) command(w words) Command {
 	case "start-run", "finish-run", "delete-run":
 		return s.run(w)
 	case "cancel":
-		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
+		return &Cancel{Request: s.header(w), TargetSequence: w.number("target", 0)}
 	case "rules":
 		return s.rules(w)
 	case "require-routes", "init-routes", "activate", "cluster", "routes", "spread", "drain", "copy", "give", "accept":
@@ -186,7 +188,7 @@ func (s *scenario) open(w words) Command {
 		SecretHash: ss.secret, TTL: ttl, Grace: w.duration("grace", ttl*2/5), Principal: ss.principal, Label: w.text("label", ""),
 	}
 	for outer := range strings.FieldsFuncSeq(w.text("inside", ""), func(r rune) bool { return r == ',' }) {
-		c.Outers = append(c.Outers, Outer{s.sessions[outer].id, 1})
+		c.EnclosingOwners = append(c.EnclosingOwners, EnclosingOwner{s.sessions[outer].id, 1})
 	}
 	return c
 }
@@ -206,14 +208,14 @@ func (s *scenario) header(w words) Request {
 	ss.sequence = max(ss.sequence, q)
 	return Request{
 		Session:  SessionID(w.number("session", uint64(ss.id))),
-		Sequence: q, AckedThrough: w.number("acked", 0), SeenThrough: w.position("seen"),
+		Sequence: q, AckedThrough: w.number("acked", 0), EventsSeenThrough: w.position("seen"),
 	}
 }
 
 func (s *scenario) acquire(w words) Command {
 	c := &Acquire{
 		Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Mode: Exclusive,
-		Hold: w.duration("hold", 0), Delay: w.duration("delay", 0),
+		Hold: w.duration("hold", 0), LockDelay: w.duration("delay", 0),
 	}
 	c.Persistent = w.has("persistent")
 	if w.has("shared") {
@@ -227,7 +229,7 @@ func (s *scenario) acquire(w words) Command {
 	c.Wait = s.wait(w)
 	c.Priority = uint32(w.number("priority", 0))
 	if of, some := w.options["permits"]; some {
-		c.Mode, c.Permits, c.Of = mode.Permit, permits(s.t, of).Permits, permits(s.t, of).Of
+		c.Mode, c.Permits, c.TotalPermits = mode.Permit, permits(s.t, of).Permits, permits(s.t, of).TotalPermits
 	}
 	for _, more := range w.names[3:] {
 		if path, how, found := strings.Cut(more, ":"); found {
@@ -236,7 +238,7 @@ func (s *scenario) acquire(w words) Command {
 				want.Mode = m
 			}
 			want.Path = path
-			c.And = append(c.And, want)
+			c.AdditionalLocks = append(c.AdditionalLocks, want)
 		}
 	}
 	return c
@@ -246,12 +248,12 @@ func (s *scenario) acquire(w words) Command {
 func permits(t *testing.T, of string) LockRequest {
 	t.Helper()
 	w := LockRequest{Mode: mode.Permit}
-	_, _ = fmt.Sscanf(of, "%d/%d", &w.Permits, &w.Of)
+	_, _ = fmt.Sscanf(of, "%d/%d", &w.Permits, &w.TotalPermits)
 	return w
 }
 
 func (s *scenario) rules(w words) Command {
-	c := &SetRules{Request: s.header(w), Path: w.name(2), Step: w.duration("step", 0), Seed: w.number("seed", 0)}
+	c := &SetRules{Request: s.header(w), Path: w.name(2), AgingStep: w.duration("step", 0), Seed: w.number("seed", 0)}
 	switch w.text("hierarchy", "") {
 	case "on":
 		c.Hierarchy = On
@@ -262,7 +264,7 @@ func (s *scenario) rules(w words) Command {
 		c.Hierarchy = Unset
 	}
 	c.Policy, _ = byName[queue.Policy](w.text("policy", ""))
-	c.Scheme, _ = byName[Scheme](w.text("deadlocks", ""))
+	c.DeadlockScheme, _ = byName[Scheme](w.text("deadlocks", ""))
 	return c
 }
 
@@ -404,7 +406,7 @@ func (s *scenario) read(w words) (string, bool) {
 	case "usage":
 		printUsage(&b, e)
 	case "left":
-		for l, principal := range e.View().For(w.name(1)).Leftovers(w.text("at", "/"), Leftover{Path: w.text("after", "")}) {
+		for l, principal := range e.View().For(w.name(1)).Orphans(w.text("at", "/"), OrphanedResource{Path: w.text("after", "")}) {
 			fmt.Fprintf(&b, "%v by %s\n", l, principal)
 		}
 	case "acl-of":
@@ -458,7 +460,7 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 		return
 	}
 	fmt.Fprintf(b, "%v silence=%v grants=%d waiters=%d changed=%v last sequence=%d\n",
-		info.State, info.Unresponsive, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
+		info.State, info.Unresponsive, info.Grants, info.Waiters, info.LastGrantChange, info.LastSequence)
 	for _, m := range e.SessionRevocations(id, 100) {
 		fmt.Fprintf(b, "  is to let go: revocation=%d token=%d\n", m.Number, m.Token)
 	}

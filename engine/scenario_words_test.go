@@ -56,8 +56,9 @@ func (s *scenario) lease(w words) Command {
 	a := s.acquire(w).(*Acquire)
 	return &AcquireLease{
 		SecretHash: hash, Principal: principal, Label: w.text("label", ""),
-		Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Wait: a.Wait, Priority: a.Priority, Hold: a.Hold, Delay: a.Delay,
-		Data: w.text("value", ""), Checked: w.text("version", "") != "", Version: Version(w.number("version", 0)),
+		Path: a.Path, Mode: a.Mode, Permits: a.Permits, TotalPermits: a.TotalPermits, AdditionalLocks: a.AdditionalLocks,
+		Wait: a.Wait, Priority: a.Priority, Hold: a.Hold, LockDelay: a.LockDelay,
+		Data: w.text("value", ""), CheckVersion: w.text("version", "") != "", IfVersion: Version(w.number("version", 0)),
 	}
 }
 
@@ -66,11 +67,12 @@ func (s *scenario) keys(w words) *ChangeKeys {
 	c := &ChangeKeys{SecretHash: sha256.Sum256([]byte(w.name(1))), Principal: w.text("principal", "p"), IsRetry: w.has("again")}
 	for _, name := range w.names[2:] {
 		if path, action, _ := strings.Cut(name, ":"); path[0] == '/' {
-			k := changeOf(s.engine, path, KeyAction(slices.Index(keyActionNames, action)), w.duration("hold", 0))
+			k := changeOf(s.engine, path, KeyAction(slices.Index([]string{"", "put", "hold", "delete"}, action)), w.duration("hold", 0))
 			if w.has("free") {
-				k.Token, k.Until, k.Blocked = 0, 0, false
+				k.ExpectedToken, k.ExpectedExpiry, k.ExpectedBlocked = 0, 0, false
 			}
-			k.Token, k.Until = Token(w.number("token", uint64(k.Token))), LogTime(w.duration("until", time.Duration(k.Until)))
+			k.ExpectedToken, k.ExpectedExpiry = Token(w.number("token", uint64(k.ExpectedToken))),
+				LogTime(w.duration("until", time.Duration(k.ExpectedExpiry)))
 			k.Data, k.Forced = w.text("value", ""), w.has("forced")
 			c.Keys = append(c.Keys, k)
 		}
@@ -86,14 +88,14 @@ func (s *scenario) acl(w words) Command {
 	for _, name := range w.names[2:] {
 		parts := strings.Split(name, ":")
 		if len(parts) == 3 && parts[1] == "quota" {
-			c.List.Quotas = append(c.List.Quotas, quota(s.t, parts[0], parts[2]))
+			c.ACL.Quotas = append(c.ACL.Quotas, quota(s.t, parts[0], parts[2]))
 		} else if len(parts) == 3 {
 			verbs, found := byName[authz.Permissions](parts[2])
 			require.True(s.t, found, parts[2])
-			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: parts[0], Path: parts[1], Permissions: verbs})
+			c.ACL.Rules = append(c.ACL.Rules, authz.Rule{Principal: parts[0], Path: parts[1], Permissions: verbs})
 		}
 	}
-	c.List.Sort()
+	c.ACL.Sort()
 	return c
 }
 
@@ -127,15 +129,15 @@ func printFilteredView(b *strings.Builder, s *FilteredView, explain string) {
 	}
 	for _, x := range s.Explain(explain, 10) {
 		fmt.Fprintf(b, "%v waits because of", x.Waiter)
-		for _, by := range x.By {
+		for _, by := range x.Blockers {
 			switch {
 			case by.Holder != nil:
 				fmt.Fprintf(b, " | %v, which waits for %q", by.Holder, by.WaitsFor)
 			default:
-				fmt.Fprintf(b, " | %s %v%v", by.Path, by.LockDelay, by.Ahead)
+				fmt.Fprintf(b, " | %s %v%v", by.Path, by.LockDelay, by.WaiterAhead)
 			}
 		}
-		if x.Hidden {
+		if x.HasHiddenBlockers {
 			b.WriteString(" | something hidden")
 		}
 		b.WriteString("\n")
@@ -184,7 +186,7 @@ func (w words) text(name, otherwise string) string {
 
 func (w words) position(name string) (p Position) {
 	if v, found := w.options[name]; found {
-		_, err := fmt.Sscanf(v, "%d.%d", &p.Index, &p.N)
+		_, err := fmt.Sscanf(v, "%d.%d", &p.Index, &p.Ordinal)
 		require.NoError(w.t, err)
 	}
 	return p

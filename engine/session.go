@@ -76,7 +76,7 @@ type clientState struct {
 	grace   time.Duration
 	silence time.Duration
 	// within lists the owners that the session is nested in. It is nil for most sessions.
-	within *[]Outer
+	within *[]EnclosingOwner
 
 	lastSequence uint64
 	ackedThrough uint64
@@ -172,24 +172,24 @@ func (s *session) becomeExpired(ended bool) {
 
 func (s *session) info() SessionInfo {
 	return SessionInfo{
-		ID:            s.id,
-		State:         s.state,
-		Ended:         s.ended,
-		Lease:         s.lease != nil,
-		Principal:     s.client.Principal,
-		Label:         s.client.Label,
-		Host:          s.client.Host,
-		ClientKind:    s.client.Kind,
-		SecretHash:    s.secretHash,
-		TTL:           s.ttl,
-		Grace:         s.grace,
-		Unresponsive:  s.silence,
-		Grants:        s.grants,
-		Waiters:       s.waiters,
-		Opened:        s.opened,
-		OpenedTime:    s.openedTime,
-		GrantsChanged: s.grantsChanged,
-		LastSequence:  s.lastSequence,
+		ID:              s.id,
+		State:           s.state,
+		Ended:           s.ended,
+		IsLease:         s.lease != nil,
+		Principal:       s.client.Principal,
+		Label:           s.client.Label,
+		Host:            s.client.Host,
+		ClientKind:      s.client.Kind,
+		SecretHash:      s.secretHash,
+		TTL:             s.ttl,
+		Grace:           s.grace,
+		Unresponsive:    s.silence,
+		Grants:          s.grants,
+		Waiters:         s.waiters,
+		OpenedPosition:  s.opened,
+		OpenedAt:        s.openedTime,
+		LastGrantChange: s.grantsChanged,
+		LastSequence:    s.lastSequence,
 	}
 }
 
@@ -238,7 +238,7 @@ func (e *Engine) acknowledge(s *session, r *Request) {
 		e.forgetReplies(s, s.ackedThrough)
 	}
 	i := 0
-	for i < len(s.endedWaits) && s.endedWaits[i].Position.Compare(r.SeenThrough) <= 0 {
+	for i < len(s.endedWaits) && s.endedWaits[i].Position.Compare(r.EventsSeenThrough) <= 0 {
 		i++
 	}
 	s.endedWaits = slices.Delete(s.endedWaits, 0, i)

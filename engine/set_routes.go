@@ -40,9 +40,9 @@ type SetClusters struct {
 	// ExpectedClusters, if set, must match the current table. This prevents two concurrent activations
 	// from both succeeding.
 	ExpectedClusters routes.Clusters
-	// Token is the token counter of a joining cluster whose clients will be redirected here. This
+	// AboveToken is the token counter of a joining cluster whose clients will be redirected here. This
 	// cluster will only issue higher tokens.
-	Token Token
+	AboveToken Token
 }
 
 // SetRoutes merges the routes of other clusters into the table. Pending routes stay pending.
@@ -54,10 +54,10 @@ type SetRoutes struct {
 	Table routes.Table
 }
 
-// Spread divides a namespace into slots, which stay with this cluster until they are moved.
+// SpreadNamespace divides a namespace into slots, which stay with this cluster until they are moved.
 //
 //lockstep:command 32
-type Spread struct {
+type SpreadNamespace struct {
 	Request
 	Path string
 }
@@ -65,10 +65,10 @@ type Spread struct {
 // keysNamespace is the namespace that stores Redis keys.
 const keysNamespace = "/redis"
 
-func (*InitRoutes) lock() (string, authz.Permissions)  { return everything, authz.Admin }
-func (*SetClusters) lock() (string, authz.Permissions) { return everything, authz.Admin }
-func (*SetRoutes) lock() (string, authz.Permissions)   { return everything, authz.Admin }
-func (*Spread) lock() (string, authz.Permissions)      { return everything, authz.Admin }
+func (*InitRoutes) lock() (string, authz.Permissions)      { return everything, authz.Admin }
+func (*SetClusters) lock() (string, authz.Permissions)     { return everything, authz.Admin }
+func (*SetRoutes) lock() (string, authz.Permissions)       { return everything, authz.Admin }
+func (*SpreadNamespace) lock() (string, authz.Permissions) { return everything, authz.Admin }
 
 func checkNames(federation, cluster string) error {
 	return cmp.Or(routes.ValidateName("federation", federation), routes.ValidateName("cluster", cluster))
@@ -89,7 +89,7 @@ func (c *SetRoutes) check() error {
 	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", len(c.Table.Routes) > 0))
 }
 
-func (c *Spread) check() error {
+func (c *SpreadNamespace) check() error {
 	if c.Path == keysNamespace {
 		//nolint:staticcheck // Redis is a proper noun
 		return errors.New("Redis clients cannot be redirected by slot, so " + keysNamespace + " cannot be spread: move it as a whole")
@@ -97,7 +97,9 @@ func (c *Spread) check() error {
 	return cmp.Or(c.checkHeader(), c.slots().Validate(), checkPath(c.Path))
 }
 
-func (c *Spread) slots() routes.Range { return routes.Range{Prefix: c.Path, Slots: routes.Slots} }
+func (c *SpreadNamespace) slots() routes.Range {
+	return routes.Range{Prefix: c.Path, SlotCount: routes.Slots}
+}
 
 func (st *state) emptyTable(federation, cluster string) routes.Table {
 	return routes.Table{Federation: federation, Cluster: cluster, Clusters: routes.Clusters{{Name: cluster, Epoch: uint64(st.lastToken + 1)}}}
@@ -123,13 +125,13 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	}
 	old, next := e.Routes(), *e.Routes()
 	next.Clusters = old.Clusters.Merge(c.Clusters...)
-	next.Counter = uint64(c.Token)
+	next.LastToken = uint64(c.AboveToken)
 	switch self := next.Self(); {
 	case len(c.ExpectedClusters) > 0 && !old.Clusters.Equal(c.ExpectedClusters):
 		return e.rejectRoutes(clustersChanged)
 	case self.Epoch != old.Self().Epoch:
 		// This cluster has been replaced. Keep its old epoch so that its table never matches the others again.
-		next.Clusters, next.Confirmed = old.Clusters, false
+		next.Clusters, next.Active = old.Clusters, false
 	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Stores):
 		return e.rejectRoutes("cluster %s still owns ranges: finish moving them before you remove the cluster", self.Name)
 	}
@@ -152,7 +154,7 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 	if rejection := e.checkAgreement(&c.Table); rejection != nil {
 		return rejection
 	}
-	if !e.Routes().Confirmed || !c.Table.Confirmed {
+	if !e.Routes().Active || !c.Table.Active {
 		return e.rejectRoutes(routes.InactiveDetail)
 	}
 	return e.mergeRoutes(s, &c.Table)
@@ -161,14 +163,14 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 // mergeRoutes merges another table's routes into the local table and marks it as confirmed.
 func (e *Engine) mergeRoutes(s *session, other *routes.Table) Result {
 	old, next := e.Routes(), *e.Routes()
-	// Allocate a new Route.Number for ranges that this cluster takes over. If it reused the existing
+	// Allocate a new Route.Version for ranges that this cluster takes over. If it reused the existing
 	// one, restoring a backup could reinstate a move that an earlier restore rolled back.
 	number := max(uint64(e.lastToken), other.Highest()) + 1
-	next.Confirmed = true
-	next.Counter = other.Highest() // a range's new owner may initialize its token counter from our table
+	next.Active = true
+	next.LastToken = other.Highest() // a range's new owner may initialize its token counter from our table
 	next.Routes = old.Routes.MergeFunc(other.Routes, func(before, newest routes.Route) routes.Route {
 		if !old.Owns(before) && next.Owns(newest) {
-			newest.Number = number
+			newest.Version = number
 		}
 		return newest
 	})
@@ -184,7 +186,7 @@ func findRival(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
 	for _, prefix := range slices.Concat(old.Routes, merged).Prefixes() {
 		for _, before := range old.Routes.In(routes.Range{Prefix: prefix}) {
 			for _, after := range merged.In(before.Range) {
-				if old.Owns(before) && (after.Cluster != before.Cluster || after.Number != before.Number) {
+				if old.Owns(before) && (after.Cluster != before.Cluster || after.Version != before.Version) {
 					return after, true
 				}
 			}
@@ -193,7 +195,7 @@ func findRival(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
 	return routes.Route{}, false
 }
 
-func (e *Engine) spread(s *session, c *Spread) Result {
+func (e *Engine) spread(s *session, c *SpreadNamespace) Result {
 	if rejection := e.checkConfirmed(); rejection != nil {
 		return rejection
 	}
@@ -236,7 +238,7 @@ func (e *Engine) checkConfirmed() Result {
 	switch table := e.Routes(); {
 	case table == nil:
 		return e.rejectRoutes("the cluster is not part of a federation: run `lockstep routes init` first")
-	case !table.Confirmed:
+	case !table.Active:
 		return e.rejectRoutes(routes.InactiveDetail)
 	}
 	return nil
@@ -251,7 +253,7 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 	e.lastToken = max(e.lastToken, Token(table.Highest()))
 	old, next := e.Routes(), &federation{table: &table}
 	if old != nil {
-		if old.Confirmed == table.Confirmed && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
+		if old.Active == table.Active && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
 			return &Done{Position: e.position()}
 		}
 		next.recopies = e.federation.recopies
@@ -261,10 +263,10 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 		}
 	}
 	e.federation = next
-	if next.drain.Number != 0 && e.checkDrain(next.drain.Range, next.drain.To) != nil {
-		next.drain = Draining{} // the range has been transferred
+	if next.drain.DrainNumber != 0 && e.checkDrain(next.drain.Range, next.drain.TargetCluster) != nil {
+		next.drain = ActiveDrain{} // the range has been transferred
 	}
-	table.Counter = 0
+	table.LastToken = 0
 	ev := Event{Kind: EventRoutesSet, Path: path, Routes: &routes.Change{Before: old, After: &table}}
 	if s != nil {
 		ev.Session, ev.Client = s.id, s.client

@@ -19,8 +19,8 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	if c.Hierarchy == Unset && !set {
 		return &Done{Position: e.position()}
 	}
-	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != Unchanged || c.Scheme != 0) {
-		return e.reject(ReasonNamespaceRules)
+	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != Unchanged || c.DeadlockScheme != 0) {
+		return e.reject(ReasonNamespaceOnlyRule)
 	}
 	next := c.change(present)
 	if c.Hierarchy == Unset {
@@ -71,8 +71,8 @@ func (c *SetRules) change(r Rules) Rules {
 	if c.Hierarchy != Unchanged {
 		r.Hierarchy = c.Hierarchy == On
 	}
-	r.Policy, r.Scheme = cmp.Or(c.Policy, r.Policy), cmp.Or(c.Scheme, r.Scheme)
-	r.Step, r.Seed = cmp.Or(c.Step, r.Step), cmp.Or(c.Seed, r.Seed)
+	r.Policy, r.DeadlockScheme = cmp.Or(c.Policy, r.Policy), cmp.Or(c.DeadlockScheme, r.DeadlockScheme)
+	r.AgingStep, r.Seed = cmp.Or(c.AgingStep, r.AgingStep), cmp.Or(c.Seed, r.Seed)
 	return r
 }
 
@@ -97,16 +97,16 @@ func (e *Engine) checkRulesCapacity(s *session) Result {
 func (e *Engine) putRules(path string, r Rules, since Position, by *user) {
 	next := &rules{r, path, since}
 	if _, set := cow.Get(&e.rules, path); set {
-		e.removeLeftover(Leftover{Path: path, Kind: LeftoverRules})
+		e.removeLeftover(OrphanedResource{Path: path, Kind: OrphanedRules})
 		cow.Replace(&e.rules, e.generation, path, next)
 	} else {
 		cow.Insert(&e.rules, e.generation, path, next)
 	}
-	e.addLeftover(Leftover{Path: path, Kind: LeftoverRules}, by)
+	e.addLeftover(OrphanedResource{Path: path, Kind: OrphanedRules}, by)
 }
 
 func (e *Engine) dropRules(r *rules) {
-	e.removeLeftover(Leftover{Path: r.path, Kind: LeftoverRules})
+	e.removeLeftover(OrphanedResource{Path: r.path, Kind: OrphanedRules})
 	cow.Delete(&e.rules, e.generation, r.path)
 }
 
@@ -126,8 +126,8 @@ func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
 			continue
 		}
 		next := own.Rules
-		next.Scheme = r.Scheme
-		e.putRules(own.path, next, since, e.creatorOf(Leftover{Path: own.path, Kind: LeftoverRules}))
+		next.DeadlockScheme = r.DeadlockScheme
+		e.putRules(own.path, next, since, e.creatorOf(OrphanedResource{Path: own.path, Kind: OrphanedRules}))
 	}
 }
 

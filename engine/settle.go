@@ -226,7 +226,7 @@ func (lr *lockReader) admits(l *lock, s *session, w *waiter, m Mode) bool {
 	case w.convert == 0 && w.inside > 0 && s.holdsAny(w.owner, l.path):
 		return false // the owner's expired grant must be removed first
 	default:
-		return want.Permits == 0 || l.taken+want.Permits <= want.Of
+		return want.Permits == 0 || l.taken+want.Permits <= want.TotalPermits
 	}
 }
 

@@ -105,9 +105,9 @@ func (w *waiter) takes(waits bool) int {
 func memoryOf(response Result) int {
 	switch a := response.(type) {
 	case *Granted:
-		return grantsBytes(a.And)
+		return grantsBytes(a.AdditionalGrants)
 	case *Cancelled:
-		return grantsBytes(a.And)
+		return grantsBytes(a.AdditionalGrants)
 	case *Rejected:
 		if len(a.Links) > 0 {
 			return deadlockBytes
@@ -129,7 +129,7 @@ func (ut *usageTracker) charge(u *user, share, memory int) {
 	ut.memory += memory
 	if u != nil {
 		u.share += share
-		u.Memory += memory
+		u.MemoryBytes += memory
 	}
 }
 
@@ -144,5 +144,5 @@ func (ut *usageTracker) keeps(s *session, memory int) {
 // overMemory returns a rejection if the additional bytes would exceed the memory limit or the
 // principal's fair share of it.
 func (e *Engine) overMemory(s *session, more int) Result {
-	return e.exceeded(e.permissionsOf(s), limitMemory, e.limits.Memory(), e.memory+more, s.user.Memory+more)
+	return e.exceeded(e.permissionsOf(s), limitMemory, e.limits.Memory(), e.memory+more, s.user.MemoryBytes+more)
 }

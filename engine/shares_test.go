@@ -17,7 +17,7 @@ import (
 func shared(t *testing.T) *trial {
 	t.Helper()
 	tr := newTrial(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: authz.List{Rules: []authz.Rule{
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: authz.List{Rules: []authz.Rule{
 		{Principal: "p", Path: "/", Permissions: authz.Admin},
 		{Principal: "a", Path: "/a", Permissions: authz.Admin},
 		{Principal: "b", Path: "/b", Permissions: authz.Admin},
@@ -50,7 +50,7 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 			return r
 		}, limitLocks},
 		"lock delays": {func(tr *trial, s SessionID, path string) Result {
-			r := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Exclusive, Delay: time.Hour})
+			r := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Exclusive, LockDelay: time.Hour})
 			tr.do(&ExpireSession{Term: 1, Session: s})
 			return r
 		}, limitLocks},
@@ -85,14 +85,14 @@ func TestPrincipalCannotExhaustLimits(t *testing.T) {
 				if last.kept() == new(Rejected).kept() {
 					break
 				}
-				tr.do(&Cancel{Request: tr.request(s), Target: tr.sequence[s] - 1})
+				tr.do(&Cancel{Request: tr.request(s), TargetSequence: tr.sequence[s] - 1})
 			}
 			return last
 		}, limitMemory},
 		"unfetched long responses": {func(tr *trial, s SessionID, path string) Result {
 			c := &Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Shared, Hold: time.Millisecond}
 			for i := range 9 {
-				c.And = append(c.And, LockRequest{Path: fmt.Sprintf("%s/%d", path, i), Mode: Shared})
+				c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: fmt.Sprintf("%s/%d", path, i), Mode: Shared})
 			}
 			c.AckedThrough = 0
 			r := tr.do(c)
@@ -137,18 +137,18 @@ func (tr *trial) cleanUp(principal string) {
 		}
 	}
 	operator := tr.open("p")
-	for l, who := range tr.View().For("p").Leftovers("/", Leftover{}) {
+	for l, who := range tr.View().For("p").Orphans("/", OrphanedResource{}) {
 		if who != principal {
 			continue
 		}
 		switch l.Kind {
-		case LeftoverGrant:
+		case OrphanedGrant:
 			tr.fine(tr.do(&Revoke{Request: tr.request(operator), Path: l.Path, Token: l.Token}))
-		case LeftoverValue:
+		case OrphanedValue:
 			tr.fine(tr.do(&SetValue{Request: tr.request(operator), Path: l.Path}))
-		case LeftoverRules:
+		case OrphanedRules:
 			tr.fine(tr.do(&SetRules{Request: tr.request(operator), Path: l.Path, Hierarchy: Unset}))
-		case LeftoverDelay: // expires automatically
+		case OrphanedDelay: // expires automatically
 		}
 	}
 	tr.at(time.Duration(tr.Time())+MaxDelay, &Tick{Term: 1})
@@ -163,7 +163,7 @@ func TestLimitQueuesPerRequest(t *testing.T) {
 	ask := func(locks int) Result {
 		requested, s := deepest(locks), tr.open("p")
 		defer tr.do(&ExpireSession{Term: 1, Session: s})
-		return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]})
+		return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: requested[0].Path, Mode: Shared, AdditionalLocks: requested[1:]})
 	}
 	tr.fine(ask(8))
 	rejected := ask(9).(*Rejected)

@@ -45,17 +45,17 @@ func lived(t require.TestingT) *Engine {
 		apply(0, &OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p", Label: "l"})
 	}
 	apply(1,
-		&Acquire{Request: h(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: time.Hour, Delay: time.Minute},
-		&Acquire{Request: h(2), Owner: 1, Path: "/a", Mode: Shared, Wait: Waiting(time.Hour), Delay: time.Second},
+		&Acquire{Request: h(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: time.Hour, LockDelay: time.Minute},
+		&Acquire{Request: h(2), Owner: 1, Path: "/a", Mode: Shared, Wait: Waiting(time.Hour), LockDelay: time.Second},
 		&Acquire{Request: h(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever, Hold: time.Second},
 		&Acquire{Request: h(3), Owner: 1, Path: "/b", Mode: Shared},
 		&Acquire{Request: h(2), Owner: 3, Path: "/b", Mode: Shared},
-		&Acquire{Request: h(3), Owner: 1, Path: "/c", Mode: Exclusive, Hold: time.Second, Delay: time.Hour},
+		&Acquire{Request: h(3), Owner: 1, Path: "/c", Mode: Exclusive, Hold: time.Second, LockDelay: time.Hour},
 		&Acquire{Request: h(2), Owner: 4, Path: "/c", Mode: Exclusive, Wait: Waiting(time.Hour)},
 		&Acquire{Request: h(1), Owner: 1, Path: "/b", Mode: Exclusive},
 		&Release{Request: h(2), Owner: 3, Path: "/b", Token: 3},
-		&Cancel{Request: h(2), Target: 40},
-		&Cancel{Request: h(2), Target: 2},
+		&Cancel{Request: h(2), TargetSequence: 40},
+		&Cancel{Request: h(2), TargetSequence: 2},
 		&Unresponsive{Term: 1, Session: 2, Observed: time.Second},
 		&SetValue{Request: h(3), Path: "/v", Data: "kept"},
 	)
@@ -78,12 +78,12 @@ func governed(t require.TestingT) *Engine {
 	list := authz.List{
 		Rules:   []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "t*", Path: "/t", Permissions: authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "*", Sessions: 100, Requests: 5}},
-		Revoked: []authz.Revoked{{Principal: "t", Before: 1 << 30}},
+		Revoked: []authz.Revoked{{Principal: "t", IssuedBefore: 1 << 30}},
 	}
 	out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
-		&SetACL{Request: Request{Session: 3, Sequence: 20}, List: list},
+		&SetACL{Request: Request{Session: 3, Sequence: 20}, ACL: list},
 		&OpenSession{SecretHash: [32]byte{9}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
-		&SetACL{Request: Request{Session: 2, Sequence: 20}, List: list},
+		&SetACL{Request: Request{Session: 2, Sequence: 20}, ACL: list},
 	}}})
 	_, version := e.ACL()
 	require.EqualValues(t, 1, version, "%v", out.Results)
@@ -384,9 +384,9 @@ func FuzzRestore(f *testing.F) {
 // Every record must fit in a snapshot even if all limits are set to their maximums.
 func TestLargestRecordsFit(t *testing.T) {
 	const most = 1<<64 - 1
-	top := Position{Index: most, N: 1<<32 - 1}
+	top := Position{Index: most, Ordinal: 1<<32 - 1}
 	x := writer(nil).holder(&grant{
-		session: most, owner: most, token: most, floor: most, sinceIndex: top.Index, sinceN: top.N, sinceTime: MaxLogTime,
+		session: most, owner: most, token: most, floor: most, sinceIndex: top.Index, sinceN: top.Ordinal, sinceTime: MaxLogTime,
 		mode: Exclusive, count: MaxCount, age: most,
 		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
 	})
@@ -398,10 +398,11 @@ func TestLargestRecordsFit(t *testing.T) {
 	s.endedWaits = nil
 	outcome := with - len(appendSession(nil, s))
 	g := Grant{
-		Path: "/" + string(make([]byte, lockpath.MaxBytes)), Session: most, Owner: most, Mode: Shared, Token: most, Floor: most, Count: MaxCount,
-		Since: top, SinceTime: MaxLogTime, Waiter: most, Until: MaxLogTime, Permits: MaxPermits,
+		Path: "/" + string(make([]byte, lockpath.MaxBytes)), Session: most, Owner: most, Mode: Shared,
+		Token: most, Floor: most, HoldCount: MaxCount,
+		GrantedPosition: top, GrantedAt: MaxLogTime, Waiter: most, ExpiresAt: MaxLogTime, Permits: MaxPermits,
 	}
-	s.replies = []reply{{result: &Granted{Grant: g, And: slices.Repeat([]Grant{g}, MaxLocksAtOnce-1)}}}
+	s.replies = []reply{{result: &Granted{Grant: g, AdditionalGrants: slices.Repeat([]Grant{g}, MaxLocksAtOnce-1)}}}
 	kept := len(appendSession(nil, s))
 	assert.Less(t, (1<<18)*outcome+ReplyWindow*(kept+20)+4096, maxRecordBytes)
 }

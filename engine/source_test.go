@@ -61,7 +61,7 @@ func TestSourceStaysWithItsRequest(t *testing.T) {
 	assert.Equal(t, queued, do(acquire))
 	assert.IsType(t, &Leased{}, do(leaseOf(10, "/a")), "a retry without a source")
 	assert.Equal(t, []Grant{holder("/a")}, e.SourcesBlockers(queued.Waiter))
-	assert.Equal(t, sourceOf("holder"), e.Explain("/a", 1)[0].By[0].Holder.Source)
+	assert.Equal(t, sourceOf("holder"), e.Explain("/a", 1)[0].Blockers[0].Holder.Source)
 
 	do(&ReleaseLease{SecretHash: hashOf(10), Principal: "p"})
 	assert.Equal(t, sourceOf("waiter"), holder("/b").Source)
@@ -80,7 +80,7 @@ func TestSourcesAreChargedAndBounded(t *testing.T) {
 		applyAfter(plain, 0, c)
 		c.Source = sourceOf("job")
 		applyAfter(linked, 0, c)
-		return linked.UsageOf("p").Memory - plain.UsageOf("p").Memory
+		return linked.UsageOf("p").MemoryBytes - plain.UsageOf("p").MemoryBytes
 	}
 	each := sourceBytes + len("https://ci/job") + TraceContextBytes
 	for n := 1; n <= MaxSources+1; n++ {

@@ -58,7 +58,7 @@ type state struct {
 	// rules holds the rules by namespace or lock.
 	rules cow.Tree[string, *rules]
 	// left maps each leftover to the principal that it is charged to.
-	left cow.Tree[Leftover, string]
+	left cow.Tree[OrphanedResource, string]
 	// receipts caches the outcomes of recent lease and key requests for retries, oldest first.
 	receipts cow.Queue[receipt]
 	// records holds the rate limiters and run history. rateWaiters is the total number of queued rate
@@ -84,7 +84,7 @@ func newState(epoch uint64, limits Limits) state {
 		inner:         cow.New[innerKey, *waiter](innerKey.compare),
 		rules:         cow.New[string, *rules](strings.Compare),
 		pendingChecks: cow.New[pendingCheck, round](pendingCheck.compare),
-		left:          cow.New[Leftover, string](Leftover.compare),
+		left:          cow.New[OrphanedResource, string](OrphanedResource.compare),
 		records:       cow.New[RecordKey, *keyedRecord](RecordKey.compare),
 	}
 }

@@ -30,7 +30,7 @@ func summarizeResult(r Result) string {
 	case *ValueSet:
 		return "value set"
 	case *Revoked:
-		if r.Number > 0 {
+		if r.RevocationNumber > 0 {
 			return "revoking"
 		}
 		return "ended"
@@ -65,9 +65,9 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		"acquire":      &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
 		"release":      &Release{Request: header(20), Owner: 1, Path: "/a", Token: 1},
 		"set":          &SetValue{Request: header(20), Path: "/a", Token: 1, Data: "v"},
-		"cancel":       &Cancel{Request: header(20), Target: 2},
+		"cancel":       &Cancel{Request: header(20), TargetSequence: 2},
 		"revoke":       &Revoke{Request: header(20), Path: "/b", Token: 2},
-		"seen":         &RevocationSeen{header(20), 1},
+		"seen":         &AckRevocation{header(20), 1},
 		"old term":     &ExpireSession{Term: 2, Session: 1},
 	}
 	all := func(response string) map[string]string {
@@ -122,7 +122,7 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 		return &Acquire{Request: r(id, q), Owner: 1, Path: "/a", Mode: m, Wait: w, Hold: hold}
 	}
 	delayed := func(m Mode) Command {
-		return &Acquire{Request: r(2, 1), Owner: 1, Path: "/a", Mode: m, Hold: time.Second, Delay: time.Hour}
+		return &Acquire{Request: r(2, 1), Owner: 1, Path: "/a", Mode: m, Hold: time.Second, LockDelay: time.Hour}
 	}
 	// decoy has an earlier deadline. Only one deadline fires per entry, so the deadline on /a is still
 	// overdue when the command arrives.
@@ -152,11 +152,11 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 		"wait shared":    acquire(1, 9, Shared, WaitForever, 0),
 		"wait exclusive": acquire(1, 9, Exclusive, WaitForever, 0),
 		"release":        &Release{Request: r(1, 9), Owner: 1, Path: "/a", Token: 1},
-		"cancel":         &Cancel{Request: r(1, 9), Target: 1},
+		"cancel":         &Cancel{Request: r(1, 9), TargetSequence: 1},
 		"set":            &SetValue{Request: r(1, 9), Path: "/a", Data: "v"},
 		"set fenced":     &SetValue{Request: r(1, 9), Path: "/a", Data: "v", Token: 1},
 		"revoke":         &Revoke{Request: r(1, 9), Path: "/a", Token: 1},
-		"break":          &Revoke{Request: r(1, 9), Path: "/a", Token: 1, Now: true},
+		"break":          &Revoke{Request: r(1, 9), Path: "/a", Token: 1, Immediate: true},
 		"convert":        &Convert{Request: r(1, 9), Owner: 1, Path: "/a", Token: 1, Mode: IntentShared},
 	}
 	order := []string{
@@ -177,10 +177,12 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 			"value set", "not holder", "no grant", "no grant", "not holder",
 		},
 		"HELD by it, shared": {
-			"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted",
+			"granted", "conversion required", "granted", "conversion required", "released", "was granted",
+			"held", "not exclusive", "revoking", "ended", "granted",
 		},
 		"HELD by it": {
-			"conversion", "granted", "conversion", "granted", "released", "was granted", "held", "value set", "revoking", "ended", "granted",
+			"conversion required", "granted", "conversion required", "granted", "released", "was granted",
+			"held", "value set", "revoking", "ended", "granted",
 		},
 		"HELD by another, shared": {
 			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder",
@@ -196,7 +198,8 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 			"held", "held", "queued", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder",
 		},
 		"HELD by it, others wait": {
-			"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted",
+			"granted", "conversion required", "granted", "conversion required", "released", "was granted",
+			"held", "not exclusive", "revoking", "ended", "granted",
 		},
 		"CLOSED": {
 			"held", "held", "queued", "queued", "not holder", "never executed", "held", "not holder", "no grant", "no grant", "not holder",

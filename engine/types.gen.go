@@ -55,8 +55,8 @@ func (*SetValue) Kind() CommandKind { return KindSetValue }
 // Kind returns KindRevoke.
 func (*Revoke) Kind() CommandKind { return KindRevoke }
 
-// Kind returns KindRevocationSeen.
-func (*RevocationSeen) Kind() CommandKind { return KindRevocationSeen }
+// Kind returns KindAckRevocation.
+func (*AckRevocation) Kind() CommandKind { return KindAckRevocation }
 
 // Kind returns KindSetRules.
 func (*SetRules) Kind() CommandKind { return KindSetRules }
@@ -106,8 +106,8 @@ func (*SetClusters) Kind() CommandKind { return KindSetClusters }
 // Kind returns KindSetRoutes.
 func (*SetRoutes) Kind() CommandKind { return KindSetRoutes }
 
-// Kind returns KindSpread.
-func (*Spread) Kind() CommandKind { return KindSpread }
+// Kind returns KindSpreadNamespace.
+func (*SpreadNamespace) Kind() CommandKind { return KindSpreadNamespace }
 
 // Kind returns KindDrain.
 func (*Drain) Kind() CommandKind { return KindDrain }
@@ -164,7 +164,7 @@ const (
 	KindConvert             CommandKind = 13
 	KindSetValue            CommandKind = 14
 	KindRevoke              CommandKind = 16
-	KindRevocationSeen      CommandKind = 17
+	KindAckRevocation       CommandKind = 17
 	KindSetRules            CommandKind = 20
 	KindSetACL              CommandKind = 21
 	KindRaiseClusterVersion CommandKind = 22
@@ -177,7 +177,7 @@ const (
 	KindInitRoutes          CommandKind = 29
 	KindSetClusters         CommandKind = 30
 	KindSetRoutes           CommandKind = 31
-	KindSpread              CommandKind = 32
+	KindSpreadNamespace     CommandKind = 32
 	KindDrain               CommandKind = 33
 	KindTransferRange       CommandKind = 34
 	KindCopyValues          CommandKind = 35
@@ -204,7 +204,7 @@ var commandKindNames = []string{
 	KindConvert:             "convert",
 	KindSetValue:            "set value",
 	KindRevoke:              "revoke",
-	KindRevocationSeen:      "revocation seen",
+	KindAckRevocation:       "ack revocation",
 	KindSetRules:            "set rules",
 	KindSetACL:              "set acl",
 	KindRaiseClusterVersion: "raise cluster version",
@@ -217,7 +217,7 @@ var commandKindNames = []string{
 	KindInitRoutes:          "init routes",
 	KindSetClusters:         "set clusters",
 	KindSetRoutes:           "set routes",
-	KindSpread:              "spread",
+	KindSpreadNamespace:     "spread namespace",
 	KindDrain:               "drain",
 	KindTransferRange:       "transfer range",
 	KindCopyValues:          "copy values",
@@ -244,7 +244,7 @@ var newCommand = [...]func() Command{
 	KindConvert:             func() Command { return new(Convert) },
 	KindSetValue:            func() Command { return new(SetValue) },
 	KindRevoke:              func() Command { return new(Revoke) },
-	KindRevocationSeen:      func() Command { return new(RevocationSeen) },
+	KindAckRevocation:       func() Command { return new(AckRevocation) },
 	KindSetRules:            func() Command { return new(SetRules) },
 	KindSetACL:              func() Command { return new(SetACL) },
 	KindRaiseClusterVersion: func() Command { return new(RaiseClusterVersion) },
@@ -257,7 +257,7 @@ var newCommand = [...]func() Command{
 	KindInitRoutes:          func() Command { return new(InitRoutes) },
 	KindSetClusters:         func() Command { return new(SetClusters) },
 	KindSetRoutes:           func() Command { return new(SetRoutes) },
-	KindSpread:              func() Command { return new(Spread) },
+	KindSpreadNamespace:     func() Command { return new(SpreadNamespace) },
 	KindDrain:               func() Command { return new(Drain) },
 	KindTransferRange:       func() Command { return new(TransferRange) },
 	KindCopyValues:          func() Command { return new(CopyValues) },
@@ -292,19 +292,19 @@ func (x codec) body(v Command) codec {
 	case *Release:
 		return x.owner(&v.Owner).string(&v.Path).token(&v.Token)
 	case *Cancel:
-		return x.uint(&v.Target)
+		return x.uint(&v.TargetSequence)
 	case *Convert:
 		return x.owner(&v.Owner).string(&v.Path).token(&v.Token).byte((*uint8)(&v.Mode)).int((*int64)(&v.Wait))
 	case *SetValue:
-		return x.string(&v.Path).token(&v.Token).string(&v.Data).bool(&v.Checked).version(&v.Version).bool(&v.Ephemeral)
+		return x.string(&v.Path).token(&v.Token).string(&v.Data).bool(&v.CheckVersion).version(&v.IfVersion).bool(&v.Ephemeral)
 	case *Revoke:
 		return x.revoke(v)
-	case *RevocationSeen:
-		return x.uint(&v.Number)
+	case *AckRevocation:
+		return x.uint(&v.RevocationNumber)
 	case *SetRules:
-		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.Scheme)).duration(&v.Step).uint(&v.Seed)
+		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.DeadlockScheme)).duration(&v.AgingStep).uint(&v.Seed)
 	case *SetACL:
-		return x.accessList(&v.List).uint(&v.Version).bool(&v.AllowLockout)
+		return x.accessList(&v.ACL).uint(&v.Version).bool(&v.AllowLockout)
 	case *RaiseClusterVersion:
 		return x.uint(&v.Term).uint32((*uint32)(&v.Version))
 	case *Extend:
@@ -322,17 +322,17 @@ func (x codec) body(v Command) codec {
 	case *InitRoutes:
 		return x.string(&v.Federation).string(&v.Cluster)
 	case *SetClusters:
-		return x.string(&v.Federation).clusters(&v.Clusters).clusters(&v.ExpectedClusters).token(&v.Token)
+		return x.string(&v.Federation).clusters(&v.Clusters).clusters(&v.ExpectedClusters).token(&v.AboveToken)
 	case *SetRoutes:
 		return x.table(&v.Table)
-	case *Spread:
+	case *SpreadNamespace:
 		return x.string(&v.Path)
 	case *Drain:
-		return x.pathRange(&v.Range).string(&v.To).token(&v.Number).duration(&v.For).bool(&v.Writable)
+		return x.pathRange(&v.Range).string(&v.TargetCluster).token(&v.DrainNumber).duration(&v.Timeout).bool(&v.Writable)
 	case *TransferRange:
-		return x.token(&v.Number).uint(&v.Digest)
+		return x.token(&v.DrainNumber).uint(&v.Digest)
 	case *CopyValues:
-		return x.pathRange(&v.Range).token(&v.Number).copiedValues(&v.Values)
+		return x.pathRange(&v.Range).token(&v.FencingNumber).copiedValues(&v.Values)
 	case *TakePermits:
 		return x.string(&v.Principal).hash(&v.RequestHash).rateLimits(&v.Limits).int((*int64)(&v.Wait)).bool(&v.Withdraw).bool(&v.Peek)
 	case *ResetLimiter:
@@ -344,9 +344,9 @@ func (x codec) body(v Command) codec {
 	case *DeleteRun:
 		return x.string(&v.Principal).string(&v.Path).string(&v.ID).token(&v.Token).bool(&v.ClearFloor).bool(&v.Prune)
 	case *AcceptRange:
-		return x.pathRange(&v.Range).token(&v.Number).uint(&v.Digest).uint(&v.Recopies).bool(&v.AllowLoss)
+		return x.pathRange(&v.Range).token(&v.RouteVersion).uint(&v.Digest).uint(&v.CopyRequests).bool(&v.AllowLoss)
 	case *ActivateCluster:
-		return x.table(&v.Table).bool(&v.OldClusterStopped).bool(&v.First).token(&v.Token)
+		return x.table(&v.Table).bool(&v.OldClusterStopped).bool(&v.NewFederation).token(&v.Token)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -413,7 +413,7 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.setValue(s, v)
 	case *Revoke:
 		return e.revoke(s, v)
-	case *RevocationSeen:
+	case *AckRevocation:
 		return e.revocationSeen(s, v)
 	case *SetRules:
 		return e.setRules(s, v)
@@ -427,7 +427,7 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.setClusters(s, v)
 	case *SetRoutes:
 		return e.setRoutes(s, v)
-	case *Spread:
+	case *SpreadNamespace:
 		return e.spread(s, v)
 	case *Drain:
 		return e.drain(s, v)
@@ -497,9 +497,9 @@ func (x codec) keptBody(v Result) codec {
 	case *Granted:
 		return x.granted(v)
 	case *Queued:
-		return x.waiter(&v.Waiter).uint32(&v.Ahead).position(&v.Position)
+		return x.waiter(&v.Waiter).uint32(&v.WaitersAhead).position(&v.Position)
 	case *Released:
-		return x.uint32(&v.Remaining).position(&v.Position)
+		return x.uint32(&v.RemainingHolds).position(&v.Position)
 	case *Cancelled:
 		return x.cancelled(v)
 	case *Rejected:
@@ -507,9 +507,9 @@ func (x codec) keptBody(v Result) codec {
 	case *ValueSet:
 		return x.version(&v.Version).position(&v.Position)
 	case *Revoked:
-		return x.uint(&v.Number).position(&v.Position)
+		return x.uint(&v.RevocationNumber).position(&v.Position)
 	case *Drained:
-		return x.token(&v.Number).position(&v.Position)
+		return x.token(&v.DrainNumber).position(&v.Position)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -531,30 +531,30 @@ const (
 	EventSessionExpired EventKind = 7
 	// EventSessionEnded: A session was closed, and the server is releasing its grants. Sets Session.
 	EventSessionEnded EventKind = 8
-	// EventSessionGone: A session was deleted after all of its grants were released. Sets Session.
-	EventSessionGone EventKind = 9
-	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and Until (the wait
+	// EventSessionDeleted: A session was deleted after all of its grants were released. Sets Session.
+	EventSessionDeleted EventKind = 9
+	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and ExpiresAt (the wait
 	// deadline). Conversions also set Token.
 	EventQueued EventKind = 10
-	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, Count and Until (the expiry
-	// time). Waiter and Sequence are also set if the request waited.
+	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, HoldCount and ExpiresAt.
+	// Waiter and Sequence are also set if the request waited.
 	EventGranted EventKind = 11
-	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and Count.
+	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and HoldCount.
 	EventReentered EventKind = 12
-	// EventLeftOnce: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
-	// Mode, Token and Count (the number of remaining acquisitions).
-	EventLeftOnce EventKind = 13
+	// EventReentryReleased: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
+	// Mode, Token and HoldCount (the number of remaining acquisitions).
+	EventReentryReleased EventKind = 13
 	// EventGrantEnded: A grant has ended. Sets Path, Session, Owner, Mode, Token and Reason.
 	EventGrantEnded EventKind = 14
 	// EventWaitEnded: A request left the queue without being granted. Sets Path, Session, Owner, Mode, Waiter,
 	// Sequence and Reason. Conversions also set Token.
 	EventWaitEnded EventKind = 15
-	// EventClosed: A lock delay has started. Sets Path, Mode, Until and Token, which identifies the grant that ended.
-	EventClosed EventKind = 16
-	// EventReopened: A lock delay has ended. Sets Path, Mode and Token.
-	EventReopened EventKind = 17
-	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, Previous (the old
-	// token), Floor, Count and Until. Waiter and Sequence are also set if the request waited.
+	// EventDelayStarted: A lock delay has started. Sets Path, Mode, ExpiresAt and Token, which identifies the grant that ended.
+	EventDelayStarted EventKind = 16
+	// EventDelayEnded: A lock delay has ended. Sets Path, Mode and Token.
+	EventDelayEnded EventKind = 17
+	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, PreviousToken,
+	// Floor, HoldCount and ExpiresAt. Waiter and Sequence are also set if the request waited.
 	EventConverted EventKind = 18
 	// EventValueSet: A value was written. Sets Path, Session (the writer), Token (0 for an unfenced write) and Value.
 	EventValueSet EventKind = 19
@@ -565,13 +565,13 @@ const (
 	EventRulesSet EventKind = 25
 	// EventACLSet: The access control list has changed. Sets Path ("/"), Session and Principal. See admin.Client.SetACL.
 	EventACLSet EventKind = 26
-	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, Revocation and Reason.
+	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, RevocationNumber and Reason.
 	EventRevoking EventKind = 21
-	// EventLeftBehind: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
+	// EventOrphaned: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
 	// Owner, Mode, Token and Reason.
-	EventLeftBehind EventKind = 22
+	EventOrphaned EventKind = 22
 	// EventExtended: A grant was extended. For a key, the expiry may also have been shortened or removed. Sets Path,
-	// Session, Owner, Mode, Token and Until (the new expiry time).
+	// Session, Owner, Mode, Token and ExpiresAt.
 	EventExtended EventKind = 27
 	// EventRoutesSet: The cluster's routing table has changed. Sets Path ("/" or a namespace), Session and Principal.
 	EventRoutesSet EventKind = 28
@@ -584,22 +584,22 @@ var eventKindNames = []string{
 	EventSessionAlive:    "session alive",
 	EventSessionExpired:  "session expired",
 	EventSessionEnded:    "session ended",
-	EventSessionGone:     "session gone",
+	EventSessionDeleted:  "session deleted",
 	EventQueued:          "queued",
 	EventGranted:         "granted",
 	EventReentered:       "reentered",
-	EventLeftOnce:        "left once",
+	EventReentryReleased: "reentry released",
 	EventGrantEnded:      "grant ended",
 	EventWaitEnded:       "wait ended",
-	EventClosed:          "closed",
-	EventReopened:        "reopened",
+	EventDelayStarted:    "delay started",
+	EventDelayEnded:      "delay ended",
 	EventConverted:       "converted",
 	EventValueSet:        "value set",
 	EventValueCleared:    "value cleared",
 	EventRulesSet:        "rules set",
 	EventACLSet:          "permissions set",
 	EventRevoking:        "revoking",
-	EventLeftBehind:      "left behind",
+	EventOrphaned:        "orphaned",
 	EventExtended:        "extended",
 	EventRoutesSet:       "routes set",
 }
@@ -651,16 +651,16 @@ var endReasonNames = []string{
 const (
 	// KeyPut: Creates or replaces the key and issues a new token.
 	KeyPut KeyAction = 1
-	// KeyHold: Sets a new expiry time, which may be earlier than the current one.
-	KeyHold KeyAction = 2
+	// KeySetExpiry: Sets a new expiry time, which may be earlier than the current one.
+	KeySetExpiry KeyAction = 2
 	// KeyDelete: Deletes the key.
 	KeyDelete KeyAction = 3
 )
 
 var keyActionNames = []string{
-	KeyPut:    "put",
-	KeyHold:   "hold",
-	KeyDelete: "delete",
+	KeyPut:       "put",
+	KeySetExpiry: "set expiry",
+	KeyDelete:    "delete",
 }
 
 // The kinds of records that are independent of locks.
@@ -688,8 +688,8 @@ const (
 	ReasonWrongCredential Reason = 4
 	// ReasonSequenceAcknowledged: The client has acknowledged the response to this sequence number. It is never executed again.
 	ReasonSequenceAcknowledged Reason = 5
-	// ReasonSequenceWindow: The sequence number is too far ahead of the acknowledged ones.
-	ReasonSequenceWindow Reason = 6
+	// ReasonSequenceTooHigh: The sequence number is too far ahead of the acknowledged ones.
+	ReasonSequenceTooHigh Reason = 6
 	// ReasonSequenceReused: The sequence number was used for a different request.
 	ReasonSequenceReused Reason = 7
 	// ReasonCancelled: A Cancel for this request arrived first.
@@ -698,8 +698,8 @@ const (
 	ReasonHeld Reason = 9
 	// ReasonNotHolder: The token does not belong to a grant of this owner.
 	ReasonNotHolder Reason = 10
-	// ReasonConversion: The owner already holds the lock in another mode. Convert that grant.
-	ReasonConversion Reason = 11
+	// ReasonConversionRequired: The owner already holds the lock in another mode. Convert that grant.
+	ReasonConversionRequired Reason = 11
 	// ReasonAlreadyWaiting: The owner is already waiting for a lock.
 	ReasonAlreadyWaiting Reason = 12
 	// ReasonResourceExhausted: A limit was reached. Retry later.
@@ -712,20 +712,20 @@ const (
 	ReasonUpgradeConflict Reason = 17
 	// ReasonDeadlock: The request would be part of a deadlock.
 	ReasonDeadlock Reason = 24
-	// ReasonDied: An older owner blocks the request, and the namespace's rules do not let a younger owner wait
+	// ReasonWaitDie: An older owner blocks the request, and the namespace's rules do not let a younger owner wait
 	// for an older one.
-	ReasonDied Reason = 25
-	// ReasonOrder: The namespace requires locks to be acquired in path order, and the owner holds a lock that
+	ReasonWaitDie Reason = 25
+	// ReasonLockOrder: The namespace requires locks to be acquired in path order, and the owner holds a lock that
 	// comes after this one.
-	ReasonOrder Reason = 26
-	// ReasonPermits: The path is in use as a different kind of lock, or as a semaphore of a different size.
-	ReasonPermits Reason = 27
+	ReasonLockOrder Reason = 26
+	// ReasonPermitsMismatch: The path is in use as a different kind of lock, or as a semaphore of a different size.
+	ReasonPermitsMismatch Reason = 27
 	// ReasonNamespaceInUse: The hierarchy setting cannot be changed while the namespace has holders or waiters.
 	ReasonNamespaceInUse Reason = 28
-	// ReasonNamespaceRules: This rule cannot be set for a single lock.
-	ReasonNamespaceRules Reason = 29
-	// ReasonVersion: The value does not have the expected version.
-	ReasonVersion Reason = 18
+	// ReasonNamespaceOnlyRule: This rule cannot be set for a single lock.
+	ReasonNamespaceOnlyRule Reason = 29
+	// ReasonVersionMismatch: The value does not have the expected version.
+	ReasonVersionMismatch Reason = 18
 	// ReasonNotExclusive: The grant that fences the write is not exclusive.
 	ReasonNotExclusive Reason = 19
 	// ReasonRevoked: The grant is being revoked and can only be released.
@@ -754,10 +754,10 @@ const (
 	ReasonMoving Reason = 38
 	// ReasonCrossShard: The requested locks belong to different clusters or slots.
 	ReasonCrossShard Reason = 39
-	// ReasonSpread: The path is the root of a spread namespace, which cannot be locked or store a value.
-	ReasonSpread Reason = 40
-	// ReasonRoutes: The routing change is not allowed in the current state. See Rejection.detail for the cause.
-	ReasonRoutes Reason = 41
+	// ReasonSpreadRoot: The path is the root of a spread namespace, which cannot be locked or store a value.
+	ReasonSpreadRoot Reason = 40
+	// ReasonRouteConflict: The routing change is not allowed in the current state. See Rejection.detail for the cause.
+	ReasonRouteConflict Reason = 41
 	// ReasonAdopted: Another caller has adopted the lease. Only the adopter can extend or release it.
 	ReasonAdopted Reason = 42
 	// ReasonAlreadyRun: A run with this ID has already started, so the job must not run. See Rejection.run.
@@ -775,24 +775,24 @@ var reasonNames = []string{
 	ReasonSessionExpired:       "session expired",
 	ReasonWrongCredential:      "wrong credential",
 	ReasonSequenceAcknowledged: "sequence acknowledged",
-	ReasonSequenceWindow:       "sequence window",
+	ReasonSequenceTooHigh:      "sequence too high",
 	ReasonSequenceReused:       "sequence reused",
 	ReasonCancelled:            "cancelled",
 	ReasonHeld:                 "held",
 	ReasonNotHolder:            "not holder",
-	ReasonConversion:           "conversion",
+	ReasonConversionRequired:   "conversion required",
 	ReasonAlreadyWaiting:       "already waiting",
 	ReasonResourceExhausted:    "resource exhausted",
 	ReasonInvalid:              "invalid",
 	ReasonStaleTerm:            "stale term",
 	ReasonUpgradeConflict:      "upgrade conflict",
 	ReasonDeadlock:             "deadlock",
-	ReasonDied:                 "died",
-	ReasonOrder:                "order",
-	ReasonPermits:              "permits",
+	ReasonWaitDie:              "wait die",
+	ReasonLockOrder:            "lock order",
+	ReasonPermitsMismatch:      "permits mismatch",
 	ReasonNamespaceInUse:       "namespace in use",
-	ReasonNamespaceRules:       "namespace rules",
-	ReasonVersion:              "version",
+	ReasonNamespaceOnlyRule:    "namespace only rule",
+	ReasonVersionMismatch:      "version mismatch",
 	ReasonNotExclusive:         "not exclusive",
 	ReasonRevoked:              "revoked",
 	ReasonNoGrant:              "no grant",
@@ -806,8 +806,8 @@ var reasonNames = []string{
 	ReasonMoved:                "moved",
 	ReasonMoving:               "moving",
 	ReasonCrossShard:           "cross shard",
-	ReasonSpread:               "spread",
-	ReasonRoutes:               "routes",
+	ReasonSpreadRoot:           "spread root",
+	ReasonRouteConflict:        "route conflict",
 	ReasonAdopted:              "adopted",
 	ReasonAlreadyRun:           "already run",
 	ReasonRunTooOld:            "run too old",

@@ -8,14 +8,14 @@ type Usage struct {
 	Sessions, Leases uint32
 	// Grants is the number of held locks. Wanted is the total number of locks requested by Waiters.
 	Grants, Wanted, Waiters uint32
-	// Leftovers counts lock delays and ownerless persistent grants. Values, ValueBytes and Rules count
+	// OrphanedLocks counts lock delays and ownerless persistent grants. Values, ValueBytes and Rules count
 	// the data that the principal has written.
-	Leftovers, Values, Rules uint32
-	ValueBytes               int
+	OrphanedLocks, Values, Rules uint32
+	ValueBytes                   int
 	// Limiters and Runs count the rate limiters and run records that the principal has created.
 	Limiters, Runs uint32
-	// Memory is the number of bytes charged against Limits.Memory.
-	Memory int
+	// MemoryBytes is the number of bytes charged against Limits.Memory.
+	MemoryBytes int
 }
 
 // user tracks a principal that is currently using resources. It is derived from the state and is not
@@ -71,7 +71,7 @@ func (ut *usageTracker) userOf(principal string) *user {
 
 // forgetUser deletes u if it no longer owns any resources.
 func (ut *usageTracker) forgetUser(u *user) {
-	if u.Sessions+u.Leases+u.receipts+u.Leftovers+u.Values+u.Rules+u.Limiters+u.Runs == 0 && u.rateWaiters+u.rateReceipts == 0 {
+	if u.Sessions+u.Leases+u.receipts+u.OrphanedLocks+u.Values+u.Rules+u.Limiters+u.Runs == 0 && u.rateWaiters+u.rateReceipts == 0 {
 		delete(ut.users, u.Principal)
 	}
 }

@@ -21,8 +21,8 @@ type Value struct {
 	// Data is never empty. Writing an empty value removes the value.
 	Data    string
 	Version Version
-	// Grant is the token of the grant that an ephemeral value is tied to, or 0 for a permanent value.
-	Grant Token
+	// GrantToken is the token of the grant that an ephemeral value is tied to, or 0 for a permanent value.
+	GrantToken Token
 }
 
 // SetValue writes a lock's value. Writes are fenced by token rather than by session, so a holder can
@@ -40,8 +40,8 @@ type SetValue struct {
 	Data string
 	// If Checked is set, the write succeeds only if the current value has the given Version. Version 0
 	// requires that the lock has no value.
-	Checked bool
-	Version Version
+	CheckVersion bool
+	IfVersion    Version
 	// Ephemeral clears the value when the grant ends for any reason.
 	Ephemeral bool
 }
@@ -76,7 +76,7 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 	if l.value != nil {
 		e.values--
 		e.valueBytes -= l.valueBytes()
-		u := e.removeLeftover(Leftover{Path: l.path, Kind: LeftoverValue})
+		u := e.removeLeftover(OrphanedResource{Path: l.path, Kind: OrphanedValue})
 		u.ValueBytes -= int(l.valueBytes())
 		e.charge(u, -shareOf(l.path), 0)
 		l.value = nil
@@ -85,7 +85,7 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 	if v != nil {
 		l.value = v
 		e.countLockIfNewlyUsed(l)
-		e.addLeftover(Leftover{Path: l.path, Kind: LeftoverValue}, writer)
+		e.addLeftover(OrphanedResource{Path: l.path, Kind: OrphanedValue}, writer)
 		e.countValue(l)
 	}
 }
@@ -97,7 +97,7 @@ func (e *Engine) countValue(l *lock) {
 	}
 	e.values++
 	e.valueBytes += l.valueBytes()
-	if u := e.creatorOf(Leftover{Path: l.path, Kind: LeftoverValue}); u != nil { // nil in a damaged snapshot
+	if u := e.creatorOf(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
 		e.charge(u, shareOf(l.path), 0)
 	}
@@ -113,9 +113,9 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	if e.speaksForAnother(s, l, c) && !e.permissionsOf(s).May(authz.Force, c.Path) {
 		return e.permissionDenied(authz.Force, c.Path)
 	}
-	if c.Checked && c.Version != l.version() {
+	if c.CheckVersion && c.IfVersion != l.version() {
 		testprobe.Reached(testprobe.EngineRejectedAnOldVersion)
-		return e.reject(ReasonVersion)
+		return e.reject(ReasonVersionMismatch)
 	}
 	if c.Data == "" {
 		if l.version() != 0 {
@@ -136,7 +136,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 // principal's grant. Leader election and Terraform locks assume that the holder wrote that value.
 // Knowing the token does not prove ownership, because any reader can see it.
 func (st *state) speaksForAnother(s *session, l *lock, c *SetValue) bool {
-	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.Grant == 0) {
+	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.GrantToken == 0) {
 		return false
 	}
 	g, _ := l.holders.get(c.Token)
@@ -150,7 +150,7 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 	e.lastToken++
 	v := &Value{Data: c.Data, Version: Version(e.lastToken)}
 	if c.Ephemeral {
-		v.Grant = c.Token
+		v.GrantToken = c.Token
 	}
 	e.putValue(l, v, s.user)
 	e.emit(Event{Kind: EventValueSet, Path: l.path, Session: s.id, Token: c.Token, Value: v, Client: s.client})
@@ -162,7 +162,7 @@ func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	of := e.permissionsOf(s)
 	more := len(c.Data) - int(l.valueBytes())
 	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
-	if e.creatorOf(Leftover{Path: c.Path, Kind: LeftoverValue}) == s.user {
+	if e.creatorOf(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.user {
 		bytes -= int(l.valueBytes())
 	}
 	if rejection := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
@@ -229,7 +229,7 @@ func (e *Engine) clearValue(l *lock, ev Event) {
 // the write. Matching its earlier tokens is safe because the lock had no other holders while the grant
 // was exclusive.
 func (e *Engine) dropValue(l *lock, g *grant, reason EndReason, holder *Client) {
-	if l.value == nil || l.value.Grant == 0 || !g.named(l.value.Grant) {
+	if l.value == nil || l.value.GrantToken == 0 || !g.named(l.value.GrantToken) {
 		return
 	}
 	testprobe.Reached(testprobe.EngineValueWentWithItsGrant)

@@ -14,7 +14,7 @@ func (c *SetValue) check() error {
 		return errors.New("an ephemeral value requires the grant's token")
 	case c.Ephemeral && c.Data == "":
 		return errors.New("an ephemeral value must not be empty")
-	case c.Version != 0 && !c.Checked:
+	case c.IfVersion != 0 && !c.CheckVersion:
 		return errors.New("a version was specified without enabling the version check")
 	}
 	return cmp.Or(c.checkHeader(), checkPath(c.Path))
@@ -32,7 +32,7 @@ func (v *Value) String() string {
 		p.word("value=%q", v.Data)
 	}
 	p.number("version", uint64(v.Version))
-	p.number("with", uint64(v.Grant))
+	p.number("with", uint64(v.GrantToken))
 	return p.String()
 }
 

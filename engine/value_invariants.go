@@ -12,15 +12,15 @@ func valuesWellFormed(e *Engine, l *lock) error {
 	if v.Data == "" || len(v.Data) > MaxValueBytes || v.Version == 0 || v.Version > Version(e.lastToken) {
 		return violated("value of %d bytes, version %d, last token %d", len(v.Data), v.Version, e.lastToken)
 	}
-	if v.Grant == 0 {
+	if v.GrantToken == 0 {
 		return nil
 	}
 	for g := range l.holders.all() {
-		if g.named(v.Grant) {
+		if g.named(v.GrantToken) {
 			return nil
 		}
 	}
-	return violated("version %d is tied to token %d, which has no grant", v.Version, v.Grant)
+	return violated("version %d is tied to token %d, which has no grant", v.Version, v.GrantToken)
 }
 
 // valuesCounted checks that the value totals match the lock records.

@@ -32,7 +32,7 @@ type claim struct {
 	waiter  WaiterID
 }
 
-func waiterClaim(w Waiter) claim { return claim{w.Path, w.Session, w.Mode, w.Converts, w.ID} }
+func waiterClaim(w Waiter) claim { return claim{w.Path, w.Session, w.Mode, w.ConvertingToken, w.ID} }
 
 func grantClaim(g Grant) claim { return claim{g.Path, g.Session, g.Mode, g.Token, 0} }
 
@@ -53,9 +53,9 @@ func (w *watcher) follow(ev Event) {
 		endWait()
 	case EventGranted, EventConverted:
 		endWait()
-		endGrant(ev.Previous)
+		endGrant(ev.PreviousToken)
 		w.grants = append(w.grants, claim{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
-	case EventLeftBehind:
+	case EventOrphaned:
 		endGrant(ev.Token)
 		w.grants = append(w.grants, claim{path: ev.Path, mode: ev.Mode, token: ev.Token})
 	case EventGrantEnded:
@@ -73,7 +73,7 @@ func TestProp_AllViewsOfAStateAgree(t *testing.T) {
 				watched.follow(ev)
 				ofWait := ev.Kind == EventQueued || ev.Kind == EventWaitEnded
 				repeats := i > 0 && events[i-1].Kind == ev.Kind && events[i-1].Waiter == ev.Waiter
-				require.Equal(t, ofWait && repeats, ev.Further, "%v", ev)
+				require.Equal(t, ofWait && repeats, ev.IsAdditionalLock, "%v", ev)
 			}
 			grants, waits := lockClaims(t, v)
 			require.ElementsMatch(t, grants, watched.grants)
@@ -124,7 +124,7 @@ func sessionClaims(t *rapid.T, v *View) (grants, waits []claim) {
 		for _, w := range v.SessionWaiters(s.ID) {
 			requests++
 			waits = append(waits, waiterClaim(w))
-			for _, other := range w.And {
+			for _, other := range w.AdditionalLocks {
 				waits = append(waits, claim{path: other.Path, session: w.Session, mode: other.Mode, waiter: w.ID})
 			}
 		}
@@ -175,7 +175,7 @@ func readLock(v *View, path string) lockRead {
 	r.LockInfo, _ = v.Lock(path)
 	for w := range v.Waiters(path, "", 0) {
 		if w.Path == path {
-			w.Ahead = 0
+			w.WaitersAhead = 0
 			r.waiters[w.ID] = w
 		}
 	}

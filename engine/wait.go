@@ -18,7 +18,7 @@ func (es *entryState) emitWait(s *session, w *waiter, ev Event) (first Position)
 		ev.Path = want.Path
 		ev.Mode = want.Mode
 		ev.Permits = want.Permits
-		ev.Further = i > 0
+		ev.IsAdditionalLock = i > 0
 		at := es.emit(ev)
 		if i == 0 {
 			first = at
@@ -81,10 +81,10 @@ func (e *Engine) endWait(w *waiter, reason EndReason) {
 func (e *Engine) loseWait(w *waiter, reason EndReason) {
 	s := e.dequeue(w)
 	e.detector.dropPendingChecks(s, w)
-	at := e.emitWait(s, w, Event{Kind: EventWaitEnded, Reason: reason, Age: reason.ageAfter(w.age), Since: w.sinceTime})
+	at := e.emitWait(s, w, Event{Kind: EventWaitEnded, Reason: reason, OwnerAge: reason.ageAfter(w.age), StartedAt: w.sinceTime})
 	e.noteLoss(s, reason)
 	if s.state != SessionExpired {
-		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, Age: reason.ageAfter(w.age)})
+		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, OwnerAge: reason.ageAfter(w.age)})
 		if reason.keepsAge() {
 			s.keepAge(w.owner, w.age)
 		}

@@ -51,26 +51,26 @@ type WaitGraph struct {
 
 // BlockingLock describes a lock and the requests that it is blocking.
 type BlockingLock struct {
-	Path         string
-	Holders      []Grant
-	MoreHolders  uint32
-	LockDelay    *LockDelay
-	Requests     []BlockedRequest
-	MoreRequests uint32
-	Waiters      uint32
-	WaitingSince LogTime
+	Path            string
+	Holders         []Grant
+	OmittedHolders  uint32
+	LockDelay       *LockDelay
+	Requests        []BlockedRequest
+	OmittedRequests uint32
+	Waiters         uint32
+	WaitingSince    LogTime
 	// Polled is the path requested by the oldest poller that this lock blocks, if any.
-	Polled             string
-	Deadlock, Repeated bool
-	Stuck, Expected    bool
+	Polled                    string
+	InDeadlock, AlreadyListed bool
+	Stuck, LongWaitExpected   bool
 }
 
 // BlockedRequest describes a waiting request and the contended locks that its owner holds.
 type BlockedRequest struct {
-	Waiter    Waiter
-	Holds     []BlockingLock
-	MoreHolds uint32
-	Behind    WaiterID
+	Waiter       Waiter
+	HeldLocks    []BlockingLock
+	OmittedLocks uint32
+	BehindWaiter WaiterID
 }
 
 // WaitGraph returns one tree per root blocker or deadlock. The cost is proportional to the number of
@@ -104,16 +104,16 @@ type treeLister struct {
 }
 
 func (t *treeLister) lock(b *branch, depth int) BlockingLock {
-	out := BlockingLock{Deadlock: b.deadlock, Repeated: b == t.root && depth > 1}
+	out := BlockingLock{InDeadlock: b.deadlock, AlreadyListed: b == t.root && depth > 1}
 	if b.lock != nil {
 		out.Path = b.lock.path
 		t.holders(&out, b)
 	}
-	if out.Repeated {
+	if out.AlreadyListed {
 		return out
 	}
 	out.Waiters, out.WaitingSince = b.waiters, b.oldest
-	out.Stuck, out.Expected = b.urgency == urgencyStuck, b.urgency == urgencyExpected
+	out.Stuck, out.LongWaitExpected = b.urgency == urgencyStuck, b.urgency == urgencyExpected
 	var waiters []*requestNode
 	polledSince := never
 	for _, r := range b.requests {
@@ -129,7 +129,7 @@ func (t *treeLister) lock(b *branch, depth int) BlockingLock {
 			out.Requests = append(out.Requests, t.request(r, depth))
 		}
 	}
-	out.MoreRequests = uint32(len(waiters) - len(out.Requests))
+	out.OmittedRequests = uint32(len(waiters) - len(out.Requests))
 	return out
 }
 
@@ -138,16 +138,16 @@ func (t *treeLister) request(r *requestNode, depth int) BlockedRequest {
 	if l == nil || r.wanted(l.path) == nil {
 		l, _ = t.reader.findLock(t.view.first(r.waiter))
 	}
-	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, queue.Ahead(&l.line.waiters, r.key))), Behind: r.behind}
-	t.records -= 1 + len(out.Waiter.And)
+	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, queue.Ahead(&l.line.waiters, r.key))), BehindWaiter: r.behind}
+	t.records -= 1 + len(out.Waiter.AdditionalLocks)
 	slices.SortStableFunc(r.holds, (*branch).compare)
 	for _, b := range r.holds[:min(len(r.holds), maxTreeHolds)] {
 		if t.records > 0 && depth < maxTreeDepth {
 			t.records -= 1 + min(len(b.held), maxTreeHolders)
-			out.Holds = append(out.Holds, t.lock(b, depth+1))
+			out.HeldLocks = append(out.HeldLocks, t.lock(b, depth+1))
 		}
 	}
-	out.MoreHolds = uint32(len(r.holds) - len(out.Holds))
+	out.OmittedLocks = uint32(len(r.holds) - len(out.HeldLocks))
 	return out
 }
 
@@ -174,7 +174,7 @@ func (t *treeLister) holders(out *BlockingLock, b *branch) {
 	for _, n := range counts {
 		total += n
 	}
-	out.MoreHolders = uint32(max(total, len(grants)) - len(out.Holders))
+	out.OmittedHolders = uint32(max(total, len(grants)) - len(out.Holders))
 }
 
 // Begun records when a wait or grant on a path started.

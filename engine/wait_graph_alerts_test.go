@@ -7,14 +7,14 @@ import (
 )
 
 func TestWaitGraphRanksStuckLocksFirstAndStandbysLast(t *testing.T) {
-	d := newTestDriver(t, 9, SetRules{Scheme: Timeout, Hierarchy: On})
+	d := newTestDriver(t, 9, SetRules{DeadlockScheme: Timeout, Hierarchy: On})
 	roots := func(now LogTime, limit int) (paths []string) {
 		q := WaitQuery{Prefix: "/", Limit: limit, Now: now, Ignore: IgnoredPaths{"/elections"}, Step: func() {}}
 		for _, l := range wholeView(d.e).WaitGraph(q).Roots {
 			if l.Stuck {
 				l.Path += " stuck"
 			}
-			if l.Expected {
+			if l.LongWaitExpected {
 				l.Path += " expected"
 			}
 			paths = append(paths, l.Path)
@@ -41,7 +41,7 @@ func TestWaitGraphRanksStuckLocksFirstAndStandbysLast(t *testing.T) {
 }
 
 func TestDeadlockOnIgnoredPathsIsNotExpected(t *testing.T) {
-	d := newTestDriver(t, 2, SetRules{Scheme: Timeout, Hierarchy: On})
+	d := newTestDriver(t, 2, SetRules{DeadlockScheme: Timeout, Hierarchy: On})
 	d.want(1, "/elections/a", Exclusive)
 	d.want(2, "/elections/b", Exclusive)
 	d.want(1, "/elections/b", Exclusive)
@@ -49,6 +49,6 @@ func TestDeadlockOnIgnoredPathsIsNotExpected(t *testing.T) {
 	q := WaitQuery{Prefix: "/", Limit: 9, Now: d.now, Ignore: IgnoredPaths{"/elections"}, Step: func() {}}
 	roots := wholeView(d.e).WaitGraph(q).Roots
 	require.Len(t, roots, 1)
-	require.True(t, roots[0].Deadlock)
-	require.False(t, roots[0].Expected)
+	require.True(t, roots[0].InDeadlock)
+	require.False(t, roots[0].LongWaitExpected)
 }

@@ -179,7 +179,7 @@ func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode)
 	var mayStay uint32
 	if m == mode.Permit {
 		want := w.wanted(l.path)
-		mayStay = want.Of - want.Permits
+		mayStay = want.TotalPermits - want.Permits
 		if l.taken <= mayStay {
 			held = held.Without(m)
 		}
@@ -191,7 +191,7 @@ func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode)
 	for as := range held.All() {
 		key := grantsKey{lock: l, mode: as}
 		if own.Has(as) {
-			key.except = Outer{w.session, w.owner}
+			key.except = EnclosingOwner{w.session, w.owner}
 		}
 		if as == mode.Permit {
 			key.mayStay = mayStay

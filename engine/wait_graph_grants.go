@@ -13,7 +13,7 @@ import (
 type grantsKey struct {
 	lock *lock
 	// except optionally excludes one owner's grants, because an owner does not block itself.
-	except Outer
+	except EnclosingOwner
 	// mayStay is the number of permits that can remain held without blocking the request.
 	mayStay uint32
 	mode    Mode
@@ -22,7 +22,7 @@ type grantsKey struct {
 }
 
 func (k *grantsKey) excepts(g *grant) bool {
-	return g.session != 0 && k.except == Outer{g.session, g.owner}
+	return g.session != 0 && k.except == EnclosingOwner{g.session, g.owner}
 }
 
 // occupancy summarizes a lock's grants and lock delays by mode.
@@ -57,7 +57,7 @@ func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
 		for _, d := range cow.All(&l.line.lockDelays) {
 			in := &c[d.Mode]
 			in.delays++
-			if in.delay == nil || d.Until > in.delay.Until {
+			if in.delay == nil || d.ExpiresAt > in.delay.ExpiresAt {
 				in.delay = new(d.LockDelay)
 			}
 		}
@@ -166,7 +166,7 @@ func (b *waitGraphBuilder) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime)
 // specific to one owner count toward maxUnsharedSteps.
 func (b *waitGraphBuilder) afford(k *grantsKey) bool {
 	b.step()
-	if k.except == (Outer{}) {
+	if k.except == (EnclosingOwner{}) {
 		return true
 	}
 	b.spare--
@@ -192,7 +192,7 @@ func (b *waitGraphBuilder) addOwners() {
 	for k, token := range b.owned(owners) {
 		for _, v := range b.affordable(b.heldAt[k.path]) {
 			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && blockers(g) {
-				v.waitFor(arc{vertices[Outer{g.session, g.owner}], g})
+				v.waitFor(arc{vertices[EnclosingOwner{g.session, g.owner}], g})
 			}
 		}
 	}
@@ -211,8 +211,8 @@ func (b *waitGraphBuilder) announce(k ownKey, token Token) {
 }
 
 // waitingOwners returns the owners that are waiting while holding locks, and a vertexOwner for each.
-func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*vertex) {
-	vertices = map[Outer]*vertex{}
+func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices map[EnclosingOwner]*vertex) {
+	vertices = map[EnclosingOwner]*vertex{}
 	for _, v := range b.requests {
 		b.step()
 		w := v.waiter
@@ -220,7 +220,7 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 		if !lives || !inner.carries(w.owner) || !b.reader.fit(inner, w) {
 			continue
 		}
-		for _, o := range append(slices.Clip(inner.outers()), Outer{w.session, w.owner}) {
+		for _, o := range append(slices.Clip(inner.outers()), EnclosingOwner{w.session, w.owner}) {
 			if outer, lives := cow.Get(&b.reader.sessions, o.Session); !lives || outer.state == SessionExpired {
 				continue
 			}
@@ -235,7 +235,7 @@ func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*
 }
 
 // owned yields all grants held by the given owners.
-func (b *waitGraphBuilder) owned(owners []Outer) iter.Seq2[ownKey, Token] {
+func (b *waitGraphBuilder) owned(owners []EnclosingOwner) iter.Seq2[ownKey, Token] {
 	return func(yield func(ownKey, Token) bool) {
 		for _, o := range owners {
 			record, _ := cow.Get(&b.reader.sessions, o.Session)

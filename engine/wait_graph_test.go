@@ -28,7 +28,7 @@ func eachLock(trees []BlockingLock, parent *Waiter, visit func(l *BlockingLock, 
 	for i := range trees {
 		visit(&trees[i], parent)
 		for _, r := range trees[i].Requests {
-			eachLock(r.Holds, &r.Waiter, visit)
+			eachLock(r.HeldLocks, &r.Waiter, visit)
 		}
 	}
 }
@@ -45,12 +45,12 @@ func sketch(trees []BlockingLock) string {
 			holders = append(holders, "delay")
 		}
 		for _, r := range l.Requests {
-			requests = append(requests, strings.TrimSuffix(fmt.Sprintf("%d(%s)", r.Waiter.Session, sketch(r.Holds)), "()"))
+			requests = append(requests, strings.TrimSuffix(fmt.Sprintf("%d(%s)", r.Waiter.Session, sketch(r.HeldLocks)), "()"))
 		}
 		if l.Polled != "" {
 			requests = append(requests, "polls "+l.Polled)
 		}
-		if l.Deadlock {
+		if l.InDeadlock {
 			l.Path += "!"
 		}
 		locks = append(locks, fmt.Sprintf("%s=%s%v", l.Path, strings.Join(holders, ","), requests))
@@ -62,9 +62,9 @@ func sketch(trees []BlockingLock) string {
 // numbered from 1.
 func (d *testDriver) want(session int, path string, m Mode, and ...LockRequest) {
 	d.now += LogTime(time.Second)
-	c := &Acquire{Request: d.header(session - 1), Owner: 1, Path: path, Mode: m, And: and, Wait: WaitForever}
+	c := &Acquire{Request: d.header(session - 1), Owner: 1, Path: path, Mode: m, AdditionalLocks: and, Wait: WaitForever}
 	if m == mode.Permit {
-		c.Permits, c.Of = 1, 2
+		c.Permits, c.TotalPermits = 1, 2
 	}
 	d.do(c)
 }
@@ -75,7 +75,9 @@ func TestWaitGraph(t *testing.T) {
 		want string
 	}{
 		"a nested session waits": {func(d *testDriver) {
-			d.do(&OpenSession{SecretHash: [32]byte{9}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "bench", Outers: []Outer{{2, 1}}})
+			d.do(&OpenSession{
+				SecretHash: [32]byte{9}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "bench", EnclosingOwners: []EnclosingOwner{{2, 1}},
+			})
 			d.sequence = append(d.sequence, 0)
 			d.want(1, "/db", Exclusive)
 			d.want(2, "/deploy", Exclusive)
@@ -107,7 +109,7 @@ func TestWaitGraph(t *testing.T) {
 			d.want(3, "/pool", mode.Permit)
 		}, "/pool=1,2[3(/a=3[1])]"},
 		"a lock delay and a grant without a session, by their waiting times": {func(d *testDriver) {
-			d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, Delay: time.Hour})
+			d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, LockDelay: time.Hour})
 			d.do(&Acquire{Request: d.header(1), Owner: 1, Path: "/p", Mode: Exclusive, Persistent: true})
 			d.do(&EndSession{Request: d.header(1)})
 			d.want(3, "/a", Exclusive)
@@ -127,7 +129,7 @@ func TestWaitGraph(t *testing.T) {
 		}, "/a!=1[2(/b!=2[1(/a!=1[])]) 3] /old=4[5]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newTestDriver(t, 5, SetRules{Scheme: Timeout, Hierarchy: On})
+			d := newTestDriver(t, 5, SetRules{DeadlockScheme: Timeout, Hierarchy: On})
 			c.play(d)
 			require.Equal(t, c.want, sketch(waitGraphOf(wholeView(d.e), "/").Roots))
 		})
@@ -151,7 +153,7 @@ func TestBlockedPollersRankAsWaiters(t *testing.T) {
 }
 
 func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
-	d := newTestDriver(t, 3, SetRules{Scheme: Timeout})
+	d := newTestDriver(t, 3, SetRules{DeadlockScheme: Timeout})
 	d.chain(0, "/deep", 1001)
 	for i := range 4000 {
 		d.acquire(1, OwnerID(i+1), fmt.Sprint("/wide/", i%300), WaitForever)
@@ -165,7 +167,7 @@ func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
 	listed := 0
 	eachLock(g.Roots[1:], nil, func(l *BlockingLock, _ *Waiter) {
 		listed += len(l.Requests)
-		require.EqualValues(t, l.Waiters, len(l.Requests)+int(l.MoreRequests))
+		require.EqualValues(t, l.Waiters, len(l.Requests)+int(l.OmittedRequests))
 	})
 	require.LessOrEqual(t, listed, maxTreeRecords)
 	require.Less(t, steps, 20*4700)
@@ -190,7 +192,7 @@ func TestProp_WaitGraphShowsCurrentDeadlocks(t *testing.T) {
 			g := waitGraphOf(view, "/")
 			requireTrueTrees(t, view, g)
 			var shown []WaiterID
-			eachLock(slices.DeleteFunc(g.Roots, func(l BlockingLock) bool { return !l.Deadlock }), nil, func(l *BlockingLock, _ *Waiter) {
+			eachLock(slices.DeleteFunc(g.Roots, func(l BlockingLock) bool { return !l.InDeadlock }), nil, func(l *BlockingLock, _ *Waiter) {
 				for _, r := range l.Requests {
 					shown = append(shown, r.Waiter.ID)
 				}
@@ -229,26 +231,28 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 	require.Len(t, unseen, int(g.TotalWaiters))
 	cut := false
 	eachLock(g.Roots, nil, func(l *BlockingLock, parent *Waiter) {
-		cut = cut || l.MoreRequests > 0
-		require.True(t, view.Reads(l.Path) || l.Path == "" && len(l.Holders)+int(l.MoreHolders) == 0 && l.LockDelay == nil, "%+v", l)
+		cut = cut || l.OmittedRequests > 0
+		require.True(t, view.Reads(l.Path) || l.Path == "" && len(l.Holders)+int(l.OmittedHolders) == 0 && l.LockDelay == nil, "%+v", l)
 		if parent != nil {
 			s, _ := cow.Get(&view.view.sessions, parent.Session)
-			require.Contains(t, append(slices.Clip(s.outers()), Outer{s.id, parent.Owner}), Outer{l.Holders[0].Session, l.Holders[0].Owner})
+			require.Contains(t, append(slices.Clip(s.outers()), EnclosingOwner{s.id, parent.Owner}),
+				EnclosingOwner{l.Holders[0].Session, l.Holders[0].Owner})
 		}
 		for _, r := range l.Requests {
 			require.True(t, unseen[r.Waiter.ID], "waiter %d is hidden, or listed twice", r.Waiter.ID)
 			delete(unseen, r.Waiter.ID)
 			all := view.Explain(r.Waiter.Path, 100)
-			x := all[slices.IndexFunc(all, func(x Explained) bool { return x.Waiter.ID == r.Waiter.ID })]
+			x := all[slices.IndexFunc(all, func(x ExplainedWaiter) bool { return x.Waiter.ID == r.Waiter.ID })]
 			require.Equal(t, x.Waiter, r.Waiter)
-			agrees := slices.ContainsFunc(x.By, func(o Blocker) bool {
-				return r.Behind != 0 && o.Ahead != nil || r.Behind == 0 && o.Ahead == nil && o.Path == l.Path
+			agrees := slices.ContainsFunc(x.Blockers, func(o Blocker) bool {
+				return r.BehindWaiter != 0 && o.WaiterAhead != nil || r.BehindWaiter == 0 && o.WaiterAhead == nil && o.Path == l.Path
 			})
 			// A request that is unblocked but not yet granted is listed under its own lock, even though that
 			// lock's holders may only be blocking other requests.
-			unblocked := len(x.By) == 0 && !x.Hidden && (len(l.Holders) == 0 || len(l.Requests) > 1 && r.Behind == 0 && l.Path == r.Waiter.Path)
-			hidden := x.Hidden || blockedAtHiddenParent(view, &x)
-			require.True(t, agrees || x.More || l.Path == "" && hidden || unblocked, "%+v is below %+v, but explained as %+v", r, l, x)
+			unblocked := len(x.Blockers) == 0 && !x.HasHiddenBlockers &&
+				(len(l.Holders) == 0 || len(l.Requests) > 1 && r.BehindWaiter == 0 && l.Path == r.Waiter.Path)
+			hidden := x.HasHiddenBlockers || blockedAtHiddenParent(view, &x)
+			require.True(t, agrees || x.HasMoreBlockers || l.Path == "" && hidden || unblocked, "%+v is below %+v, but explained as %+v", r, l, x)
 		}
 	})
 	require.True(t, cut || len(unseen) == 0, "missing: %v", unseen)
@@ -256,11 +260,11 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 
 // blockedAtHiddenParent reports whether a request includes a hidden lock with a visible blocker below
 // it. In that case, the graph shows the hidden lock while Explain shows the blocker.
-func blockedAtHiddenParent(view *FilteredView, x *Explained) bool {
+func blockedAtHiddenParent(view *FilteredView, x *ExplainedWaiter) bool {
 	w, _ := cow.Get(&view.view.waiting, x.Waiter.ID)
 	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
 		below := func(o Blocker) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
-		return !view.Reads(want.Path) && slices.ContainsFunc(x.By, below)
+		return !view.Reads(want.Path) && slices.ContainsFunc(x.Blockers, below)
 	})
 }
 
@@ -268,7 +272,7 @@ func BenchmarkWaitGraph(b *testing.B) {
 	const locks = 100_000
 	for _, c := range []struct{ waiters, queues int }{{1, 1}, {1000, 100}, {100_000, 1}, {100_000, 100_000}} {
 		b.Run(fmt.Sprintf("%d waiters in %d queues", c.waiters, c.queues), func(b *testing.B) {
-			d := newTestDriver(b, 100, SetRules{Scheme: Timeout, Hierarchy: Off})
+			d := newTestDriver(b, 100, SetRules{DeadlockScheme: Timeout, Hierarchy: Off})
 			for i := range locks {
 				d.acquire(i%50, 1, fmt.Sprint("/a/", i), NoWait)
 			}

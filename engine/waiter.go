@@ -112,11 +112,12 @@ func (w *waiter) info(path string, ahead int) Waiter {
 	want := &w.requested[i]
 	info := Waiter{
 		ID: w.id, Path: want.Path, Session: w.session, Owner: w.owner, Mode: want.Mode, Sequence: w.sequence,
-		Permits: want.Permits, Of: want.Of,
-		Since: w.since, SinceTime: w.sinceTime, Deadline: w.deadline, Priority: w.priority, Ahead: uint32(ahead), Converts: w.convert,
+		Permits: want.Permits, TotalPermits: want.TotalPermits,
+		QueuedPosition: w.since, QueuedAt: w.sinceTime, Deadline: w.deadline, Priority: w.priority,
+		WaitersAhead: uint32(ahead), ConvertingToken: w.convert,
 	}
 	if len(w.requested) > 1 {
-		info.And = slices.Concat(w.requested[:i], w.requested[i+1:])
+		info.AdditionalLocks = slices.Concat(w.requested[:i], w.requested[i+1:])
 	}
 	return info
 }

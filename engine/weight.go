@@ -39,14 +39,14 @@ func Weight(c Command) int {
 		return c.weight()
 	case *TakePermits:
 		return max(1, len(c.Limits))
-	case *SetRoutes, *ActivateCluster, *SetClusters, *TransferRange, *AcceptRange, *Spread:
+	case *SetRoutes, *ActivateCluster, *SetClusters, *TransferRange, *AcceptRange, *SpreadNamespace:
 		return rulesWeight
 	case *SetValue:
 		return weightOf(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:
 		path, _ := c.lock()
 		return weightOf(lockpath.Depth(path))
-	case *Cancel, *RevocationSeen:
+	case *Cancel, *AckRevocation:
 		return cancelWeight
 	case *SetRules, *SetACL:
 		return rulesWeight
@@ -60,14 +60,14 @@ func (c *Acquire) weight() int {
 	bytes := len(c.Path)
 	long := len(c.Path) / pathPerWeight
 	previous := c.Path
-	for i := range c.And {
-		path := c.And[i].Path
+	for i := range c.AdditionalLocks {
+		path := c.AdditionalLocks[i].Path
 		places += lockpath.Depth(path) - sharedSegments(previous, path)
 		bytes += len(path)
 		long += len(path) / pathPerWeight
 		previous = path
 	}
-	bytes += c.Source.Bytes() * (1 + len(c.And)) // the link is written to the audit log once per lock
+	bytes += c.Source.Bytes() * (1 + len(c.AdditionalLocks)) // the link is written to the audit log once per lock
 	return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
 }
 

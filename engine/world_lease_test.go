@@ -8,8 +8,9 @@ func (w *world) leaseOne(t *rapid.T) Command {
 		a := w.acquireOne(t).(*Acquire)
 		c := AcquireLease{
 			SecretHash: hashOf(len(w.leases)), Principal: oneOf(t, []string{"p", "p", "q", "r"}, "principal"),
-			Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Wait: a.Wait, Priority: a.Priority, Delay: a.Delay,
-			Checked: pick(t, 5, "checked") == 0,
+			Path: a.Path, Mode: a.Mode, Permits: a.Permits, TotalPermits: a.TotalPermits, AdditionalLocks: a.AdditionalLocks,
+			Wait: a.Wait, Priority: a.Priority, LockDelay: a.LockDelay,
+			CheckVersion: pick(t, 5, "checked") == 0,
 		}
 		if pick(t, 12, "without end") != 11 {
 			c.Hold = w.span(t)

@@ -15,13 +15,13 @@ func (w *world) aclOne(t *rapid.T) Command {
 	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, some}, {some}}
 	_, version := w.known.ACL()
 	c := &SetACL{Request: w.header(t), Version: version, AllowLockout: pick(t, 4, "sure") > 0}
-	c.List.Rules = lists[pick(t, len(lists), "list")]
+	c.ACL.Rules = lists[pick(t, len(lists), "list")]
 	if pick(t, 3, "quota") == 0 {
-		c.List.Quotas = []authz.Quota{{
+		c.ACL.Quotas = []authz.Quota{{
 			Principal: "p", Sessions: uint32(pick(t, 4, "sessions")), Locks: 1 + uint32(pick(t, 4, "locks")), Waiters: uint32(pick(t, 3, "waiters")),
 		}}
 		if pick(t, 2, "namespace") == 0 {
-			c.List.Quotas = []authz.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
+			c.ACL.Quotas = []authz.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
 		}
 	}
 	for _, s := range w.sessions() {
@@ -52,7 +52,7 @@ func (w *world) held() (all []Grant) {
 func (w *world) revokeOne(t *rapid.T) Command {
 	c := &Revoke{
 		Request: w.header(t), Path: oneOf(t, propPaths, "path"), Token: w.known.lastToken + 1,
-		Now: pick(t, 4, "now") == 0, Reason: oneOf(t, []string{"", "it is stuck"}, "reason"),
+		Immediate: pick(t, 4, "now") == 0, Reason: oneOf(t, []string{"", "it is stuck"}, "reason"),
 	}
 	if held := w.held(); len(held) > 0 && pick(t, 10, "wrong") > 0 {
 		g := oneOf(t, held, "grant")
@@ -68,7 +68,7 @@ func (w *world) revokeOne(t *rapid.T) Command {
 func (w *world) converting() (all []Grant) {
 	for _, waits := range w.waits() {
 		for _, g := range w.grants() {
-			if waits.Converts == g.Token {
+			if waits.ConvertingToken == g.Token {
 				all = append(all, g)
 			}
 		}
@@ -78,9 +78,9 @@ func (w *world) converting() (all []Grant) {
 
 func (w *world) seenOne(t *rapid.T) Command {
 	for _, g := range w.grants() {
-		if g.Revocation != 0 && pick(t, 3, "responses") > 0 {
-			return &RevocationSeen{Request: w.goodHeader(g.Session), Number: g.Revocation}
+		if g.RevocationNumber != 0 && pick(t, 3, "responses") > 0 {
+			return &AckRevocation{Request: w.goodHeader(g.Session), RevocationNumber: g.RevocationNumber}
 		}
 	}
-	return &RevocationSeen{Request: w.header(t), Number: 1 + uint64(pick(t, 9, "number"))}
+	return &AckRevocation{Request: w.header(t), RevocationNumber: 1 + uint64(pick(t, 9, "number"))}
 }

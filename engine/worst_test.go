@@ -84,24 +84,28 @@ var worstStates = map[string]func(c *loaded, n int){
 		}
 	},
 	"permits": func(c *loaded, n int) {
-		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: mode.Permit, Permits: uint32(n), Of: uint32(2 * n)})
-		c.many(n/2, func(i int) Acquire { return Acquire{Path: c.hot, Mode: mode.Permit, Permits: 1, Of: uint32(2 * n)} })
+		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: mode.Permit, Permits: uint32(n), TotalPermits: uint32(2 * n)})
+		c.many(n/2, func(i int) Acquire {
+			return Acquire{Path: c.hot, Mode: mode.Permit, Permits: 1, TotalPermits: uint32(2 * n)}
+		})
 		c.many(n/2, func(i int) Acquire {
 			return Acquire{Path: "/another", Mode: Exclusive, Wait: WaitForever}
 		})
 		c.manyOf(n, n/2, func(i int) Acquire {
-			return Acquire{Path: c.hot, Mode: mode.Permit, Permits: uint32(n - i), Of: uint32(2 * n), Wait: WaitForever}
+			return Acquire{Path: c.hot, Mode: mode.Permit, Permits: uint32(n - i), TotalPermits: uint32(2 * n), Wait: WaitForever}
 		})
 	},
 	"younger ones have all permits, wound-wait": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
-		c.do(&SetRules{Request: c.header(worstOther), Path: everything, Scheme: WoundWait})
-		c.many(n, func(i int) Acquire { return Acquire{Path: c.hot, Mode: mode.Permit, Permits: 1, Of: uint32(n)} })
+		c.do(&SetRules{Request: c.header(worstOther), Path: everything, DeadlockScheme: WoundWait})
+		c.many(n, func(i int) Acquire {
+			return Acquire{Path: c.hot, Mode: mode.Permit, Permits: 1, TotalPermits: uint32(n)}
+		})
 	},
 	"everything ends at once": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: Exclusive})
 		c.many(n/2, func(i int) Acquire {
-			return Acquire{Path: fmt.Sprintf("/ends/%d", i), Mode: Exclusive, Hold: time.Minute, Delay: time.Second}
+			return Acquire{Path: fmt.Sprintf("/ends/%d", i), Mode: Exclusive, Hold: time.Minute, LockDelay: time.Second}
 		})
 		c.manyOf(n, n/2, func(i int) Acquire { return Acquire{Path: c.hot, Mode: Exclusive, Wait: Waiting(time.Minute)} })
 	},
@@ -134,7 +138,7 @@ var worstStates = map[string]func(c *loaded, n int){
 		}
 	},
 	"owners of parts wait for the whole": func(c *loaded, n int) {
-		c.do(&SetRules{Request: c.header(worstOther), Path: everything, Scheme: Timeout})
+		c.do(&SetRules{Request: c.header(worstOther), Path: everything, DeadlockScheme: Timeout})
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot + "/last", Mode: Exclusive})
 		c.many(n/2, func(i int) Acquire { return Acquire{Path: fmt.Sprintf("%s/%d", c.hot, i), Mode: Exclusive} })
 		c.many(n/2, func(i int) Acquire { return Acquire{Path: c.hot, Mode: Shared, Wait: WaitForever} })
@@ -145,7 +149,9 @@ var worstStates = map[string]func(c *loaded, n int){
 			and = append(and, LockRequest{Path: fmt.Sprintf("%s/%02d", c.hot, i), Mode: Exclusive})
 		}
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot + "/00", Mode: Exclusive})
-		c.many(n/MaxLocksAtOnce, func(i int) Acquire { return Acquire{Path: c.hot, Mode: IntentExclusive, And: and, Wait: WaitForever} })
+		c.many(n/MaxLocksAtOnce, func(i int) Acquire {
+			return Acquire{Path: c.hot, Mode: IntentExclusive, AdditionalLocks: and, Wait: WaitForever}
+		})
 	},
 	"leases end at once": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
@@ -157,7 +163,7 @@ var worstStates = map[string]func(c *loaded, n int){
 		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
 		first := leaseOf(0, c.hot)
 		for i := range MaxLocksAtOnce - 1 {
-			first.And = append(first.And, LockRequest{Path: fmt.Sprintf("%s/%d", c.hot, i), Mode: Exclusive})
+			first.AdditionalLocks = append(first.AdditionalLocks, LockRequest{Path: fmt.Sprintf("%s/%d", c.hot, i), Mode: Exclusive})
 		}
 		c.do(first)
 		for i := range n {
@@ -189,12 +195,12 @@ func (c *loaded) ages(n int, scheme Scheme) {
 	c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
 	c.many(n/2, func(i int) Acquire { return Acquire{Path: c.hot, Mode: Shared} })
 	c.manyOf(n, n/2, func(i int) Acquire { return Acquire{Path: c.hot, Mode: Exclusive, Wait: WaitForever} })
-	c.do(&SetRules{Request: c.header(worstOther), Path: everything, Scheme: scheme})
+	c.do(&SetRules{Request: c.header(worstOther), Path: everything, DeadlockScheme: scheme})
 }
 
 func (c *loaded) has(session int, owner OwnerID, w LockRequest) Grant {
 	return c.do(&Acquire{
-		Request: c.header(session), Owner: owner, Path: w.Path, Mode: w.Mode, Permits: w.Permits, Of: w.Of,
+		Request: c.header(session), Owner: owner, Path: w.Path, Mode: w.Mode, Permits: w.Permits, TotalPermits: w.TotalPermits,
 	}).(*Granted).Grant
 }
 
@@ -211,7 +217,7 @@ func (c *loaded) manyOf(first, n int, of func(i int) Acquire) {
 
 func newLoaded(tb testing.TB, build func(c *loaded, n int), n int) *loaded {
 	tb.Helper()
-	c := &loaded{testDriver: newTestDriver(tb, worstSessions, SetRules{Scheme: Detect}), hot: "/hot"}
+	c := &loaded{testDriver: newTestDriver(tb, worstSessions, SetRules{DeadlockScheme: Detect}), hot: "/hot"}
 	build(c, n)
 	return c
 }
@@ -240,7 +246,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"put or delete keys": func(c *loaded) Command {
 		keys := putsBelow(c.hot, MaxLocksAtOnce)
 		for i := range keys {
-			if k := changeOf(c.e, keys[i].Path, KeyDelete, 0); k.Token != 0 {
+			if k := changeOf(c.e, keys[i].Path, KeyDelete, 0); k.ExpectedToken != 0 {
 				keys[i] = k
 			}
 		}
@@ -256,14 +262,14 @@ var worstCommands = map[string]func(c *loaded) Command{
 		return &Revoke{Request: c.header(worstOther), Path: c.key.Path, Token: c.key.Token}
 	},
 	"break": func(c *loaded) Command {
-		return &Revoke{Request: c.header(worstOther), Path: c.key.Path, Token: c.key.Token, Now: true}
+		return &Revoke{Request: c.header(worstOther), Path: c.key.Path, Token: c.key.Token, Immediate: true}
 	},
 	"revocation seen": func(c *loaded) Command {
 		r := c.do(&Revoke{Request: c.header(worstOther), Path: c.key.Path, Token: c.key.Token}).(*Revoked)
-		return &RevocationSeen{Request: c.header(worstOld), Number: r.Number}
+		return &AckRevocation{Request: c.header(worstOld), RevocationNumber: r.RevocationNumber}
 	},
 	"cancel": func(c *loaded) Command {
-		return &Cancel{Request: c.header(worstMany), Target: c.sequence[worstMany] - 1}
+		return &Cancel{Request: c.header(worstMany), TargetSequence: c.sequence[worstMany] - 1}
 	},
 	"set value": func(c *loaded) Command { return &SetValue{Request: c.header(worstOther), Path: c.hot, Data: "value"} },
 	"set its value": func(c *loaded) Command {
@@ -273,7 +279,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 		return &SetRules{Request: c.header(worstOther), Path: c.hot, Policy: Random, Seed: 1}
 	},
 	"set all rules": func(c *loaded) Command {
-		return &SetRules{Request: c.header(worstOther), Path: everything, Policy: Priority, Scheme: Detect}
+		return &SetRules{Request: c.header(worstOther), Path: everything, Policy: Priority, DeadlockScheme: Detect}
 	},
 	"set hierarchy":              func(c *loaded) Command { return &SetRules{Request: c.header(worstOther), Path: c.hot, Hierarchy: Off} },
 	"expire old":                 func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstOld + 1} },
@@ -295,7 +301,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 func (c *loaded) asks(session int, owner OwnerID, path string, m Mode, wait Waiting) Command {
 	a := &Acquire{Request: c.header(session), Owner: owner, Path: path, Mode: m, Wait: wait}
 	if l, found := cow.Get(&c.e.locks, path); found && l.of > 0 {
-		a.Mode, a.Permits, a.Of = mode.Permit, l.of/2, l.of
+		a.Mode, a.Permits, a.TotalPermits = mode.Permit, l.of/2, l.of
 	}
 	return a
 }

@@ -78,7 +78,7 @@ const stepsPerWound = 8
 // Persistent grants are never preempted.
 func (st *state) yields(to seniority, o blocker) bool {
 	return to.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.terms().revocation == 0) &&
-		st.rulesOf(o.lock.path).Scheme == WoundWait
+		st.rulesOf(o.lock.path).DeadlockScheme == WoundWait
 }
 
 // canPreempt reports whether an owner in session elder may preempt an owner in session younger on path.
@@ -99,4 +99,4 @@ func (lr *lockReader) canPreempt(elder, younger SessionID, path string) bool {
 
 // lacksPermits reports whether the lock would have too few permits for a request after all pending
 // revocations and lock delays have ended.
-func (l *lock) lacksPermits(want *LockRequest) bool { return want.Permits+l.kept > want.Of }
+func (l *lock) lacksPermits(want *LockRequest) bool { return want.Permits+l.kept > want.TotalPermits }

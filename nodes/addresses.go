@@ -44,7 +44,7 @@ func (n *Node) probeOriginal(ctx context.Context) error {
 	keeper := n.identity.Load()
 	self, former := n.cfg.Node, keeper.FormerAddress()
 	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
-	if found.GetClusterId() == keeper.ClusterID() && found.GetProcess() != keeper.Process(self) {
+	if found.GetClusterId() == keeper.ClusterID() && found.GetProcessId() != keeper.Process(self) {
 		return keeper.MarkCopy()
 	}
 	return nil
@@ -103,8 +103,8 @@ func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bo
 	done = true
 	for _, m := range moved {
 		found := atNew[m.Node]
-		isOnlyProcess := atOld[m.Node] == nil || atOld[m.Node].GetProcess() == found.GetProcess()
-		verified := isOnlyProcess && found.GetMovedFrom() == m.Address && found.GetProcess() == keeper.Process(m.Node)
+		isOnlyProcess := atOld[m.Node] == nil || atOld[m.Node].GetProcessId() == found.GetProcessId()
+		verified := isOnlyProcess && found.GetOldAddress() == m.Address && found.GetProcessId() == keeper.Process(m.Node)
 		m.Address = requested[m.Node]
 		if !verified || raftwire.CheckAddress(m.Address) != nil || raft.Term() != term {
 			done = false

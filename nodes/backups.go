@@ -17,7 +17,7 @@ func (n *Node) Backup(w io.Writer) (backup.Header, error) {
 	return n.server.Backup(w)
 }
 
-// LastArrival returns the highest Route.Number among the ranges that this cluster owns, or 0 if the
+// LastArrival returns the highest Route.Version among the ranges that this cluster owns, or 0 if the
 // node is not ready. The result is comparable to a fencing token. If a backup's last token is lower,
 // the backup was taken before one of those ranges moved to this cluster.
 func (n *Node) LastArrival() (number uint64) {
@@ -27,7 +27,7 @@ func (n *Node) LastArrival() (number uint64) {
 	}
 	for _, route := range table.Routes {
 		if table.Owns(route) {
-			number = max(number, route.Number)
+			number = max(number, route.Version)
 		}
 	}
 	return number

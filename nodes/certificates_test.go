@@ -25,7 +25,7 @@ func TestRevokeNodeCertificate(t *testing.T) {
 		revoke := func(before time.Time, sure bool) *lockstepv1.NodeFrame {
 			return g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
 				Header: g.header(), Version: version, AllowLockout: sure,
-				Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "node/" + node, Before: before.Unix()}}},
+				Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "node/" + node, IssuedBefore: before.Unix()}}},
 			}}})
 		}
 		sleep(c, 2*time.Second)
@@ -36,7 +36,7 @@ func TestRevokeNodeCertificate(t *testing.T) {
 		for pattern, want := range map[string]string{"node/*": "would lose its quorum", "*": "the credential that you are using"} {
 			f := aclFrame(g, version)
 			f.GetSetAcl().AllowLockout = true
-			f.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: pattern, Before: c.Clocks().Wall().Unix()}}
+			f.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: pattern, IssuedBefore: c.Clocks().Wall().Unix()}}
 			rejected = g.ops.Must(f).GetRejection()
 			require.Contains(t, rejected.GetDetail(), want)
 			require.Equal(t, lockstepv1.Reason_REASON_INVALID, rejected.GetReason(), "no confirmation can help")
@@ -51,7 +51,7 @@ func TestRevokeNodeCertificate(t *testing.T) {
 		for _, name := range c.Names() {
 			if name != node {
 				response := thief.sendHello(thief.dial(name), name, transport.PurposeHeartbeat,
-					&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: thief.claim(name)})
+					&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: thief.claim(name)})
 				assert.Contains(t, response.GetProblem().GetDetail(), "are revoked", name)
 			}
 		}

@@ -50,7 +50,7 @@ func (n *Node) checkMembersSupport(v engine.ClusterVersion) error {
 	ctx, cancel := n.timeout(abilitiesTimeout)
 	defer cancel()
 	for _, node := range namesOf(n.Members(), n.cfg.Node) {
-		var reply *lockstepv1.AbilitiesReply
+		var reply *lockstepv1.CapabilitiesReply
 		if n.responds(node) {
 			reply = n.abilitiesOf(ctx, node)
 		}

@@ -46,11 +46,11 @@ func benchmarkPairs(b *testing.B, sessions int) {
 			path := fmt.Sprintf("/bench/%d", i)
 			for sequence := uint64(1); left.Add(-1) >= 0; sequence += 2 {
 				f := w.caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence, AcknowledgedThrough: sequence - 1},
+					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence, AckedThrough: sequence - 1},
 					Owner:  1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
 				}}})
 				w.caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{
-					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence + 1, AcknowledgedThrough: sequence},
+					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence + 1, AckedThrough: sequence},
 					Owner:  1, Path: path, Token: f.GetGranted().GetGrant().GetToken(),
 				}}})
 			}

@@ -14,7 +14,7 @@ type responder struct {
 }
 
 // View implements peerrpc.Responder.
-func (a responder) View() *lockstepv1.ViewReply {
+func (a responder) View() *lockstepv1.LeaderProbeReply {
 	raft := a.node.raft.Load() // if raft is set, the detector has been set too
 	if raft == nil {
 		return nil
@@ -34,7 +34,7 @@ func (n *Node) detectorOf(raft *raftwire.Raft) *detector.Detector {
 
 // askForView requests another node's view of the leader, for failure detection. It calls reply at most
 // once, passing nil if the node does not respond.
-func (n *Node) askForView(node string, reply func(*lockstepv1.ViewReply)) {
-	view := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
-	n.asker.Ask(node, view, func(r *lockstepv1.PeerReply) { reply(r.GetView()) })
+func (n *Node) askForView(node string, reply func(*lockstepv1.LeaderProbeReply)) {
+	view := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}}
+	n.asker.Ask(node, view, func(r *lockstepv1.PeerReply) { reply(r.GetLeaderProbe()) })
 }

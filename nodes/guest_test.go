@@ -91,7 +91,7 @@ func (g *rawClient) acquireFrame(path string, wait, hold time.Duration) *lockste
 func (g *rawClient) acquire(path string) *lockstepv1.Grant {
 	g.t.Helper()
 	request := g.acquireFrame(path, 0, 0)
-	request.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
+	request.GetAcquire().Header.AckedThrough = g.sequence - 1
 	f := g.ops.Must(request)
 	require.NotNil(g.t, f.GetGranted(), "%v", f)
 	return f.GetGranted().GetGrant()

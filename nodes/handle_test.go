@@ -247,7 +247,7 @@ func TestRepeatedRequestTakesEffectOnce(t *testing.T) {
 		h = admit(t, c, c.Leader(), "someone")
 		require.NotNil(t, h.must(bindSession(session, secret)).GetSessionBound())
 		assert.Equal(t, first.String(), h.must(request).GetGranted().GetGrant().String())
-		assert.EqualValues(t, 1, h.must(listLocks(nil, "/x", "", 0)).GetLockList().GetLocks()[0].GetHolders()[0].GetCount())
+		assert.EqualValues(t, 1, h.must(listLocks(nil, "/x", "", 0)).GetLockList().GetLocks()[0].GetHolders()[0].GetHoldCount())
 	})
 }
 
@@ -293,7 +293,7 @@ func TestHandleEndsWithItsContext(t *testing.T) {
 		}
 		grant := h.must(acquire(session, 1, "/x", 0)).GetGranted().GetGrant()
 		assert.Equal(t, "/x", grant.GetPath(), "a request that was given up before is not executed")
-		assert.EqualValues(t, 1, grant.GetCount())
+		assert.EqualValues(t, 1, grant.GetHoldCount())
 	})
 }
 
@@ -309,12 +309,12 @@ func TestConcurrentHandleDoesNotLeak(t *testing.T) {
 				assert.Equal(t, request.GetAcquire().GetPath(), h.must(request).GetGranted().GetGrant().GetPath())
 				list := h.must(listLocks(nil, request.GetAcquire().GetPath(), "", 0)).GetLockList()
 				assert.Len(t, list.GetLocks(), 1)
-				assert.True(t, list.GetInfo().GetLinearizable())
+				assert.True(t, list.GetReadInfo().GetLinearizable())
 			})
 		}
 		all.Wait()
 		stale := h.must(listLocks(&anyAge, "/", "", 0))
-		assert.Equal(t, node, stale.GetLockList().GetInfo().GetNode())
+		assert.Equal(t, node, stale.GetLockList().GetReadInfo().GetNode())
 		h.Close()
 		sleep(c, time.Second)
 		for _, k := range fairshare.Kinds() {

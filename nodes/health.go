@@ -70,7 +70,7 @@ func (n *Node) membershipWarnings() (all health.Problems) {
 			"update its advertise option, or run `lockstep members set-address`")
 	}
 	table := n.server.Routes()
-	hasOtherClusters := table != nil && table.Confirmed && !table.Removed() && len(table.Clusters.Names()) > 1
+	hasOtherClusters := table != nil && table.Active && !table.Removed() && len(table.Clusters.Names()) > 1
 	if hasOtherClusters && !slices.Equal(table.Self().Addresses, routes.PublishedAddresses(addresses)) {
 		all.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
 			"run `lockstep routes sync` so that clients of the other clusters can reach it")

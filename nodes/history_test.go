@@ -66,7 +66,7 @@ func TestLongHistorySearchesStayWithinTheShare(t *testing.T) {
 		_, victim := governed(t, c)
 		began := c.Clocks().Mono.Now()
 		for _, wait := range slices.Repeat([]time.Duration{-1, 0, 1, time.Hour}, 10) {
-			require.NotNil(t, victim.ops.Must(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim", WaitNs: int64(wait)})).GetHistory())
+			require.NotNil(t, victim.ops.Must(historyFrame(&lockstepv1.ListHistory{Prefix: "/victim", TimeoutNs: int64(wait)})).GetHistory())
 		}
 		assert.Less(t, time.Duration(log.worked.Load())/3, c.Clocks().Mono.Since(began)/15, "the work of each node")
 	})

@@ -140,7 +140,7 @@ var exhaustionCases = map[string]exhaustionCase{
 		func(cfg *nodes.Config) { cfg.Limits.Locks = 32 }, 22, "locks per principal",
 		func(g *rawClient, n int) *lockstepv1.Problem {
 			request := g.acquireFrame(fmt.Sprintf("/mine/%s/%d", g.name, n), 0, 0)
-			request.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
+			request.GetAcquire().Header.AckedThrough = g.sequence - 1
 			f := g.ops.Must(request)
 			if f.GetRejection() == nil {
 				return nil
@@ -210,7 +210,7 @@ func TestAbandonedSearchesAreBounded(t *testing.T) {
 			caller := nodestest.NewCaller(t, g.conn)
 			search := &lockstepv1.ListHistory{Prefix: "/mine"}
 			if i%2 == 0 {
-				search.WaitNs = 1
+				search.TimeoutNs = 1
 			}
 			_, err := caller.Send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: search}})
 			require.NoError(t, err)

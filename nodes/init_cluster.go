@@ -14,7 +14,7 @@ const requiredProbeTimeout = 4 * time.Second
 
 // InitCluster creates a cluster from Config.Members, which must all be reachable and empty. It returns
 // nil once the decision is durable, and the members then finish on their own. Otherwise nothing has
-// changed. A problem with CODE_MEMBERSHIP needs an operator's attention, and any other is temporary.
+// changed. A problem with CODE_MEMBERSHIP_REJECTED needs an operator's attention, and any other is temporary.
 func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	if !n.isRunning() {
 		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: n.cfg.Node + " is starting or stopping"}
@@ -25,8 +25,8 @@ func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	others := maps.Clone(n.cfg.Members)
 	delete(others, n.cfg.Node)
 	problem := n.identity.Load().InitCluster(n.peers.IntroductionsWithin(ctx, others, requiredProbeTimeout))
-	if problem.GetCode() == lockstepv1.Code_CODE_NO_MEMBER { // clients would retry this code
-		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP
+	if problem.GetCode() == lockstepv1.Code_CODE_NOT_JOINED { // clients would retry this code
+		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP_REJECTED
 	}
 	return problem
 }

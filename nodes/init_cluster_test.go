@@ -24,7 +24,7 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 				}
 				require.Nil(t, c.Node("n1").InitCluster(t.Context()))
 				c.Leader()
-				assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP, c.Node("n1").InitCluster(t.Context()).GetCode())
+				assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP_REJECTED, c.Node("n1").InitCluster(t.Context()).GetCode())
 				for _, name := range c.Names() {
 					c.Crash(name)
 					c.Exchange(name, nil)

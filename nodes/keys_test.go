@@ -34,7 +34,7 @@ func putKey(path, value string) *lockstepv1.KeyChange {
 }
 
 func deleteKey(path string, token uint64) *lockstepv1.KeyChange {
-	return &lockstepv1.KeyChange{Path: path, Action: lockstepv1.KeyAction_KEY_ACTION_DELETE, Token: token}
+	return &lockstepv1.KeyChange{Path: path, Action: lockstepv1.KeyAction_KEY_ACTION_DELETE, ExpectedToken: token}
 }
 
 // change sends a request, asserts that it succeeds, and returns the resulting state of the first key.
@@ -64,7 +64,7 @@ func TestKeyRequestsRequireQuorum(t *testing.T) {
 		c.Isolate(old)
 		var all sync.WaitGroup
 		for i, k := range []*lockstepv1.KeyChange{
-			{Path: "/k"}, {Path: "/k", Token: token}, putKey("/k", ""), deleteKey("/l", token), putKey("/m", ""), putKey("/m", ""),
+			{Path: "/k"}, {Path: "/k", ExpectedToken: token}, putKey("/k", ""), deleteKey("/l", token), putKey("/m", ""), putKey("/m", ""),
 		} {
 			h := admit(t, c, old, "p")
 			all.Go(func() {

@@ -71,7 +71,7 @@ func TestUnreadResponsesAreDropped(t *testing.T) {
 		g := newRawClient(t, c, "g", leader)
 		for i := range 200 {
 			header := g.header()
-			header.AcknowledgedThrough = header.GetSequence() - 1
+			header.AckedThrough = header.GetSequence() - 1
 			require.NotNil(t, g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
 				Header: header, Path: fmt.Sprintf("/%d", i), Data: make([]byte, engine.MaxValueBytes),
 			}}}).GetValueSet())

@@ -291,12 +291,12 @@ func (n *Node) responds(node string) bool { return n.responsive(node)[node] }
 // responsive checks the liveness of several nodes in parallel. An open connection is not enough,
 // because it can outlive the remote process by several seconds.
 func (n *Node) responsive(nodes ...string) map[string]bool {
-	return n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{}}})
+	return n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{}}})
 }
 
 // healthyNodes is like responsive, but excludes nodes that cannot serve requests or persist data.
 func (n *Node) healthyNodes(nodes ...string) map[string]bool {
-	ok := n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}})
+	ok := n.poll(nodes, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}})
 	ok[n.cfg.Node] = !n.failing()
 	return ok
 }
@@ -318,7 +318,7 @@ func (n *Node) poll(nodes []string, request *lockstepv1.PeerRequest) map[string]
 		}
 		asked++
 		n.asker.Ask(node, proto.CloneOf(request), func(reply *lockstepv1.PeerReply) {
-			responses <- response{node, reply != nil && !reply.GetAbilities().GetFailing()}
+			responses <- response{node, reply != nil && !reply.GetCapabilities().GetHasLocalFailure()}
 		})
 	}
 	if asked == 0 {
@@ -347,8 +347,8 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	}
 	for _, m := range n.Members() {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
-			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, Disk: m.Disk, Replaces: m.Replaces,
-			Leading: m.Node == n.cfg.Node, Connected: runs[m.Node],
+			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, DiskId: m.Disk, Replaces: m.Replaces,
+			Leader: m.Node == n.cfg.Node, Connected: runs[m.Node],
 		})
 	}
 	return list
@@ -378,16 +378,16 @@ func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) (ch
 	case lockstepv1.ChangeMember_CHANGE_DEMOTE:
 		return n.demote(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_REPLACE:
-		if c.GetOld() != "" {
-			return n.replaceBy(ctx, c.GetOld(), c.GetNode(), c.GetAddress())
+		if c.GetReplacedNode() != "" {
+			return n.replaceBy(ctx, c.GetReplacedNode(), c.GetNode(), c.GetAddress())
 		}
-		return n.replaceDisk(ctx, c.GetNode(), c.GetDisk())
+		return n.replaceDisk(ctx, c.GetNode(), c.GetExpectedDiskId())
 	case lockstepv1.ChangeMember_CHANGE_SET_ADDRESS:
 		return n.setAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
 		return n.remove(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:
-		return n.handOverInTerm(ctx, c.GetFromLeader(), c.GetNode(), c.GetVersion().GetTerm())
+		return n.handOverInTerm(ctx, c.GetExpectedLeader(), c.GetNode(), c.GetVersion().GetTerm())
 	case lockstepv1.ChangeMember_CHANGE_UNSPECIFIED:
 	}
 	return false, fmt.Errorf("nodes: unsupported membership change %s; the client may be newer than the server", c.GetChange())

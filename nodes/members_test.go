@@ -46,9 +46,9 @@ func TestNodeIsAdded(t *testing.T) {
 		c.Restart("n4")
 		c.Await("n4 says what to do", func() bool {
 			status := c.Node("n4").Status()
-			return status.GetClusterId() == "" && status.GetWaits() != ""
+			return status.GetClusterId() == "" && status.GetJoinWaitReason() != ""
 		})
-		assert.Contains(t, c.Node("n4").Status().GetWaits(), "lockstep members add n4")
+		assert.Contains(t, c.Node("n4").Status().GetJoinWaitReason(), "lockstep members add n4")
 
 		network, _ := c.Client("operator")
 		caller := nodestest.NewCaller(t, c.Connect(network, c.Followers()[0]))
@@ -61,13 +61,13 @@ func TestNodeIsAdded(t *testing.T) {
 		awaitVote(c, "n4")
 		status := c.Node("n4").Status()
 		assert.Equal(t, c.Node("n1").Status().GetClusterId(), status.GetClusterId())
-		assert.Empty(t, status.GetWaits())
+		assert.Empty(t, status.GetJoinWaitReason())
 
 		list := caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}})
 		leading := 0
 		for _, m := range list.GetMemberList().GetMembers() {
-			assert.True(t, m.GetConnected() && m.GetDisk() != "" && !m.GetJoining(), m)
-			if m.GetLeading() {
+			assert.True(t, m.GetConnected() && m.GetDiskId() != "" && !m.GetJoining(), m)
+			if m.GetLeader() {
 				leading++
 				assert.Equal(t, c.Leader(), m.GetMember().GetNode())
 			}
@@ -92,7 +92,7 @@ func TestAddInvalidMembers(t *testing.T) {
 			"shell syntax":         {"n4;id", "n4:1", "invalid node name"},
 		} {
 			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, rejected.node, rejected.address)).GetProblem()
-			assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP, problem.GetCode(), name)
+			assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP_REJECTED, problem.GetCode(), name)
 			assert.Contains(t, problem.GetDetail(), rejected.why, name)
 		}
 		assert.Contains(t, caller.Must(changeMember(99, "n4", "n4:1")).GetProblem().GetDetail(), "newer than the server")
@@ -122,8 +122,8 @@ func TestLostDiskIsReplaced(t *testing.T) {
 		c.Crash(lost)
 		c.Exchange(lost, old)
 		c.Restart(lost)
-		c.Await("the old disk is rejected", func() bool { return c.Node(lost).Status().GetWaits() != "" })
-		assert.Contains(t, c.Node(lost).Status().GetWaits(), "is using a disk that has been replaced")
+		c.Await("the old disk is rejected", func() bool { return c.Node(lost).Status().GetJoinWaitReason() != "" })
+		assert.Contains(t, c.Node(lost).Status().GetJoinWaitReason(), "is using a disk that has been replaced")
 	})
 }
 
@@ -238,7 +238,7 @@ func TestReplaceMember(t *testing.T) {
 				}
 				caller := operatorOf(t, c)
 				replace := changeMember(lockstepv1.ChangeMember_CHANGE_REPLACE, "n4", "n4:1")
-				replace.GetChangeMember().Old = old
+				replace.GetChangeMember().ReplacedNode = old
 				for range 2 { // must be idempotent
 					require.Nil(t, caller.Must(replace).GetProblem())
 				}

@@ -25,14 +25,14 @@ func (n *Node) preferred(principal string) bool {
 	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.Operators, "*")) && n.Operator(principal)
 }
 
-// abilitiesTimeout is the time limit for an AbilitiesRequest.
+// abilitiesTimeout is the time limit for an CapabilitiesRequest.
 const abilitiesTimeout = time.Second
 
 // abilitiesOf fetches a member's capabilities. It returns nil on timeout.
-func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.AbilitiesReply {
-	responded := make(chan *lockstepv1.AbilitiesReply, 1)
-	n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}},
-		func(reply *lockstepv1.PeerReply) { responded <- reply.GetAbilities() })
+func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.CapabilitiesReply {
+	responded := make(chan *lockstepv1.CapabilitiesReply, 1)
+	n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
+		func(reply *lockstepv1.PeerReply) { responded <- reply.GetCapabilities() })
 	timer := n.deps.Clocks.Mono.NewTimer(abilitiesTimeout)
 	defer timer.Stop()
 	select {
@@ -46,10 +46,10 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Abiliti
 }
 
 // Abilities implements peerrpc.Responder.
-func (a responder) Abilities() *lockstepv1.AbilitiesReply {
-	return &lockstepv1.AbilitiesReply{
+func (a responder) Abilities() *lockstepv1.CapabilitiesReply {
+	return &lockstepv1.CapabilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
-		Failing: a.node.failing(),
+		HasLocalFailure: a.node.failing(),
 	}
 }
 

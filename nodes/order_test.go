@@ -18,7 +18,7 @@ func TestStateIncludesMissedEvents(t *testing.T) {
 		g.acquire("/acknowledged")
 		held := g.acquire("/a")
 		cancelled := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{
-			Cancel: &lockstepv1.Cancel{Header: g.header(), Target: 4},
+			Cancel: &lockstepv1.Cancel{Header: g.header(), TargetSequence: 4},
 		}})
 		assert.Equal(t, [2]uint64{g.session, 3}, [2]uint64{cancelled.GetSession(), cancelled.GetSequence()})
 
@@ -44,12 +44,12 @@ func TestStateKeepsWaitResultsUntilSeen(t *testing.T) {
 		sleep(c, time.Second)
 		g.move(c.Leader())
 		state := g.state().GetSessionState()
-		require.Len(t, state.GetEnded(), 1)
-		assert.EqualValues(t, 1, state.GetEnded()[0].GetSequence())
+		require.Len(t, state.GetWaitOutcomes(), 1)
+		assert.EqualValues(t, 1, state.GetWaitOutcomes()[0].GetSequence())
 
 		next := g.acquireFrame("/b", 0, 0)
-		next.GetAcquire().Header.SeenThrough = state.GetPosition()
+		next.GetAcquire().Header.EventsSeenThrough = state.GetPosition()
 		require.NotNil(t, g.ops.Must(next).GetGranted())
-		assert.Empty(t, g.state().GetSessionState().GetEnded())
+		assert.Empty(t, g.state().GetSessionState().GetWaitOutcomes())
 	})
 }

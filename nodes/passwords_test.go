@@ -93,9 +93,9 @@ func TestPasswordRevocationClosesCallers(t *testing.T) {
 		ends("revoked", &lockstepv1.Password{Revoke: true})
 		ends("expired at", &lockstepv1.Password{Expires: c.Clocks().Wall().Unix() + 2})
 		ends("is not allowed from", &lockstepv1.Password{Networks: []string{"10.0.1.0/24"}})
-		require.NotNil(t, changePassword(ops, nil, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1000},
+		require.NotNil(t, changePassword(ops, nil, &lockstepv1.RevokedCertificate{Principal: "ann", IssuedBefore: 1000},
 			&lockstepv1.RevokedCertificate{Principal: "ann", Serial: "ab"}).GetDone(), "these are about other credentials")
-		ends("revoked", &lockstepv1.Password{}, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1001})
+		ends("revoked", &lockstepv1.Password{}, &lockstepv1.RevokedCertificate{Principal: "ann", IssuedBefore: 1001})
 	})
 }
 
@@ -185,7 +185,7 @@ func TestNodesReportCredentialsAndConfirmRevocations(t *testing.T) {
 		text, id := issueToAnn(t, ops)
 		logIn(t, c.Node(followers[0]), text)
 		request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{
-			GetAcl: &lockstepv1.GetACL{Find: &lockstepv1.RevokedCertificate{Principal: "A*"}},
+			GetAcl: &lockstepv1.GetACL{FindCredentials: &lockstepv1.RevokedCertificate{Principal: "A*"}},
 		}}
 		report := func(node string) *lockstepv1.NodeCredentials {
 			all := ops.ops.Must(request).GetAcl().GetNodes()

@@ -63,7 +63,7 @@ var attacks = map[protoreflect.Name]attack{
 		}}
 	}, rejectedWith(lockstepv1.Reason_REASON_NOT_HOLDER)},
 	"cancel": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.theirs(), Target: 1}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.theirs(), TargetSequence: 1}}}
 	}, notBound},
 	"get_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victim}}}
@@ -139,12 +139,12 @@ var attacks = map[protoreflect.Name]attack{
 	}, forbidden},
 	"revoke": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{
-			Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Now: true},
+			Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Immediate: true},
 		}}
 	}, forbidden},
-	"revocation_seen": {func(a *attacker) *lockstepv1.ClientFrame {
+	"ack_revocation": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_RevocationSeen{RevocationSeen: &lockstepv1.RevocationSeen{Header: a.theirs(), Number: 1}},
+			Body: &lockstepv1.ClientFrame_AckRevocation{AckRevocation: &lockstepv1.AckRevocation{Header: a.theirs(), RevocationNumber: 1}},
 		}
 	}, notBound},
 	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -157,7 +157,7 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
 		return len(f.GetMemberList().GetMembers()) == 3 &&
-			!slices.ContainsFunc(f.GetMemberList().GetMembers(), func(m *lockstepv1.MemberInfo) bool { return m.GetDisk() != "hidden" })
+			!slices.ContainsFunc(f.GetMemberList().GetMembers(), func(m *lockstepv1.MemberInfo) bool { return m.GetDiskId() != "hidden" })
 	}},
 	"change_member": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{
@@ -174,7 +174,7 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{}}}
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetRoutes() != nil && f.GetRoutes().GetTable() == nil }},
 	"get_range": {func(*attacker) *lockstepv1.ClientFrame {
-		m := &lockstepv1.GetRange{Range: &lockstepv1.Range{Prefix: "/victim"}, List: true}
+		m := &lockstepv1.GetRange{Range: &lockstepv1.Range{Prefix: "/victim"}, ListRecords: true}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: m}}
 	}, forbidden},
 	"init_routes": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -190,8 +190,10 @@ var attacks = map[protoreflect.Name]attack{
 	"set_routes": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.header()}}}
 	}, forbidden},
-	"spread": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: a.header()}}}
+	"spread_namespace": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: a.header()}},
+		}
 	}, forbidden},
 	"drain": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: a.header()}}}
@@ -261,9 +263,9 @@ var attacks = map[protoreflect.Name]attack{
 	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
 		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},
-	"list_leftovers": {func(a *attacker) *lockstepv1.ClientFrame {
-		list := &lockstepv1.ListLeftovers{Prefix: "/victim"}
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: list}}
+	"list_orphans": {func(a *attacker) *lockstepv1.ClientFrame {
+		list := &lockstepv1.ListOrphans{Prefix: "/victim"}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListOrphans{ListOrphans: list}}
 	}, forbidden},
 }
 

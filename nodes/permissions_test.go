@@ -164,7 +164,7 @@ func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
 		assert.Contains(t, survivor().GetProblem(), "running, but not connected to n1: n1 has restarted")
 
 		c.Restart("n2")
-		c.Await("n1 has heard a majority", func() bool { return c.Node("n1").Status().GetWaits() == "" })
+		c.Await("n1 has heard a majority", func() bool { return c.Node("n1").Status().GetJoinWaitReason() == "" })
 		c.Crash("n2") // crash before an election, so that n1 never loads the ACL
 		c.Await("n5 responds to n1", func() bool { return survivor().GetStatus() != nil })
 		assert.Zero(t, survivor().GetStatus().GetSessions())
@@ -252,7 +252,9 @@ func TestConfiguredOperators(t *testing.T) {
 		grant := ann.acquire("/x")
 		revoke := func(g *rawClient) *lockstepv1.NodeFrame {
 			return g.ops.Must(&lockstepv1.ClientFrame{
-				Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: g.header(), Path: "/x", Token: grant.GetToken(), Now: true}},
+				Body: &lockstepv1.ClientFrame_Revoke{
+					Revoke: &lockstepv1.Revoke{Header: g.header(), Path: "/x", Token: grant.GetToken(), Immediate: true},
+				},
 			})
 		}
 		assert.True(t, forbidden(revoke(bob)))

@@ -102,7 +102,7 @@ func TestLongSearchesCostMore(t *testing.T) {
 		g := newRawClient(t, c, "busy", c.Leader())
 		ask := func(owner, lock int) *lockstepv1.NodeFrame {
 			request := g.acquireFrame(fmt.Sprint("/chain/", lock), -1, 0)
-			request.GetAcquire().Owner, request.GetAcquire().Header.AcknowledgedThrough = uint64(owner), g.sequence-1
+			request.GetAcquire().Owner, request.GetAcquire().Header.AckedThrough = uint64(owner), g.sequence-1
 			return g.ops.Must(request)
 		}
 		const length = 200
@@ -123,7 +123,7 @@ func TestLongSearchesCostMore(t *testing.T) {
 func padded(n int) *lockstepv1.ClientFrame {
 	open := &lockstepv1.OpenSession{Secret: make([]byte, 32)}
 	for range n / 2 {
-		open.Outers = append(open.Outers, new(lockstepv1.OpenSession_Outer))
+		open.EnclosingOwners = append(open.EnclosingOwners, new(lockstepv1.OpenSession_EnclosingOwner))
 	}
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}
 }
@@ -281,7 +281,7 @@ func TestRevokedCertificatesAreCutOffEverywhere(t *testing.T) {
 			nodestest.NewCaller(t, conns[len(conns)-1]).Must(listLocks(nil, "/", "", 0))
 		}
 		f := ops.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-			Header: ops.header(), Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "thief", Before: 1}}},
+			Header: ops.header(), Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "thief", IssuedBefore: 1}}},
 		}}})
 		require.NotNil(t, f.GetDone(), "%v", f)
 		began := c.Clocks().Mono.Now()

@@ -54,7 +54,7 @@ func benchmarkCalls(b *testing.B, frame func(h *lockstepv1.RequestHeader, n int6
 			var sequence uint64
 			for n := calls.Add(1); n <= int64(b.N); n = calls.Add(1) {
 				sequence++
-				f := caller.Must(frame(&lockstepv1.RequestHeader{Session: session, Sequence: sequence, AcknowledgedThrough: sequence - 1}, n))
+				f := caller.Must(frame(&lockstepv1.RequestHeader{Session: session, Sequence: sequence, AckedThrough: sequence - 1}, n))
 				if f.GetGranted() == nil && !f.GetRateDecision().GetAllowed() {
 					b.Error(f)
 					return

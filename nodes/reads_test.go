@@ -17,9 +17,9 @@ import (
 )
 
 func listLocks(stale *int64, prefix, after string, limit uint32) *lockstepv1.ClientFrame {
-	list := &lockstepv1.ListLocks{Prefix: prefix, After: after, Limit: limit}
+	list := &lockstepv1.ListLocks{Prefix: prefix, AfterPath: after, Limit: limit}
 	if stale != nil {
-		list.Consistency = &lockstepv1.Consistency{StaleNs: stale}
+		list.Consistency = &lockstepv1.Consistency{MaxStalenessNs: stale}
 	}
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: list}}
 }
@@ -40,10 +40,10 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 
 		fresh := reader.Must(listLocks(within(time.Second), "/", "", 0)).GetLockList()
 		require.NotNil(t, fresh)
-		assert.Equal(t, follower, fresh.GetInfo().GetNode())
-		assert.False(t, fresh.GetInfo().GetLinearizable())
+		assert.Equal(t, follower, fresh.GetReadInfo().GetNode())
+		assert.False(t, fresh.GetReadInfo().GetLinearizable())
 		assert.Len(t, fresh.GetLocks(), 1, "the follower waited until its state was as fresh as the call")
-		assert.LessOrEqual(t, fresh.GetInfo().GetAgeNs(), int64(time.Second))
+		assert.LessOrEqual(t, fresh.GetReadInfo().GetStalenessNs(), int64(time.Second))
 
 		c.Isolate(follower)
 		g.acquire("/b")
@@ -56,7 +56,7 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 		old := reader.Must(listLocks(within(-1), "/", "", 0)).GetLockList()
 		require.NotNil(t, old)
 		assert.Len(t, old.GetLocks(), 1)
-		assert.GreaterOrEqual(t, old.GetInfo().GetAgeNs(), int64(10*time.Second), "how old it may be is shown")
+		assert.GreaterOrEqual(t, old.GetReadInfo().GetStalenessNs(), int64(10*time.Second), "how old it may be is shown")
 
 		c.Net().HealAll()
 		c.Await("a fresh response with both locks", func() bool {
@@ -131,7 +131,7 @@ func TestLinearizableListPagination(t *testing.T) {
 			for after, more := "", true; more; {
 				list := reader.Must(listLocks(nil, "/t", after, 3)).GetLockList()
 				require.NotNil(t, list)
-				assert.True(t, list.GetInfo().GetLinearizable())
+				assert.True(t, list.GetReadInfo().GetLinearizable())
 				for _, l := range list.GetLocks() {
 					paths = append(paths, l.GetPath())
 					after = l.GetPath()
@@ -160,7 +160,7 @@ func TestListingTimeAdvancesWhileIdle(t *testing.T) {
 		list := g.ops.Must(listLocks(nil, "/a", "", 0)).GetLockList()
 		require.Len(t, list.GetLocks(), 1)
 		lock := list.GetLocks()[0]
-		assert.GreaterOrEqual(t, lock.GetNowNs()-lock.GetHolders()[0].GetSinceNs(), uint64(10*time.Second))
+		assert.GreaterOrEqual(t, lock.GetNowNs()-lock.GetHolders()[0].GetGrantedAtNs(), uint64(10*time.Second))
 	})
 }
 
@@ -202,7 +202,7 @@ func TestWatchResumesAfterNodeRestart(t *testing.T) {
 		acquired := 0
 		for round := range 4 {
 			c.Await("the follower serves", func() bool { return c.Node(follower).Healthy() == nil })
-			w := newWatcher(t, c.Connect(network, follower), &lockstepv1.StartWatch{Watch: 1, Prefix: "/w", After: after})
+			w := newWatcher(t, c.Connect(network, follower), &lockstepv1.StartWatch{Watch: 1, Prefix: "/w", AfterPosition: after})
 			for range 5 {
 				acquired++
 				grant := g.acquire(fmt.Sprintf("/w/%d", acquired))
@@ -219,7 +219,7 @@ func TestWatchResumesAfterNodeRestart(t *testing.T) {
 					}
 				}
 				if f.GetEvents() != nil {
-					after = f.GetEvents().GetThrough()
+					after = f.GetEvents().GetThroughPosition()
 				}
 			}
 			c.Crash(follower)

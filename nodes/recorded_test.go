@@ -58,8 +58,8 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 				step.before()
 			}
 			request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
-				Change: step.change, Old: step.old, FromLeader: step.from, Node: step.node, Address: step.at,
-				Client: "alice@laptop[7] members", Host: "laptop",
+				Change: step.change, ReplacedNode: step.old, ExpectedLeader: step.from, Node: step.node, Address: step.at,
+				ClientLabel: "alice@laptop[7] members", Host: "laptop",
 			}}}
 			first := c.Connect(network, c.Leader())
 			caller := nodestest.NewCaller(t, first)
@@ -164,13 +164,13 @@ func TestHistoryGapsHidePrincipals(t *testing.T) {
 			response := g.ops.Must(&lockstepv1.ClientFrame{
 				Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
 			})
-			require.Len(t, response.GetHistory().GetMissing(), 1, response)
-			return response.GetHistory().GetMissing()[0]
+			require.Len(t, response.GetHistory().GetGaps(), 1, response)
+			return response.GetHistory().GetGaps()[0]
 		}
 		assert.Equal(t, "secret", ask(ops).GetPrincipal())
 		hidden := ask(newRawClient(t, c, "reader", c.Leader()))
-		assert.Equal(t, "use", hidden.GetOf(), "something may be missing")
+		assert.Equal(t, "use", hidden.GetAction(), "something may be missing")
 		assert.Empty(t, hidden.GetPrincipal())
-		assert.Zero(t, hidden.GetLost())
+		assert.Zero(t, hidden.GetLostRecords())
 	})
 }

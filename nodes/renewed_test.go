@@ -131,7 +131,7 @@ func TestAtMostOneOfSeveralRestoredNodesServes(t *testing.T) {
 						continue
 					}
 					if c.Node(node).Ready() != nil {
-						assert.Contains(t, c.Node(node).Status().GetWaits(), "remove its data directory", node)
+						assert.Contains(t, c.Node(node).Status().GetJoinWaitReason(), "remove its data directory", node)
 					}
 				}
 				assert.Len(t, serving, 3-len(restored))

@@ -27,7 +27,7 @@ func TestRetryOnANewLeaderChangesNothing(t *testing.T) {
 		again := g.ops.Must(first).GetGranted()
 		require.NotNil(t, again)
 		assert.Equal(t, grant.GetGrant().GetToken(), again.GetGrant().GetToken())
-		assert.EqualValues(t, 1, again.GetGrant().GetCount(), "executed once")
+		assert.EqualValues(t, 1, again.GetGrant().GetHoldCount(), "executed once")
 		c.Restart(leader)
 		for _, name := range c.Names() {
 			c.Await(name+" catches up", func() bool { return c.Node(name).Stats().Counts.Grants == 1 })
@@ -53,11 +53,11 @@ func TestEveryRequestTakesEffectOnceOverLeaderChanges(t *testing.T) {
 		acquired := 0
 		for running := true; running; acquired++ {
 			f := g.acquireFrame("/a", 0, 0)
-			f.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
+			f.GetAcquire().Header.AckedThrough = g.sequence - 1
 			for {
 				response, err := g.ops.Call(f)
 				if err == nil && response.GetGranted() != nil {
-					require.EqualValues(t, acquired+1, response.GetGranted().GetGrant().GetCount())
+					require.EqualValues(t, acquired+1, response.GetGranted().GetGrant().GetHoldCount())
 					break
 				}
 				if err == nil {
@@ -77,7 +77,7 @@ func TestEveryRequestTakesEffectOnceOverLeaderChanges(t *testing.T) {
 		g.move(c.Leader())
 		state := g.state().GetSessionState()
 		require.Len(t, state.GetGrants(), 1)
-		assert.EqualValues(t, acquired, state.GetGrants()[0].GetGrant().GetCount())
+		assert.EqualValues(t, acquired, state.GetGrants()[0].GetGrant().GetHoldCount())
 	})
 }
 
@@ -111,8 +111,8 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		blockers := holder.acquire("/b")
 
 		several := g.acquireFrame("/a", -1, 0)
-		several.GetAcquire().And = []*lockstepv1.LockRequest{
-			{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}, {Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, Of: 5},
+		several.GetAcquire().AdditionalLocks = []*lockstepv1.LockRequest{
+			{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}, {Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, TotalPermits: 5},
 		}
 		require.NotNil(t, g.ops.Must(several).GetQueued())
 		waiters := g.ops.Must(&lockstepv1.ClientFrame{
@@ -120,19 +120,19 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		}).GetWaiterList().GetWaiters()
 		require.Len(t, waiters, 3, "listed at each lock")
 		assert.Equal(t, "/a", waiters[0].GetPath())
-		require.Len(t, waiters[0].GetAnd(), 2)
-		assert.True(t, proto.Equal(several.GetAcquire().GetAnd()[1], waiters[0].GetAnd()[1]))
+		require.Len(t, waiters[0].GetAdditionalLocks(), 2)
+		assert.True(t, proto.Equal(several.GetAcquire().GetAdditionalLocks()[1], waiters[0].GetAdditionalLocks()[1]))
 
 		holder.release(blockers)
 		first := g.granted("/a")
 		cancel := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{
-			Header: g.header(), Target: several.GetAcquire().GetHeader().GetSequence(),
+			Header: g.header(), TargetSequence: several.GetAcquire().GetHeader().GetSequence(),
 		}}}
 		late := g.ops.Must(cancel).GetCancelled()
 		require.Equal(t, lockstepv1.Cancelled_OUTCOME_GRANTED, late.GetOutcome())
-		require.Len(t, late.GetAnd(), 2, "whoever gives them up must know of all")
+		require.Len(t, late.GetAdditionalGrants(), 2, "whoever gives them up must know of all")
 		for i, path := range []string{"/a", "/b", "/c"} {
-			grant := append([]*lockstepv1.Grant{late.GetGrant()}, late.GetAnd()...)[i]
+			grant := append([]*lockstepv1.Grant{late.GetGrant()}, late.GetAdditionalGrants()...)[i]
 			assert.Equal(t, path, grant.GetPath())
 			assert.Equal(t, first.GetToken()+uint64(i), grant.GetToken())
 			g.release(grant)
@@ -141,9 +141,9 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		g.ops.Pushed()
 		several.GetAcquire().Header = g.header()
 		at := g.ops.Must(several).GetGranted()
-		require.Len(t, at.GetAnd(), 2)
-		assert.Equal(t, at.GetGrant().GetToken()+2, at.GetAnd()[1].GetToken())
-		assert.EqualValues(t, 2, at.GetAnd()[1].GetPermits())
+		require.Len(t, at.GetAdditionalGrants(), 2)
+		assert.Equal(t, at.GetGrant().GetToken()+2, at.GetAdditionalGrants()[1].GetToken())
+		assert.EqualValues(t, 2, at.GetAdditionalGrants()[1].GetPermits())
 	})
 }
 
@@ -287,10 +287,10 @@ func TestMalformedRequestsReturnErrors(t *testing.T) {
 			"negative hold":    func(a *lockstepv1.Acquire) { a.HoldNs = -5 },
 			"absurd hold":      func(a *lockstepv1.Acquire) { a.HoldNs = 1 << 62 },
 			"negative wait":    func(a *lockstepv1.Acquire) { a.WaitNs = -2 },
-			"absurd delay":     func(a *lockstepv1.Acquire) { a.DelayNs = 1 << 62 },
+			"absurd delay":     func(a *lockstepv1.Acquire) { a.LockDelayNs = 1 << 62 },
 			"no owner":         func(a *lockstepv1.Acquire) { a.Owner = 0 },
 			"no sequence":      func(a *lockstepv1.Acquire) { a.Header.Sequence = 0 },
-			"acked the future": func(a *lockstepv1.Acquire) { a.Header.AcknowledgedThrough = 1 << 60 },
+			"acked the future": func(a *lockstepv1.Acquire) { a.Header.AckedThrough = 1 << 60 },
 		} {
 			f := g.acquireFrame("/a", 0, 0)
 			change(f.GetAcquire())
@@ -355,7 +355,7 @@ func TestOverloadAndRecovery(t *testing.T) {
 			}
 		}
 		assert.Positive(t, rejected)
-		assert.EqualValues(t, 30, g.state().GetSessionState().GetGrants()[0].GetGrant().GetCount())
+		assert.EqualValues(t, 30, g.state().GetSessionState().GetGrants()[0].GetGrant().GetHoldCount())
 	})
 }
 
@@ -372,7 +372,7 @@ func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
 			var open []<-chan *lockstepv1.NodeFrame
 			for range 5 {
 				f := g.acquireFrame("/a", 0, 0)
-				f.GetAcquire().Header.AcknowledgedThrough = g.sequence - 1
+				f.GetAcquire().Header.AckedThrough = g.sequence - 1
 				response, err := g.ops.Send(f)
 				require.NoError(t, err)
 				open = append(open, response)

@@ -18,7 +18,7 @@ import (
 func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 	for name, revoked := range map[string]*lockstepv1.RevokedCertificate{
 		"by serial": {Serial: "ab"},
-		"by age":    {Principal: "ann", Before: 2000},
+		"by age":    {Principal: "ann", IssuedBefore: 2000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
@@ -71,7 +71,7 @@ func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
 			c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
 		}
 		revocation := aclFrame(ops, 1, allow("ops", "/", authz.Admin), allow("stranger", "/mine", authz.Acquire))
-		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: "stranger", Before: 2000}}
+		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: "stranger", IssuedBefore: 2000}}
 
 		var requests sync.WaitGroup
 		requests.Go(func() { other.open() }) // keeps an entry in flight

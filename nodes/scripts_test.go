@@ -28,9 +28,9 @@ func TestScriptsAreSharedByNodesAndNotByPrincipals(t *testing.T) {
 			other.must(scriptFrame(&lockstepv1.ShareScript{Text: large}))
 		}
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, other.code(scriptFrame(&lockstepv1.ShareScript{Text: append(large, 0)})))
-		other.must(scriptFrame(&lockstepv1.ShareScript{Forget: true}))
+		other.must(scriptFrame(&lockstepv1.ShareScript{Flush: true}))
 		assert.Equal(t, "return 1", get(own))
-		own.must(scriptFrame(&lockstepv1.ShareScript{Forget: true}))
+		own.must(scriptFrame(&lockstepv1.ShareScript{Flush: true}))
 		assert.Empty(t, get(own))
 	})
 }

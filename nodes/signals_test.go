@@ -47,7 +47,7 @@ func TestLagCountsEntriesThatHaveNotArrived(t *testing.T) {
 			holder.acquire(fmt.Sprint("/jobs/", i))
 		}
 		assert.EqualValues(t, 100, c.Node(slow).Lag().Entries)
-		assert.EqualValues(t, 100, c.Node(slow).Status().GetLag())
+		assert.EqualValues(t, 100, c.Node(slow).Status().GetLagEntries())
 		assert.Zero(t, c.Node(c.Leader()).Lag().Entries)
 		close(stuck)
 		c.Await("the follower catches up", func() bool { return c.Node(slow).Lag().Entries == 0 })
@@ -59,11 +59,11 @@ func TestPartitionedNodeLagGrows(t *testing.T) {
 		c.Clocks().Mono.Sleep(time.Minute)
 		name := c.Followers()[0]
 		assert.Less(t, c.Node(name).Lag().Time, time.Second, "an idle node is not behind")
-		assert.Zero(t, c.Node(name).Status().GetLagNs())
+		assert.Zero(t, c.Node(name).Status().GetLagTimeNs())
 		c.Isolate(name)
 		c.Clocks().Mono.Sleep(time.Minute)
 		assert.InDelta(t, time.Minute, c.Node(name).Lag().Time, float64(time.Second))
-		assert.InDelta(t, time.Minute, c.Node(name).Status().GetLagNs(), float64(time.Second))
+		assert.InDelta(t, time.Minute, c.Node(name).Status().GetLagTimeNs(), float64(time.Second))
 	})
 }
 
@@ -96,7 +96,7 @@ func TestOnlyOperatorsGetReports(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		governed(t, c)
 		ask := func(principal string) *lockstepv1.BackupFrame {
-			return firstFrame(t, c, principal, "n1", &lockstepv1.BackupRequest{Report: true})
+			return firstFrame(t, c, principal, "n1", &lockstepv1.BackupRequest{BugReport: true})
 		}
 		check := func() {
 			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, ask("stranger").GetProblem().GetCode())

@@ -58,7 +58,7 @@ func (n *Node) resignIfOutpaced(raft *raftwire.Raft, took time.Duration, minInde
 		if v.Node == n.cfg.Node {
 			continue
 		}
-		n.askForView(v.Node, func(view *lockstepv1.ViewReply) {
+		n.askForView(v.Node, func(view *lockstepv1.LeaderProbeReply) {
 			if view.GetTerm() != term || view.GetLastIndex() < minIndex || quickerBy*time.Duration(view.GetSlowWriteNs()) > took {
 				return
 			}

@@ -44,7 +44,7 @@ func (n *Node) probeOldCluster(ctx context.Context) {
 		return
 	}
 	for node, intro := range n.peers.IntroductionsAt(ctx, addresses) {
-		if intro.GetClusterId() != keeper.ClusterID() && !intro.GetUnsettled() {
+		if intro.GetClusterId() != keeper.ClusterID() && !intro.GetQuorumUncertain() {
 			n.splitBrain.Rival(node, intro)
 		}
 	}
@@ -59,10 +59,10 @@ func (n *Node) digests() *lockstepv1.Digests {
 }
 
 func (n *Node) compareWith(node string) {
-	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}}
+	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}}
 	n.asker.Ask(node, request, func(reply *lockstepv1.PeerReply) {
 		if reply != nil {
-			n.splitBrain.Responded(node, reply.GetAbilities().GetDigests())
+			n.splitBrain.Responded(node, reply.GetCapabilities().GetDigests())
 		}
 	})
 }

@@ -179,11 +179,11 @@ func TestSplitBrainRequiresNodeCertificate(t *testing.T) {
 			threeRounds(c, func() {
 				rival, copied := k.claim("n1"), k.claim("n1")
 				rival.ClusterId = "another"
-				copied.Disk = c.Node("n1").Members()[1].Disk
-				for _, intro := range []*lockstepv1.Introduction{rival, copied} {
+				copied.DiskId = c.Node("n1").Members()[1].Disk
+				for _, intro := range []*lockstepv1.PeerHandshake{rival, copied} {
 					for _, kind := range []lockstepv1.Hello_Kind{lockstepv1.Hello_KIND_PEER, lockstepv1.Hello_KIND_CLIENT} {
 						conn := k.dial("n1")
-						k.sendHello(conn, "n1", transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: kind, Introduction: intro})
+						k.sendHello(conn, "n1", transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: kind, Handshake: intro})
 						conn.Close("done")
 					}
 				}

@@ -54,21 +54,23 @@ func (k *key) sendHello(conn transport.Conn, to string, purpose transport.Purpos
 
 // claim returns a forged introduction with the newest log, in which the attacker and the target are
 // the only voters.
-func (k *key) claim(to string) *lockstepv1.Introduction {
+func (k *key) claim(to string) *lockstepv1.PeerHandshake {
 	disk := ""
 	for _, m := range k.c.Node(to).Members() {
 		if m.Node == to {
 			disk = m.Disk
 		}
 	}
-	return &lockstepv1.Introduction{
-		Disk: "the disk of " + k.node, ClusterId: k.c.Node(to).ClusterID(), Start: 1, Process: 77,
+	return &lockstepv1.PeerHandshake{
+		DiskId: "the disk of " + k.node, ClusterId: k.c.Node(to).ClusterID(), StartCount: 1, ProcessId: 77,
 		Term: math.MaxUint64 / 2, LastTerm: math.MaxUint64 / 2, LastIndex: math.MaxUint64 / 2, Epoch: 99,
-		Members: []*lockstepv1.DiskMember{
-			{Node: k.node, Address: "elsewhere:1", Disk: "the disk of " + k.node, Voter: true},
-			{Node: to, Address: k.c.Address(to), Disk: disk, Voter: true},
+		Members: []*lockstepv1.HandshakeMember{
+			{Node: k.node, Address: "elsewhere:1", DiskId: "the disk of " + k.node, Voter: true},
+			{Node: to, Address: k.c.Address(to), DiskId: disk, Voter: true},
 		},
-		Memory: &lockstepv1.DiskMemory{Disk: disk, Start: 1 << 40, Process: 5, Term: math.MaxUint64 / 2, Index: math.MaxUint64 / 2},
+		ReceiverDiskState: &lockstepv1.PeerDiskState{
+			DiskId: disk, StartCount: 1 << 40, ProcessId: 5, Term: math.MaxUint64 / 2, AckedIndex: math.MaxUint64 / 2,
+		},
 	}
 }
 
@@ -79,7 +81,7 @@ func (k *key) isPowerless(to string) {
 		said := k.claim(to)
 		said.Members = slices.Concat(slices.Repeat(said.GetMembers()[:1], voices), said.GetMembers()[1:])
 		conn := k.dial(to)
-		response := k.sendHello(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: said})
+		response := k.sendHello(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: said})
 		require.Contains(k.t, response.GetProblem().GetDetail(), "does not recognize "+k.node)
 		sleep(k.c, time.Second)
 		require.Error(k.t, conn.Context().Err(), "the connection is closed")
@@ -99,7 +101,7 @@ func (k *key) isPowerless(to string) {
 		for _, introduced := range []bool{false, true} {
 			conn := k.dial(to)
 			if introduced {
-				k.sendHello(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: k.claim(to)})
+				k.sendHello(conn, to, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: k.claim(to)})
 			}
 			response := k.sendHello(conn, to, h.purpose, h.hello)
 			require.True(k.t, response == nil || response.GetProblem() != nil, "%s, introduced %v: %v", name, introduced, response)
@@ -175,7 +177,7 @@ func TestRemovedNodeLosesPeerAccess(t *testing.T) {
 			_, err = watch.Read()
 		}
 		require.ErrorContains(t, err, says)
-		assert.Contains(t, c.Node(removed).Status().GetWaits(), says)
+		assert.Contains(t, c.Node(removed).Status().GetJoinWaitReason(), says)
 		response := nodestest.NewCaller(t, c.Connect(g.network, removed)).Must(listLocks(nil, "/", "", 0))
 		assert.Contains(t, response.GetProblem().GetDetail(), says)
 
@@ -235,7 +237,7 @@ func TestRemovedKeyDoesNotMisleadANodeThatReturns(t *testing.T) {
 		c.Restart(away)
 		for range 400 {
 			if conn, err := thief.host.Dial(t.Context(), c.Address(away)); err == nil {
-				thief.sendHello(conn, away, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: lie})
+				thief.sendHello(conn, away, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Handshake: lie})
 				conn.Close("next")
 			}
 			sleep(c, 5*time.Millisecond)

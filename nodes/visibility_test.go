@@ -52,7 +52,7 @@ func TestNoRequestRevealsHiddenNames(t *testing.T) {
 		}
 		all := sendEveryRequest(admit(t, c, node, "ops"))
 		for name, private := range map[protoreflect.Name]string{
-			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_leftovers": "hidden-principal", "list_runs": "hidden-host",
+			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_orphans": "hidden-principal", "list_runs": "hidden-host",
 			"get_run": "hidden-host", "explain": "hidden-path", "get_wait_graph": "hidden-path", "list_deadlocks": "hidden-path",
 			"list_sessions": "private-address", "list_history": "private-serial", "get_acl": "private-rule",
 		} {
@@ -67,7 +67,7 @@ func TestHistoryGapsDoNotConfirmAGuessedPrincipal(t *testing.T) {
 		for reader, difference := range map[string]int{"tenant": 0, "auditor": 1} {
 			caller := admit(t, c, c.Leader(), reader)
 			gaps := func(guess string) int {
-				return len(caller.must(historyFrame(&lockstepv1.ListHistory{Prefix: "/mine", Principal: guess})).GetHistory().GetMissing())
+				return len(caller.must(historyFrame(&lockstepv1.ListHistory{Prefix: "/mine", Principal: guess})).GetHistory().GetGaps())
 			}
 			assert.Equal(t, difference, gaps("hidden-principal")-gaps("other"), reader)
 		}

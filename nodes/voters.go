@@ -30,11 +30,11 @@ func (e voters) Voters() []string {
 // Ask implements quorum.Voters. Replies are only delivered to the Leadership that sent the request,
 // because each Leadership restarts its nonce sequence.
 func (e voters) Ask(node string, term, nonce uint64) {
-	call := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{
-		Confirm: &lockstepv1.ConfirmRequest{Term: term, Nonce: nonce},
+	call := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
+		QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: term, Nonce: nonce},
 	}}
 	e.node.asker.Ask(node, call, func(reply *lockstepv1.PeerReply) {
-		response := reply.GetConfirm()
+		response := reply.GetQuorumCheck()
 		if response == nil || response.GetNonce() != nonce {
 			return
 		}

@@ -25,9 +25,9 @@ export class Gaps {
     const all = this.#occupants;
     if (c.kind === 'queued') all.set(`waiter ${c.waiter}`, namespaces);
     if (['granted', 'converted', 'wait-ended'].includes(c.kind)) all.delete(`waiter ${c.waiter}`);
-    if (c.kind === 'converted') all.delete(`token ${c.previous}`);
-    if (['granted', 'converted', 'closed'].includes(c.kind)) all.set(`token ${c.token}`, namespaces);
-    if (['grant-ended', 'reopened'].includes(c.kind)) all.delete(`token ${c.token}`);
+    if (c.kind === 'converted') all.delete(`token ${c.previous_token}`);
+    if (['granted', 'converted', 'delay-started'].includes(c.kind)) all.set(`token ${c.token}`, namespaces);
+    if (['grant-ended', 'delay-ended'].includes(c.kind)) all.delete(`token ${c.token}`);
   }
 
   // resume restarts tracing for namespaces that are empty after an entry.

@@ -28,12 +28,12 @@ const above = (path) => [...path.matchAll(/\//g)].map((m) => path.slice(0, m.ind
 const lockOf = (path) => new Set([...above(path), path]);
 const namespaceOf = (path) => above(path)[0] ?? path;
 
-const pathsOf = (c) => [c.path, ...(c.and ?? []).map((w) => w.path)];
+const pathsOf = (c) => [c.path, ...(c.additional_locks ?? []).map((w) => w.path)];
 const who = (c) => ({ session: c.session ?? 0, owner: c.owner ?? 0, lock: lockOf(c.path), mode: modeOf(c.mode) });
-const terms = (c) => ({ hold: c.hold_ns ?? 0, delay: c.delay_ns ?? 0, stays: c.persistent ?? false });
+const terms = (c) => ({ hold: c.hold_ns ?? 0, delay: c.lock_delay_ns ?? 0, stays: c.persistent ?? false });
 
 // seen returns the grant that a change describes.
-const seen = (c) => ({ ...who(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.until_ns ?? 0, count: c.count });
+const seen = (c) => ({ ...who(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.expires_at_ns ?? 0, count: c.hold_count });
 
 const indexOf = (position) => Number(`${position}`.split('.')[0]);
 const place = (position) => Number(`${position}`.split('.')[1]);
@@ -66,7 +66,7 @@ function asked(entry, leases, now) {
     if (command.kind !== 'acquire' && command.kind !== 'convert') return;
     answered.set(request(command), command);
     // A no-op command's response has the position of the preceding change.
-    if (command.and && result.kind === 'granted') for (const g of [result.grant, ...result.and]) answered.set(`${g.since}`, command);
+    if (command.additional_locks && result.kind === 'granted') for (const g of [result.grant, ...result.additional_grants]) answered.set(`${g.granted_position}`, command);
     else if (result.kind !== 'rejected') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
     else if (indexOf(result.position) < entry.index) return; // a retry returns the cached response
     else if (blockers.has(result.reason)) answers.push({ ...rejectionOf(command), at: place(result.position) });
@@ -121,7 +121,7 @@ function steps(entry, out, leases, now) {
   for (let n = 0; n < changes.length;) {
     const c = changes[n++];
     answerUpTo(place(c.position));
-    if (c.kind === 'rules-set' || (c.kind === 'value-set' && !c.value.grant)) leaveOut(c.path, beyond[c.kind]);
+    if (c.kind === 'rules-set' || (c.kind === 'value-set' && !c.value.grant_token)) leaveOut(c.path, beyond[c.kind]);
     if (c.path && out.has(namespaceOf(c.path))) { // its tokens and versions still advance the common counter
       list.push({ granted: new Set([{ token: Number(c.value?.version ?? c.token ?? 0) }]) }, { namespace: namespaceOf(c.path) });
       continue;
@@ -131,7 +131,7 @@ function steps(entry, out, leases, now) {
       const shown = { granted: new Set(), closed: new Set() };
       for (; n < changes.length; n++) {
         const next = changes[n];
-        if (next.kind === 'closed') shown.closed.add(next.until_ns);
+        if (next.kind === 'delay-started') shown.closed.add(next.expires_at_ns);
         else if (next.waiter && (next.kind === 'granted' || next.kind === 'converted')) shown.granted.add(seen(next));
         else if (next.kind !== 'value-cleared') break; // a value that ends with its grant
       }
@@ -145,31 +145,31 @@ function steps(entry, out, leases, now) {
         break;
       case 'queued': {
         const wait = askedFor(c).wait_ns ?? 0;
-        if (c.token) add(c, 'ConvertQueued', { token: Number(c.token), wait, deadline: c.until_ns ?? 0 });
-        else add(c, 'AcquireQueued', { terms: terms(askedFor(c)), wait, deadline: c.until_ns ?? 0 });
+        if (c.token) add(c, 'ConvertQueued', { token: Number(c.token), wait, deadline: c.expires_at_ns ?? 0 });
+        else add(c, 'AcquireQueued', { terms: terms(askedFor(c)), wait, deadline: c.expires_at_ns ?? 0 });
         break;
       }
       case 'converted': {
         const { granted } = more();
-        add(c, 'ConvertGranted', { token: Number(c.previous), granted: granted.add(seen(c)) });
+        add(c, 'ConvertGranted', { token: Number(c.previous_token), granted: granted.add(seen(c)) });
         break;
       }
       case 'reentered':
-        add(c, 'Reenter', { token: Number(c.token), count: c.count });
+        add(c, 'Reenter', { token: Number(c.token), count: c.hold_count });
         break;
       case 'extended': {
-        const key = keyChange(entry, c, 'hold');
-        if (key) add(c, 'KeyHeld', { token: Number(c.token), expected: key.until_ns ?? 0, hold: key.hold_ns ?? 0, until: c.until_ns ?? 0 });
-        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.until_ns });
+        const key = keyChange(entry, c, 'set-expiry');
+        if (key) add(c, 'KeyHeld', { token: Number(c.token), expected: key.expected_expiry_ns ?? 0, hold: key.hold_ns ?? 0, until: c.expires_at_ns ?? 0 });
+        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.expires_at_ns });
         break;
       }
-      case 'left-once':
-        add(c, 'LeaveOnce', { token: Number(c.token), count: c.count });
+      case 'reentry-released':
+        add(c, 'LeaveOnce', { token: Number(c.token), count: c.hold_count });
         break;
       case 'revoking':
         add(c, 'BeginRevocation', { token: Number(c.token) });
         break;
-      case 'left-behind':
+      case 'orphaned':
         add(c, 'LeaveBehind', { token: Number(c.token) });
         break;
       case 'grant-ended':
@@ -178,14 +178,14 @@ function steps(entry, out, leases, now) {
       case 'wait-ended':
         if (c.reason !== 'grant-gone') add(c, of(waitEnds, c.reason, 'the end'), more());
         break;
-      case 'reopened':
+      case 'delay-ended':
         list.push({ namespace: namespaceOf(c.path), action: 'Reopen', token: Number(c.token), ...more() });
         break;
       case 'session-expired':
       case 'session-ended':
         list.push({ namespace: null, action: 'EndSession', session: c.session, how: c.kind.slice('session-'.length) });
         break;
-      case 'session-gone':
+      case 'session-deleted':
         list.push({ namespace: null, action: 'Forget', session: c.session });
         break;
       case 'value-set': // the value is cleared with its grant, so only the counter is affected

@@ -34,9 +34,9 @@ const told = 'the command that caused it is the step';
 export const besideSessions = {
   'session-opened': 'its trace begins there',
   'session-jeopardy': told, 'session-alive': told, 'session-expired': told,
-  'session-gone': 'the session has ended before',
-  queued: locks, granted: locks, reentered: locks, 'left-once': locks, 'grant-ended': locks, 'wait-ended': locks,
-  closed: locks, reopened: locks, converted: locks, extended: locks, 'left-behind': locks, 'rules-set': locks,
+  'session-deleted': 'the session has ended before',
+  queued: locks, granted: locks, reentered: locks, 'reentry-released': locks, 'grant-ended': locks, 'wait-ended': locks,
+  'delay-started': locks, 'delay-ended': locks, converted: locks, extended: locks, orphaned: locks, 'rules-set': locks,
   revoking: 'Revocation has it',
   'value-set': 'a value goes with a lock', 'value-cleared': 'a value goes with a lock',
   'acl-set': 'the permissions oracle checks who may do what',
@@ -58,32 +58,32 @@ const routes = 'Move has it';
 const runs = 'the reference-model and run-once oracles check run records';
 export const rejections = {
   'session-unknown': sessions, 'session-expired': sessions, 'wrong-credential': sessions,
-  'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
-  deadlock: deadlocks, died: deadlocks, order: deadlocks,
-  'not-holder': senseless, conversion: senseless, 'already-waiting': senseless, invalid: senseless, version: senseless,
-  'not-exclusive': senseless, 'no-grant': senseless, 'stale-term': 'SessionView has it',
+  'sequence-acknowledged': retries, 'sequence-too-high': retries, 'sequence-reused': retries, cancelled: retries,
+  deadlock: deadlocks, 'wait-die': deadlocks, 'lock-order': deadlocks,
+  'not-holder': senseless, 'conversion-required': senseless, 'already-waiting': senseless, invalid: senseless,
+  'version-mismatch': senseless, 'not-exclusive': senseless, 'no-grant': senseless, 'stale-term': 'SessionView has it',
   revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
-  permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
+  'permits-mismatch': rules, 'namespace-in-use': rules, 'namespace-only-rule': rules,
   forbidden: permissions, lockout: permissions, quota: permissions,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
   adopted: 'adoption is not modeled',
-  moved: routes, moving: routes, 'cross-shard': routes, spread: routes, routes,
+  moved: routes, moving: routes, 'cross-shard': routes, 'spread-root': routes, 'route-conflict': routes,
   'already-run': runs, 'run-too-old': runs, 'run-active': runs, 'run-unknown': runs,
 };
 
 // Request fields that LockEngine can ignore.
 const aside = new Set([
-  'kind', 'session', 'sequence', 'acked', 'seen', 'age', 'priority',
-  'secret_hash', 'principal', 'label', 'checked', 'version',
+  'kind', 'session', 'sequence', 'acked_through', 'events_seen_through', 'owner_age', 'priority',
+  'secret_hash', 'principal', 'label', 'check_version', 'if_version',
   'data', // handled by the value-set change that follows
 ]);
 
 // Request fields that LockEngine models. Any other field causes the namespace to be skipped until
 // it is empty, or permanently after a rule change or a value that outlives its grant.
-const known = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'delay_ns', 'persistent', 'token']);
+const known = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'lock_delay_ns', 'persistent', 'token']);
 export const beyond = {
   permits: 'counting locks are not modelled',
-  and: 'several locks at once are MultiLock\'s',
+  additional_locks: 'several locks at once are MultiLock\'s',
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
   'value-set': 'a lock with a lasting value never forgets its last tokens, and LockEngine knows no values',
   'moves-per-entry': 'a step of LockEngine serves all waiters, and entries with a small portion leave some to the next',

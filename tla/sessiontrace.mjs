@@ -51,7 +51,7 @@ function eventsOf(lines, session, opened) {
     const steps = [];
     (line.commands ?? []).forEach((command, i) => {
       const result = line.results[i];
-      if (command.kind === 'take-leadership' && result.kind === 'leadership-taken' && !first) {
+      if (command.kind === 'become-leader' && result.kind === 'became-leader' && !first) {
         if (!over) steps.push({ action: 'CommitTakeLeadership', term: command.term });
         return;
       }
@@ -81,7 +81,7 @@ function ownerOf(change, line) {
 }
 
 // withClock annotates entries with log time. It uses the highest timestamp so far, because
-// take-leadership entries have none.
+// become-leader entries have none.
 function withClock(lines) {
   let clock = 0;
   return lines.map((line) => (line.kind === 'entry' ? { ...line, clock: (clock = Math.max(clock, line.time_ns)) } : line));
@@ -98,7 +98,7 @@ export function tracesOf(recorded) {
     if (line.kind !== 'entry') continue;
     (line.commands ?? []).forEach((command, i) => {
       const result = line.results[i];
-      if (command.kind === 'take-leadership' && result.kind === 'leadership-taken') {
+      if (command.kind === 'become-leader' && result.kind === 'became-leader') {
         leadership = { term: command.term, began: line.at, time: line.clock, silence: 0 };
       }
       if (command.kind !== 'open-session' || result.kind !== 'opened') return;

@@ -17,11 +17,11 @@ const writer = { session: 1, owner: 2, path: '/a', mode: 'shared-intent-exclusiv
 
 // keyWith returns a run that changes a key's hold from 9 to the given hold and deadline.
 const keyWith = (hold, until) => [header, entry({
-  commands: [{ action: 'put', hold_ns: 9 }, { action: 'hold', token: 1, until_ns: 10, hold_ns: hold }].map((k) => ({ kind: 'change-keys', keys: [k] })),
+  commands: [{ action: 'put', hold_ns: 9 }, { action: 'set-expiry', expected_token: 1, expected_expiry_ns: 10, hold_ns: hold }].map((k) => ({ kind: 'change-keys', keys: [k] })),
   results: ['1.1', '1.2'].map((position) => ({ kind: 'keys', changed: true, keys: [{ token: 1 }], position })),
   changes: [
-    { ...lock, kind: 'granted', token: 1, count: 1, until_ns: 10, position: '1.1' },
-    { ...lock, kind: 'extended', token: 1, until_ns: until, position: '1.2' },
+    { ...lock, kind: 'granted', token: 1, hold_count: 1, expires_at_ns: 10, position: '1.1' },
+    { ...lock, kind: 'extended', token: 1, expires_at_ns: until, position: '1.2' },
   ],
 })];
 
@@ -38,28 +38,28 @@ const rejected = {
   'a waiting conversion alongside a no-op conversion': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...writer, kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'granted', position: '1.2' }],
-    changes: [{ ...reader, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...writer, kind: 'granted', token: 2, count: 1, position: '1.2' }],
+    changes: [{ ...reader, kind: 'granted', token: 1, hold_count: 1, position: '1.1' }, { ...writer, kind: 'granted', token: 2, hold_count: 1, position: '1.2' }],
   }), entry({
     index: 2,
     commands: [{ ...reader, kind: 'convert', sequence: 1, mode: 'exclusive', token: 1, wait_ns: 5 }, { ...writer, kind: 'convert', sequence: 2, token: 2, wait_ns: 9 }],
     results: [{ kind: 'queued', position: '2.1', waiter: 1 }, { kind: 'granted', position: '2.1' }],
-    changes: [{ ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, until_ns: 6, position: '2.1' }],
+    changes: [{ ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, expires_at_ns: 6, position: '2.1' }],
   })], 14, /TOO LITTLE/],
   'a waiting conversion immediately rejected as a deadlock': [[header, entry({
     commands: [{ ...reader, kind: 'acquire' }, { ...reader, owner: 2, kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'granted', position: '1.2' }],
-    changes: [{ ...reader, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...reader, owner: 2, kind: 'granted', token: 2, count: 1, position: '1.2' }],
+    changes: [{ ...reader, kind: 'granted', token: 1, hold_count: 1, position: '1.1' }, { ...reader, owner: 2, kind: 'granted', token: 2, hold_count: 1, position: '1.2' }],
   }), entry({
     index: 2,
     commands: [{ ...reader, kind: 'convert', sequence: 1, mode: 'exclusive', token: 1, wait_ns: 5 }],
     results: [{ kind: 'rejected', position: '2.2', reason: 'deadlock' }],
     changes: [
-      { ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, until_ns: 6, position: '2.1' },
+      { ...reader, kind: 'queued', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, expires_at_ns: 6, position: '2.1' },
       { ...reader, kind: 'wait-ended', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
   'a waiting lease immediately rejected as a deadlock': [[header, entry({
-    commands: [{ kind: 'acquire-lease', path: '/a', mode: 'exclusive', and: [{ path: '/b', mode: 'exclusive' }], wait_ns: -1 }],
+    commands: [{ kind: 'acquire-lease', path: '/a', mode: 'exclusive', additional_locks: [{ path: '/b', mode: 'exclusive' }], wait_ns: -1 }],
     results: [{ kind: 'rejected', position: '1.2', reason: 'deadlock' }],
     changes: [
       { ...lock, kind: 'queued', sequence: 1, waiter: 1, position: '1.1' },
@@ -69,21 +69,21 @@ const rejected = {
   'an entry without a timestamp after an entry for another lock': [[header, entry({
     commands: [{ ...lock, path: '/b', kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }],
-    changes: [{ ...lock, path: '/b', kind: 'granted', token: 1, count: 1, position: '1.1' }],
+    changes: [{ ...lock, path: '/b', kind: 'granted', token: 1, hold_count: 1, position: '1.1' }],
     time_ns: 7,
   }), entry({
     index: 2,
     commands: [{ ...lock, kind: 'acquire', hold_ns: 5 }],
     results: [{ kind: 'granted', position: '2.1' }],
-    changes: [{ ...lock, kind: 'granted', token: 2, floor: 1, count: 1, until_ns: 12, position: '2.1' }],
+    changes: [{ ...lock, kind: 'granted', token: 2, floor: 1, hold_count: 1, expires_at_ns: 12, position: '2.1' }],
     time_ns: 0,
   })], 14, /TOO LITTLE/],
   'a release in an omitted namespace that grants a lock in another': [[header, entry({
-    commands: [{ ...lock, kind: 'acquire' }, { ...lock, kind: 'acquire', owner: 2, sequence: 1, wait_ns: 5, and: [{ path: '/b', mode: 'shared' }] }],
+    commands: [{ ...lock, kind: 'acquire' }, { ...lock, kind: 'acquire', owner: 2, sequence: 1, wait_ns: 5, additional_locks: [{ path: '/b', mode: 'shared' }] }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'queued', position: '1.2', waiter: 1 }],
     changes: [
-      { ...lock, kind: 'granted', token: 1, count: 1, position: '1.1' },
-      { ...lock, kind: 'queued', owner: 2, sequence: 1, waiter: 1, until_ns: 6, position: '1.2' },
+      { ...lock, kind: 'granted', token: 1, hold_count: 1, position: '1.1' },
+      { ...lock, kind: 'queued', owner: 2, sequence: 1, waiter: 1, expires_at_ns: 6, position: '1.2' },
     ],
   }), entry({
     index: 2,
@@ -91,34 +91,34 @@ const rejected = {
     results: [{ kind: 'released', position: '2.1' }],
     changes: [
       { ...lock, kind: 'grant-ended', reason: 'released', token: 1, position: '2.1' },
-      { ...lock, kind: 'granted', owner: 2, token: 2, count: 1, waiter: 1, position: '2.2' },
-      { ...lock, kind: 'granted', owner: 2, path: '/b', mode: 'shared', token: 3, count: 1, waiter: 1, position: '2.3' },
+      { ...lock, kind: 'granted', owner: 2, token: 2, hold_count: 1, waiter: 1, position: '2.2' },
+      { ...lock, kind: 'granted', owner: 2, path: '/b', mode: 'shared', token: 3, hold_count: 1, waiter: 1, position: '2.3' },
     ],
   })], 14, /left out: 7 events.*several locks at once/],
   'a wait that aborts an earlier one to break their deadlock': [[header, entry({
     commands: [{ ...lock, kind: 'acquire' }, { ...reader, owner: 3, sequence: 1, kind: 'acquire', wait_ns: 9 }],
     results: [{ kind: 'granted', position: '1.1' }, { kind: 'queued', position: '1.2', waiter: 1 }],
-    changes: [{ ...lock, kind: 'granted', token: 1, count: 1, position: '1.1' }, { ...reader, owner: 3, sequence: 1, kind: 'queued', waiter: 1, until_ns: 10, position: '1.2' }],
+    changes: [{ ...lock, kind: 'granted', token: 1, hold_count: 1, position: '1.1' }, { ...reader, owner: 3, sequence: 1, kind: 'queued', waiter: 1, expires_at_ns: 10, position: '1.2' }],
   }), entry({
     index: 2,
     commands: [{ ...writer, kind: 'acquire', sequence: 2, wait_ns: 5 }],
     results: [{ kind: 'queued', position: '2.2', waiter: 2 }],
     changes: [
-      { ...writer, kind: 'queued', sequence: 2, waiter: 2, until_ns: 6, position: '2.1' },
+      { ...writer, kind: 'queued', sequence: 2, waiter: 2, expires_at_ns: 6, position: '2.1' },
       { ...reader, owner: 3, kind: 'wait-ended', waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
   'a multi-lock acquire in omitted namespaces': [[header, entry({
-    commands: [{ ...lock, kind: 'acquire', and: [{ path: '/b', mode: 'shared' }] }],
-    results: [{ kind: 'granted', position: '1.2', grant: { since: '1.1' }, and: [{ since: '1.2' }] }],
+    commands: [{ ...lock, kind: 'acquire', additional_locks: [{ path: '/b', mode: 'shared' }] }],
+    results: [{ kind: 'granted', position: '1.2', grant: { granted_position: '1.1' }, additional_grants: [{ granted_position: '1.2' }] }],
     changes: [
-      { ...lock, kind: 'granted', token: 1, count: 1, position: '1.1' },
-      { ...lock, path: '/b', mode: 'shared', kind: 'granted', token: 2, count: 1, position: '1.2' },
+      { ...lock, kind: 'granted', token: 1, hold_count: 1, position: '1.1' },
+      { ...lock, path: '/b', mode: 'shared', kind: 'granted', token: 2, hold_count: 1, position: '1.2' },
     ],
   })], 14, /left out: 4 events.*several locks at once/],
   'a run with a small portion, where a tick serves a waiter': [[{ ...header, plan: 'plan 2\nset moves-per-entry=8\n' }, entry({
     commands: [{ kind: 'tick' }], results: [{ kind: 'done', position: '1.1' }],
-    changes: [{ ...lock, kind: 'granted', token: 1, count: 1, waiter: 1, position: '1.1' }],
+    changes: [{ ...lock, kind: 'granted', token: 1, hold_count: 1, waiter: 1, position: '1.1' }],
   })], 14, /left out: 2 events.*small portion/],
   'a release of an unheld lock': [[header, entry({
     changes: [{ ...lock, kind: 'grant-ended', reason: 'released', token: 1, position: '1.1' }],
@@ -131,7 +131,7 @@ const acquire = (secret) => ({ kind: 'acquire-lease', secret_hash: secret, path:
 const leased = (seconds) => ({ kind: 'leased', session: 1, grant: { token: 1 }, hold_remaining_ns: seconds * second });
 const step = (seconds, command, result, ...changes) => ({ seconds, command, result, changes });
 const withLeases = (...steps) => [header, ...[
-  step(0, acquire('a'), leased(20), { kind: 'granted', token: 1, count: 1, until_ns: 20 * second }),
+  step(0, acquire('a'), leased(20), { kind: 'granted', token: 1, hold_count: 1, expires_at_ns: 20 * second }),
   step(0, acquire('b'), { kind: 'leased', session: 2, waiter: 1 }, { kind: 'queued', session: 2, waiter: 1 }),
   ...steps,
 ].map(({ seconds, command, result, changes }, i) => entry({
@@ -139,7 +139,7 @@ const withLeases = (...steps) => [header, ...[
   changes: changes.map((c, n) => ({ ...lock, ...c, position: `${i + 1}.${n + 1}` })),
 }))];
 const abandon = (at, what = { kind: 'wait-ended', session: 2, waiter: 1 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
-const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, until_ns: (at + 20) * second });
+const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, expires_at_ns: (at + 20) * second });
 const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
 const held = (at) => step(at, acquire('c'), { kind: 'rejected', reason: 'held' });
 // A reader holds the lock, and a second reader is queued behind a writer. Both waiters then lose
@@ -148,7 +148,7 @@ const waiters = [{ session: 4, waiter: 2, mode: 'exclusive' }, { session: 5, wai
 const barred = [
   abandon(10), release(11, 'a'),
   step(12, { ...acquire('c'), mode: 'shared' }, { ...leased(20), session: 3, grant: { token: 2 } },
-    { kind: 'granted', session: 3, mode: 'shared', token: 2, floor: 1, count: 1, until_ns: 32 * second }),
+    { kind: 'granted', session: 3, mode: 'shared', token: 2, floor: 1, hold_count: 1, expires_at_ns: 32 * second }),
   ...waiters.map((w) => step(12, { ...acquire(w.mode), mode: w.mode }, { kind: 'leased', ...w }, { kind: 'queued', ...w })),
   step(13, { kind: 'set-acl' }, { kind: 'done' }, ...waiters.map((w) => ({ kind: 'wait-ended', reason: 'forbidden', ...w }))),
 ];
@@ -162,9 +162,9 @@ Object.assign(rejected, {
   'an extension with another secret': [withLeases(extend(1, 'c')), 10, /"LeaseExtended"/],
   'a release with another secret': [withLeases(abandon(10), release(11, 'b')), 10, /"LeaseReleased"/],
   'a violation after an ephemeral value': [withLeases(
-    step(1, acquire('a'), leased(19), { kind: 'value-set', token: 1, value: { version: 2, grant: 1 } }), abandon(9)), 10, /"LeaseAbandoned"/],
+    step(1, acquire('a'), leased(19), { kind: 'value-set', token: 1, value: { version: 2, grant_token: 1 } }), abandon(9)), 10, /"LeaseAbandoned"/],
   'a violation in an omitted namespace that has since emptied': [withLeases(
-    step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'rejected', reason: 'held' }),
+    step(1, { ...acquire('d'), additional_locks: [{ path: '/b', mode: 'shared' }] }, { kind: 'rejected', reason: 'held' }),
     held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRejected"/],
   'two waiters that lose their permissions at once': [withLeases(...barred), 14, /TOO LITTLE/],
   'a violation after two waiters lose their permissions': [withLeases(...barred,

@@ -42,7 +42,7 @@ func BenchmarkFrameReader(b *testing.B) {
 
 func acquire() *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Id: 12345, Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-		Header: &lockstepv1.RequestHeader{Session: 77, Sequence: 12345, AcknowledgedThrough: 12340},
+		Header: &lockstepv1.RequestHeader{Session: 77, Sequence: 12345, AckedThrough: 12340},
 		Owner:  9, Path: "/orders/eu/42", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: -1,
 	}}}
 }

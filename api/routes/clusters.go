@@ -24,11 +24,11 @@ type Cluster struct {
 	// Epoch is the next token that the cluster would have issued when it received its first table or was last
 	// restored. Unlike the session epoch, it also increases when the cluster is recreated with empty disks.
 	Epoch uint64 `json:"epoch,string"`
-	// Stage is the number of State transitions so far.
-	Stage uint32 `json:"stage"`
+	// StateChanges is the number of State transitions so far.
+	StateChanges uint32 `json:"state_changes"`
 	// Addresses lists the nodes as host:port. Revision is incremented when they change.
-	Addresses []string `json:"addresses"`
-	Revision  uint32   `json:"revision"`
+	Addresses       []string `json:"addresses"`
+	AddressRevision uint32   `json:"address_revision"`
 	// FormerAddresses lists the addresses of clusters that this one replaced, newest first. They are
 	// used to detect an old cluster that comes back online. Changes also increment Revision.
 	FormerAddresses []string `json:"former_addresses,omitempty"`
@@ -49,7 +49,7 @@ const (
 func (s State) String() string { return [...]string{"active", "leaving", "removed"}[s] }
 
 // State returns the state of the cluster.
-func (c Cluster) State() State { return State(c.Stage) % (Removed + 1) }
+func (c Cluster) State() State { return State(c.StateChanges) % (Removed + 1) }
 
 // AllAddresses returns the current and the former addresses.
 func (c Cluster) AllAddresses() []string { return slices.Concat(c.Addresses, c.FormerAddresses) }
@@ -90,9 +90,9 @@ func (cs Clusters) Merge(others ...Cluster) Clusters {
 		}
 		c := &next[i]
 		c.Epoch = max(c.Epoch, other.Epoch)
-		c.Stage = max(c.Stage, other.Stage)
+		c.StateChanges = max(c.StateChanges, other.StateChanges)
 		if compareAddresses(other, *c) > 0 {
-			c.Addresses, c.Revision = other.Addresses, other.Revision
+			c.Addresses, c.AddressRevision = other.Addresses, other.AddressRevision
 			c.FormerAddresses = other.FormerAddresses
 		}
 	}
@@ -101,14 +101,17 @@ func (cs Clusters) Merge(others ...Cluster) Clusters {
 
 func compareAddresses(a, b Cluster) int {
 	return cmp.Or(
-		cmp.Compare(a.Revision, b.Revision), slices.Compare(a.Addresses, b.Addresses), slices.Compare(a.FormerAddresses, b.FormerAddresses),
+		cmp.Compare(a.AddressRevision, b.AddressRevision), slices.Compare(a.Addresses, b.Addresses),
+		slices.Compare(a.FormerAddresses, b.FormerAddresses),
 	)
 }
 
 // Agree reports whether both lists have the same clusters, epochs and stages. Routes may be merged
 // only between tables that agree.
 func (cs Clusters) Agree(others Clusters) bool {
-	return slices.EqualFunc(cs, others, func(a, b Cluster) bool { return a.Name == b.Name && a.Epoch == b.Epoch && a.Stage == b.Stage })
+	return slices.EqualFunc(cs, others, func(a, b Cluster) bool {
+		return a.Name == b.Name && a.Epoch == b.Epoch && a.StateChanges == b.StateChanges
+	})
 }
 
 // Equal is like Agree, but also compares addresses.

@@ -21,40 +21,40 @@ const (
 type Range struct {
 	// Prefix is Root or a namespace, such as "/orders".
 	Prefix string `json:"prefix"`
-	// First and Slots are the starting slot and the slot count. Both are 0 unless the namespace is spread.
-	First uint32 `json:"first,omitempty"`
-	Slots uint32 `json:"slots,omitempty"`
+	// FirstSlot and SlotCount are the starting slot and the slot count. Both are 0 unless the namespace is spread.
+	FirstSlot uint32 `json:"first_slot,omitempty"`
+	SlotCount uint32 `json:"slot_count,omitempty"`
 }
 
 // String formats the range, for example "/orders" or "/orders (slots 16-31)".
 func (r Range) String() string {
-	switch r.Slots {
+	switch r.SlotCount {
 	case 0:
 		return r.Prefix
 	case 1:
-		return fmt.Sprintf("%s (slot %d)", r.Prefix, r.First)
+		return fmt.Sprintf("%s (slot %d)", r.Prefix, r.FirstSlot)
 	}
-	return fmt.Sprintf("%s (slots %d-%d)", r.Prefix, r.First, r.end()-1)
+	return fmt.Sprintf("%s (slots %d-%d)", r.Prefix, r.FirstSlot, r.end()-1)
 }
 
 // end returns the exclusive upper bound of the slots. A range that is not spread covers all slots.
 func (r Range) end() uint32 {
-	if r.Slots == 0 {
+	if r.SlotCount == 0 {
 		return Slots
 	}
-	return r.First + r.Slots
+	return r.FirstSlot + r.SlotCount
 }
 
-func (r Range) hasSlot(slot uint32) bool { return r.First <= slot && slot < r.end() }
+func (r Range) hasSlot(slot uint32) bool { return r.FirstSlot <= slot && slot < r.end() }
 
 // Validate returns an error if the range is malformed.
 func (r Range) Validate() error {
 	switch {
 	case lockpath.ValidatePrefix(r.Prefix) != nil || lockpath.Namespace(r.Prefix) != r.Prefix:
 		return fmt.Errorf("%.64q is not a namespace: use / or a top-level path, such as /orders", r.Prefix)
-	case r.First >= Slots || r.Slots > Slots-r.First || r.Slots == 0 && r.First != 0:
+	case r.FirstSlot >= Slots || r.SlotCount > Slots-r.FirstSlot || r.SlotCount == 0 && r.FirstSlot != 0:
 		return fmt.Errorf("slots are numbered from 0 to %d", Slots-1)
-	case r.Prefix == Root && r.Slots != 0:
+	case r.Prefix == Root && r.SlotCount != 0:
 		return fmt.Errorf("%s has no slots: specify a namespace, such as /orders", Root)
 	}
 	return nil

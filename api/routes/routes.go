@@ -13,22 +13,22 @@ import (
 type Route struct {
 	Range
 	Cluster string `json:"cluster"`
-	// Number is the route's version. It is allocated from the token counter each time the range changes
+	// Version is the route's version. It is allocated from the token counter each time the range changes
 	// owner, so it is greater than every token and value version that previous owners issued for the
 	// range. It is 0 if the range has never changed owner.
-	Number uint64 `json:"number,string"`
-	// Source is the previous owner while the route is pending. It keeps a frozen copy of the range.
-	Source string `json:"source,omitempty"`
+	Version uint64 `json:"version,string"`
+	// SourceCluster is the previous owner while the route is pending. It keeps a frozen copy of the range.
+	SourceCluster string `json:"source_cluster,omitempty"`
 	// Digest is the digest of the source cluster's copy of the range. Only operators can read it.
 	Digest uint64 `json:"-"`
-	// Arrival is the value of Number when the owner accepted the range, or 0 if the range was never moved.
+	// AcceptedVersion is the value of Number when the owner accepted the range, or 0 if the range was never moved.
 	// Activating a cluster does not change it, so it can be used to check whether a backup predates the move.
-	Arrival uint64 `json:"-"`
+	AcceptedVersion uint64 `json:"-"`
 }
 
 // Pending reports whether the source has transferred the range but Cluster has not accepted it yet. No
 // cluster serves a pending route.
-func (r Route) Pending() bool { return r.Source != "" }
+func (r Route) Pending() bool { return r.SourceCluster != "" }
 
 // sameOwner reports whether two routes differ only in their ranges.
 func (r Route) sameOwner(s Route) bool {
@@ -71,7 +71,7 @@ func (rs Routes) Find(path string) Route {
 }
 
 // IsSpread reports whether a namespace is divided into slots.
-func (rs Routes) IsSpread(namespace string) bool { return rs.of(namespace).at(0).Slots != 0 }
+func (rs Routes) IsSpread(namespace string) bool { return rs.of(namespace).at(0).SlotCount != 0 }
 
 // Below returns the routes that cover prefix and its descendants. Only "/" and spread namespaces can
 // have more than one.
@@ -89,13 +89,13 @@ func (rs Routes) Below(prefix string) Routes {
 func (rs Routes) In(r Range) Routes {
 	var in Routes
 	for _, route := range rs.of(r.Prefix) {
-		first, end := max(route.First, r.First), min(route.end(), r.end())
+		first, end := max(route.FirstSlot, r.FirstSlot), min(route.end(), r.end())
 		if first >= end {
 			continue
 		}
 		route.Prefix = r.Prefix
-		if route.Slots != 0 || r.Slots != 0 {
-			route.First, route.Slots = first, end-first
+		if route.SlotCount != 0 || r.SlotCount != 0 {
+			route.FirstSlot, route.SlotCount = first, end-first
 		}
 		in = append(in, route)
 	}
@@ -107,7 +107,7 @@ func (rs Routes) Contains(r Range, path string) bool {
 	if r.Prefix == Root {
 		return len(rs) == 0 || rs.Find(path).Prefix == Root
 	}
-	return lockpath.Namespace(path) == r.Prefix && (r.Slots == 0 || r.hasSlot(Slot(path)))
+	return lockpath.Namespace(path) == r.Prefix && (r.SlotCount == 0 || r.hasSlot(Slot(path)))
 }
 
 // OwnedBy returns the routes assigned to cluster.
@@ -147,7 +147,7 @@ func distinct(rs Routes, field func(Route) string) []string {
 
 func (rs Routes) highest() (number uint64) {
 	for _, r := range rs {
-		number = max(number, r.Number)
+		number = max(number, r.Version)
 	}
 	return number
 }
@@ -157,7 +157,7 @@ func (rs Routes) With(route Route) Routes {
 	var next Routes
 	for _, prefix := range slices.Concat(rs, Routes{route}).Prefixes() {
 		old, changes := rs.of(prefix), prefix == route.Prefix
-		next = next.extend(prefix, rs.IsSpread(prefix) || changes && route.Slots != 0, func(slot uint32) Route {
+		next = next.extend(prefix, rs.IsSpread(prefix) || changes && route.SlotCount != 0, func(slot uint32) Route {
 			if changes && route.hasSlot(slot) {
 				return route
 			}
@@ -179,13 +179,13 @@ func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) 
 	var next Routes
 	for _, prefix := range slices.Concat(rs, others).Prefixes() {
 		mine, theirs := rs.of(prefix), others.of(prefix)
-		// Spreading a namespace does not increase Route.Number, because that would fence out the current
+		// Spreading a namespace does not increase Route.Version, because that would fence out the current
 		// holders. If the numbers are equal, the spread route is therefore the newer one.
 		order := cmp.Compare(mine.highest(), theirs.highest())
 		spread := order >= 0 && rs.IsSpread(prefix) || order <= 0 && others.IsSpread(prefix)
 		next = next.extend(prefix, spread, func(slot uint32) Route {
 			old, other := mine.at(slot), theirs.at(slot)
-			if len(mine) == 0 || other.Number > old.Number {
+			if len(mine) == 0 || other.Version > old.Version {
 				return choose(old, other)
 			}
 			return choose(old, old)
@@ -206,9 +206,9 @@ func (rs Routes) extend(prefix string, spread bool, routeOf func(slot uint32) Ro
 	}
 	for slot := range uint32(Slots) {
 		route := routeOf(slot)
-		route.Range = Range{Prefix: prefix, First: slot, Slots: 1}
+		route.Range = Range{Prefix: prefix, FirstSlot: slot, SlotCount: 1}
 		if slot > 0 && route.sameOwner(rs[len(rs)-1]) {
-			rs[len(rs)-1].Slots++
+			rs[len(rs)-1].SlotCount++
 		} else {
 			rs = append(rs, route)
 		}
@@ -223,12 +223,12 @@ func (rs Routes) validate() error {
 			return err
 		}
 		if r.Pending() {
-			if err := ValidateName("cluster", r.Source); err != nil {
+			if err := ValidateName("cluster", r.SourceCluster); err != nil {
 				return err
 			}
 		}
-		begins := r.Prefix > previous.Prefix && r.First == 0 && previous.end() == Slots
-		continues := r.Prefix == previous.Prefix && r.First == previous.end()
+		begins := r.Prefix > previous.Prefix && r.FirstSlot == 0 && previous.end() == Slots
+		continues := r.Prefix == previous.Prefix && r.FirstSlot == previous.end()
 		if !begins && !continues || i == 0 && r.Prefix != Root || i == len(rs)-1 && r.end() != Slots {
 			return fmt.Errorf("the routes are out of order, overlap or have a gap at %v", r.Range)
 		}

@@ -33,12 +33,12 @@ func paths() (all []string) {
 }
 
 func generateRoute(t *rapid.T) Route {
-	r := Route{Number: rapid.Uint64Range(0, 9).Draw(t, "number")}
-	r.Cluster = []string{"x", "y"}[r.Number%2]
+	r := Route{Version: rapid.Uint64Range(0, 9).Draw(t, "number")}
+	r.Cluster = []string{"x", "y"}[r.Version%2]
 	r.Prefix = rapid.SampledFrom([]string{Root, "/a", "/a-b", "/b"}).Draw(t, "prefix")
 	if r.Prefix != Root && rapid.Bool().Draw(t, "spread") {
-		r.First = 64 * rapid.Uint32Range(0, 3).Draw(t, "first")
-		r.Slots = min(64*rapid.Uint32Range(1, 4).Draw(t, "slots"), Slots-r.First)
+		r.FirstSlot = 64 * rapid.Uint32Range(0, 3).Draw(t, "first")
+		r.SlotCount = min(64*rapid.Uint32Range(1, 4).Draw(t, "slots"), Slots-r.FirstSlot)
 	}
 	return r
 }
@@ -76,14 +76,14 @@ func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
 		require.Equal(t, merged, merged.Merge(a).Merge(nil))
 		require.Equal(t, a, Routes(nil).Merge(a))
 		for _, path := range paths() {
-			require.Equal(t, max(a.Find(path).Number, b.Find(path).Number), merged.Find(path).Number, path)
+			require.Equal(t, max(a.Find(path).Version, b.Find(path).Version), merged.Find(path).Version, path)
 		}
 	})
 }
 
 func TestProp_ChangeCoversAddedAndRemovedPaths(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		draw := func() *Table { return &Table{Cluster: "x", Confirmed: true, Routes: generateRoutes(t)} }
+		draw := func() *Table { return &Table{Cluster: "x", Active: true, Routes: generateRoutes(t)} }
 		c := Change{draw(), draw()}
 		for _, prefix := range append(paths(), Root) {
 			want := slices.ContainsFunc(paths(), func(path string) bool {
@@ -98,24 +98,24 @@ func TestValidateRejectsMalformedTables(t *testing.T) {
 	for name, spoil := range map[string]func(*Table){
 		"no root":           func(t *Table) { t.Routes = t.Routes[1:] },
 		"no routes":         func(t *Table) { t.Routes = nil },
-		"gap":               func(t *Table) { t.Routes[1].Slots-- },
-		"overlap":           func(t *Table) { t.Routes[1].Slots++ },
-		"missing last slot": func(t *Table) { t.Routes[2].Slots-- },
-		"too many slots":    func(t *Table) { t.Routes[2].Slots++ },
+		"gap":               func(t *Table) { t.Routes[1].SlotCount-- },
+		"overlap":           func(t *Table) { t.Routes[1].SlotCount++ },
+		"missing last slot": func(t *Table) { t.Routes[2].SlotCount-- },
+		"too many slots":    func(t *Table) { t.Routes[2].SlotCount++ },
 		"out of order":      func(t *Table) { t.Routes = append(t.Routes, t.Routes[0]) },
 		"unknown owner":     func(t *Table) { t.Routes[0].Cluster = "z" },
 		"cluster twice":     func(t *Table) { t.Clusters = append(t.Clusters, t.Clusters[0]) },
-		"high counter":      func(t *Table) { t.Counter = 1 << 53 },
+		"high counter":      func(t *Table) { t.LastToken = 1 << 53 },
 		"too large": func(t *Table) {
 			for i := range 2000 {
 				t.Routes = append(t.Routes, Route{Range: Range{Prefix: fmt.Sprintf("/b%0500d", i)}, Cluster: "x"})
 			}
 		},
 	} {
-		table := &Table{Federation: "f", Cluster: "x", Confirmed: true, Clusters: Clusters{{Name: "x"}}, Routes: Routes{
-			{Range: Range{Root, 0, 0}, Cluster: "x", Number: 0},
-			{Range: Range{"/a", 0, 16}, Cluster: "x", Number: 1},
-			{Range: Range{"/a", 16, 240}, Cluster: "x", Number: 2},
+		table := &Table{Federation: "f", Cluster: "x", Active: true, Clusters: Clusters{{Name: "x"}}, Routes: Routes{
+			{Range: Range{Root, 0, 0}, Cluster: "x", Version: 0},
+			{Range: Range{"/a", 0, 16}, Cluster: "x", Version: 1},
+			{Range: Range{"/a", 16, 240}, Cluster: "x", Version: 2},
 		}}
 		require.NoError(t, table.Validate())
 		spoil(table)

@@ -30,13 +30,13 @@ type Table struct {
 	Federation string `json:"federation"`
 	// Cluster is the name of the cluster that this table belongs to.
 	Cluster string `json:"cluster"`
-	// Confirmed is false while the cluster is inactive because it is new, wiped, restored or replaced.
+	// Active is false while the cluster is inactive because it is new, wiped, restored or replaced.
 	// An inactive cluster serves no paths.
-	Confirmed bool `json:"confirmed"`
-	// Counter is the cluster's last token at the time the table was read. It is visible only to operators.
-	Counter  uint64   `json:"counter,string"`
-	Clusters Clusters `json:"clusters"`
-	Routes   Routes   `json:"routes"`
+	Active bool `json:"active"`
+	// LastToken is the cluster's last token at the time the table was read. It is visible only to operators.
+	LastToken uint64   `json:"last_token,string"`
+	Clusters  Clusters `json:"clusters"`
+	Routes    Routes   `json:"routes"`
 }
 
 // InactiveDetail is the error message that a cluster returns until its routing table is confirmed.
@@ -52,26 +52,26 @@ func (t *Table) Self() Cluster {
 }
 
 // Owns reports whether the table's cluster serves the paths covered by r.
-func (t *Table) Owns(r Route) bool { return t.Confirmed && r.Cluster == t.Cluster && !r.Pending() }
+func (t *Table) Owns(r Route) bool { return t.Active && r.Cluster == t.Cluster && !r.Pending() }
 
 // Awaits reports whether r is a pending route to the table's cluster.
 func (t *Table) Awaits(r Route) bool { return r.Pending() && r.Cluster == t.Cluster }
 
 // Stores reports whether the table's cluster is responsible for r's data, either as its owner or as
 // the source or target of a pending move.
-func (t *Table) Stores(r Route) bool { return t.Owns(r) || t.Awaits(r) || r.Source == t.Cluster }
+func (t *Table) Stores(r Route) bool { return t.Owns(r) || t.Awaits(r) || r.SourceCluster == t.Cluster }
 
 // Serves reports whether the table's cluster serves path. A nil table serves every path.
 func (t *Table) Serves(path string) bool { return t == nil || t.Owns(t.Routes.Find(path)) }
 
 // ServesAll reports whether the table's cluster serves all paths at and below a prefix. t may be nil.
 func (t *Table) ServesAll(prefix string) bool {
-	return t == nil || t.Confirmed && !slices.ContainsFunc(t.Routes.Below(prefix), func(r Route) bool { return !t.Owns(r) })
+	return t == nil || t.Active && !slices.ContainsFunc(t.Routes.Below(prefix), func(r Route) bool { return !t.Owns(r) })
 }
 
 // ServesRange reports whether the table's cluster serves every path in r.
 func (t *Table) ServesRange(r Range) bool {
-	return t.Confirmed && !slices.ContainsFunc(t.Routes.In(r), func(part Route) bool { return !t.Owns(part) })
+	return t.Active && !slices.ContainsFunc(t.Routes.In(r), func(part Route) bool { return !t.Owns(part) })
 }
 
 // Validate returns an error if the table is malformed. Tables received over the network must be
@@ -86,7 +86,7 @@ func (t *Table) Validate() error {
 		}
 	}
 	switch {
-	case t.Confirmed && len(t.Routes) == 0:
+	case t.Active && len(t.Routes) == 0:
 		return fmt.Errorf("the routing table for cluster %s is confirmed but has no routes", t.Cluster)
 	case t.bytes() > maxBytes:
 		return fmt.Errorf("routing table is too large (%d bytes, maximum %d): use fewer routes or shorter names", t.bytes(), maxBytes)
@@ -98,7 +98,7 @@ func (t *Table) Validate() error {
 
 func (t *Table) bytes() (n int) {
 	for _, r := range t.Routes {
-		n += rowBytes + len(r.Prefix) + len(r.Cluster) + len(r.Source)
+		n += rowBytes + len(r.Prefix) + len(r.Cluster) + len(r.SourceCluster)
 	}
 	for _, c := range t.Clusters {
 		n += rowBytes + len(c.Name) + len(strings.Join(c.AllAddresses(), ", "))
@@ -107,7 +107,7 @@ func (t *Table) bytes() (n int) {
 }
 
 // Highest returns the maximum of the token counter and every route's Number.
-func (t *Table) Highest() uint64 { return max(t.Counter, t.Routes.highest()) }
+func (t *Table) Highest() uint64 { return max(t.LastToken, t.Routes.highest()) }
 
 // Change describes an update to one cluster's routing table.
 type Change struct {
@@ -131,7 +131,7 @@ func (c *Change) Concerns(prefix string) bool {
 	for _, namespace := range prefixes {
 		before, after := c.Before.Routes.of(namespace), c.After.Routes.of(namespace)
 		for _, r := range slices.Concat(before, after) {
-			if differs(before.at(r.First), after.at(r.First)) {
+			if differs(before.at(r.FirstSlot), after.at(r.FirstSlot)) {
 				return true
 			}
 		}

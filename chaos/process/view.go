@@ -53,7 +53,7 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 	if err == nil && n.child == c {
 		n.asked = cachedStatus{status, w.Now()}
 		n.last.Applied = status.GetPosition().GetIndex()
-		n.last.HasJoined = status.GetClusterId() != "" && status.GetWaits() == ""
+		n.last.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
 			n.told = true
 			w.own.Record(history.Part{Name: n.name, As: history.PartServes, Cluster: id})

@@ -17,9 +17,9 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	c.Kind = cmp.Or(c.Kind, history.CommandGetStatus)
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_SetValue:
-		c.Checked = b.SetValue.IfVersion != nil
+		c.CheckVersion = b.SetValue.IfVersion != nil
 	case *lockstepv1.ClientFrame_AcquireLease:
-		c.SecretHash, c.Checked = SecretHash(b.AcquireLease.GetSecret()), b.AcquireLease.IfVersion != nil
+		c.SecretHash, c.CheckVersion = SecretHash(b.AcquireLease.GetSecret()), b.AcquireLease.IfVersion != nil
 	case *lockstepv1.ClientFrame_ExtendLease:
 		c.SecretHash = SecretHash(b.ExtendLease.GetSecret())
 	case *lockstepv1.ClientFrame_ReleaseLease:
@@ -84,39 +84,39 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 		}
 		return v
 	case *lockstepv1.NodeFrame_LockList:
-		v := readInfo(b.LockList.GetInfo(), b.LockList.GetMore())
+		v := readInfo(b.LockList.GetReadInfo(), b.LockList.GetMore())
 		v.Locks = each(b.LockList.GetLocks(), lockWithPaths)
 		return v
 	case *lockstepv1.NodeFrame_LockInfo:
-		v := readInfo(b.LockInfo.GetInfo(), false /* more */)
+		v := readInfo(b.LockInfo.GetReadInfo(), false /* more */)
 		if l := b.LockInfo.GetLock(); l != nil {
 			v.Locks = []history.Lock{lockWithPaths(l)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_SessionList:
-		v := readInfo(b.SessionList.GetInfo(), b.SessionList.GetMore())
+		v := readInfo(b.SessionList.GetReadInfo(), b.SessionList.GetMore())
 		v.Sessions = each(b.SessionList.GetSessions(), sessionInfoOf)
 		return v
 	case *lockstepv1.NodeFrame_WaiterList:
-		v := readInfo(b.WaiterList.GetInfo(), b.WaiterList.GetMore())
+		v := readInfo(b.WaiterList.GetReadInfo(), b.WaiterList.GetMore())
 		v.Waiters = each(b.WaiterList.GetWaiters(), waiterOf)
 		return v
 	case *lockstepv1.NodeFrame_RunInfo:
-		v := readInfo(b.RunInfo.GetInfo(), false /* more */)
+		v := readInfo(b.RunInfo.GetReadInfo(), false /* more */)
 		v.RunID = b.RunInfo.GetId()
 		if r := b.RunInfo.GetRun(); r != nil {
 			v.Runs = []history.Run{runOf(r)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_RunList:
-		v := readInfo(b.RunList.GetInfo(), b.RunList.GetMore())
+		v := readInfo(b.RunList.GetReadInfo(), b.RunList.GetMore())
 		v.Runs = each(b.RunList.GetRuns(), runOf)
 		return v
 	case *lockstepv1.NodeFrame_Status:
 		s := b.Status
-		return history.View{Node: s.GetNode(), Position: positionOf(s.GetPosition()), Age: -1}
+		return history.View{Node: s.GetNode(), Position: positionOf(s.GetPosition()), Staleness: -1}
 	default:
-		return history.View{Age: -1}
+		return history.View{Staleness: -1}
 	}
 }
 
@@ -132,7 +132,7 @@ func lockWithPaths(m *lockstepv1.Lock) history.Lock {
 func sessionStateOf(r *lockstepv1.SessionState) history.View {
 	v := history.View{
 		Position: positionOf(r.GetPosition()), Linearizable: true,
-		Waiters: each(r.GetWaiters(), waiterOf), Ended: each(r.GetEnded(), waitOutcomeOf),
+		Waiters: each(r.GetWaiters(), waiterOf), Ended: each(r.GetWaitOutcomes(), waitOutcomeOf),
 	}
 	if r.GetSession() != nil {
 		v.Sessions = []history.SessionInfo{sessionInfoOf(r.GetSession())}
@@ -147,12 +147,12 @@ func sessionStateOf(r *lockstepv1.SessionState) history.View {
 func readInfo(i *lockstepv1.ReadInfo, more bool) history.View {
 	return history.View{
 		Node: i.GetNode(), Position: positionOf(i.GetPosition()), Linearizable: i.GetLinearizable(),
-		Age: time.Duration(i.GetAgeNs()), More: more,
+		Staleness: time.Duration(i.GetStalenessNs()), More: more,
 	}
 }
 
 func positionOf(p *lockstepv1.Position) history.Position {
-	return history.Position{Index: p.GetIndex(), N: p.GetN()}
+	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
 // each converts the elements of a repeated field.

@@ -13,22 +13,23 @@ import (
 
 func TestRequestsBecomeCommands(t *testing.T) {
 	for text, want := range map[string]history.Command{
-		`acquire {header {session: 1 sequence: 2 seen_through {index: 3}} path: "/a" wait_ns: 4 and {path: "/b" mode: MODE_SHARED}}`: {
-			Kind: history.CommandAcquire, Session: 1, Sequence: 2, SeenThrough: history.Position{Index: 3}, Path: "/a", Wait: 4,
-			And: history.ListOf(history.LockRequest{Path: "/b", Mode: history.Shared}),
+		`acquire {header {session: 1 sequence: 2 events_seen_through {index: 3}} path: "/a" wait_ns: 4
+			additional_locks {path: "/b" mode: MODE_SHARED}}`: {
+			Kind: history.CommandAcquire, Session: 1, Sequence: 2, EventsSeenThrough: history.Position{Index: 3}, Path: "/a", Wait: 4,
+			AdditionalLocks: history.ListOf(history.LockRequest{Path: "/b", Mode: history.Shared}),
 		},
 		`bind_session {session: 1 secret: "s"}`: {Kind: history.CommandBindSession, Session: 1},
 
 		`set_value {data: "x"}`:        {Kind: history.CommandSetValue, Data: "x"},
-		`set_value {if_version: 0}`:    {Kind: history.CommandSetValue, Checked: true},
+		`set_value {if_version: 0}`:    {Kind: history.CommandSetValue, CheckVersion: true},
 		`set_rules {}`:                 {Kind: history.CommandSetRules},
 		`set_rules {hierarchy: true}`:  {Kind: history.CommandSetRules, Hierarchy: history.On},
 		`set_rules {hierarchy: false}`: {Kind: history.CommandSetRules, Hierarchy: history.Off},
 		`set_rules {remove: true}`:     {Kind: history.CommandSetRules, Hierarchy: history.Unset},
 		`list_rules {path: "/a"}`:      {Kind: history.CommandGetStatus},
 
-		`list_locks {prefix: "/a" after: "/a/b" consistency {stale_ns: -1}}`: {
-			Kind: history.CommandListLocks, Path: "/a", AfterPath: "/a/b", Stale: -1,
+		`list_locks {prefix: "/a" after_path: "/a/b" consistency {max_staleness_ns: -1}}`: {
+			Kind: history.CommandListLocks, Path: "/a", AfterPath: "/a/b", MaxStaleness: -1,
 		},
 	} {
 		var f lockstepv1.ClientFrame

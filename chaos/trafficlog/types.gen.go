@@ -13,156 +13,156 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
 		return history.Command{
-			Kind:   history.CommandOpenSession,
-			TTL:    time.Duration(b.OpenSession.GetTtlNs()),
-			Grace:  time.Duration(b.OpenSession.GetGraceNs()),
-			Label:  b.OpenSession.GetLabel(),
-			Outers: history.ListOf(each(b.OpenSession.GetOuters(), outerOf)...),
+			Kind:            history.CommandOpenSession,
+			TTL:             time.Duration(b.OpenSession.GetTtlNs()),
+			Grace:           time.Duration(b.OpenSession.GetGraceNs()),
+			Label:           b.OpenSession.GetLabel(),
+			EnclosingOwners: history.ListOf(each(b.OpenSession.GetEnclosingOwners(), enclosingOwnerOf)...),
 		}
 	case *lockstepv1.ClientFrame_EndSession:
 		return history.Command{
-			Kind:         history.CommandEndSession,
-			Session:      b.EndSession.GetHeader().GetSession(),
-			Sequence:     b.EndSession.GetHeader().GetSequence(),
-			AckedThrough: b.EndSession.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.EndSession.GetHeader().GetSeenThrough()),
+			Kind:              history.CommandEndSession,
+			Session:           b.EndSession.GetHeader().GetSession(),
+			Sequence:          b.EndSession.GetHeader().GetSequence(),
+			AckedThrough:      b.EndSession.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.EndSession.GetHeader().GetEventsSeenThrough()),
 		}
 	case *lockstepv1.ClientFrame_Acquire:
 		return history.Command{
-			Kind:         history.CommandAcquire,
-			Session:      b.Acquire.GetHeader().GetSession(),
-			Sequence:     b.Acquire.GetHeader().GetSequence(),
-			AckedThrough: b.Acquire.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Acquire.GetHeader().GetSeenThrough()),
-			Owner:        b.Acquire.GetOwner(),
-			Path:         b.Acquire.GetPath(),
-			Mode:         history.Mode(b.Acquire.GetMode()),
-			Wait:         time.Duration(b.Acquire.GetWaitNs()),
-			Hold:         time.Duration(b.Acquire.GetHoldNs()),
-			Delay:        time.Duration(b.Acquire.GetDelayNs()),
-			Permits:      b.Acquire.GetPermits(),
-			Of:           b.Acquire.GetOf(),
-			Priority:     b.Acquire.GetPriority(),
-			Persistent:   b.Acquire.GetPersistent(),
-			And:          history.ListOf(each(b.Acquire.GetAnd(), lockRequestOf)...),
+			Kind:              history.CommandAcquire,
+			Session:           b.Acquire.GetHeader().GetSession(),
+			Sequence:          b.Acquire.GetHeader().GetSequence(),
+			AckedThrough:      b.Acquire.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Acquire.GetHeader().GetEventsSeenThrough()),
+			Owner:             b.Acquire.GetOwner(),
+			Path:              b.Acquire.GetPath(),
+			Mode:              history.Mode(b.Acquire.GetMode()),
+			Wait:              time.Duration(b.Acquire.GetWaitNs()),
+			Hold:              time.Duration(b.Acquire.GetHoldNs()),
+			LockDelay:         time.Duration(b.Acquire.GetLockDelayNs()),
+			Permits:           b.Acquire.GetPermits(),
+			TotalPermits:      b.Acquire.GetTotalPermits(),
+			Priority:          b.Acquire.GetPriority(),
+			Persistent:        b.Acquire.GetPersistent(),
+			AdditionalLocks:   history.ListOf(each(b.Acquire.GetAdditionalLocks(), lockRequestOf)...),
 		}
 	case *lockstepv1.ClientFrame_Release:
 		return history.Command{
-			Kind:         history.CommandRelease,
-			Session:      b.Release.GetHeader().GetSession(),
-			Sequence:     b.Release.GetHeader().GetSequence(),
-			AckedThrough: b.Release.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Release.GetHeader().GetSeenThrough()),
-			Owner:        b.Release.GetOwner(),
-			Path:         b.Release.GetPath(),
-			Token:        b.Release.GetToken(),
+			Kind:              history.CommandRelease,
+			Session:           b.Release.GetHeader().GetSession(),
+			Sequence:          b.Release.GetHeader().GetSequence(),
+			AckedThrough:      b.Release.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Release.GetHeader().GetEventsSeenThrough()),
+			Owner:             b.Release.GetOwner(),
+			Path:              b.Release.GetPath(),
+			Token:             b.Release.GetToken(),
 		}
 	case *lockstepv1.ClientFrame_Cancel:
 		return history.Command{
-			Kind:         history.CommandCancel,
-			Session:      b.Cancel.GetHeader().GetSession(),
-			Sequence:     b.Cancel.GetHeader().GetSequence(),
-			AckedThrough: b.Cancel.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Cancel.GetHeader().GetSeenThrough()),
-			Target:       b.Cancel.GetTarget(),
+			Kind:              history.CommandCancel,
+			Session:           b.Cancel.GetHeader().GetSession(),
+			Sequence:          b.Cancel.GetHeader().GetSequence(),
+			AckedThrough:      b.Cancel.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Cancel.GetHeader().GetEventsSeenThrough()),
+			TargetSequence:    b.Cancel.GetTargetSequence(),
 		}
 	case *lockstepv1.ClientFrame_Convert:
 		return history.Command{
-			Kind:         history.CommandConvert,
-			Session:      b.Convert.GetHeader().GetSession(),
-			Sequence:     b.Convert.GetHeader().GetSequence(),
-			AckedThrough: b.Convert.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Convert.GetHeader().GetSeenThrough()),
-			Owner:        b.Convert.GetOwner(),
-			Path:         b.Convert.GetPath(),
-			Token:        b.Convert.GetToken(),
-			Mode:         history.Mode(b.Convert.GetMode()),
-			Wait:         time.Duration(b.Convert.GetWaitNs()),
+			Kind:              history.CommandConvert,
+			Session:           b.Convert.GetHeader().GetSession(),
+			Sequence:          b.Convert.GetHeader().GetSequence(),
+			AckedThrough:      b.Convert.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Convert.GetHeader().GetEventsSeenThrough()),
+			Owner:             b.Convert.GetOwner(),
+			Path:              b.Convert.GetPath(),
+			Token:             b.Convert.GetToken(),
+			Mode:              history.Mode(b.Convert.GetMode()),
+			Wait:              time.Duration(b.Convert.GetWaitNs()),
 		}
 	case *lockstepv1.ClientFrame_Extend:
 		return history.Command{
-			Kind:         history.CommandExtend,
-			Session:      b.Extend.GetHeader().GetSession(),
-			Sequence:     b.Extend.GetHeader().GetSequence(),
-			AckedThrough: b.Extend.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Extend.GetHeader().GetSeenThrough()),
-			Owner:        b.Extend.GetOwner(),
-			Path:         b.Extend.GetPath(),
-			Token:        b.Extend.GetToken(),
-			Hold:         time.Duration(b.Extend.GetHoldNs()),
+			Kind:              history.CommandExtend,
+			Session:           b.Extend.GetHeader().GetSession(),
+			Sequence:          b.Extend.GetHeader().GetSequence(),
+			AckedThrough:      b.Extend.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Extend.GetHeader().GetEventsSeenThrough()),
+			Owner:             b.Extend.GetOwner(),
+			Path:              b.Extend.GetPath(),
+			Token:             b.Extend.GetToken(),
+			Hold:              time.Duration(b.Extend.GetHoldNs()),
 		}
 	case *lockstepv1.ClientFrame_SetRules:
 		return history.Command{
-			Kind:         history.CommandSetRules,
-			Session:      b.SetRules.GetHeader().GetSession(),
-			Sequence:     b.SetRules.GetHeader().GetSequence(),
-			AckedThrough: b.SetRules.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.SetRules.GetHeader().GetSeenThrough()),
-			Path:         b.SetRules.GetPath(),
-			Policy:       history.Policy(b.SetRules.GetPolicy()),
-			Scheme:       history.Scheme(b.SetRules.GetDeadlocks()),
-			Step:         time.Duration(b.SetRules.GetStepNs()),
-			Seed:         b.SetRules.GetSeed(),
+			Kind:              history.CommandSetRules,
+			Session:           b.SetRules.GetHeader().GetSession(),
+			Sequence:          b.SetRules.GetHeader().GetSequence(),
+			AckedThrough:      b.SetRules.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SetRules.GetHeader().GetEventsSeenThrough()),
+			Path:              b.SetRules.GetPath(),
+			Policy:            history.Policy(b.SetRules.GetPolicy()),
+			DeadlockScheme:    history.Scheme(b.SetRules.GetDeadlockScheme()),
+			AgingStep:         time.Duration(b.SetRules.GetAgingStepNs()),
+			Seed:              b.SetRules.GetSeed(),
 		}
 	case *lockstepv1.ClientFrame_SetValue:
 		return history.Command{
-			Kind:         history.CommandSetValue,
-			Session:      b.SetValue.GetHeader().GetSession(),
-			Sequence:     b.SetValue.GetHeader().GetSequence(),
-			AckedThrough: b.SetValue.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.SetValue.GetHeader().GetSeenThrough()),
-			Path:         b.SetValue.GetPath(),
-			Token:        b.SetValue.GetToken(),
-			Data:         string(b.SetValue.GetData()),
-			Version:      b.SetValue.GetIfVersion(),
-			Ephemeral:    b.SetValue.GetEphemeral(),
+			Kind:              history.CommandSetValue,
+			Session:           b.SetValue.GetHeader().GetSession(),
+			Sequence:          b.SetValue.GetHeader().GetSequence(),
+			AckedThrough:      b.SetValue.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SetValue.GetHeader().GetEventsSeenThrough()),
+			Path:              b.SetValue.GetPath(),
+			Token:             b.SetValue.GetToken(),
+			Data:              string(b.SetValue.GetData()),
+			IfVersion:         b.SetValue.GetIfVersion(),
+			Ephemeral:         b.SetValue.GetEphemeral(),
 		}
 	case *lockstepv1.ClientFrame_Revoke:
 		return history.Command{
-			Kind:         history.CommandRevoke,
-			Session:      b.Revoke.GetHeader().GetSession(),
-			Sequence:     b.Revoke.GetHeader().GetSequence(),
-			AckedThrough: b.Revoke.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Revoke.GetHeader().GetSeenThrough()),
-			Path:         b.Revoke.GetPath(),
-			Token:        b.Revoke.GetToken(),
-			Now:          b.Revoke.GetNow(),
+			Kind:              history.CommandRevoke,
+			Session:           b.Revoke.GetHeader().GetSession(),
+			Sequence:          b.Revoke.GetHeader().GetSequence(),
+			AckedThrough:      b.Revoke.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Revoke.GetHeader().GetEventsSeenThrough()),
+			Path:              b.Revoke.GetPath(),
+			Token:             b.Revoke.GetToken(),
+			Immediate:         b.Revoke.GetImmediate(),
 		}
-	case *lockstepv1.ClientFrame_RevocationSeen:
+	case *lockstepv1.ClientFrame_AckRevocation:
 		return history.Command{
-			Kind:         history.CommandRevocationSeen,
-			Session:      b.RevocationSeen.GetHeader().GetSession(),
-			Sequence:     b.RevocationSeen.GetHeader().GetSequence(),
-			AckedThrough: b.RevocationSeen.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.RevocationSeen.GetHeader().GetSeenThrough()),
-			Number:       b.RevocationSeen.GetNumber(),
+			Kind:              history.CommandAckRevocation,
+			Session:           b.AckRevocation.GetHeader().GetSession(),
+			Sequence:          b.AckRevocation.GetHeader().GetSequence(),
+			AckedThrough:      b.AckRevocation.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.AckRevocation.GetHeader().GetEventsSeenThrough()),
+			RevocationNumber:  b.AckRevocation.GetRevocationNumber(),
 		}
 	case *lockstepv1.ClientFrame_SetAcl:
 		return history.Command{
-			Kind:         history.CommandSetACL,
-			Session:      b.SetAcl.GetHeader().GetSession(),
-			Sequence:     b.SetAcl.GetHeader().GetSequence(),
-			AckedThrough: b.SetAcl.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.SetAcl.GetHeader().GetSeenThrough()),
-			ACL:          aclOf(b.SetAcl.GetAcl()),
-			Version:      b.SetAcl.GetVersion(),
-			AllowLockout: b.SetAcl.GetAllowLockout(),
+			Kind:              history.CommandSetACL,
+			Session:           b.SetAcl.GetHeader().GetSession(),
+			Sequence:          b.SetAcl.GetHeader().GetSequence(),
+			AckedThrough:      b.SetAcl.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SetAcl.GetHeader().GetEventsSeenThrough()),
+			ACL:               aclOf(b.SetAcl.GetAcl()),
+			Version:           b.SetAcl.GetVersion(),
+			AllowLockout:      b.SetAcl.GetAllowLockout(),
 		}
 	case *lockstepv1.ClientFrame_AcquireLease:
 		return history.Command{
-			Kind:     history.CommandAcquireLease,
-			Label:    b.AcquireLease.GetLabel(),
-			Path:     b.AcquireLease.GetPath(),
-			Mode:     history.Mode(b.AcquireLease.GetMode()),
-			Wait:     time.Duration(b.AcquireLease.GetWaitNs()),
-			Hold:     time.Duration(b.AcquireLease.GetHoldNs()),
-			Delay:    time.Duration(b.AcquireLease.GetDelayNs()),
-			Permits:  b.AcquireLease.GetPermits(),
-			Of:       b.AcquireLease.GetOf(),
-			Priority: b.AcquireLease.GetPriority(),
-			And:      history.ListOf(each(b.AcquireLease.GetAnd(), lockRequestOf)...),
-			Data:     string(b.AcquireLease.GetData()),
-			Version:  b.AcquireLease.GetIfVersion(),
+			Kind:            history.CommandAcquireLease,
+			Label:           b.AcquireLease.GetLabel(),
+			Path:            b.AcquireLease.GetPath(),
+			Mode:            history.Mode(b.AcquireLease.GetMode()),
+			Wait:            time.Duration(b.AcquireLease.GetWaitNs()),
+			Hold:            time.Duration(b.AcquireLease.GetHoldNs()),
+			LockDelay:       time.Duration(b.AcquireLease.GetLockDelayNs()),
+			Permits:         b.AcquireLease.GetPermits(),
+			TotalPermits:    b.AcquireLease.GetTotalPermits(),
+			Priority:        b.AcquireLease.GetPriority(),
+			AdditionalLocks: history.ListOf(each(b.AcquireLease.GetAdditionalLocks(), lockRequestOf)...),
+			Data:            string(b.AcquireLease.GetData()),
+			IfVersion:       b.AcquireLease.GetIfVersion(),
 		}
 	case *lockstepv1.ClientFrame_ExtendLease:
 		return history.Command{
@@ -189,100 +189,100 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_InitRoutes:
 		return history.Command{
-			Kind:         history.CommandInitRoutes,
-			Session:      b.InitRoutes.GetHeader().GetSession(),
-			Sequence:     b.InitRoutes.GetHeader().GetSequence(),
-			AckedThrough: b.InitRoutes.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.InitRoutes.GetHeader().GetSeenThrough()),
-			Federation:   b.InitRoutes.GetFederation(),
+			Kind:              history.CommandInitRoutes,
+			Session:           b.InitRoutes.GetHeader().GetSession(),
+			Sequence:          b.InitRoutes.GetHeader().GetSequence(),
+			AckedThrough:      b.InitRoutes.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.InitRoutes.GetHeader().GetEventsSeenThrough()),
+			Federation:        b.InitRoutes.GetFederation(),
 		}
 	case *lockstepv1.ClientFrame_SetClusters:
 		return history.Command{
-			Kind:             history.CommandSetClusters,
-			Session:          b.SetClusters.GetHeader().GetSession(),
-			Sequence:         b.SetClusters.GetHeader().GetSequence(),
-			AckedThrough:     b.SetClusters.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:      positionOf(b.SetClusters.GetHeader().GetSeenThrough()),
-			Federation:       b.SetClusters.GetFederation(),
-			Clusters:         history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
-			ExpectedClusters: history.ListOf(each(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
-			Token:            b.SetClusters.GetToken(),
+			Kind:              history.CommandSetClusters,
+			Session:           b.SetClusters.GetHeader().GetSession(),
+			Sequence:          b.SetClusters.GetHeader().GetSequence(),
+			AckedThrough:      b.SetClusters.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SetClusters.GetHeader().GetEventsSeenThrough()),
+			Federation:        b.SetClusters.GetFederation(),
+			Clusters:          history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
+			ExpectedClusters:  history.ListOf(each(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
+			AboveToken:        b.SetClusters.GetAboveToken(),
 		}
 	case *lockstepv1.ClientFrame_SetRoutes:
 		return history.Command{
-			Kind:         history.CommandSetRoutes,
-			Session:      b.SetRoutes.GetHeader().GetSession(),
-			Sequence:     b.SetRoutes.GetHeader().GetSequence(),
-			AckedThrough: b.SetRoutes.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.SetRoutes.GetHeader().GetSeenThrough()),
-			Table:        routeTableOf(b.SetRoutes.GetTable()),
+			Kind:              history.CommandSetRoutes,
+			Session:           b.SetRoutes.GetHeader().GetSession(),
+			Sequence:          b.SetRoutes.GetHeader().GetSequence(),
+			AckedThrough:      b.SetRoutes.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SetRoutes.GetHeader().GetEventsSeenThrough()),
+			Table:             routeTableOf(b.SetRoutes.GetTable()),
 		}
 	case *lockstepv1.ClientFrame_ActivateCluster:
 		return history.Command{
 			Kind:              history.CommandActivateCluster,
 			Session:           b.ActivateCluster.GetHeader().GetSession(),
 			Sequence:          b.ActivateCluster.GetHeader().GetSequence(),
-			AckedThrough:      b.ActivateCluster.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:       positionOf(b.ActivateCluster.GetHeader().GetSeenThrough()),
+			AckedThrough:      b.ActivateCluster.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.ActivateCluster.GetHeader().GetEventsSeenThrough()),
 			Table:             routeTableOf(b.ActivateCluster.GetTable()),
 			OldClusterStopped: b.ActivateCluster.GetOldClusterStopped(),
-			First:             b.ActivateCluster.GetFirst(),
+			NewFederation:     b.ActivateCluster.GetNewFederation(),
 		}
-	case *lockstepv1.ClientFrame_Spread:
+	case *lockstepv1.ClientFrame_SpreadNamespace:
 		return history.Command{
-			Kind:         history.CommandSpread,
-			Session:      b.Spread.GetHeader().GetSession(),
-			Sequence:     b.Spread.GetHeader().GetSequence(),
-			AckedThrough: b.Spread.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Spread.GetHeader().GetSeenThrough()),
-			Path:         b.Spread.GetPath(),
+			Kind:              history.CommandSpreadNamespace,
+			Session:           b.SpreadNamespace.GetHeader().GetSession(),
+			Sequence:          b.SpreadNamespace.GetHeader().GetSequence(),
+			AckedThrough:      b.SpreadNamespace.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.SpreadNamespace.GetHeader().GetEventsSeenThrough()),
+			Path:              b.SpreadNamespace.GetPath(),
 		}
 	case *lockstepv1.ClientFrame_Drain:
 		return history.Command{
-			Kind:         history.CommandDrain,
-			Session:      b.Drain.GetHeader().GetSession(),
-			Sequence:     b.Drain.GetHeader().GetSequence(),
-			AckedThrough: b.Drain.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.Drain.GetHeader().GetSeenThrough()),
-			Range:        rangeOf(b.Drain.GetRange()),
-			To:           b.Drain.GetTo(),
-			Number:       b.Drain.GetNumber(),
-			For:          time.Duration(b.Drain.GetForNs()),
-			Writable:     b.Drain.GetWritable(),
+			Kind:              history.CommandDrain,
+			Session:           b.Drain.GetHeader().GetSession(),
+			Sequence:          b.Drain.GetHeader().GetSequence(),
+			AckedThrough:      b.Drain.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.Drain.GetHeader().GetEventsSeenThrough()),
+			Range:             rangeOf(b.Drain.GetRange()),
+			TargetCluster:     b.Drain.GetTargetCluster(),
+			DrainNumber:       b.Drain.GetDrainNumber(),
+			Timeout:           time.Duration(b.Drain.GetTimeoutNs()),
+			Writable:          b.Drain.GetWritable(),
 		}
 	case *lockstepv1.ClientFrame_CopyValues:
 		return history.Command{
-			Kind:         history.CommandCopyValues,
-			Session:      b.CopyValues.GetHeader().GetSession(),
-			Sequence:     b.CopyValues.GetHeader().GetSequence(),
-			AckedThrough: b.CopyValues.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.CopyValues.GetHeader().GetSeenThrough()),
-			Range:        rangeOf(b.CopyValues.GetRange()),
-			Number:       b.CopyValues.GetNumber(),
-			Values:       history.ListOf(each(b.CopyValues.GetValues(), copiedValueOf)...),
+			Kind:              history.CommandCopyValues,
+			Session:           b.CopyValues.GetHeader().GetSession(),
+			Sequence:          b.CopyValues.GetHeader().GetSequence(),
+			AckedThrough:      b.CopyValues.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.CopyValues.GetHeader().GetEventsSeenThrough()),
+			Range:             rangeOf(b.CopyValues.GetRange()),
+			FencingNumber:     b.CopyValues.GetFencingNumber(),
+			Values:            history.ListOf(each(b.CopyValues.GetValues(), copiedValueOf)...),
 		}
 	case *lockstepv1.ClientFrame_TransferRange:
 		return history.Command{
-			Kind:         history.CommandTransferRange,
-			Session:      b.TransferRange.GetHeader().GetSession(),
-			Sequence:     b.TransferRange.GetHeader().GetSequence(),
-			AckedThrough: b.TransferRange.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.TransferRange.GetHeader().GetSeenThrough()),
-			Number:       b.TransferRange.GetNumber(),
-			Digest:       b.TransferRange.GetDigest(),
+			Kind:              history.CommandTransferRange,
+			Session:           b.TransferRange.GetHeader().GetSession(),
+			Sequence:          b.TransferRange.GetHeader().GetSequence(),
+			AckedThrough:      b.TransferRange.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.TransferRange.GetHeader().GetEventsSeenThrough()),
+			DrainNumber:       b.TransferRange.GetDrainNumber(),
+			Digest:            b.TransferRange.GetDigest(),
 		}
 	case *lockstepv1.ClientFrame_AcceptRange:
 		return history.Command{
-			Kind:         history.CommandAcceptRange,
-			Session:      b.AcceptRange.GetHeader().GetSession(),
-			Sequence:     b.AcceptRange.GetHeader().GetSequence(),
-			AckedThrough: b.AcceptRange.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.AcceptRange.GetHeader().GetSeenThrough()),
-			Range:        rangeOf(b.AcceptRange.GetRange()),
-			Number:       b.AcceptRange.GetNumber(),
-			Digest:       b.AcceptRange.GetDigest(),
-			Recopies:     b.AcceptRange.GetRecopies(),
-			AllowLoss:    b.AcceptRange.GetAllowLoss(),
+			Kind:              history.CommandAcceptRange,
+			Session:           b.AcceptRange.GetHeader().GetSession(),
+			Sequence:          b.AcceptRange.GetHeader().GetSequence(),
+			AckedThrough:      b.AcceptRange.GetHeader().GetAckedThrough(),
+			EventsSeenThrough: positionOf(b.AcceptRange.GetHeader().GetEventsSeenThrough()),
+			Range:             rangeOf(b.AcceptRange.GetRange()),
+			RouteVersion:      b.AcceptRange.GetRouteVersion(),
+			Digest:            b.AcceptRange.GetDigest(),
+			CopyRequests:      b.AcceptRange.GetCopyRequests(),
+			AllowLoss:         b.AcceptRange.GetAllowLoss(),
 		}
 	case *lockstepv1.ClientFrame_TakePermits:
 		return history.Command{
@@ -345,36 +345,36 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_Validate:
 		return history.Command{
-			Kind:    history.CommandValidate,
-			Session: b.Validate.GetSession(),
-			Owner:   b.Validate.GetOwner(),
-			Path:    b.Validate.GetPath(),
-			Token:   b.Validate.GetToken(),
-			ForHold: b.Validate.GetForHold(),
+			Kind:        history.CommandValidate,
+			Session:     b.Validate.GetSession(),
+			Owner:       b.Validate.GetOwner(),
+			Path:        b.Validate.GetPath(),
+			Token:       b.Validate.GetToken(),
+			ForHoldTime: b.Validate.GetForHoldTime(),
 		}
 	case *lockstepv1.ClientFrame_ListLocks:
 		return history.Command{
-			Kind:      history.CommandListLocks,
-			Path:      b.ListLocks.GetPrefix(),
-			Stale:     time.Duration(b.ListLocks.GetConsistency().GetStaleNs()),
-			Limit:     b.ListLocks.GetLimit(),
-			AfterPath: b.ListLocks.GetAfter(),
+			Kind:         history.CommandListLocks,
+			Path:         b.ListLocks.GetPrefix(),
+			MaxStaleness: time.Duration(b.ListLocks.GetConsistency().GetMaxStalenessNs()),
+			Limit:        b.ListLocks.GetLimit(),
+			AfterPath:    b.ListLocks.GetAfterPath(),
 		}
 	case *lockstepv1.ClientFrame_ListSessions:
 		return history.Command{
-			Kind:        history.CommandListSessions,
-			Stale:       time.Duration(b.ListSessions.GetConsistency().GetStaleNs()),
-			Limit:       b.ListSessions.GetLimit(),
-			AfterNumber: b.ListSessions.GetAfter(),
+			Kind:         history.CommandListSessions,
+			MaxStaleness: time.Duration(b.ListSessions.GetConsistency().GetMaxStalenessNs()),
+			Limit:        b.ListSessions.GetLimit(),
+			AfterNumber:  b.ListSessions.GetAfterSession(),
 		}
 	case *lockstepv1.ClientFrame_ListWaiters:
 		return history.Command{
-			Kind:        history.CommandListWaiters,
-			Path:        b.ListWaiters.GetPrefix(),
-			Stale:       time.Duration(b.ListWaiters.GetConsistency().GetStaleNs()),
-			Limit:       b.ListWaiters.GetLimit(),
-			AfterPath:   b.ListWaiters.GetAfterPath(),
-			AfterNumber: b.ListWaiters.GetAfterWaiter(),
+			Kind:         history.CommandListWaiters,
+			Path:         b.ListWaiters.GetPrefix(),
+			MaxStaleness: time.Duration(b.ListWaiters.GetConsistency().GetMaxStalenessNs()),
+			Limit:        b.ListWaiters.GetLimit(),
+			AfterPath:    b.ListWaiters.GetAfterPath(),
+			AfterNumber:  b.ListWaiters.GetAfterWaiter(),
 		}
 	case *lockstepv1.ClientFrame_GetStatus:
 		return history.Command{
@@ -382,29 +382,29 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_GetLock:
 		return history.Command{
-			Kind:  history.CommandGetLock,
-			Path:  b.GetLock.GetPath(),
-			Stale: time.Duration(b.GetLock.GetConsistency().GetStaleNs()),
+			Kind:         history.CommandGetLock,
+			Path:         b.GetLock.GetPath(),
+			MaxStaleness: time.Duration(b.GetLock.GetConsistency().GetMaxStalenessNs()),
 		}
 	case *lockstepv1.ClientFrame_GetRun:
 		return history.Command{
-			Kind:      history.CommandGetRun,
-			Path:      b.GetRun.GetPath(),
-			ID:        b.GetRun.GetId(),
-			Schedule:  b.GetRun.GetSchedule(),
-			TimeZone:  b.GetRun.GetTimeZone(),
-			StartTime: b.GetRun.GetStartTime(),
-			Stale:     time.Duration(b.GetRun.GetConsistency().GetStaleNs()),
+			Kind:         history.CommandGetRun,
+			Path:         b.GetRun.GetPath(),
+			ID:           b.GetRun.GetId(),
+			Schedule:     b.GetRun.GetSchedule(),
+			TimeZone:     b.GetRun.GetTimeZone(),
+			StartTime:    b.GetRun.GetStartTime(),
+			MaxStaleness: time.Duration(b.GetRun.GetConsistency().GetMaxStalenessNs()),
 		}
 	case *lockstepv1.ClientFrame_ListRuns:
 		return history.Command{
-			Kind:      history.CommandListRuns,
-			Path:      b.ListRuns.GetPrefix(),
-			Exact:     b.ListRuns.GetExact(),
-			Limit:     b.ListRuns.GetLimit(),
-			AfterPath: b.ListRuns.GetAfterPath(),
-			AfterID:   b.ListRuns.GetAfterId(),
-			Stale:     time.Duration(b.ListRuns.GetConsistency().GetStaleNs()),
+			Kind:         history.CommandListRuns,
+			Path:         b.ListRuns.GetPrefix(),
+			Exact:        b.ListRuns.GetExact(),
+			Limit:        b.ListRuns.GetLimit(),
+			AfterPath:    b.ListRuns.GetAfterPath(),
+			AfterID:      b.ListRuns.GetAfterId(),
+			MaxStaleness: time.Duration(b.ListRuns.GetConsistency().GetMaxStalenessNs()),
 		}
 	}
 	return history.Command{}
@@ -415,21 +415,21 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.NodeFrame_Rejection:
 		return history.Result{
-			Kind:        history.ResultRejected,
-			Reason:      history.Reason(b.Rejection.GetReason()),
-			Detail:      b.Rejection.GetDetail(),
-			Grant:       grantOf(b.Rejection.GetHolder()),
-			Limit:       b.Rejection.GetLimit(),
-			RetryAfter:  time.Duration(b.Rejection.GetRetryAfterNs()),
-			Position:    positionOf(b.Rejection.GetPosition()),
-			Age:         b.Rejection.GetAge(),
-			Quota:       b.Rejection.GetQuota(),
-			Permission:  b.Rejection.GetPermission(),
-			Path:        b.Rejection.GetPath(),
-			EndReason:   history.EndReason(b.Rejection.GetEndReason()),
-			Cluster:     b.Rejection.GetCluster(),
-			Unconfirmed: b.Rejection.GetUnconfirmed(),
-			Run:         runOf(b.Rejection.GetRun()),
+			Kind:       history.ResultRejected,
+			Reason:     history.Reason(b.Rejection.GetReason()),
+			Detail:     b.Rejection.GetDetail(),
+			Grant:      grantOf(b.Rejection.GetHolder()),
+			Limit:      b.Rejection.GetLimit(),
+			RetryAfter: time.Duration(b.Rejection.GetRetryAfterNs()),
+			Position:   positionOf(b.Rejection.GetPosition()),
+			OwnerAge:   b.Rejection.GetOwnerAge(),
+			Quota:      b.Rejection.GetQuota(),
+			Permission: b.Rejection.GetPermission(),
+			Path:       b.Rejection.GetPath(),
+			EndReason:  history.EndReason(b.Rejection.GetEndReason()),
+			Cluster:    b.Rejection.GetCluster(),
+			Inactive:   b.Rejection.GetInactive(),
+			Run:        runOf(b.Rejection.GetRun()),
 		}
 	case *lockstepv1.NodeFrame_SessionOpened:
 		return history.Result{
@@ -453,33 +453,33 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		}
 	case *lockstepv1.NodeFrame_Granted:
 		return history.Result{
-			Kind:          history.ResultGranted,
-			Grant:         grantOf(b.Granted.GetGrant()),
-			And:           history.ListOf(each(b.Granted.GetAnd(), grantOf)...),
-			HoldRemaining: time.Duration(b.Granted.GetHoldRemainingNs()),
-			Position:      positionOf(b.Granted.GetPosition()),
+			Kind:             history.ResultGranted,
+			Grant:            grantOf(b.Granted.GetGrant()),
+			AdditionalGrants: history.ListOf(each(b.Granted.GetAdditionalGrants(), grantOf)...),
+			HoldRemaining:    time.Duration(b.Granted.GetHoldRemainingNs()),
+			Position:         positionOf(b.Granted.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Queued:
 		return history.Result{
-			Kind:     history.ResultQueued,
-			Waiter:   b.Queued.GetWaiter(),
-			Position: positionOf(b.Queued.GetPosition()),
-			Ahead:    b.Queued.GetAhead(),
+			Kind:         history.ResultQueued,
+			Waiter:       b.Queued.GetWaiter(),
+			Position:     positionOf(b.Queued.GetPosition()),
+			WaitersAhead: b.Queued.GetWaitersAhead(),
 		}
 	case *lockstepv1.NodeFrame_Released:
 		return history.Result{
-			Kind:      history.ResultReleased,
-			Remaining: b.Released.GetRemaining(),
-			Position:  positionOf(b.Released.GetPosition()),
+			Kind:           history.ResultReleased,
+			RemainingHolds: b.Released.GetRemainingHolds(),
+			Position:       positionOf(b.Released.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Cancelled:
 		return history.Result{
-			Kind:          history.ResultCancelled,
-			Cancel:        history.CancelOutcome(b.Cancelled.GetOutcome()),
-			Grant:         grantOf(b.Cancelled.GetGrant()),
-			And:           history.ListOf(each(b.Cancelled.GetAnd(), grantOf)...),
-			HoldRemaining: time.Duration(b.Cancelled.GetHoldRemainingNs()),
-			Position:      positionOf(b.Cancelled.GetPosition()),
+			Kind:             history.ResultCancelled,
+			Outcome:          history.CancelOutcome(b.Cancelled.GetOutcome()),
+			Grant:            grantOf(b.Cancelled.GetGrant()),
+			AdditionalGrants: history.ListOf(each(b.Cancelled.GetAdditionalGrants(), grantOf)...),
+			HoldRemaining:    time.Duration(b.Cancelled.GetHoldRemainingNs()),
+			Position:         positionOf(b.Cancelled.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_ValueSet:
 		return history.Result{
@@ -489,21 +489,21 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		}
 	case *lockstepv1.NodeFrame_Revoked:
 		return history.Result{
-			Kind:     history.ResultRevoked,
-			Number:   b.Revoked.GetNumber(),
-			Position: positionOf(b.Revoked.GetPosition()),
+			Kind:             history.ResultRevoked,
+			RevocationNumber: b.Revoked.GetRevocationNumber(),
+			Position:         positionOf(b.Revoked.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Leased:
 		return history.Result{
-			Kind:          history.ResultLeased,
-			Session:       b.Leased.GetSession(),
-			Grant:         grantOf(b.Leased.GetGrant()),
-			And:           history.ListOf(each(b.Leased.GetAnd(), grantOf)...),
-			HoldRemaining: time.Duration(b.Leased.GetHoldRemainingNs()),
-			Time:          time.Duration(b.Leased.GetTimeNs()),
-			Waiter:        b.Leased.GetWaiter(),
-			Ahead:         b.Leased.GetAhead(),
-			Position:      positionOf(b.Leased.GetPosition()),
+			Kind:             history.ResultLeased,
+			Session:          b.Leased.GetSession(),
+			Grant:            grantOf(b.Leased.GetGrant()),
+			AdditionalGrants: history.ListOf(each(b.Leased.GetAdditionalGrants(), grantOf)...),
+			HoldRemaining:    time.Duration(b.Leased.GetHoldRemainingNs()),
+			Time:             time.Duration(b.Leased.GetTimeNs()),
+			Waiter:           b.Leased.GetWaiter(),
+			WaitersAhead:     b.Leased.GetWaitersAhead(),
+			Position:         positionOf(b.Leased.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Keys:
 		return history.Result{
@@ -515,15 +515,15 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		}
 	case *lockstepv1.NodeFrame_Drained:
 		return history.Result{
-			Kind:     history.ResultDrained,
-			Number:   b.Drained.GetNumber(),
-			Position: positionOf(b.Drained.GetPosition()),
+			Kind:        history.ResultDrained,
+			DrainNumber: b.Drained.GetDrainNumber(),
+			Position:    positionOf(b.Drained.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_RateDecision:
 		return history.Result{
 			Kind:       history.ResultRateDecision,
 			Allowed:    b.RateDecision.GetAllowed(),
-			Available:  b.RateDecision.GetRemaining(),
+			Remaining:  b.RateDecision.GetRemaining(),
 			RetryAfter: time.Duration(b.RateDecision.GetRetryAfterNs()),
 			Queued:     b.RateDecision.GetQueued(),
 			Position:   positionOf(b.RateDecision.GetPosition()),
@@ -553,41 +553,41 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 
 func grantOf(m *lockstepv1.Grant) history.Grant {
 	return history.Grant{
-		Path:       m.GetPath(),
-		Session:    m.GetSession(),
-		Owner:      m.GetOwner(),
-		Mode:       history.Mode(m.GetMode()),
-		Token:      m.GetToken(),
-		Floor:      m.GetFloor(),
-		Count:      m.GetCount(),
-		Since:      positionOf(m.GetSince()),
-		Waiter:     m.GetWaiter(),
-		Until:      time.Duration(m.GetUntilNs()),
-		SinceTime:  time.Duration(m.GetSinceNs()),
-		First:      m.GetFirst(),
-		Permits:    m.GetPermits(),
-		Revocation: m.GetRevocation(),
-		Persistent: m.GetPersistent(),
+		Path:             m.GetPath(),
+		Session:          m.GetSession(),
+		Owner:            m.GetOwner(),
+		Mode:             history.Mode(m.GetMode()),
+		Token:            m.GetToken(),
+		Floor:            m.GetFloor(),
+		HoldCount:        m.GetHoldCount(),
+		GrantedPosition:  positionOf(m.GetGrantedPosition()),
+		Waiter:           m.GetWaiter(),
+		ExpiresAt:        time.Duration(m.GetExpiresAtNs()),
+		GrantedAt:        time.Duration(m.GetGrantedAtNs()),
+		FirstToken:       m.GetFirstToken(),
+		Permits:          m.GetPermits(),
+		RevocationNumber: m.GetRevocationNumber(),
+		Persistent:       m.GetPersistent(),
 	}
 }
 
 func waiterOf(m *lockstepv1.Waiter) history.Waiter {
 	return history.Waiter{
-		Waiter:    m.GetWaiter(),
-		Path:      m.GetPath(),
-		Session:   m.GetSession(),
-		Owner:     m.GetOwner(),
-		Mode:      history.Mode(m.GetMode()),
-		Since:     positionOf(m.GetSince()),
-		Deadline:  time.Duration(m.GetDeadlineNs()),
-		Ahead:     m.GetAhead(),
-		SinceTime: time.Duration(m.GetSinceNs()),
-		Sequence:  m.GetSequence(),
-		Converts:  m.GetConverts(),
-		Permits:   m.GetPermits(),
-		Of:        m.GetOf(),
-		Priority:  m.GetPriority(),
-		And:       history.ListOf(each(m.GetAnd(), lockRequestOf)...),
+		Waiter:          m.GetWaiter(),
+		Path:            m.GetPath(),
+		Session:         m.GetSession(),
+		Owner:           m.GetOwner(),
+		Mode:            history.Mode(m.GetMode()),
+		QueuedPosition:  positionOf(m.GetQueuedPosition()),
+		Deadline:        time.Duration(m.GetDeadlineNs()),
+		WaitersAhead:    m.GetWaitersAhead(),
+		QueuedAt:        time.Duration(m.GetQueuedAtNs()),
+		Sequence:        m.GetSequence(),
+		ConvertingToken: m.GetConvertingToken(),
+		Permits:         m.GetPermits(),
+		TotalPermits:    m.GetTotalPermits(),
+		Priority:        m.GetPriority(),
+		AdditionalLocks: history.ListOf(each(m.GetAdditionalLocks(), lockRequestOf)...),
 	}
 }
 
@@ -598,49 +598,49 @@ func waitOutcomeOf(m *lockstepv1.WaitOutcome) history.WaitOutcome {
 		Token:    m.GetToken(),
 		Reason:   history.EndReason(m.GetReason()),
 		Position: positionOf(m.GetPosition()),
-		Age:      m.GetAge(),
+		OwnerAge: m.GetOwnerAge(),
 	}
 }
 
 func lockRequestOf(m *lockstepv1.LockRequest) history.LockRequest {
 	return history.LockRequest{
-		Path:    m.GetPath(),
-		Mode:    history.Mode(m.GetMode()),
-		Permits: m.GetPermits(),
-		Of:      m.GetOf(),
+		Path:         m.GetPath(),
+		Mode:         history.Mode(m.GetMode()),
+		Permits:      m.GetPermits(),
+		TotalPermits: m.GetTotalPermits(),
 	}
 }
 
 func keyChangeOf(m *lockstepv1.KeyChange) history.KeyChange {
 	return history.KeyChange{
-		Path:    m.GetPath(),
-		Token:   m.GetToken(),
-		Until:   time.Duration(m.GetUntilNs()),
-		Blocked: m.GetBlocked(),
-		Action:  history.KeyAction(m.GetAction()),
-		Data:    string(m.GetData()),
-		Hold:    time.Duration(m.GetHoldNs()),
-		Forced:  m.GetForced(),
-		Attempt: m.GetAttempt(),
+		Path:             m.GetPath(),
+		ExpectedToken:    m.GetExpectedToken(),
+		ExpectedExpiry:   time.Duration(m.GetExpectedExpiryNs()),
+		ExpectedBlocked:  m.GetExpectedBlocked(),
+		Action:           history.KeyAction(m.GetAction()),
+		Data:             string(m.GetData()),
+		Hold:             time.Duration(m.GetHoldNs()),
+		Forced:           m.GetForced(),
+		IsAcquireAttempt: m.GetIsAcquireAttempt(),
 	}
 }
 
 func keyStateOf(m *lockstepv1.KeyState) history.KeyState {
 	return history.KeyState{
-		Token:   m.GetToken(),
-		Until:   time.Duration(m.GetUntilNs()),
-		Blocked: m.GetBlocked(),
-		Data:    string(m.GetData()),
-		Created: m.GetCreated(),
+		Token:     m.GetToken(),
+		ExpiresAt: time.Duration(m.GetExpiresAtNs()),
+		Blocked:   m.GetBlocked(),
+		Data:      string(m.GetData()),
+		Created:   m.GetCreated(),
 	}
 }
 
 func lockDelayOf(m *lockstepv1.LockDelay) history.LockDelay {
 	return history.LockDelay{
-		Mode:    history.Mode(m.GetMode()),
-		Token:   m.GetToken(),
-		Until:   time.Duration(m.GetUntilNs()),
-		Permits: m.GetPermits(),
+		Mode:      history.Mode(m.GetMode()),
+		Token:     m.GetToken(),
+		ExpiresAt: time.Duration(m.GetExpiresAtNs()),
+		Permits:   m.GetPermits(),
 	}
 }
 
@@ -653,38 +653,38 @@ func lockOf(m *lockstepv1.Lock) history.Lock {
 		LastToken:      m.GetLastToken(),
 		Value:          valueOf(m.GetValue()),
 		WaitingSession: m.GetWaitingSession(),
-		MoreHolders:    m.GetMoreHolders(),
+		OmittedHolders: m.GetOmittedHolders(),
 	}
 }
 
 func valueOf(m *lockstepv1.Value) history.Value {
 	return history.Value{
-		Data:    string(m.GetData()),
-		Version: m.GetVersion(),
-		Grant:   m.GetGrant(),
+		Data:       string(m.GetData()),
+		Version:    m.GetVersion(),
+		GrantToken: m.GetGrantToken(),
 	}
 }
 
 func sessionInfoOf(m *lockstepv1.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
-		Session:       m.GetSession(),
-		State:         history.SessionState(m.GetState()),
-		Principal:     m.GetPrincipal(),
-		Label:         m.GetLabel(),
-		TTL:           time.Duration(m.GetTtlNs()),
-		Grace:         time.Duration(m.GetGraceNs()),
-		Grants:        m.GetGrants(),
-		Waiters:       m.GetWaiters(),
-		Opened:        positionOf(m.GetOpened()),
-		Unresponsive:  time.Duration(m.GetUnresponsiveNs()),
-		GrantsChanged: positionOf(m.GetGrantsPosition()),
-		Ended:         m.GetEnded(),
-		Lease:         m.GetLease(),
+		Session:         m.GetSession(),
+		State:           history.SessionState(m.GetState()),
+		Principal:       m.GetPrincipal(),
+		Label:           m.GetLabel(),
+		TTL:             time.Duration(m.GetTtlNs()),
+		Grace:           time.Duration(m.GetGraceNs()),
+		Grants:          m.GetGrants(),
+		Waiters:         m.GetWaiters(),
+		OpenedPosition:  positionOf(m.GetOpenedPosition()),
+		Unresponsive:    time.Duration(m.GetUnresponsiveNs()),
+		LastGrantChange: positionOf(m.GetLastGrantChange()),
+		Ended:           m.GetEnded(),
+		IsLease:         m.GetIsLease(),
 	}
 }
 
-func outerOf(m *lockstepv1.OpenSession_Outer) history.Outer {
-	return history.Outer{
+func enclosingOwnerOf(m *lockstepv1.OpenSession_EnclosingOwner) history.EnclosingOwner {
+	return history.EnclosingOwner{
 		Session: m.GetSession(),
 		Owner:   m.GetOwner(),
 	}
@@ -723,29 +723,29 @@ func quotaOf(m *lockstepv1.Quota) history.Quota {
 
 func revokedCertificateOf(m *lockstepv1.RevokedCertificate) history.RevokedCertificate {
 	return history.RevokedCertificate{
-		Principal: m.GetPrincipal(),
-		Serial:    m.GetSerial(),
-		Before:    m.GetBefore(),
-		Password:  m.GetPassword(),
+		Principal:    m.GetPrincipal(),
+		Serial:       m.GetSerial(),
+		IssuedBefore: m.GetIssuedBefore(),
+		Password:     m.GetPassword(),
 	}
 }
 
 func rangeOf(m *lockstepv1.Range) history.Range {
 	return history.Range{
-		Path:  m.GetPrefix(),
-		First: m.GetFirst(),
-		Slots: m.GetSlots(),
+		Prefix:    m.GetPrefix(),
+		FirstSlot: m.GetFirstSlot(),
+		SlotCount: m.GetSlotCount(),
 	}
 }
 
 func routeOf(m *lockstepv1.Route) history.Route {
 	return history.Route{
-		Range:   rangeOf(m.GetRange()),
-		Cluster: m.GetCluster(),
-		Number:  m.GetNumber(),
-		Source:  m.GetSource(),
-		Digest:  m.GetDigest(),
-		Arrival: m.GetArrival(),
+		Range:           rangeOf(m.GetRange()),
+		Cluster:         m.GetCluster(),
+		Version:         m.GetVersion(),
+		SourceCluster:   m.GetSourceCluster(),
+		Digest:          m.GetDigest(),
+		AcceptedVersion: m.GetAcceptedVersion(),
 	}
 }
 
@@ -753,9 +753,9 @@ func federatedClusterOf(m *lockstepv1.FederatedCluster) history.FederatedCluster
 	return history.FederatedCluster{
 		Name:            m.GetName(),
 		Epoch:           m.GetEpoch(),
-		Stage:           m.GetStage(),
+		StateChanges:    m.GetStateChanges(),
 		Addresses:       history.ListOf(m.GetAddresses()...),
-		Revision:        m.GetRevision(),
+		AddressRevision: m.GetAddressRevision(),
 		FormerAddresses: history.ListOf(m.GetFormerAddresses()...),
 	}
 }
@@ -764,8 +764,8 @@ func routeTableOf(m *lockstepv1.RouteTable) history.RouteTable {
 	return history.RouteTable{
 		Federation: m.GetFederation(),
 		Cluster:    m.GetCluster(),
-		Confirmed:  m.GetConfirmed(),
-		Counter:    m.GetCounter(),
+		Active:     m.GetActive(),
+		LastToken:  m.GetLastToken(),
 		Clusters:   history.ListOf(each(m.GetClusters(), federatedClusterOf)...),
 		Routes:     history.ListOf(each(m.GetRoutes(), routeOf)...),
 	}

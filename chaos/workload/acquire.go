@@ -99,11 +99,11 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 func (v lockRequest) call(worker string, owner uint64) history.Call {
 	c := in(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
-		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, Delay: v.Delay, Priority: uint32(v.Priority),
+		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, LockDelay: v.Delay, Priority: uint32(v.Priority),
 		Timeout: v.Timeout, Yield: v.Yield,
 	})
 	if v.mode == client.ModePermit {
-		c.Permits, c.Of = uint32(v.Permits), v.of()
+		c.Permits, c.TotalPermits = uint32(v.Permits), v.of()
 	}
 	if v.wait == 0 {
 		c.Operation = history.OpTry

@@ -13,17 +13,17 @@ import (
 
 func position(p client.Position) history.Position {
 	at := logpos.Position(p)
-	return history.Position{Index: at.Index(), N: at.N()}
+	return history.Position{Index: at.Index(), Ordinal: at.Ordinal()}
 }
 
 func change(e client.Event) history.Change {
 	c := history.Change{
 		Position: position(e.Position), Kind: history.ChangeKind(e.Kind), Time: time.Duration(e.Time),
 		Path: e.Path, Session: uint64(e.Session), Owner: uint64(e.Owner), Mode: history.Mode(e.Mode),
-		Token: uint64(e.Token), Floor: uint64(e.Floor), Previous: uint64(e.Previous),
-		Count: e.Count, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
-		Until: time.Duration(e.Until), Reason: history.EndReason(e.Reason), Term: e.Term, Name: e.Node,
-		Revocation: e.Revocation, Age: e.Age,
+		Token: uint64(e.Token), Floor: uint64(e.Floor), PreviousToken: uint64(e.PreviousToken),
+		HoldCount: e.HoldCount, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
+		ExpiresAt: time.Duration(e.ExpiresAt), Reason: history.EndReason(e.Reason), Term: e.Term, Name: e.Node,
+		RevocationNumber: e.RevocationNumber, OwnerAge: e.OwnerAge,
 	}
 	if e.Value != nil {
 		c.Value = value(*e.Value)
@@ -37,9 +37,10 @@ func change(e client.Event) history.Change {
 func grant(g client.GrantInfo) history.Grant {
 	return history.Grant{
 		Path: g.Path, Session: uint64(g.Session), Owner: uint64(g.Owner), Mode: history.Mode(g.Mode),
-		Token: uint64(g.Token), Floor: uint64(g.Floor), Count: g.Count, Permits: g.Permits,
-		Since: position(g.Since), SinceTime: time.Duration(g.SinceTime), Waiter: uint64(g.Waiter), Until: time.Duration(g.Until),
-		First: uint64(g.First), Revocation: g.Revocation, Persistent: g.Persistent,
+		Token: uint64(g.Token), Floor: uint64(g.Floor), HoldCount: g.HoldCount, Permits: g.Permits,
+		GrantedPosition: position(g.GrantedPosition), GrantedAt: time.Duration(g.GrantedAt), Waiter: uint64(g.Waiter),
+		ExpiresAt:  time.Duration(g.ExpiresAt),
+		FirstToken: uint64(g.FirstToken), RevocationNumber: g.RevocationNumber, Persistent: g.Persistent,
 	}
 }
 
@@ -53,13 +54,13 @@ func lock(l client.LockInfo) history.Lock {
 	}
 	for _, c := range l.LockDelays {
 		row.LockDelays = append(row.LockDelays,
-			history.LockDelay{Mode: history.Mode(c.Mode), Permits: c.Permits, Token: uint64(c.Token), Until: time.Duration(c.Until)})
+			history.LockDelay{Mode: history.Mode(c.Mode), Permits: c.Permits, Token: uint64(c.Token), ExpiresAt: time.Duration(c.ExpiresAt)})
 	}
 	return row
 }
 
 func value(v client.Value) history.Value {
-	return history.Value{Data: string(v.Data), Version: uint64(v.Version), Grant: uint64(v.Grant)}
+	return history.Value{Data: string(v.Data), Version: uint64(v.Version), GrantToken: uint64(v.GrantToken)}
 }
 
 func locks(all []client.LockInfo) []history.Lock {
@@ -74,21 +75,21 @@ func session(s client.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
 		Session: uint64(s.Session), State: history.SessionState(s.State), Ended: s.Ended,
 		Principal: s.Principal, Label: s.Label, TTL: s.TTL, Grace: s.Grace, Unresponsive: s.Unresponsive,
-		Grants: s.Grants, Waiters: s.Waiters, Opened: position(s.Opened),
+		Grants: s.Grants, Waiters: s.Waiters, OpenedPosition: position(s.OpenedPosition),
 	}
 }
 
 func waiter(w client.WaiterInfo) history.Waiter {
 	return history.Waiter{
 		Waiter: uint64(w.Waiter), Path: w.Path, Session: uint64(w.Session), Owner: uint64(w.Owner), Mode: history.Mode(w.Mode),
-		Sequence: w.Sequence, Since: position(w.Since), SinceTime: time.Duration(w.SinceTime),
-		Deadline: time.Duration(w.Deadline), Ahead: w.Ahead, Converts: uint64(w.Converts),
-		Permits: w.Permits, Of: w.Of, Priority: w.Priority,
+		Sequence: w.Sequence, QueuedPosition: position(w.QueuedPosition), QueuedAt: time.Duration(w.QueuedAt),
+		Deadline: time.Duration(w.Deadline), WaitersAhead: w.WaitersAhead, ConvertingToken: uint64(w.ConvertingToken),
+		Permits: w.Permits, TotalPermits: w.TotalPermits, Priority: w.Priority,
 	}
 }
 
 func view(info client.ReadInfo) history.View {
 	return history.View{
-		Node: info.Node, Position: position(info.Position), Linearizable: info.Linearizable, Age: info.Age, More: info.More,
+		Node: info.Node, Position: position(info.Position), Linearizable: info.Linearizable, Staleness: info.Staleness, More: info.More,
 	}
 }

@@ -42,7 +42,7 @@ func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error 
 		return err
 	}
 	if list.Revoke != "" { // a revocation only has an effect if its time is later than the previous one
-		next.Revoked = []admin.RevokedCertificate{{Principal: list.Revoke, Before: time.Unix(int64(now.Version)+1, 0)}}
+		next.Revoked = []admin.RevokedCertificate{{Principal: list.Revoke, IssuedBefore: time.Unix(int64(now.Version)+1, 0)}}
 	}
 	return admin.New(c).SetACL(ctx, next, now.Version, true /* allowLockout */)
 }

@@ -150,9 +150,9 @@ func clientError(err error) error {
 		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonAdopted
 	case reason == "revoked":
 		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonRevoked
-	case reason == "deadlock", reason == "died":
+	case reason == "deadlock", reason == "wait_die":
 		rejection.Err, rejection.Reason = client.ErrHeld, client.ReasonDeadlock
-	case reason == "version":
+	case reason == "version_mismatch":
 		rejection.Reason = client.ReasonValueChanged
 	case reason == "timed_out", reason == "cancelled":
 		rejection.Err = client.ErrTimeout

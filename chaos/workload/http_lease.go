@@ -38,7 +38,7 @@ type leased interface {
 	GetValidForMs() uint32
 	GetToken() uint64
 	GetFloor() uint64
-	GetAnd() []*lockstepv1.LeasedLock
+	GetAdditionalGrants() []*lockstepv1.LeasedLock
 }
 
 // derive computes the secret and nonce that the server derives from an idempotency key. The oracles
@@ -53,11 +53,14 @@ func (p *process) derive(key string) (secret, secretHash string, nonce uint64) {
 func (l *httpLease) acquire(ctx context.Context) error {
 	a := l.use.Call
 	request := &lockstepv1.LeaseServiceAcquireRequest{
-		Path: a.Path, Permits: a.Permits, Of: a.Of, Label: a.Worker, Value: a.Data, TtlMs: ttlMs(a.Hold), UntilReleased: a.Hold == 0,
-		WaitMs: int32(a.Wait.Milliseconds()), DelayMs: uint32(a.Delay.Milliseconds()), Priority: a.Priority,
+		Path: a.Path, Permits: a.Permits, TotalPermits: a.TotalPermits, Label: a.Worker, Value: a.Data,
+		TtlMs: ttlMs(a.Hold), UntilReleased: a.Hold == 0,
+		WaitMs: int32(a.Wait.Milliseconds()), LockDelayMs: uint32(a.LockDelay.Milliseconds()), Priority: a.Priority,
 	}
-	for _, w := range a.And.Items() {
-		request.And = append(request.And, &lockstepv1.LockRequest{Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, Of: w.Of})
+	for _, w := range a.AdditionalLocks.Items() {
+		request.AdditionalLocks = append(request.AdditionalLocks, &lockstepv1.LockRequest{
+			Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, TotalPermits: w.TotalPermits,
+		})
 	}
 	if a.Mode != history.Exclusive && a.Mode != history.Permit { // the server infers these modes if none is given
 		request.Mode = lockstepv1.Mode(a.Mode)
@@ -65,8 +68,8 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if a.Wait == plan.Forever {
 		request.WaitMs = -1
 	}
-	if a.Checked {
-		request.IfVersion = &a.Version
+	if a.CheckVersion {
+		request.IfVersion = &a.IfVersion
 	}
 	if l.use.key == "" {
 		request.Secret = l.use.Secret
@@ -75,8 +78,10 @@ func (l *httpLease) acquire(ctx context.Context) error {
 		request.Label = fmt.Sprint(a.Worker, " ", a.Op)
 	}
 	answer, sent, err := askLease[lockstepv1.LeaseServiceAcquireResponse](ctx, l, "Acquire", l.use.key, request, history.Command{
-		Kind: history.CommandAcquireLease, Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Label: request.GetLabel(),
-		Data: a.Data, Wait: a.Wait, Hold: a.Hold, Delay: a.Delay, Priority: a.Priority, Checked: a.Checked, Version: a.Version,
+		Kind: history.CommandAcquireLease, Path: a.Path, Mode: a.Mode, Permits: a.Permits, TotalPermits: a.TotalPermits,
+		AdditionalLocks: a.AdditionalLocks, Label: request.GetLabel(),
+		Data: a.Data, Wait: a.Wait, Hold: a.Hold, LockDelay: a.LockDelay, Priority: a.Priority,
+		CheckVersion: a.CheckVersion, IfVersion: a.IfVersion,
 	})
 	if err != nil {
 		return err
@@ -176,7 +181,7 @@ func (l *httpLease) learn(answer leased, sent validity.Reading, validForMs *uint
 	}
 	l.grants, l.span = nil, validity.Since(sent, time.Duration(*validForMs)*time.Millisecond)
 	first := &lockstepv1.LeasedLock{Token: answer.GetToken(), Floor: new(answer.GetFloor())}
-	for _, g := range append([]*lockstepv1.LeasedLock{first}, answer.GetAnd()...) {
+	for _, g := range append([]*lockstepv1.LeasedLock{first}, answer.GetAdditionalGrants()...) {
 		l.grants = append(l.grants, client.GrantInfo{
 			Session: client.SessionID(answer.GetLease()), Token: client.Token(g.GetToken()), Floor: client.Token(g.GetFloor()),
 		})

@@ -119,7 +119,7 @@ func withBody[F proto.Message](frame F, body proto.Message) F {
 }
 
 func positionOf(p *lockstepv1.Position) history.Position {
-	return history.Position{Index: p.GetIndex(), N: p.GetN()}
+	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
 func forged(session uint64) string { return fmt.Sprintf("%d.%x", session, "the secret of nobody") }

@@ -88,7 +88,7 @@ func (s *httpSession) callOnLock(operation history.Operation) history.Call {
 // next returns the header of the next request.
 func (s *httpSession) next() *lockstepv1.RequestHeader {
 	s.sequence++
-	return &lockstepv1.RequestHeader{Session: s.id, Sequence: s.sequence, AcknowledgedThrough: s.sequence - 1}
+	return &lockstepv1.RequestHeader{Session: s.id, Sequence: s.sequence, AckedThrough: s.sequence - 1}
 }
 
 // openHTTPSession opens a session over HTTP. It returns nil on failure or if HTTP is unavailable.
@@ -175,7 +175,7 @@ func (s *httpSession) heartbeat(ctx context.Context) (changed history.Position, 
 		if err != nil {
 			return err
 		}
-		changed, alive = positionOf(result.GetGrantsPosition()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
+		changed, alive = positionOf(result.GetLastGrantChange()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
 		if alive {
 			s.acknowledged(history.BeatHeartbeat, sent)
 		}
@@ -206,7 +206,7 @@ func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
 	}
 	if changed.Compare(s.known) > 0 {
 		state, err := s.state(ctx)
-		if err != nil || len(state.GetGrants()) == 0 || state.GetGrants()[0].GetGrant().GetRevocation() != 0 {
+		if err != nil || len(state.GetGrants()) == 0 || state.GetGrants()[0].GetGrant().GetRevocationNumber() != 0 {
 			return client.ErrLost
 		}
 		s.known = positionOf(state.GetPosition())

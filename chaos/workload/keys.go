@@ -55,7 +55,7 @@ func (w *worker) keyUseOf(a *plan.Keys) *keyUse {
 	}
 	slices.SortFunc(locks, func(a, b history.LockRequest) int { return cmp.Compare(a.Path, b.Path) })
 	return &keyUse{worker: w, step: a, about: history.Call{
-		Worker: w.name, Path: locks[0].Path, Mode: history.Exclusive, And: history.ListOf(locks[1:]...), Data: w.unique(),
+		Worker: w.name, Path: locks[0].Path, Mode: history.Exclusive, AdditionalLocks: history.ListOf(locks[1:]...), Data: w.unique(),
 	}}
 }
 

@@ -58,7 +58,7 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 		for _, token := range reply[1:] {
 			and = append(and, history.Told{Token: token})
 		}
-		r.Token, r.And = reply[0], history.ListOf(and...)
+		r.Token, r.AdditionalGrants = reply[0], history.ListOf(and...)
 	}
 	k.returned(op, r)
 	return r

@@ -96,7 +96,7 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	name := w.unique()
 	locks := make([]history.LockRequest, len(a.Locks))
 	for i, l := range a.Locks {
-		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), Of: uint32(l.Of)}
+		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), TotalPermits: uint32(l.Of)}
 		if l.Permits > 0 {
 			locks[i].Mode = history.Permit
 		}
@@ -107,14 +107,14 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	c := history.Call{
 		Operation: history.OpAcquireLease, SecretHash: trafficlog.SecretHash([]byte(secret)),
-		Path: first.Path, Mode: first.Mode, Permits: first.Permits, Of: first.Of, And: history.ListOf(and...),
-		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), Delay: wholeMs(a.Delay), Priority: uint32(a.Priority), Checked: a.Checked,
+		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(and...),
+		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), LockDelay: wholeMs(a.Delay), Priority: uint32(a.Priority), CheckVersion: a.Checked,
 	}
 	if a.Value {
 		c.Data = name
 	}
 	if a.Checked {
-		c.Version = uint64(w.versions[c.Path])
+		c.IfVersion = uint64(w.versions[c.Path])
 	}
 	t := leaseUse{Secret: secret, Call: c, repeats: a.Repeats}
 	if a.IdempotencyKeys && a.HTTP && a.To == "" && w.http != nil {
@@ -238,7 +238,7 @@ func (t leaseUse) about(operation history.Operation) history.Call {
 	c := t.Call
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Cluster: c.Cluster,
-		Path: c.Path, And: c.And, Token: t.buildReturn().Token,
+		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: t.buildReturn().Token,
 	}
 }
 
@@ -255,7 +255,7 @@ func (t leaseUse) buildReturn() history.Return {
 			and = append(and, history.Told{Token: uint64(g.Token), Floor: uint64(g.Floor)})
 		}
 	}
-	r.And = history.ListOf(and...)
+	r.AdditionalGrants = history.ListOf(and...)
 	if l, is := t.handle.(*httpLease); is {
 		r.Waited, r.ValidFor = l.waited, l.validFor
 	}

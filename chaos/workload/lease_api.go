@@ -43,17 +43,19 @@ func (p *process) requestLease(ctx context.Context, t leaseUse) (Lease, error) {
 		return l, l.acquire(ctx)
 	}
 	r := client.LeaseRequest{Path: c.Path, TTL: cmp.Or(c.Hold, client.NoTTL), Value: []byte(c.Data), Secret: t.Secret}
-	if c.Checked {
-		r.IfVersion = new(client.Version(c.Version))
+	if c.CheckVersion {
+		r.IfVersion = new(client.Version(c.IfVersion))
 	}
-	for _, w := range c.And.Items() {
-		r.And = append(r.And, client.LockRequest{Path: w.Path, Mode: client.Mode(w.Mode), Permits: w.Permits, Of: w.Of})
+	for _, w := range c.AdditionalLocks.Items() {
+		r.AdditionalLocks = append(r.AdditionalLocks, client.LockRequest{
+			Path: w.Path, Mode: client.Mode(w.Mode), Permits: w.Permits, TotalPermits: w.TotalPermits,
+		})
 	}
 	mode := client.WithMode(client.Mode(c.Mode))
 	if c.Mode == history.Permit {
-		mode = client.WithPermits(c.Permits, c.Of)
+		mode = client.WithPermits(c.Permits, c.TotalPermits)
 	}
-	options := []client.LockOption{mode, client.WithLockDelay(c.Delay), client.WithPriority(c.Priority)}
+	options := []client.LockOption{mode, client.WithLockDelay(c.LockDelay), client.WithPriority(c.Priority)}
 	if c.Wait != plan.Forever {
 		options = append(options, client.WithWait(c.Wait))
 	}

@@ -78,7 +78,7 @@ func (r *rogue) anyHeader() *lockstepv1.RequestHeader {
 	case 3:
 		h.Sequence += 1 << 16
 	}
-	h.AcknowledgedThrough = uint64(r.draw(int(min(h.Sequence, r.sequence))))
+	h.AckedThrough = uint64(r.draw(int(min(h.Sequence, r.sequence))))
 	return h
 }
 
@@ -114,7 +114,7 @@ func (r *rogue) generate() rogueRequest {
 		if target >= h.Sequence {
 			target++ // a request cannot cancel itself
 		}
-		return prepare(r, h.Session, &lockstepv1.Cancel{Header: h, Target: target})
+		return prepare(r, h.Session, &lockstepv1.Cancel{Header: h, TargetSequence: target})
 	case 7, 8:
 		r.leases++
 		if r.draw(2) == 0 {

@@ -20,7 +20,7 @@ func (w *worker) list(ctx context.Context, a *plan.List) bool {
 	if a.Page > 0 {
 		options = append(options, client.ReadPageSize(a.Page))
 	}
-	call := history.Call{Worker: w.name, Path: a.Prefix, Stale: a.Stale, Limit: uint32(a.Page)}
+	call := history.Call{Worker: w.name, Path: a.Prefix, MaxStaleness: a.Stale, Limit: uint32(a.Page)}
 	switch a.What {
 	case plan.Locks:
 		call.Operation = history.OpListLocks

@@ -63,7 +63,7 @@ func (w *worker) campaign(ctx context.Context, a *plan.Campaign) bool {
 	w.wait(ctx, a.Keep, w.deps.Healed, term.Context().Done())
 	w.lookUp(term.Grant(), w.name, func() (history.Value, error) {
 		leader, err := election.Current(ctx, w.client, a.Path)
-		return history.Value{Data: string(leader.Proclamation), Grant: uint64(leader.Token)}, err
+		return history.Value{Data: string(leader.Proclamation), GrantToken: uint64(leader.Token)}, err
 	})
 	return term.Resign(ctx) == nil
 }
@@ -72,7 +72,7 @@ func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
 	bounded, cancel := w.withPatience(ctx, recipeTimeout)
 	defer cancel()
 	var inside *barrier.Inside
-	enter := history.Call{Operation: history.OpEnterBarrier, Path: a.Path, Of: uint32(a.Size)}
+	enter := history.Call{Operation: history.OpEnterBarrier, Path: a.Path, TotalPermits: uint32(a.Size)}
 	entered := w.observe(enter, func() (_ client.Token, err error) {
 		inside, err = barrier.NewDouble(a.Path, a.Size).Enter(bounded, w.client, nil /* session */)
 		if err != nil {
@@ -136,7 +136,7 @@ func (w *worker) join(ctx context.Context, a *plan.Join) bool {
 func (w *worker) awaitListed(ctx context.Context, me *members.Membership) (client.Token, error) {
 	for me.Context().Err() == nil {
 		g := me.Grant()
-		if listed, _ := w.findMember(ctx, g.Path()); listed.Grant == uint64(g.Token()) && g.Held() {
+		if listed, _ := w.findMember(ctx, g.Path()); listed.GrantToken == uint64(g.Token()) && g.Held() {
 			return g.Token(), nil
 		}
 		w.wait(context.WithoutCancel(ctx), maxPause, me.Context().Done(), nil) // on shutdown, closing the client ends this wait
@@ -149,7 +149,7 @@ func (w *worker) findMember(ctx context.Context, member string) (history.Value, 
 	all, err := members.List(ctx, w.client, path.Dir(member))
 	for _, m := range all {
 		if m.Name == path.Base(member) {
-			return history.Value{Data: string(m.Data), Grant: uint64(m.Token)}, nil
+			return history.Value{Data: string(m.Data), GrantToken: uint64(m.Token)}, nil
 		}
 	}
 	return history.Value{}, err

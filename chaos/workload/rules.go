@@ -56,7 +56,7 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 	defer cancel()
 	op := p.call(in(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
-		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), Scheme: history.Scheme(t.Waiting.Deadlocks),
+		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), DeadlockScheme: history.Scheme(t.Waiting.Deadlocks),
 	}))
 	err := admin.InSession(session).SetRules(ctx, t.Path, rules...)
 	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)

@@ -37,7 +37,7 @@ func TestRulesAndPermits(t *testing.T) {
 		for _, c := range of[history.Call](w) {
 			if c.Mode == history.Permit && (c.Operation == history.OpAcquire || c.Operation == history.OpTry) {
 				permits[c.Permits]++
-				assert.EqualValues(t, 3, c.Of)
+				assert.EqualValues(t, 3, c.TotalPermits)
 			}
 		}
 		assert.Equal(t, map[uint32]int{1: 1, 2: 2, 3: 2}, permits, "in the end each wants all")

@@ -57,15 +57,15 @@ func (w *worker) acquireSet(ctx context.Context, v lockRequest, requests []lockR
 		requested[i] = client.LockRequest{Path: one.Path, Mode: one.mode}
 		c := one.call("", 0)
 		if one.mode == client.ModePermit {
-			requested[i] = client.LockRequest{Path: one.Path, Permits: c.Permits, Of: c.Of}
+			requested[i] = client.LockRequest{Path: one.Path, Permits: c.Permits, TotalPermits: c.TotalPermits}
 		}
 		if i > 0 {
-			and = append(and, history.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of})
+			and = append(and, history.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits})
 		}
 	}
 	locks := v.session.Locks(requested, v.options...)
 	call := v.call(w.name, uint64(locks.Owner()))
-	call.And = history.ListOf(and...)
+	call.AdditionalLocks = history.ListOf(and...)
 	op := w.call(call)
 	grants, err := locks.Acquire(ctx, w.nestedOptions(v, locks.Owner())...)
 	if err != nil {
@@ -98,7 +98,7 @@ func (w *worker) gotAll(op uint64, grants *client.Grants, requests []lockRequest
 			and = append(and, told)
 		}
 	}
-	r.And = history.ListOf(and...)
+	r.AdditionalGrants = history.ListOf(and...)
 	w.returned(op, r)
 }
 

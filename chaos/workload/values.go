@@ -21,9 +21,9 @@ func (w *worker) write(ctx context.Context, a *plan.Write) bool {
 			return false
 		}
 	}
-	c := history.Call{Path: a.Path, Checked: a.Checked, Version: uint64(w.versions[a.Path])}
+	c := history.Call{Path: a.Path, CheckVersion: a.Checked, IfVersion: uint64(w.versions[a.Path])}
 	if !a.Checked {
-		c.Version = 0
+		c.IfVersion = 0
 	}
 	if a.Late && w.last != nil && w.last.grant.Path() == a.Path {
 		c.Token = uint64(w.last.grant.Token())
@@ -53,8 +53,8 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if c.Token != 0 {
 		options = append(options, client.ForToken(client.Token(c.Token)))
 	}
-	if c.Checked {
-		options = append(options, client.IfVersion(client.Version(c.Version)))
+	if c.CheckVersion {
+		options = append(options, client.IfVersion(client.Version(c.IfVersion)))
 	}
 	if c.Ephemeral {
 		options = append(options, client.UntilReleased())
@@ -72,7 +72,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	w.versions[c.Path] = version
 	r := history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: c.Data, Version: uint64(version)}}
 	if c.Ephemeral {
-		r.Value.Grant = c.Token
+		r.Value.GrantToken = c.Token
 	}
 	w.returned(op, r)
 	return true
@@ -85,10 +85,11 @@ func (w *worker) sendProbe(ctx context.Context, a *plan.Probe) bool {
 		return false
 	}
 	c := history.Call{
-		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", a.Size), Checked: true, Version: math.MaxInt64,
+		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", a.Size),
+		CheckVersion: true, IfVersion: math.MaxInt64,
 	}
 	op := w.call(in(s, c))
-	_, err := s.SetValue(ctx, c.Path, []byte(c.Data), client.IfVersion(client.Version(c.Version)))
+	_, err := s.SetValue(ctx, c.Path, []byte(c.Data), client.IfVersion(client.Version(c.IfVersion)))
 	w.concluded(op, c.Operation, err)
 	return errors.Is(err, client.ReasonValueChanged) || errors.Is(err, client.ReasonLimit)
 }
@@ -121,10 +122,10 @@ func (w *worker) readAs(ctx context.Context, name string, a *plan.Read) (client.
 	case a.Cache > 0:
 		c.Cached, read = true, w.readCache
 		if !a.Sync {
-			c.Stale = a.Cache
+			c.MaxStaleness = a.Cache
 		}
 	default:
-		c.Stale = a.Stale
+		c.MaxStaleness = a.Stale
 	}
 	op := w.call(c)
 	v, err := read(ctx, a)

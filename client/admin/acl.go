@@ -118,7 +118,7 @@ type Access struct {
 	Usage []Usage `json:"usage"`
 	// Passwords is sorted by ID. It is only returned to operators.
 	Passwords []Password      `json:"passwords,omitempty"`
-	Read      client.ReadInfo `json:"-"`
+	ReadInfo  client.ReadInfo `json:"-"`
 }
 
 // Access returns the cluster's ACL and the caller's identity. It returns the same errors as
@@ -133,7 +133,7 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 		return nil, err
 	}
 	result := access(m)
-	result.Read = a.backend.ReadInfo(m.GetInfo())
+	result.ReadInfo = a.backend.ReadInfo(m.GetReadInfo())
 	return result, nil
 }
 

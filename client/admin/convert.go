@@ -13,32 +13,34 @@ import (
 //
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
-//lockstep:copy leftoverInfo(*lockstepv1.Leftover) Leftover
+//lockstep:copy leftoverInfo(*lockstepv1.OrphanedResource) OrphanedResource
 //lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
-//lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
-//lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- Problems=- LagTime=LagNs
-//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(NotAfterS)
-//lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=wallTime(NotAfterS)
-//lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups Last=- File=LastFile Bytes=LastBytes
-//lockstep:copy access(*lockstepv1.ACL) *Access ACL=- Read=-
+//lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo
+//lockstep:copy status(*lockstepv1.Status) Status LogWallTime=timeOfDay(LogWallTimeNs) DiskFreeBytes=- Problems=- LagTime=LagTimeNs
+//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(ValidUntilS)
+//lockstep:copy ca(*lockstepv1.CA) CA ValidUntil=wallTime(ValidUntilS)
+//lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups LastTime=-
+//lockstep:copy access(*lockstepv1.ACL) *Access ACL=- ReadInfo=-
 //lockstep:copy aclOf(*lockstepv1.ACL) ACL
-//lockstep:copy usageOf(*lockstepv1.Usage) Usage Requests=RequestsPerSecond
-//lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate Before=wallTime(Before)
-//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Passwords=- Nodes=-
+//lockstep:copy usageOf(*lockstepv1.Usage) Usage
+//lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate IssuedBefore=wallTime(IssuedBefore)
+//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- ReadInfo=- Usage=- Passwords=- Nodes=-
 //lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=wallTime(Issued) PasswordLimits=-
-//lockstep:copy nodeCredentials(*lockstepv1.NodeCredentials) NodeCredentials ACLVersion=AclVersion Now=timeOfDay(NowNs)
+//lockstep:copy nodeCredentials(*lockstepv1.NodeCredentials) NodeCredentials Now=timeOfDay(NowNs)
 //lockstep:copy credential(*lockstepv1.Credential) Credential Issued=wallTime(Issued)
-//lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate Before=unixTime(Before)
+//lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate IssuedBefore=unixTime(IssuedBefore)
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(logpos.At(p.GetIndex(), p.GetN()))
+	return client.Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
 }
 
-func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) { g.FromStart = m.GetAfter() == nil }
+func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) {
+	g.FromStart = m.GetAfterPosition() == nil
+}
 
 func finishBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
 	if last := timeOfDay(m.GetLastUnixNs()); !last.IsZero() {
-		b.Last = &last
+		b.LastTime = &last
 	}
 }
 
@@ -67,11 +69,11 @@ func unixTime(t time.Time) int64 {
 	return t.Unix()
 }
 
-// finishStatus copies DiskFree as a pointer, because the getter returns 0 both when the disk is full
+// finishStatus copies DiskFreeBytes as a pointer, because the getter returns 0 both when the disk is full
 // and when the value is unknown.
 func finishStatus(out *Status, in *lockstepv1.Status) {
 	out.Problems = health.FromProto(in.GetProblems())
 	if in != nil {
-		out.DiskFree = in.DiskFree
+		out.DiskFreeBytes = in.DiskFreeBytes
 	}
 }

@@ -20,8 +20,8 @@ type RevokedCertificate struct {
 	Principal string `json:"principal,omitempty"`
 	// Serial revokes the certificate with this serial number, in lowercase hex without leading zeros.
 	Serial string `json:"serial,omitempty"`
-	// Before revokes all certificates and passwords issued before this time, truncated to seconds.
-	Before time.Time `json:"before,omitzero"`
+	// IssuedBefore revokes all certificates and passwords issued before this time, truncated to seconds.
+	IssuedBefore time.Time `json:"before,omitzero" yaml:"before"`
 	// Password revokes the password with this ID.
 	Password string `json:"password,omitempty"`
 }
@@ -31,12 +31,12 @@ func (l *ACL) Missing(revocations []RevokedCertificate) (missing []RevokedCertif
 	key := func(r RevokedCertificate) [3]string { return [...]string{r.Principal, r.Serial, r.Password} }
 	have := map[[3]string]int64{}
 	for _, r := range l.Revoked {
-		have[key(r)] = r.Before.Unix()
+		have[key(r)] = r.IssuedBefore.Unix()
 	}
-	latestFirst := func(a, b RevokedCertificate) int { return b.Before.Compare(a.Before) }
+	latestFirst := func(a, b RevokedCertificate) int { return b.IssuedBefore.Compare(a.IssuedBefore) }
 	for _, r := range slices.SortedStableFunc(slices.Values(revocations), latestFirst) {
-		if before, found := have[key(r)]; !found || before < r.Before.Unix() {
-			have[key(r)] = r.Before.Unix()
+		if before, found := have[key(r)]; !found || before < r.IssuedBefore.Unix() {
+			have[key(r)] = r.IssuedBefore.Unix()
 			missing = append(missing, r)
 		}
 	}
@@ -91,8 +91,8 @@ type Credential struct {
 	Issued           time.Time
 	// Connections is the number of open connections across all protocols.
 	Connections uint32
-	// Own is true if this is the node's current certificate.
-	Own bool
+	// IsNodeCertificate is true if this is the node's current certificate.
+	IsNodeCertificate bool
 }
 
 // FindCredentials queries every member for credentials that match r, ignoring case and issue time. It
@@ -102,7 +102,7 @@ func (a *Client) FindCredentials(ctx context.Context, r RevokedCertificate) (nod
 	if err := a.checkStrings(op, &ACL{Revoked: []RevokedCertificate{r}}); err != nil {
 		return nil, err
 	}
-	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{Find: wireRevoked(&r)})
+	list, err := a.getACL(ctx, op, &lockstepv1.GetACL{FindCredentials: wireRevoked(&r)})
 	for _, m := range list.GetNodes() {
 		nodes = append(nodes, nodeCredentials(m))
 	}

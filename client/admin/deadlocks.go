@@ -13,8 +13,8 @@ type Deadlock struct {
 	Position client.Position `json:"position"`
 	Time     client.LogTime  `json:"time_ns"`
 	Links    []DeadlockLink  `json:"links"`
-	// Length is the number of owners in the cycle. Links may be truncated.
-	Length uint32 `json:"length"`
+	// CycleLength is the number of owners in the cycle. Links may be truncated.
+	CycleLength uint32 `json:"cycle_length"`
 }
 
 // DeadlockLink describes one owner in a deadlock cycle. Each owner was waiting for the next, and the
@@ -43,5 +43,5 @@ func (a *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) (
 	for _, d := range list.GetDeadlocks() {
 		all = append(all, deadlock(d))
 	}
-	return all, a.backend.ReadInfo(list.GetInfo()), err
+	return all, a.backend.ReadInfo(list.GetReadInfo()), err
 }

@@ -26,8 +26,8 @@ type HistoryQuery struct {
 	Since time.Time
 	// Limit is the maximum number of records; 0 means 1,000.
 	Limit int
-	// Wait is how long the connected node waits for the other nodes' audit logs. The default and maximum is 4s.
-	Wait time.Duration
+	// Timeout is how long the connected node waits for the other nodes' audit logs. The default and maximum is 4s.
+	Timeout time.Duration
 }
 
 const defaultHistory = 1000
@@ -37,8 +37,8 @@ type History struct {
 	Records []HistoryRecord `json:"records"`
 	// More is set if there are older records.
 	More bool `json:"more"`
-	// Missing lists the periods that no responding node has records for, oldest first.
-	Missing []HistoryGap `json:"missing,omitempty"`
+	// Gaps lists the periods that no responding node has records for, oldest first.
+	Gaps []HistoryGap `json:"gaps,omitempty"`
 	// Nodes lists the cluster members and any problems reading their logs.
 	Nodes []HistoryNode `json:"nodes"`
 }
@@ -94,15 +94,15 @@ type HistoryGap struct {
 	FromStart bool `json:"from_start"`
 	// Until is when records resume, or zero if the gap is ongoing.
 	Until time.Time `json:"until,omitzero"`
-	// Of is set if records were dropped because a principal exceeded its audit log quota. It holds the
+	// Action is set if records were dropped because a principal exceeded its audit log quota. It holds the
 	// action of the dropped records, or "use" for routine lock activity. If Of is empty, Principal, Lost
 	// and Since are unset.
-	Of string `json:"of,omitempty"`
+	Action string `json:"action,omitempty"`
 	// Principal is the principal whose records were dropped. It is empty if there were several or the
 	// caller is not allowed to see it.
 	Principal string `json:"principal,omitempty"`
-	// Lost is an upper bound on the number of dropped records, or 0 if the caller is not allowed to see it.
-	Lost uint64 `json:"lost,omitempty"`
+	// LostRecords is an upper bound on the number of dropped records, or 0 if the caller is not allowed to see it.
+	LostRecords uint64 `json:"lost_records,omitempty"`
 	// Since is the time of the first missing record.
 	Since time.Time `json:"since,omitzero"`
 	// Cluster is left empty by History. See HistoryRecord.Cluster.
@@ -128,7 +128,7 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	if q.Limit <= 0 {
 		q.Limit = defaultHistory
 	}
-	m := &lockstepv1.ListHistory{Prefix: q.Prefix, Exact: q.Exact, Principal: q.Principal, Actions: q.Actions, WaitNs: int64(q.Wait)}
+	m := &lockstepv1.ListHistory{Prefix: q.Prefix, Exact: q.Exact, Principal: q.Principal, Actions: q.Actions, TimeoutNs: int64(q.Timeout)}
 	if !q.Since.IsZero() {
 		m.SinceNs = q.Since.UnixNano()
 	}
@@ -152,11 +152,12 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 		}
 		if err := all.add(page); err != nil {
 			return nil, &client.Error{
-				Op: op, Path: q.Prefix, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: "failed to decode an audit record", Cause: err,
+				Op: op, Path: q.Prefix, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion,
+				Detail: "failed to decode an audit record", Cause: err,
 			}
 		}
-		m.Before = page.GetNext()
-		all.More = m.GetBefore() != nil
+		m.BeforePosition = page.GetNextPosition()
+		all.More = m.GetBeforePosition() != nil
 		if !all.More || len(all.Records) >= q.Limit {
 			return all, nil
 		}
@@ -173,12 +174,12 @@ func (h *History) add(page *lockstepv1.History) error {
 		h.Records = append(h.Records, r)
 	}
 	var missing []HistoryGap
-	for _, gap := range page.GetMissing() {
+	for _, gap := range page.GetGaps() {
 		if g := historyGap(gap); !h.extend(g) {
 			missing = append(missing, g)
 		}
 	}
-	h.Missing = append(missing, h.Missing...)
+	h.Gaps = append(missing, h.Gaps...)
 	earlier := h.Nodes
 	h.Nodes = nil
 	for _, n := range page.GetNodes() {
@@ -193,12 +194,12 @@ func (h *History) add(page *lockstepv1.History) error {
 
 // extend merges g into a known gap with the same action and principal, and reports whether one exists.
 func (h *History) extend(g HistoryGap) bool {
-	i := slices.IndexFunc(h.Missing, func(later HistoryGap) bool {
-		return g.Of != "" && later.Of == g.Of && later.Principal == g.Principal
+	i := slices.IndexFunc(h.Gaps, func(later HistoryGap) bool {
+		return g.Action != "" && later.Action == g.Action && later.Principal == g.Principal
 	})
 	if i >= 0 {
-		h.Missing[i].Since = g.Since
-		h.Missing[i].Lost += g.Lost
+		h.Gaps[i].Since = g.Since
+		h.Gaps[i].LostRecords += g.LostRecords
 	}
 	return i >= 0
 }

@@ -19,8 +19,8 @@ type MemberInfo struct {
 	// Joining is true if the member will become a voter once it has registered its disk and caught up. A
 	// voter whose disk is being replaced is demoted until then.
 	Joining bool `json:"joining"`
-	// Disk is the member's disk ID, or empty if it is not yet known. Non-operators see a placeholder.
-	Disk string `json:"disk,omitempty"`
+	// DiskID is the member's disk ID, or empty if it is not yet known. Non-operators see a placeholder.
+	DiskID string `json:"disk_id,omitempty"`
 	// Replaces is the member being replaced, which is removed once this member has caught up.
 	Replaces string `json:"replaces,omitempty"`
 }
@@ -68,7 +68,7 @@ func (a *Client) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, 
 // may be empty if the new node is already a replica.
 func (a *Client) ReplaceMemberBy(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "replace member "+old, &lockstepv1.ChangeMember{
-		Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Old: old, Node: node, Address: address,
+		Change: lockstepv1.ChangeMember_CHANGE_REPLACE, ReplacedNode: old, Node: node, Address: address,
 	})
 }
 
@@ -99,17 +99,17 @@ func (a *Client) TransferLeadership(ctx context.Context, node string) ([]MemberI
 	change := &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_TRANSFER, Node: node}
 	for _, m := range members {
 		if m.Leader {
-			change.FromLeader = m.Node
+			change.ExpectedLeader = m.Node
 		}
 	}
 	return a.changeMember(ctx, "transfer leadership", change)
 }
 
 func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1.ChangeMember) ([]MemberInfo, error) {
-	if err := a.backend.CheckString(op, "the name and address", change.GetNode()+change.GetAddress()+change.GetOld()); err != nil {
+	if err := a.backend.CheckString(op, "the name and address", change.GetNode()+change.GetAddress()+change.GetReplacedNode()); err != nil {
 		return nil, err
 	}
-	change.Client = a.backend.Agent()
+	change.ClientLabel = a.backend.Agent()
 	change.Host = a.backend.Host()
 	for conflicts := 1; ; conflicts++ {
 		list, err := a.memberList(ctx, op)

@@ -13,8 +13,8 @@ type Revocation struct {
 	// Ended is true if the grant ended immediately. Otherwise it lasts until the holder releases it or
 	// its session ends.
 	Ended bool
-	// Number identifies the pending revocation. It is 0 if the grant has ended.
-	Number uint64
+	// RevocationNumber identifies the pending revocation. It is 0 if the grant has ended.
+	RevocationNumber uint64
 }
 
 // RevokeOption configures [Client.Revoke] and [Client.Break].
@@ -50,7 +50,7 @@ func (a *Client) Revoke(ctx context.Context, path string, token client.Token, op
 // holder may keep working until it is notified, so only resources that check fencing tokens are
 // protected. Use Break only in emergencies. It returns the same errors as Revoke.
 func (a *Client) Break(ctx context.Context, path string, token client.Token, opts ...RevokeOption) error {
-	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Now: true}, opts)
+	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Immediate: true}, opts)
 	return err
 }
 
@@ -68,5 +68,5 @@ func (a *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, op
 	}
 	f, err := a.backend.WriteAtOwner(ctx, op, m.GetPath(), false /* withdraw */, build)
 	response, err := expect(op, f.GetRevoked(), err)
-	return Revocation{Ended: err == nil && response.GetNumber() == 0, Number: response.GetNumber()}, err
+	return Revocation{Ended: err == nil && response.GetRevocationNumber() == 0, RevocationNumber: response.GetRevocationNumber()}, err
 }

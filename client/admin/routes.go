@@ -12,20 +12,20 @@ import (
 
 // This file contains the low-level routing operations that package federation orchestrates. Each
 // request goes to the client's home cluster. They return the same errors as SetRules, plus
-// [client.ErrInvalid] with [client.ReasonRoutes].
+// [client.ErrInvalid] with [client.ReasonRouteConflict].
 
 //lockstep:copy tableOf(*lockstepv1.RouteTable) *routes.Table
 //lockstep:copy wireTable(*routes.Table) *lockstepv1.RouteTable
 //lockstep:copy wireRange(*routes.Range) *lockstepv1.Range
-//lockstep:copy drainOf(*lockstepv1.Draining) Drain Writable=-
+//lockstep:copy drainOf(*lockstepv1.ActiveDrain) Drain Writable=-
 //lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
 
 // Drain describes a range that is not accepting new requests because it is about to move. Number is 0
 // if no range is draining.
 type Drain struct {
-	Range  routes.Range `json:"range"`
-	To     string       `json:"to"`
-	Number uint64       `json:"number,string"`
+	Range         routes.Range `json:"range"`
+	TargetCluster string       `json:"target_cluster"`
+	DrainNumber   uint64       `json:"drain_number,string"`
 	// Writable allows writes to the range during the drain. Once [Client.Drain] is called with Writable
 	// set to false, the range is read-only until the drain ends.
 	Writable bool `json:"-"`
@@ -60,12 +60,12 @@ func wireCopiedValue(v *CopiedValue) *lockstepv1.CopiedValue {
 type RangeState struct {
 	// Served is true if the cluster serves any part of the range, or is inactive and cannot tell.
 	Served bool `json:"-"`
-	// Drain identifies the drain in progress, or is 0 if there is none.
-	Drain uint64 `json:"-"`
-	// Busy is the number of locks with a holder or lock delay. Locks lists the first 16, with up to 16
+	// DrainNumber identifies the drain in progress, or is 0 if there is none.
+	DrainNumber uint64 `json:"-"`
+	// BusyLocks is the number of locks with a holder or lock delay. Locks lists the first 16, with up to 16
 	// holders each.
-	Busy  uint64            `json:"busy"`
-	Locks []client.LockInfo `json:"locks,omitempty"`
+	BusyLocks uint64            `json:"busy_locks"`
+	Locks     []client.LockInfo `json:"locks,omitempty"`
 	// Values, ValueBytes and Digest are the number, total size and checksum of the range's values.
 	Values     uint64 `json:"values"`
 	ValueBytes uint64 `json:"value_bytes"`
@@ -78,8 +78,8 @@ type RangeState struct {
 	Runs         uint64 `json:"runs,omitempty"`
 	FreeLimiters uint64 `json:"-"`
 	FreeRuns     uint64 `json:"-"`
-	// Recopies lets AcceptRange detect CopyValues calls made after Digest was read.
-	Recopies uint64 `json:"-"`
+	// CopyRequests lets AcceptRange detect CopyValues calls made after Digest was read.
+	CopyRequests uint64 `json:"-"`
 	// Page is a batch of records that fits in one CopyValues call. More is true if more records follow.
 	Page []CopiedValue `json:"-"`
 	More bool          `json:"-"`
@@ -101,9 +101,9 @@ func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes
 	}
 	table := tableOf(m.GetTable())
 	if err := table.Validate(); err != nil {
-		return nil, Drain{}, &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Cause: err}
+		return nil, Drain{}, &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion, Cause: err}
 	}
-	return table, drainOf(m.GetDraining()), nil
+	return table, drainOf(m.GetActiveDrain()), nil
 }
 
 // Range scans a range and returns a summary. It does not populate Page.
@@ -115,7 +115,7 @@ func (a *Client) Range(ctx context.Context, r routes.Range) (RangeState, error) 
 // More are populated.
 func (a *Client) RangeValues(ctx context.Context, r routes.Range, after RecordKey) (RangeState, error) {
 	return a.getRange(ctx, &lockstepv1.GetRange{
-		Range: wireRange(&r), List: true, After: after.Path, AfterKind: lockstepv1.RecordKind(after.Kind), AfterId: after.ID,
+		Range: wireRange(&r), ListRecords: true, AfterPath: after.Path, AfterKind: lockstepv1.RecordKind(after.Kind), AfterId: after.ID,
 	})
 }
 
@@ -153,7 +153,7 @@ type ClusterUpdate struct {
 func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
 	return a.changeRoutes(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.SetClusters{
-			Header: h, Federation: u.Federation, Token: u.AboveToken,
+			Header: h, Federation: u.Federation, AboveToken: u.AboveToken,
 			Clusters:         wireTable(&routes.Table{Clusters: u.Clusters}).GetClusters(),
 			ExpectedClusters: wireTable(&routes.Table{Clusters: u.Expected}).GetClusters(),
 		}
@@ -166,15 +166,17 @@ func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
 type Assertions struct {
 	// OldClusterStopped asserts that the old cluster's nodes and lock holders have permanently stopped.
 	OldClusterStopped bool
-	// First asserts that no cluster in the federation has ever been active.
-	First bool
+	// NewFederation asserts that no cluster in the federation has ever been active.
+	NewFederation bool
 }
 
 // ActivateCluster activates the cluster named in table. The table must be merged from every cluster's
 // table, or two clusters could end up serving the same path.
 func (a *Client) ActivateCluster(ctx context.Context, table *routes.Table, asserted Assertions) error {
 	return a.changeRoutes(ctx, "activate", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.ActivateCluster{Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, First: asserted.First}
+		m := &lockstepv1.ActivateCluster{
+			Header: h, Table: wireTable(table), OldClusterStopped: asserted.OldClusterStopped, NewFederation: asserted.NewFederation,
+		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: m}}
 	})
 }
@@ -187,10 +189,12 @@ func (a *Client) SetRoutes(ctx context.Context, table *routes.Table) error {
 	})
 }
 
-// Spread divides a namespace into slots.
-func (a *Client) Spread(ctx context.Context, namespace string) error {
+// SpreadNamespace divides a namespace into slots.
+func (a *Client) SpreadNamespace(ctx context.Context, namespace string) error {
 	return a.changeRoutes(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: h, Path: namespace}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: h, Path: namespace}},
+		}
 	})
 }
 
@@ -199,11 +203,14 @@ func (a *Client) Spread(ctx context.Context, namespace string) error {
 func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint64, error) {
 	const op = "drain"
 	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.Drain{Header: h, Range: wireRange(&d.Range), To: d.To, Number: d.Number, ForNs: int64(length), Writable: d.Writable}
+		m := &lockstepv1.Drain{
+			Header: h, Range: wireRange(&d.Range), TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber,
+			TimeoutNs: int64(length), Writable: d.Writable,
+		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: m}}
 	})
 	m, err := expect(op, f.GetDrained(), err)
-	return m.GetNumber(), err
+	return m.GetDrainNumber(), err
 }
 
 // CopyValues writes up to 256 records, sorted by key, to a range that the cluster does not serve. The
@@ -211,7 +218,7 @@ func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint
 // higher one for any of the paths.
 func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, values []CopiedValue) error {
 	return a.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), Number: number}
+		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), FencingNumber: number}
 		for i := range values {
 			m.Values = append(m.Values, wireCopiedValue(&values[i]))
 		}
@@ -223,7 +230,7 @@ func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, 
 // values match digest.
 func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) error {
 	return a.changeRoutes(ctx, "transfer range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
-		m := &lockstepv1.TransferRange{Header: h, Number: d.Number, Digest: digest}
+		m := &lockstepv1.TransferRange{Header: h, DrainNumber: d.DrainNumber, Digest: digest}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: m}}
 	})
 }
@@ -233,7 +240,8 @@ func (a *Client) TransferRange(ctx context.Context, d Drain, digest uint64) erro
 func (a *Client) AcceptRange(ctx context.Context, r routes.Route, state RangeState, allowLoss bool) error {
 	return a.changeRoutes(ctx, "accept range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m := &lockstepv1.AcceptRange{
-			Header: h, Range: wireRange(&r.Range), Number: r.Number, Digest: state.Digest, Recopies: state.Recopies, AllowLoss: allowLoss,
+			Header: h, Range: wireRange(&r.Range), RouteVersion: r.Version, Digest: state.Digest,
+			CopyRequests: state.CopyRequests, AllowLoss: allowLoss,
 		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: m}}
 	})

@@ -69,7 +69,7 @@ func RulePolicy(p client.Policy) Rule {
 // RuleStep sets the step duration, from 1ms to 1h. Under PolicyHybrid, a request gains one priority
 // level per step. Under PolicyDeadline, a request within one step of its deadline cannot be overtaken.
 func RuleStep(d time.Duration) Rule {
-	return ruleOf("step", d, func(m *lockstepv1.SetRules) { m.StepNs = int64(d) })
+	return ruleOf("step", d, func(m *lockstepv1.SetRules) { m.AgingStepNs = int64(d) })
 }
 
 // RuleSeed sets the seed for PolicyRandom. It must be nonzero.
@@ -79,7 +79,7 @@ func RuleSeed(n uint64) Rule {
 
 // RuleDeadlocks sets the scheme for handling deadlocks.
 func RuleDeadlocks(d client.Deadlocks) Rule {
-	return ruleOf("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.Deadlocks = lockstepv1.DeadlockScheme(d) })
+	return ruleOf("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.DeadlockScheme = lockstepv1.DeadlockScheme(d) })
 }
 
 // RuleNone removes all rules from a path and its descendants, so that inherited rules apply. It cannot

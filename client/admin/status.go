@@ -25,13 +25,13 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// Federation is the federation name in the node's configuration.
 	Federation string `json:"federation,omitempty"`
-	// Unconfirmed is true if the cluster is in a federation but has not been activated.
-	Unconfirmed bool `json:"inactive,omitempty"`
+	// Inactive is true if the cluster is in a federation but has not been activated.
+	Inactive bool `json:"inactive,omitempty"`
 	// ClusterID is the cluster's random ID. It is empty until the node has joined a cluster.
 	ClusterID string `json:"cluster_id,omitempty"`
-	// Waits explains why the node has not yet joined its cluster. It is empty once the node has joined.
-	Waits string `json:"waits,omitempty"`
-	Epoch uint64 `json:"epoch"`
+	// JoinWaitReason explains why the node has not yet joined its cluster. It is empty once the node has joined.
+	JoinWaitReason string `json:"join_wait_reason,omitempty"`
+	Epoch          uint64 `json:"epoch"`
 	// Role is "leader", "follower" or "candidate".
 	Role    string          `json:"role"`
 	Term    uint64          `json:"term"`
@@ -41,8 +41,8 @@ type Status struct {
 	Position    client.Position `json:"position"`
 	CommitIndex uint64          `json:"commit_index"`
 	LogTime     client.LogTime  `json:"log_time_ns"`
-	// LogClock is the wall-clock time at LogTime, or zero if unknown.
-	LogClock time.Time `json:"log_time,omitzero"`
+	// LogWallTime is the wall-clock time at LogTime, or zero if unknown.
+	LogWallTime time.Time `json:"log_wall_time,omitzero"`
 	// Serving is true if the node is the leader and is serving requests.
 	Serving bool `json:"serving"`
 	// Quorum is true if a quorum check succeeded in the last few seconds.
@@ -56,13 +56,13 @@ type Status struct {
 	Digest        string        `json:"digest"`
 	DigestIndex   uint64        `json:"digest_index"`
 	Uptime        time.Duration `json:"uptime_ns"`
-	// Lag is the number of known committed entries that the node has not applied. LagTime is the time
+	// LagEntries is the number of known committed entries that the node has not applied. LagTime is the time
 	// since the node was last known to be up to date (or since startup), and is 0 while Quorum is true.
-	Lag     uint64        `json:"lag,omitempty"`
-	LagTime time.Duration `json:"lag_ns,omitempty"`
-	// OverdueIndex is the last log index that the node applied at least 3 seconds ago. A follower that
+	LagEntries uint64        `json:"lag_entries,omitempty"`
+	LagTime    time.Duration `json:"lag_time_ns,omitempty"`
+	// LagThresholdIndex is the last log index that the node applied at least 3 seconds ago. A follower that
 	// has not reached the leader's value is lagging.
-	OverdueIndex uint64 `json:"-"`
+	LagThresholdIndex uint64 `json:"-"`
 	// CountsHidden is true if Sessions, Leases, Locks, Waiters and LastToken were omitted because the
 	// caller does not have read access to all paths.
 	CountsHidden bool `json:"counts_hidden,omitempty"`
@@ -76,13 +76,13 @@ type Status struct {
 	// SlowWrite is the duration of the disk write in progress, or of a write that took at least 250ms in
 	// the last minute.
 	SlowWrite time.Duration `json:"slow_write_ns,omitempty"`
-	// DiskFree is the free space on the data disk in bytes, or nil if unknown.
-	DiskFree *uint64 `json:"disk_free_bytes,omitempty"`
-	// AuditLost is the number of dropped audit records. It is only set if records were dropped in the last day.
-	AuditLost uint64 `json:"audit_lost,omitempty"`
-	// Distances lists the round-trip times to the other voters. HeartbeatTimeout is how long the node
+	// DiskFreeBytes is the free space on the data disk in bytes, or nil if unknown.
+	DiskFreeBytes *uint64 `json:"disk_free_bytes,omitempty"`
+	// AuditRecordsLost is the number of dropped audit records. It is only set if records were dropped in the last day.
+	AuditRecordsLost uint64 `json:"audit_records_lost,omitempty"`
+	// PeerLatencies lists the round-trip times to the other voters. HeartbeatTimeout is how long the node
 	// waits for the leader before starting an election.
-	Distances        []Distance    `json:"distances,omitempty"`
+	PeerLatencies    []PeerLatency `json:"peer_latencies,omitempty"`
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
 	// UnreachableVoters lists the voters that the node cannot reach.
 	UnreachableVoters []string `json:"unreachable_voters,omitempty"`
@@ -114,8 +114,8 @@ type SplitBrain struct {
 	Detail string `json:"detail"`
 }
 
-// Distance is the round-trip time to another node.
-type Distance struct {
+// PeerLatency is the round-trip time to another node.
+type PeerLatency struct {
 	Node      string        `json:"node"`
 	RoundTrip time.Duration `json:"round_trip_ns"`
 }
@@ -147,11 +147,11 @@ type CA struct {
 // ScheduledBackups is the status of a node's scheduled backups.
 type ScheduledBackups struct {
 	Directory string        `json:"directory"`
-	Every     time.Duration `json:"every_ns"`
-	// Last, File and Bytes describe the most recent backup. Last is nil if there has been none.
-	Last  *time.Time `json:"last,omitempty"`
-	File  string     `json:"file,omitempty"`
-	Bytes uint64     `json:"bytes,omitempty"`
+	Interval  time.Duration `json:"interval_ns"`
+	// LastTime, LastFile and LastBytes describe the most recent backup. Last is nil if there has been none.
+	LastTime  *time.Time `json:"last_time,omitempty"`
+	LastFile  string     `json:"last_file,omitempty"`
+	LastBytes uint64     `json:"last_bytes,omitempty"`
 	// Problem is the error from the last attempt, or empty if it succeeded.
 	Problem string `json:"problem,omitempty"`
 	// Failures counts the failed attempts since the node was started.

@@ -38,14 +38,14 @@ func deadlock(in *lockstepv1.Deadlock) (out Deadlock) {
 			out.Links[i] = fromDeadlock_Link(list[i])
 		}
 	}
-	out.Length = in.GetLength()
+	out.CycleLength = in.GetCycleLength()
 	return out
 }
 
-// leftoverInfo converts *lockstepv1.Leftover to Leftover.
-func leftoverInfo(in *lockstepv1.Leftover) (out Leftover) {
+// leftoverInfo converts *lockstepv1.OrphanedResource to OrphanedResource.
+func leftoverInfo(in *lockstepv1.OrphanedResource) (out OrphanedResource) {
 	out.Path = in.GetPath()
-	out.Kind = LeftoverKind(in.GetKind())
+	out.Kind = OrphanKind(in.GetKind())
 	out.Token = client.Token(in.GetToken())
 	out.KeyHash = in.GetKeyHash()
 	out.PeriodMs = in.GetPeriodMs()
@@ -56,9 +56,9 @@ func leftoverInfo(in *lockstepv1.Leftover) (out Leftover) {
 // historyGap converts *lockstepv1.HistoryGap to HistoryGap.
 func historyGap(in *lockstepv1.HistoryGap) (out HistoryGap) {
 	out.Until = timeOfDay(in.GetUntilNs())
-	out.Of = in.GetOf()
+	out.Action = in.GetAction()
 	out.Principal = in.GetPrincipal()
-	out.Lost = in.GetLost()
+	out.LostRecords = in.GetLostRecords()
 	out.Since = timeOfDay(in.GetSinceNs())
 	finishHistoryGap(&out, in)
 	return out
@@ -67,16 +67,16 @@ func historyGap(in *lockstepv1.HistoryGap) (out HistoryGap) {
 // memberInfo converts *lockstepv1.MemberInfo to MemberInfo.
 func memberInfo(in *lockstepv1.MemberInfo) (out MemberInfo) {
 	out.Member = member(in.GetMember())
-	out.Leader = in.GetLeading()
+	out.Leader = in.GetLeader()
 	out.Connected = in.GetConnected()
 	out.Joining = in.GetJoining()
-	out.Disk = in.GetDisk()
+	out.DiskID = in.GetDiskId()
 	out.Replaces = in.GetReplaces()
 	return out
 }
 
-// fromDistance converts *lockstepv1.Distance to Distance.
-func fromDistance(in *lockstepv1.Distance) (out Distance) {
+// fromPeerLatency converts *lockstepv1.PeerLatency to PeerLatency.
+func fromPeerLatency(in *lockstepv1.PeerLatency) (out PeerLatency) {
 	out.Node = in.GetNode()
 	out.RoundTrip = time.Duration(in.GetRoundTripNs())
 	return out
@@ -105,9 +105,9 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Version = in.GetVersion()
 	out.Cluster = in.GetCluster()
 	out.Federation = in.GetFederation()
-	out.Unconfirmed = in.GetUnconfirmed()
+	out.Inactive = in.GetInactive()
 	out.ClusterID = in.GetClusterId()
-	out.Waits = in.GetWaits()
+	out.JoinWaitReason = in.GetJoinWaitReason()
 	out.Epoch = in.GetEpoch()
 	out.Role = in.GetRole()
 	out.Term = in.GetTerm()
@@ -123,7 +123,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Position = position(in.GetPosition())
 	out.CommitIndex = in.GetCommitIndex()
 	out.LogTime = client.LogTime(in.GetLogTimeNs())
-	out.LogClock = timeOfDay(in.GetLogClockNs())
+	out.LogWallTime = timeOfDay(in.GetLogWallTimeNs())
 	out.Serving = in.GetServing()
 	out.Quorum = in.GetQuorum()
 	out.Sessions = in.GetSessions()
@@ -135,20 +135,20 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Digest = in.GetDigest()
 	out.DigestIndex = in.GetDigestIndex()
 	out.Uptime = time.Duration(in.GetUptimeNs())
-	out.Lag = in.GetLag()
-	out.LagTime = time.Duration(in.GetLagNs())
-	out.OverdueIndex = in.GetOverdueIndex()
+	out.LagEntries = in.GetLagEntries()
+	out.LagTime = time.Duration(in.GetLagTimeNs())
+	out.LagThresholdIndex = in.GetLagThresholdIndex()
 	out.CountsHidden = in.GetCountsHidden()
 	out.Backups = backups(in.GetBackups())
 	out.Clients = in.GetClients()
 	out.Requests = in.GetRequests()
 	out.Certificates = certificates(in.GetCertificates())
 	out.SlowWrite = time.Duration(in.GetSlowWriteNs())
-	out.AuditLost = in.GetAuditLost()
-	if list := in.GetDistances(); len(list) > 0 {
-		out.Distances = make([]Distance, len(list))
+	out.AuditRecordsLost = in.GetAuditRecordsLost()
+	if list := in.GetPeerLatencies(); len(list) > 0 {
+		out.PeerLatencies = make([]PeerLatency, len(list))
 		for i := range list {
-			out.Distances[i] = fromDistance(list[i])
+			out.PeerLatencies[i] = fromPeerLatency(list[i])
 		}
 	}
 	out.HeartbeatTimeout = time.Duration(in.GetHeartbeatTimeoutNs())
@@ -177,7 +177,7 @@ func certificates(in *lockstepv1.Certificates) (out *Certificates) {
 	out = new(Certificates)
 	out.Serial = in.GetSerial()
 	out.Issued = wallTime(in.GetIssuedS())
-	out.ValidUntil = wallTime(in.GetNotAfterS())
+	out.ValidUntil = wallTime(in.GetValidUntilS())
 	out.Issuer = in.GetIssuer()
 	if list := in.GetCas(); len(list) > 0 {
 		out.CAs = make([]CA, len(list))
@@ -192,7 +192,7 @@ func certificates(in *lockstepv1.Certificates) (out *Certificates) {
 func ca(in *lockstepv1.CA) (out CA) {
 	out.ID = in.GetId()
 	out.Name = in.GetName()
-	out.ValidUntil = wallTime(in.GetNotAfterS())
+	out.ValidUntil = wallTime(in.GetValidUntilS())
 	out.Clients = in.GetClients()
 	return out
 }
@@ -204,9 +204,9 @@ func backups(in *lockstepv1.ScheduledBackups) (out *ScheduledBackups) {
 	}
 	out = new(ScheduledBackups)
 	out.Directory = in.GetDirectory()
-	out.Every = time.Duration(in.GetEveryNs())
-	out.File = in.GetLastFile()
-	out.Bytes = in.GetLastBytes()
+	out.Interval = time.Duration(in.GetIntervalNs())
+	out.LastFile = in.GetLastFile()
+	out.LastBytes = in.GetLastBytes()
 	out.Problem = in.GetProblem()
 	out.Failures = in.GetFailures()
 	finishBackups(out, in)
@@ -291,15 +291,15 @@ func usageOf(in *lockstepv1.Usage) (out Usage) {
 	out.Leases = in.GetLeases()
 	out.Locks = in.GetLocks()
 	out.Waiters = in.GetWaiters()
-	out.Leftovers = in.GetLeftovers()
+	out.OrphanedLocks = in.GetOrphanedLocks()
 	out.Values = in.GetValues()
 	out.ValueBytes = in.GetValueBytes()
 	out.Rules = in.GetRules()
 	out.Limiters = in.GetLimiters()
 	out.Runs = in.GetRuns()
-	out.Memory = in.GetMemory()
-	out.Requests = in.GetRequestsPerSecond()
-	out.Busiest = in.GetBusiest()
+	out.MemoryBytes = in.GetMemoryBytes()
+	out.RequestsPerSecond = in.GetRequestsPerSecond()
+	out.BusiestAddress = in.GetBusiestAddress()
 	return out
 }
 
@@ -307,7 +307,7 @@ func usageOf(in *lockstepv1.Usage) (out Usage) {
 func revokedOf(in *lockstepv1.RevokedCertificate) (out RevokedCertificate) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
-	out.Before = wallTime(in.GetBefore())
+	out.IssuedBefore = wallTime(in.GetIssuedBefore())
 	out.Password = in.GetPassword()
 	return out
 }
@@ -403,7 +403,7 @@ func credential(in *lockstepv1.Credential) (out Credential) {
 	out.Password = in.GetPassword()
 	out.Issued = wallTime(in.GetIssued())
 	out.Connections = in.GetConnections()
-	out.Own = in.GetOwn()
+	out.IsNodeCertificate = in.GetIsNodeCertificate()
 	return out
 }
 
@@ -415,7 +415,7 @@ func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 	out = new(lockstepv1.RevokedCertificate)
 	out.Principal = in.Principal
 	out.Serial = in.Serial
-	out.Before = unixTime(in.Before)
+	out.IssuedBefore = unixTime(in.IssuedBefore)
 	out.Password = in.Password
 	return out
 }
@@ -424,9 +424,9 @@ func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
 	out.Name = in.GetName()
 	out.Epoch = in.GetEpoch()
-	out.Stage = in.GetStage()
+	out.StateChanges = in.GetStateChanges()
 	out.Addresses = in.GetAddresses()
-	out.Revision = in.GetRevision()
+	out.AddressRevision = in.GetAddressRevision()
 	out.FormerAddresses = in.GetFormerAddresses()
 	return out
 }
@@ -434,8 +434,8 @@ func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) 
 // fromRange converts *lockstepv1.Range to routes.Range.
 func fromRange(in *lockstepv1.Range) (out routes.Range) {
 	out.Prefix = in.GetPrefix()
-	out.First = in.GetFirst()
-	out.Slots = in.GetSlots()
+	out.FirstSlot = in.GetFirstSlot()
+	out.SlotCount = in.GetSlotCount()
 	return out
 }
 
@@ -443,10 +443,10 @@ func fromRange(in *lockstepv1.Range) (out routes.Range) {
 func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = fromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
-	out.Number = in.GetNumber()
-	out.Source = in.GetSource()
+	out.Version = in.GetVersion()
+	out.SourceCluster = in.GetSourceCluster()
 	out.Digest = in.GetDigest()
-	out.Arrival = in.GetArrival()
+	out.AcceptedVersion = in.GetAcceptedVersion()
 	return out
 }
 
@@ -458,8 +458,8 @@ func tableOf(in *lockstepv1.RouteTable) (out *routes.Table) {
 	out = new(routes.Table)
 	out.Federation = in.GetFederation()
 	out.Cluster = in.GetCluster()
-	out.Confirmed = in.GetConfirmed()
-	out.Counter = in.GetCounter()
+	out.Active = in.GetActive()
+	out.LastToken = in.GetLastToken()
 	if list := in.GetClusters(); len(list) > 0 {
 		out.Clusters = make(routes.Clusters, len(list))
 		for i := range list {
@@ -483,9 +483,9 @@ func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
 	out = new(lockstepv1.FederatedCluster)
 	out.Name = in.Name
 	out.Epoch = in.Epoch
-	out.Stage = in.Stage
+	out.StateChanges = in.StateChanges
 	out.Addresses = in.Addresses
-	out.Revision = in.Revision
+	out.AddressRevision = in.AddressRevision
 	out.FormerAddresses = in.FormerAddresses
 	return out
 }
@@ -498,10 +498,10 @@ func toRoute(in *routes.Route) (out *lockstepv1.Route) {
 	out = new(lockstepv1.Route)
 	out.Range = wireRange(&in.Range)
 	out.Cluster = in.Cluster
-	out.Number = in.Number
-	out.Source = in.Source
+	out.Version = in.Version
+	out.SourceCluster = in.SourceCluster
 	out.Digest = in.Digest
-	out.Arrival = in.Arrival
+	out.AcceptedVersion = in.AcceptedVersion
 	return out
 }
 
@@ -513,8 +513,8 @@ func wireTable(in *routes.Table) (out *lockstepv1.RouteTable) {
 	out = new(lockstepv1.RouteTable)
 	out.Federation = in.Federation
 	out.Cluster = in.Cluster
-	out.Confirmed = in.Confirmed
-	out.Counter = in.Counter
+	out.Active = in.Active
+	out.LastToken = in.LastToken
 	if list := in.Clusters; len(list) > 0 {
 		out.Clusters = make([]*lockstepv1.FederatedCluster, len(list))
 		for i := range list {
@@ -537,24 +537,24 @@ func wireRange(in *routes.Range) (out *lockstepv1.Range) {
 	}
 	out = new(lockstepv1.Range)
 	out.Prefix = in.Prefix
-	out.First = in.First
-	out.Slots = in.Slots
+	out.FirstSlot = in.FirstSlot
+	out.SlotCount = in.SlotCount
 	return out
 }
 
-// drainOf converts *lockstepv1.Draining to Drain.
-func drainOf(in *lockstepv1.Draining) (out Drain) {
+// drainOf converts *lockstepv1.ActiveDrain to Drain.
+func drainOf(in *lockstepv1.ActiveDrain) (out Drain) {
 	out.Range = fromRange(in.GetRange())
-	out.To = in.GetTo()
-	out.Number = in.GetNumber()
+	out.TargetCluster = in.GetTargetCluster()
+	out.DrainNumber = in.GetDrainNumber()
 	return out
 }
 
 // rangeState converts *lockstepv1.RangeState to RangeState.
 func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.Served = in.GetServed()
-	out.Drain = in.GetDrain()
-	out.Busy = in.GetBusy()
+	out.DrainNumber = in.GetDrainNumber()
+	out.BusyLocks = in.GetBusyLocks()
 	out.Values = in.GetValues()
 	out.ValueBytes = in.GetValueBytes()
 	out.Digest = in.GetDigest()
@@ -564,7 +564,7 @@ func rangeState(in *lockstepv1.RangeState) (out RangeState) {
 	out.Runs = in.GetRuns()
 	out.FreeLimiters = in.GetFreeLimiters()
 	out.FreeRuns = in.GetFreeRuns()
-	out.Recopies = in.GetRecopies()
+	out.CopyRequests = in.GetCopyRequests()
 	if list := in.GetPage(); len(list) > 0 {
 		out.Page = make([]CopiedValue, len(list))
 		for i := range list {

@@ -17,26 +17,26 @@ type Usage struct {
 	// Locks is the number of held, requested and leftover locks charged to the principal's quota.
 	Locks   uint32 `json:"locks"`
 	Waiters uint32 `json:"waiters"`
-	// Leftovers is the number of persistent locks and lock delays that have outlived their sessions.
-	Leftovers  uint32 `json:"leftovers"`
-	Values     uint32 `json:"values"`
-	ValueBytes uint64 `json:"value_bytes"`
-	Rules      uint32 `json:"rules"`
+	// OrphanedLocks is the number of persistent locks and lock delays that have outlived their sessions.
+	OrphanedLocks uint32 `json:"orphaned_locks"`
+	Values        uint32 `json:"values"`
+	ValueBytes    uint64 `json:"value_bytes"`
+	Rules         uint32 `json:"rules"`
 	// Limiters and Runs are the number of rate limiters and run records created by the principal.
 	Limiters uint32 `json:"limiters,omitempty"`
 	Runs     uint32 `json:"runs,omitempty"`
-	// Memory is the number of bytes used by locks, queued requests and unread responses.
-	Memory uint64 `json:"memory_bytes"`
-	// Requests is the recent request rate per second, as measured by the leader.
-	Requests float64 `json:"requests_per_second"`
-	// Busiest is the client address that sent most of those requests, if any.
-	Busiest string `json:"busiest,omitempty"`
+	// MemoryBytes is the number of bytes used by locks, queued requests and unread responses.
+	MemoryBytes uint64 `json:"memory_bytes"`
+	// RequestsPerSecond is the recent request rate per second, as measured by the leader.
+	RequestsPerSecond float64 `json:"requests_per_second"`
+	// BusiestAddress is the client address that sent most of those requests, if any.
+	BusiestAddress string `json:"busiest_address,omitempty"`
 }
 
-// Leftover is a lock, lock delay, value, set of rules or rate limiter that outlives the session that created it.
-type Leftover struct {
-	Path string       `json:"path"`
-	Kind LeftoverKind `json:"kind"`
+// OrphanedResource is a lock, lock delay, value, set of rules or rate limiter that outlives the session that created it.
+type OrphanedResource struct {
+	Path string     `json:"path"`
+	Kind OrphanKind `json:"kind"`
 	// Token identifies the persistent grant, or the grant that caused the lock delay.
 	Token client.Token `json:"token,omitempty"`
 	// KeyHash and PeriodMs identify a rate limiter among those with the same path. KeyHash is empty if the
@@ -47,28 +47,28 @@ type Leftover struct {
 	Principal string `json:"principal"`
 }
 
-// LeftoverKind identifies the type of a [Leftover].
-type LeftoverKind uint8
+// OrphanKind identifies the type of a [OrphanedResource].
+type OrphanKind uint8
 
 const (
-	// LeftoverLock is a persistent lock whose session has ended.
-	LeftoverLock LeftoverKind = 1
-	// LeftoverLockDelay is a lock delay.
-	LeftoverLockDelay LeftoverKind = 2
-	// LeftoverValue is the value of a lock.
-	LeftoverValue LeftoverKind = 3
-	// LeftoverRules is a set of namespace or lock rules.
-	LeftoverRules LeftoverKind = 4
-	// LeftoverLimiter is a rate limiter that has not refilled yet. Listing it requires [PermissionAdmin] on its path.
-	LeftoverLimiter LeftoverKind = 5
+	// OrphanedLock is a persistent lock whose session has ended.
+	OrphanedLock OrphanKind = 1
+	// OrphanedLockDelay is a lock delay.
+	OrphanedLockDelay OrphanKind = 2
+	// OrphanedValue is the value of a lock.
+	OrphanedValue OrphanKind = 3
+	// OrphanedRules is a set of namespace or lock rules.
+	OrphanedRules OrphanKind = 4
+	// OrphanedLimiter is a rate limiter that has not refilled yet. Listing it requires [PermissionAdmin] on its path.
+	OrphanedLimiter OrphanKind = 5
 )
 
 var leftNames = []string{
-	LeftoverLock: "lock", LeftoverLockDelay: "lock delay", LeftoverValue: "value", LeftoverRules: "rules", LeftoverLimiter: "rate limiter",
+	OrphanedLock: "lock", OrphanedLockDelay: "lock delay", OrphanedValue: "value", OrphanedRules: "rules", OrphanedLimiter: "rate limiter",
 }
 
 // String returns the name of the kind.
-func (k LeftoverKind) String() string {
+func (k OrphanKind) String() string {
 	if k == 0 || int(k) >= len(leftNames) {
 		return fmt.Sprintf("unknown(%d)", uint8(k))
 	}
@@ -76,14 +76,14 @@ func (k LeftoverKind) String() string {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (k LeftoverKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
+func (k OrphanKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// ListLeftovers lists the leftovers at or below prefix. If principal is not empty, only that
+// ListOrphans lists the leftovers at or below prefix. If principal is not empty, only that
 // principal's leftovers are included. The ReadInfo describes the last page. It returns the same errors
 // as [client.Client.ListLocks].
-func (a *Client) ListLeftovers(
+func (a *Client) ListOrphans(
 	ctx context.Context, prefix, principal string, opts ...client.ReadOption,
-) ([]Leftover, client.ReadInfo, error) {
+) ([]OrphanedResource, client.ReadInfo, error) {
 	const op = "list leftovers"
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
@@ -93,23 +93,23 @@ func (a *Client) ListLeftovers(
 		return nil, client.ReadInfo{}, err
 	}
 	a = New(owner)
-	var all []Leftover
-	var last *lockstepv1.Leftover
+	var all []OrphanedResource
+	var last *lockstepv1.OrphanedResource
 	for {
 		f, err := a.backend.Read(ctx, op, prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
-			m := &lockstepv1.ListLeftovers{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, After: last}
-			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: m}}
+			m := &lockstepv1.ListOrphans{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, AfterOrphan: last}
+			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListOrphans{ListOrphans: m}}
 		})
-		page, err := expect(op, f.GetLeftoverList(), err)
+		page, err := expect(op, f.GetOrphanList(), err)
 		if err != nil {
 			return nil, client.ReadInfo{}, err
 		}
-		for _, l := range page.GetLeftovers() {
+		for _, l := range page.GetOrphans() {
 			all = append(all, leftoverInfo(l))
 			last = l
 		}
-		if !page.GetMore() || len(page.GetLeftovers()) == 0 {
-			return all, a.backend.ReadInfo(page.GetInfo()), nil
+		if !page.GetMore() || len(page.GetOrphans()) == 0 {
+			return all, a.backend.ReadInfo(page.GetReadInfo()), nil
 		}
 	}
 }
@@ -117,23 +117,23 @@ func (a *Client) ListLeftovers(
 // Free removes a leftover by releasing the persistent lock, clearing the value, removing the rules or
 // resetting the rate limiter. It has no effect on lock delays, which expire automatically. It returns the
 // same errors as Revoke, SetValue and SetRules.
-func (a *Client) Free(ctx context.Context, l Leftover) error {
+func (a *Client) Free(ctx context.Context, l OrphanedResource) error {
 	switch l.Kind {
-	case LeftoverLock:
+	case OrphanedLock:
 		_, err := a.Revoke(ctx, l.Path, l.Token)
 		return err
-	case LeftoverValue:
+	case OrphanedValue:
 		return a.backend.ClearValue(ctx, l.Path)
-	case LeftoverRules:
+	case OrphanedRules:
 		return a.SetRules(ctx, l.Path, RuleNone())
-	case LeftoverLimiter:
+	case OrphanedLimiter:
 		return a.resetLimiter(ctx, l)
-	case LeftoverLockDelay:
+	case OrphanedLockDelay:
 	}
 	return nil
 }
 
-func (a *Client) resetLimiter(ctx context.Context, l Leftover) error {
+func (a *Client) resetLimiter(ctx context.Context, l OrphanedResource) error {
 	const op = "reset rate limit"
 	if err := a.backend.CheckString(op, "the path and the key hash", l.Path+l.KeyHash); err != nil {
 		return err

@@ -44,21 +44,23 @@ func TestListAndFreeLeftoverResources(t *testing.T) {
 			require.NoError(t, err)
 			all := map[string]admin.Usage{}
 			for _, u := range found.Usage {
-				u.Requests, u.Busiest = 0, "" // timing-dependent
+				u.RequestsPerSecond, u.BusiestAddress = 0, "" // timing-dependent
 				if u != (admin.Usage{Principal: u.Principal}) {
 					all[u.Principal] = u
 				}
 			}
 			return all
 		}
-		want := admin.Usage{Principal: "team", Locks: 3, Leftovers: 3, Values: 1, ValueBytes: 5, Rules: 1, Memory: used(ops)["team"].Memory}
+		want := admin.Usage{
+			Principal: "team", Locks: 3, OrphanedLocks: 3, Values: 1, ValueBytes: 5, Rules: 1, MemoryBytes: used(ops)["team"].MemoryBytes,
+		}
 		assert.Equal(t, want, used(ops)["team"])
 		assert.Equal(t, map[string]admin.Usage{"team": want}, used(team))
 
-		left, _, err := admin.New(ops).ListLeftovers(t.Context(), "/", "team", client.ReadPageSize(2))
+		left, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "team", client.ReadPageSize(2))
 		require.NoError(t, err)
 		require.Len(t, left, 5)
-		nobodys, _, err := admin.New(ops).ListLeftovers(t.Context(), "/", "nobody")
+		nobodys, _, err := admin.New(ops).ListOrphans(t.Context(), "/", "nobody")
 		require.NoError(t, err)
 		assert.Empty(t, nobodys)
 		for _, l := range left {
@@ -85,8 +87,8 @@ func TestListAndFreeLeftoverLimiters(t *testing.T) {
 			_, err := ratelimit.New(creator, "/team/api", 1, 1000*time.Hour).ForKey(key).Allow(ctx, 1)
 			require.NoError(t, err)
 		}
-		list := func(caller *client.Client, principal string) []admin.Leftover {
-			all, _, err := admin.New(caller).ListLeftovers(ctx, "/", principal, client.ReadPageSize(1))
+		list := func(caller *client.Client, principal string) []admin.OrphanedResource {
+			all, _, err := admin.New(caller).ListOrphans(ctx, "/", principal, client.ReadPageSize(1))
 			require.NoError(t, err)
 			return all
 		}
@@ -98,7 +100,7 @@ func TestListAndFreeLeftoverLimiters(t *testing.T) {
 		require.Empty(t, list(ops, "team"))
 		require.Len(t, list(ops, "operator"), 1)
 
-		malformed := admin.Leftover{Path: "/team/api", Kind: admin.LeftoverLimiter, KeyHash: "c", PeriodMs: 1000}
+		malformed := admin.OrphanedResource{Path: "/team/api", Kind: admin.OrphanedLimiter, KeyHash: "c", PeriodMs: 1000}
 		require.ErrorIs(t, admin.New(ops).Free(ctx, malformed), client.ErrInvalid)
 	})
 }

@@ -11,7 +11,7 @@ type positions []client.Position
 
 func positionsOf(read client.ReadInfo) positions {
 	all := positions{read.Position}
-	for _, part := range read.Parts {
+	for _, part := range read.Clusters {
 		all = all.raise(part.Position)
 	}
 	return all

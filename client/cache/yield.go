@@ -25,7 +25,7 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 		if path == "/" {
 			break
 		}
-		options := []client.WatchOption{client.WatchAfter(own.Since)}
+		options := []client.WatchOption{client.WatchAfter(own.GrantedPosition)}
 		if path != own.Path {
 			options = append(options, client.WatchExact())
 		}

@@ -79,10 +79,10 @@ type Leader struct {
 }
 
 func leaderOf(v *client.Value) Leader {
-	if v == nil || v.Grant == 0 {
+	if v == nil || v.GrantToken == 0 {
 		return Leader{}
 	}
-	return Leader{Proclamation: v.Data, Token: v.Grant}
+	return Leader{Proclamation: v.Data, Token: v.GrantToken}
 }
 
 // Current returns the current leader, or the zero Leader if there is none or it has not yet published

@@ -9,14 +9,14 @@ import (
 
 // The message conversion functions are generated from these directives. See tools/generate.
 //
-//lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo TraceID=TraceId
+//lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) client.WaiterInfo Cluster=-
-//lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Lock=- Sessions=- Read=-
+//lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Lock=- Sessions=- ReadInfo=-
 //lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(logpos.At(p.GetIndex(), p.GetN()))
+	return client.Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
 }
 
 func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {
@@ -36,8 +36,8 @@ func (l *BlockingLock) setCluster(from *client.Cluster) {
 	for i := range l.Requests {
 		r := &l.Requests[i]
 		api.SetWaiterOrigin(&r.Waiter)
-		for j := range r.Holds {
-			r.Holds[j].setCluster(from)
+		for j := range r.HeldLocks {
+			r.HeldLocks[j].setCluster(from)
 		}
 	}
 }

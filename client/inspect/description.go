@@ -6,7 +6,7 @@ import "lockstep/client"
 // text supplied by other clients, so escape it before displaying it in a terminal or web page.
 type Description struct {
 	// Summary describes the lock's state, and Order describes its queueing policy.
-	Summary, Order string
+	Summary, QueueOrder string
 	// Holders describes the first few holders, including holders of ancestor and descendant locks that
 	// would block an exclusive request.
 	Holders []DescribedHolder

@@ -25,7 +25,7 @@ func blockedDeployment(t *testing.T, c *clienttest.Cluster) {
 	g, err := c.Session(t, client.WithLabel("ci-7")).Lock("/deploy/prod", client.WithLockDelay(time.Second)).Acquire(t.Context())
 	require.NoError(t, err)
 	c.Sleep(time.Minute)
-	acquiring(t, c.Session(t, client.WithOuters(client.Outer{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
+	acquiring(t, c.Session(t, client.WithOuters(client.EnclosingOwner{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
 	acquiring(t, c.Session(t, client.WithLabel("ci-8")).Lock("/deploy/prod"))
 	c.Sleep(10500 * time.Millisecond)
 }
@@ -40,7 +40,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 		assert.Equal(t, "/deploy/prod is held by ci-7 (acquired 1m10s ago); 1 waiter, queued for 10s. "+
 			"ci-7 is itself waiting for /db, in a nested session.",
 			x.Description.Summary)
-		assert.True(t, x.Waiters[0].Blockers[0].Nested)
+		assert.True(t, x.Waiters[0].Blockers[0].NestedSessionWaits)
 		assert.Contains(t, x.Description.Holders[0].IfForced, "after a lock delay of 1s")
 		assert.Equal(t, "lockstep explain /db", x.Description.Advice[0].Command)
 
@@ -62,7 +62,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 func TestLeaseDescriptionMatchesServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
-		lease, err := one.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", And: []client.LockRequest{{Path: "/b"}}})
+		lease, err := one.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", AdditionalLocks: []client.LockRequest{{Path: "/b"}}})
 		require.NoError(t, err)
 		other := func() inspect.DescribedHolder {
 			x, err := inspect.New(one).Describe(t.Context(), "/b", 1)
@@ -95,7 +95,7 @@ func TestDescriptionIsFilteredByACL(t *testing.T) {
 		x, err := inspect.New(guest).Describe(t.Context(), "/deploy/prod", 5)
 		require.NoError(t, err)
 		assert.NotContains(t, fmt.Sprint(x.Description), "/db")
-		assert.False(t, x.Waiters[0].Blockers[0].Nested)
+		assert.False(t, x.Waiters[0].Blockers[0].NestedSessionWaits)
 		assert.False(t, x.Description.Holders[0].MayRevoke)
 		assert.NotContains(t, x.Description.Holders[0].Outlook, "connection has closed", "its address is only hidden")
 		x, err = inspect.New(guest).Describe(t.Context(), "/db/users", 5)

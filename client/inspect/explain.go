@@ -22,8 +22,8 @@ type Explanation struct {
 	Sessions []client.SessionInfo `json:"sessions"`
 	// Description is nil unless the explanation comes from Describe.
 	Description *Description `json:"-"`
-	// Read describes the source and freshness of the explanation.
-	Read client.ReadInfo `json:"-"`
+	// ReadInfo describes the source and freshness of the explanation.
+	ReadInfo client.ReadInfo `json:"-"`
 }
 
 // ExplainedWaiter is a waiting request and its blockers.
@@ -31,12 +31,12 @@ type ExplainedWaiter struct {
 	client.WaiterInfo
 	// Blockers lists the grants, lock delays and earlier requests that are blocking this request.
 	Blockers []Blocker `json:"blockers"`
-	// More is set if there are more blockers than listed.
-	More bool `json:"more,omitempty"`
-	// Hidden is set if there are blockers that the caller is not allowed to see.
-	Hidden bool `json:"hidden,omitempty"`
-	// Moving is set if the request is waiting for one of its locks to move to another cluster.
-	Moving bool `json:"moving,omitempty"`
+	// HasMoreBlockers is set if there are more blockers than listed.
+	HasMoreBlockers bool `json:"has_more_blockers,omitempty"`
+	// HasHiddenBlockers is set if there are blockers that the caller is not allowed to see.
+	HasHiddenBlockers bool `json:"has_hidden_blockers,omitempty"`
+	// LockIsMoving is set if the request is waiting for one of its locks to move to another cluster.
+	LockIsMoving bool `json:"lock_is_moving,omitempty"`
 }
 
 // Blocker describes one reason that a request is waiting. Exactly one of Holder, LockDelay and Ahead is set.
@@ -47,11 +47,11 @@ type Blocker struct {
 	Holder *client.GrantInfo `json:"holder,omitempty"`
 	// WaitsFor is the path that the holder is itself waiting for, if any.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// Nested is true if the holder is waiting in a nested session.
-	Nested    bool                  `json:"nested,omitempty"`
-	LockDelay *client.LockDelayInfo `json:"lock_delay,omitempty"`
-	// Ahead is the first request ahead of this one in the queue.
-	Ahead *client.WaiterInfo `json:"ahead,omitempty"`
+	// NestedSessionWaits is true if the holder is waiting in a nested session.
+	NestedSessionWaits bool                  `json:"nested_session_waits,omitempty"`
+	LockDelay          *client.LockDelayInfo `json:"lock_delay,omitempty"`
+	// WaiterAhead is the first request ahead of this one in the queue.
+	WaiterAhead *client.WaiterInfo `json:"waiter_ahead,omitempty"`
 }
 
 // Explain reports why requests for the lock at path are waiting. It returns the first limit waiters, where limit
@@ -82,7 +82,7 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	x := explanation(response)
 	x.Lock = api.LockInfo(response.GetLock())
 	x.Sessions = convertAll(response.GetSessions(), api.SessionInfo)
-	x.Read = api.ReadInfo(response.GetInfo())
+	x.ReadInfo = api.ReadInfo(response.GetReadInfo())
 	for i := range x.Waiters {
 		api.SetWaiterOrigin(&x.Waiters[i].WaiterInfo)
 	}

@@ -31,7 +31,7 @@ func TestExplainReportsBlockers(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, x.Waiters, 2)
 			assert.Equal(t, held.Token(), x.Waiters[0].Blockers[0].Holder.Token)
-			assert.Equal(t, x.Waiters[0].Waiter, x.Waiters[1].Blockers[1].Ahead.Waiter)
+			assert.Equal(t, x.Waiters[0].Waiter, x.Waiters[1].Blockers[1].WaiterAhead.Waiter)
 			assert.EqualValues(t, 2, x.Lock.Waiters)
 			require.Len(t, x.Sessions, 1)
 			assert.Equal(t, client.PolicyFIFO, x.Rules.Policy)

@@ -29,7 +29,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts 
 		asked := rest[:min(len(rest), maxSessionsPerRequest)]
 		f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 			m := &lockstepv1.ListSessions{
-				Consistency: p.Consistency, Limit: p.PageSize, After: asked[0] - 1, Only: asked, WithoutLeases: p.WithoutLeases,
+				Consistency: p.Consistency, Limit: p.PageSize, AfterSession: asked[0] - 1, SessionIds: asked, WithoutLeases: p.WithoutLeases,
 			}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		})

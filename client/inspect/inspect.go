@@ -43,7 +43,9 @@ func gather[R clientapi.Response](
 // expect returns a response body, or an error if the request failed or the response has another type.
 func expect[T any](op string, body *T, err error) (*T, error) {
 	if err == nil && body == nil {
-		err = &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: fmt.Sprintf("the response is not a %T", body)}
+		err = &client.Error{
+			Op: op, Err: client.ErrInvalid, Reason: client.ReasonIncompatibleVersion, Detail: fmt.Sprintf("the response is not a %T", body),
+		}
 	}
 	return body, err
 }

@@ -41,8 +41,8 @@ type LockSearch struct {
 	Limit int
 	// Skip is the number of matches to skip, up to 10,000. After resumes after the given path and
 	// requires [LocksByPath].
-	Skip  int
-	After string
+	Skip      int
+	AfterPath string
 }
 
 // FoundLocks is the result of [Client.SearchLocks].
@@ -52,14 +52,14 @@ type FoundLocks struct {
 	Total uint64 `json:"total"`
 	// Sessions describes the listed holders and each lock's oldest waiter.
 	Sessions []client.SessionInfo `json:"sessions"`
-	Read     client.ReadInfo      `json:"read"`
+	ReadInfo client.ReadInfo      `json:"read_info"`
 }
 
 // SearchLocks filters and sorts locks on the server and returns one page of results. The server scans
 // every lock under the prefix and charges that work to the caller's principal. It returns the same
 // errors as [client.Client.ListLocks].
 func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.ReadOption) (*FoundLocks, error) {
-	if err := c.checkSearch(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.After); err != nil {
+	if err := c.checkSearch(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.AfterPath); err != nil {
 		return nil, err
 	}
 	fetch := func(ctx context.Context, from *client.Cluster, alone bool) (matches, error) {
@@ -81,7 +81,7 @@ const opSearch = "search locks"
 
 // searchCluster searches one cluster.
 func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
-	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), After: s.After}
+	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), AfterPath: s.AfterPath}
 	m.Search = &lockstepv1.LockSearch{
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
 		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
@@ -110,20 +110,20 @@ const (
 // SessionSearch is like [LockSearch], but selects sessions and leases.
 type SessionSearch struct {
 	Client, Host string
-	// Ending selects only sessions with SessionInfo.Ending set.
-	Ending      bool
+	// NearExpiry selects only sessions with SessionInfo.NearExpiry set.
+	NearExpiry  bool
 	Order       SessionOrder
 	Limit, Skip int
-	// After resumes the listing after the given session ID. It can only be used with [SessionsByNumber].
-	After client.SessionID
+	// AfterSession resumes the listing after the given session ID. It can only be used with [SessionsByNumber].
+	AfterSession client.SessionID
 }
 
 // FoundSessions is the result of [Client.SearchSessions].
 type FoundSessions struct {
 	Sessions []client.SessionInfo `json:"sessions"`
 	// Total is the total number of matches. Read.More is true if more follow this page.
-	Total uint64          `json:"total"`
-	Read  client.ReadInfo `json:"read"`
+	Total    uint64          `json:"total"`
+	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // SearchSessions is like [Client.SearchLocks], but searches sessions and leases. Use
@@ -133,9 +133,9 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	if err := c.checkSearch(op, s.Skip, s.Limit, s.Client, s.Host); err != nil {
 		return nil, err
 	}
-	m := &lockstepv1.ListSessions{Limit: uint32(s.Limit), After: uint64(s.After)}
+	m := &lockstepv1.ListSessions{Limit: uint32(s.Limit), AfterSession: uint64(s.AfterSession)}
 	m.Search = &lockstepv1.SessionSearch{
-		Client: s.Client, Host: s.Host, Ending: s.Ending, Order: lockstepv1.SessionSearch_Order(s.Order), Skip: uint32(s.Skip),
+		Client: s.Client, Host: s.Host, NearExpiry: s.NearExpiry, Order: lockstepv1.SessionSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
 	api := clientapi.Of(c.target)
 	f, err := api.Read(ctx, op, "", opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
@@ -146,8 +146,10 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...cl
 	if err != nil {
 		return nil, err
 	}
-	found := &FoundSessions{Sessions: convertAll(l.GetSessions(), api.SessionInfo), Total: l.GetTotal(), Read: api.ReadInfo(l.GetInfo())}
-	found.Read.More = l.GetMore()
+	found := &FoundSessions{
+		Sessions: convertAll(l.GetSessions(), api.SessionInfo), Total: l.GetTotal(), ReadInfo: api.ReadInfo(l.GetReadInfo()),
+	}
+	found.ReadInfo.More = l.GetMore()
 	return found, nil
 }
 

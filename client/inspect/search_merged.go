@@ -46,7 +46,7 @@ func searchAmong(ctx context.Context, c *client.Cluster, s LockSearch, opts []cl
 		if err != nil {
 			return nil, err
 		}
-		if !slices.EqualFunc(all.GetInfo().GetRoutes().GetRoutes(), next.GetInfo().GetRoutes().GetRoutes(), sameRoute) {
+		if !slices.EqualFunc(all.GetReadInfo().GetRoutes().GetRoutes(), next.GetReadInfo().GetRoutes().GetRoutes(), sameRoute) {
 			return nil, &client.Error{Err: client.ErrInvalid, Reason: client.ReasonMoved} // gather retries
 		}
 		all.Locks = append(all.Locks, next.GetLocks()...)
@@ -60,14 +60,14 @@ func sameRoute(a, b *lockstepv1.Route) bool { return proto.Equal(a, b) }
 
 // mergeMatches merges per-cluster results into a single page.
 func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *FoundLocks {
-	found := &FoundLocks{Read: read}
+	found := &FoundLocks{ReadInfo: read}
 	unread := make([][]client.LockInfo, len(parts))
 	for i, p := range parts {
 		api := clientapi.Of(p.from)
 		unread[i] = convertAll(p.response.GetLocks(), api.LockInfo)
 		found.Total += p.response.GetTotal()
 		found.Sessions = append(found.Sessions, convertAll(p.response.GetSessions(), api.SessionInfo)...)
-		found.Read.More = found.Read.More || p.response.GetMore()
+		found.ReadInfo.More = found.ReadInfo.More || p.response.GetMore()
 	}
 	if parts[0].response.alone {
 		found.Locks = unread[0]
@@ -84,7 +84,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 		}
 	}
 	found.Locks = found.Locks[min(s.Skip, len(found.Locks)):]
-	found.Read.More = found.Read.More || clientapi.FirstOf(unread, s.Order.compare) >= 0
+	found.ReadInfo.More = found.ReadInfo.More || clientapi.FirstOf(unread, s.Order.compare) >= 0
 	return found
 }
 
@@ -107,7 +107,7 @@ func (o LockOrder) compare(a, b client.LockInfo) int {
 func heldFor(l client.LockInfo) time.Duration {
 	age := time.Duration(-1)
 	for _, h := range l.Holders {
-		age = max(age, l.Now.Sub(h.SinceTime))
+		age = max(age, l.Now.Sub(h.GrantedAt))
 	}
 	return age
 }
@@ -126,7 +126,7 @@ func wantedFor(l client.LockInfo) time.Duration {
 // mergeWaitGraphs merges per-cluster graphs, preserving each cluster's order. Nodes do not report
 // total wait times, so it estimates them.
 func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, limit int) *WaitGraph {
-	graph := &WaitGraph{Read: read}
+	graph := &WaitGraph{ReadInfo: read}
 	unread := make([][]BlockingLock, len(parts))
 	for i, p := range parts {
 		unread[i] = convertAll(p.response.GetRoots(), blockingLock)
@@ -138,7 +138,7 @@ func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, 
 		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), clientapi.Of(p.from).SessionInfo)...)
 	}
 	weight := func(l BlockingLock) float64 {
-		return float64(l.Waiters) * graph.Read.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
+		return float64(l.Waiters) * graph.ReadInfo.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
 	}
 	for range min(cmp.Or(limit, defaultRoots), maxRoots) {
 		i := clientapi.FirstOf(unread, func(a, b BlockingLock) int {
@@ -154,11 +154,11 @@ func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, 
 
 func (l *BlockingLock) urgency() int {
 	switch {
-	case l.Deadlock:
+	case l.InDeadlock:
 		return 2
 	case l.Stuck:
 		return 1
-	case l.Expected:
+	case l.LongWaitExpected:
 		return -1
 	default:
 		return 0

@@ -36,10 +36,10 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 			locks, err := inspect.New(reader).SearchLocks(ctx, inspect.LockSearch{Order: inspect.LocksByWaiters, Limit: 2}, opts...)
 			require.NoError(t, err)
 			stuck := locks.Locks[0]
-			assert.Equal(t, []any{"/zz/Deploy", "/b", uint64(3), true}, []any{stuck.Path, locks.Locks[1].Path, locks.Total, locks.Read.More})
+			assert.Equal(t, []any{"/zz/Deploy", "/b", uint64(3), true}, []any{stuck.Path, locks.Locks[1].Path, locks.Total, locks.ReadInfo.More})
 			assert.Equal(t, waiter.ID(), stuck.WaitingSession)
-			assert.InDelta(t, 1, stuck.WaitingSince.Sub(stuck.Holders[0].SinceTime).Seconds(), 0.1)
-			assert.Equal(t, stuck.Now, locks.Read.Now)
+			assert.InDelta(t, 1, stuck.WaitingSince.Sub(stuck.Holders[0].GrantedAt).Seconds(), 0.1)
+			assert.Equal(t, stuck.Now, locks.ReadInfo.Now)
 			assert.Len(t, locks.Sessions, 2)
 
 			sessions, err := inspect.New(reader).SearchSessions(ctx, inspect.SessionSearch{Host: "build"}, opts...)
@@ -55,7 +55,7 @@ func TestSearchFindsStuckLocksWithoutQuorum(t *testing.T) {
 		}
 		look()
 		for _, s := range []inspect.LockSearch{
-			{Skip: 10_001}, {Limit: -1}, {Order: 99}, {Order: inspect.LocksByAge, After: "/a"}, {Path: strings.Repeat("x", 513)}, {Host: "\xff"},
+			{Skip: 10_001}, {Limit: -1}, {Order: 99}, {Order: inspect.LocksByAge, AfterPath: "/a"}, {Path: strings.Repeat("x", 513)}, {Host: "\xff"},
 		} {
 			_, err := inspect.New(reader).SearchLocks(ctx, s)
 			require.ErrorIs(t, err, client.ErrInvalid, "%+v", s)

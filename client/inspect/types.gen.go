@@ -16,16 +16,16 @@ func grantInfo(in *lockstepv1.Grant) (out client.GrantInfo) {
 	out.Mode = client.Mode(in.GetMode())
 	out.Token = client.Token(in.GetToken())
 	out.Floor = client.Token(in.GetFloor())
-	out.Count = in.GetCount()
-	out.Since = position(in.GetSince())
-	out.SinceTime = client.LogTime(in.GetSinceNs())
+	out.HoldCount = in.GetHoldCount()
+	out.GrantedPosition = position(in.GetGrantedPosition())
+	out.GrantedAt = client.LogTime(in.GetGrantedAtNs())
 	out.Waiter = client.WaiterID(in.GetWaiter())
-	out.Until = client.LogTime(in.GetUntilNs())
-	out.First = client.Token(in.GetFirst())
+	out.ExpiresAt = client.LogTime(in.GetExpiresAtNs())
+	out.FirstToken = client.Token(in.GetFirstToken())
 	out.Permits = in.GetPermits()
-	out.Revocation = in.GetRevocation()
+	out.RevocationNumber = in.GetRevocationNumber()
 	out.Persistent = in.GetPersistent()
-	out.Lease = in.GetLease()
+	out.IsLease = in.GetIsLease()
 	out.Link = in.GetLink()
 	out.TraceID = in.GetTraceId()
 	return out
@@ -36,7 +36,7 @@ func fromLockRequest(in *lockstepv1.LockRequest) (out client.LockRequest) {
 	out.Path = in.GetPath()
 	out.Mode = client.Mode(in.GetMode())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
+	out.TotalPermits = in.GetTotalPermits()
 	return out
 }
 
@@ -48,18 +48,18 @@ func waiterInfo(in *lockstepv1.Waiter) (out client.WaiterInfo) {
 	out.Owner = client.OwnerID(in.GetOwner())
 	out.Mode = client.Mode(in.GetMode())
 	out.Sequence = in.GetSequence()
-	out.Since = position(in.GetSince())
-	out.SinceTime = client.LogTime(in.GetSinceNs())
+	out.QueuedPosition = position(in.GetQueuedPosition())
+	out.QueuedAt = client.LogTime(in.GetQueuedAtNs())
 	out.Deadline = client.LogTime(in.GetDeadlineNs())
-	out.Ahead = in.GetAhead()
-	out.Converts = client.Token(in.GetConverts())
+	out.WaitersAhead = in.GetWaitersAhead()
+	out.ConvertingToken = client.Token(in.GetConvertingToken())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
+	out.TotalPermits = in.GetTotalPermits()
 	out.Priority = in.GetPriority()
-	if list := in.GetAnd(); len(list) > 0 {
-		out.And = make([]client.LockRequest, len(list))
+	if list := in.GetAdditionalLocks(); len(list) > 0 {
+		out.AdditionalLocks = make([]client.LockRequest, len(list))
 		for i := range list {
-			out.And[i] = fromLockRequest(list[i])
+			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
 	return out
@@ -70,8 +70,8 @@ func fromRules(in *lockstepv1.Rules) (out client.Rules) {
 	out.Path = in.GetPath()
 	out.Hierarchy = in.GetHierarchy()
 	out.Policy = client.Policy(in.GetPolicy())
-	out.Deadlocks = client.Deadlocks(in.GetDeadlocks())
-	out.Step = time.Duration(in.GetStepNs())
+	out.DeadlockScheme = client.Deadlocks(in.GetDeadlockScheme())
+	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	return out
 }
@@ -110,7 +110,7 @@ func fromDescription(in *lockstepv1.Description) (out *Description) {
 	}
 	out = new(Description)
 	out.Summary = in.GetSummary()
-	out.Order = in.GetOrder()
+	out.QueueOrder = in.GetQueueOrder()
 	if list := in.GetHolders(); len(list) > 0 {
 		out.Holders = make([]DescribedHolder, len(list))
 		for i := range list {
@@ -157,23 +157,23 @@ func fromLockDelay(in *lockstepv1.LockDelay) (out *client.LockDelayInfo) {
 	out = new(client.LockDelayInfo)
 	out.Mode = client.Mode(in.GetMode())
 	out.Token = client.Token(in.GetToken())
-	out.Until = client.LogTime(in.GetUntilNs())
+	out.ExpiresAt = client.LogTime(in.GetExpiresAtNs())
 	out.Permits = in.GetPermits()
 	return out
 }
 
-// fromBlockers converts *lockstepv1.Blockers to Blocker.
-func fromBlockers(in *lockstepv1.Blockers) (out Blocker) {
+// fromBlocker converts *lockstepv1.Blocker to Blocker.
+func fromBlocker(in *lockstepv1.Blocker) (out Blocker) {
 	out.Path = in.GetPath()
 	out.Mode = client.Mode(in.GetMode())
 	if in.GetHolder() != nil {
 		out.Holder = new(grantInfo(in.GetHolder()))
 	}
 	out.WaitsFor = in.GetWaitsFor()
-	out.Nested = in.GetNested()
+	out.NestedSessionWaits = in.GetNestedSessionWaits()
 	out.LockDelay = fromLockDelay(in.GetLockDelay())
-	if in.GetAhead() != nil {
-		out.Ahead = new(waiterInfo(in.GetAhead()))
+	if in.GetWaiterAhead() != nil {
+		out.WaiterAhead = new(waiterInfo(in.GetWaiterAhead()))
 	}
 	return out
 }
@@ -184,26 +184,26 @@ func explained(in *lockstepv1.ExplainedWaiter) (out ExplainedWaiter) {
 	if list := in.GetBlockers(); len(list) > 0 {
 		out.Blockers = make([]Blocker, len(list))
 		for i := range list {
-			out.Blockers[i] = fromBlockers(list[i])
+			out.Blockers[i] = fromBlocker(list[i])
 		}
 	}
-	out.More = in.GetMore()
-	out.Hidden = in.GetHidden()
-	out.Moving = in.GetMoving()
+	out.HasMoreBlockers = in.GetHasMoreBlockers()
+	out.HasHiddenBlockers = in.GetHasHiddenBlockers()
+	out.LockIsMoving = in.GetLockIsMoving()
 	return out
 }
 
 // fromBlockedRequest converts *lockstepv1.BlockedRequest to BlockedRequest.
 func fromBlockedRequest(in *lockstepv1.BlockedRequest) (out BlockedRequest) {
 	out.Waiter = waiterInfo(in.GetWaiter())
-	out.Behind = client.WaiterID(in.GetBehind())
-	if list := in.GetHolds(); len(list) > 0 {
-		out.Holds = make([]BlockingLock, len(list))
+	out.BehindWaiter = client.WaiterID(in.GetBehindWaiter())
+	if list := in.GetHeldLocks(); len(list) > 0 {
+		out.HeldLocks = make([]BlockingLock, len(list))
 		for i := range list {
-			out.Holds[i] = blockingLock(list[i])
+			out.HeldLocks[i] = blockingLock(list[i])
 		}
 	}
-	out.MoreHolds = in.GetMoreHolds()
+	out.OmittedLocks = in.GetOmittedLocks()
 	return out
 }
 
@@ -224,7 +224,7 @@ func blockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
 			out.Holders[i] = grantInfo(list[i])
 		}
 	}
-	out.MoreHolders = in.GetMoreHolders()
+	out.OmittedHolders = in.GetOmittedHolders()
 	out.LockDelay = fromLockDelay(in.GetLockDelay())
 	if list := in.GetRequests(); len(list) > 0 {
 		out.Requests = make([]BlockedRequest, len(list))
@@ -232,13 +232,13 @@ func blockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
 			out.Requests[i] = fromBlockedRequest(list[i])
 		}
 	}
-	out.MoreRequests = in.GetMoreRequests()
+	out.OmittedRequests = in.GetOmittedRequests()
 	out.Waiters = in.GetWaiters()
 	out.WaitingSince = client.LogTime(in.GetWaitingSinceNs())
 	out.Attempts = fromAttempts(in.GetAttempts())
-	out.Deadlock = in.GetDeadlock()
-	out.Repeated = in.GetRepeated()
+	out.InDeadlock = in.GetInDeadlock()
+	out.AlreadyListed = in.GetAlreadyListed()
 	out.Stuck = in.GetStuck()
-	out.Expected = in.GetExpected()
+	out.LongWaitExpected = in.GetLongWaitExpected()
 	return out
 }

@@ -19,49 +19,49 @@ type WaitGraph struct {
 	TotalWaiters uint32 `json:"total_waiters"`
 	// Sessions describes the sessions that appear in the trees.
 	Sessions []client.SessionInfo `json:"sessions"`
-	Read     client.ReadInfo      `json:"read"`
+	ReadInfo client.ReadInfo      `json:"read_info"`
 }
 
 // BlockingLock is a lock and the requests that it is blocking.
 type BlockingLock struct {
 	// Path is empty if the caller is not allowed to read the lock.
 	Path string `json:"path"`
-	// Holders lists the first few blocking grants. MoreHolders is the number omitted.
-	Holders     []client.GrantInfo `json:"holders,omitempty"`
-	MoreHolders uint32             `json:"more_holders,omitempty"`
+	// Holders lists the first few blocking grants. OmittedHolders is the number omitted.
+	Holders        []client.GrantInfo `json:"holders,omitempty"`
+	OmittedHolders uint32             `json:"omitted_holders,omitempty"`
 	// LockDelay is the blocking lock delay, if any.
 	LockDelay *client.LockDelayInfo `json:"lock_delay,omitempty"`
 	// Requests lists the first few blocked requests, starting with those that block the most others.
-	// MoreRequests is the number omitted.
-	Requests     []BlockedRequest `json:"requests,omitempty"`
-	MoreRequests uint32           `json:"more_requests,omitempty"`
+	// OmittedRequests is the number omitted.
+	Requests        []BlockedRequest `json:"requests,omitempty"`
+	OmittedRequests uint32           `json:"omitted_requests,omitempty"`
 	// Waiters is the number of requests in the whole subtree. WaitingSince is when the oldest was queued.
 	Waiters      uint32         `json:"waiters"`
 	WaitingSince client.LogTime `json:"waiting_since_ns,omitempty"`
 	// Attempts counts requests from polling callers, which are not included in Waiters.
 	Attempts client.Attempts `json:"attempts,omitzero"`
-	// Deadlock is set if the lock is part of a wait cycle. Repeated is set on the entry that closes the
+	// InDeadlock is set if the lock is part of a wait cycle. Repeated is set on the entry that closes the
 	// cycle by referring back to the root lock.
-	Deadlock bool `json:"deadlock,omitempty"`
-	Repeated bool `json:"repeated,omitempty"`
+	InDeadlock    bool `json:"in_deadlock,omitempty"`
+	AlreadyListed bool `json:"already_listed,omitempty"`
 	// Cluster is the cluster that reported the lock. See client.LockInfo.
 	Cluster string `json:"cluster,omitempty"`
 	// Stuck is set if this lock, or one below it in the tree, has been held for more than 10 minutes
 	// and is not covered by the server's alerts.ignore option. Stuck trees are listed right after deadlocks.
 	Stuck bool `json:"stuck,omitempty"`
-	// Expected is set if this lock and all locks below it in the tree match the server's alerts.ignore
+	// LongWaitExpected is set if this lock and all locks below it in the tree match the server's alerts.ignore
 	// option. A typical example is an election with standby candidates. Expected trees are listed last.
-	Expected bool `json:"expected,omitempty"`
+	LongWaitExpected bool `json:"long_wait_expected,omitempty"`
 }
 
 // BlockedRequest is a waiting request in a [WaitGraph].
 type BlockedRequest struct {
 	Waiter client.WaiterInfo `json:"waiter"`
-	// Behind, if nonzero, identifies the earlier queued request that indirectly blocks this one.
-	Behind client.WaiterID `json:"behind,omitempty"`
-	// Holds lists the first few contended locks that the waiter holds. MoreHolds is the number omitted.
-	Holds     []BlockingLock `json:"holds,omitempty"`
-	MoreHolds uint32         `json:"more_holds,omitempty"`
+	// BehindWaiter, if nonzero, identifies the earlier queued request that indirectly blocks this one.
+	BehindWaiter client.WaiterID `json:"behind_waiter,omitempty"`
+	// HeldLocks lists the first few contended locks that the waiter holds. OmittedLocks is the number omitted.
+	HeldLocks    []BlockingLock `json:"held_locks,omitempty"`
+	OmittedLocks uint32         `json:"omitted_locks,omitempty"`
 }
 
 // WaitGraph returns up to limit trees that involve a lock at or below prefix. If limit is 0, it

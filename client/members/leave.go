@@ -86,7 +86,7 @@ func (m *Membership) leave() error {
 // lock could violate the lock order.
 func (m *Membership) tryGateNested(name *client.Grant, change func() error) error {
 	outer := name.Session()
-	s, err := outer.Cluster().NewSession(m.gated, client.WithOuters(client.Outer{Session: outer.ID(), Owner: name.Owner()}))
+	s, err := outer.Cluster().NewSession(m.gated, client.WithOuters(client.EnclosingOwner{Session: outer.ID(), Owner: name.Owner()}))
 	if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (m *Membership) reclaim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if value.Grant > m.grant.Load().Token() {
+	if value.GrantToken > m.grant.Load().Token() {
 		return fmt.Errorf("rejoining as %s: %w", m.path, ErrNameInUse)
 	}
 	return m.acquire(ctx, client.WithWait(reclaimWait))
@@ -158,7 +158,7 @@ func (m *Membership) watchData() {
 		if len(e.Locks) > 0 {
 			value = e.Locks[0].Value
 		}
-		if value != nil && value.Grant == m.grant.Load().Token() {
+		if value != nil && value.GrantToken == m.grant.Load().Token() {
 			m.noteData(value.Data)
 		}
 	}

@@ -47,12 +47,12 @@ func (r roster) set(path string, value *client.Value) bool {
 	if !inside || !isName(name) {
 		return false
 	}
-	if value == nil || value.Grant == 0 {
+	if value == nil || value.GrantToken == 0 {
 		_, was := r.byName[name]
 		delete(r.byName, name)
 		return was
 	}
-	r.byName[name] = Member{Name: name, Data: value.Data, Token: value.Grant}
+	r.byName[name] = Member{Name: name, Data: value.Data, Token: value.GrantToken}
 	return true
 }
 

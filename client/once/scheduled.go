@@ -119,6 +119,6 @@ func retryUntil(ctx context.Context, c *client.Client, deadline time.Time, attem
 
 func isOutage(err error) bool {
 	// ErrLost refers to an enclosing lock here.
-	isLasting := errors.Is(err, client.ErrLost) || errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonVersion)
+	isLasting := errors.Is(err, client.ErrLost) || errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonIncompatibleVersion)
 	return client.Retryable(err) && !isLasting
 }

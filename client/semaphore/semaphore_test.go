@@ -82,7 +82,7 @@ func TestInvalidPermits(t *testing.T) {
 		_, err = semaphore.New(s, "/pool", 3).Acquire(t.Context(), 1)
 		require.NoError(t, err)
 		_, err = semaphore.New(s, "/pool", 4).TryAcquire(t.Context(), 1)
-		require.ErrorIs(t, err, client.ReasonPermits, "all must agree on how many there are")
+		require.ErrorIs(t, err, client.ReasonPermitsMismatch, "all must agree on how many there are")
 	})
 }
 

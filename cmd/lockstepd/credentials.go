@@ -107,10 +107,10 @@ func newIdentity(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloa
 // certificateReport builds the certificate section of the node status.
 func certificateReport(own *certs.Credentials, gate *authn.Authenticator) *lockstepv1.Certificates {
 	clients := gate.Clients()
-	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
+	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), ValidUntilS: own.NotAfter.Unix(), Issuer: own.Issuer}
 	for _, a := range own.CAs() {
 		report.Cas = append(report.Cas,
-			&lockstepv1.CA{Id: a.ID, Name: a.Name, NotAfterS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
+			&lockstepv1.CA{Id: a.ID, Name: a.Name, ValidUntilS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
 	}
 	return report
 }

@@ -92,7 +92,8 @@ func decode(t *testing.T, purpose transport.Purpose, data []byte) (frames [][]st
 // varying lists fields with no compatibility guarantee: messages, positions, and times that depend on
 // election timing.
 var varying = []protoreflect.Name{
-	"message", "detail", "cluster_id", "index", "term", "now_ns", "opened_ns", "time_ns", "until_ns", "since_ns",
+	"message", "detail", "cluster_id", "index", "term", "now_ns", "time_ns",
+	"opened_at_ns", "expires_at_ns", "granted_at_ns", "queued_at_ns",
 }
 
 // fields returns a line such as ".granted.token=1" for each field that is set.

@@ -114,7 +114,7 @@ func useLocks(t *testing.T, cl *client.Client) {
 	step(grant.Downgrade(ctx))
 	step(<-granted)
 	step(grant.Release(ctx))
-	call(first.Locks([]client.LockRequest{{Path: "/b"}, {Path: "/c", Permits: 2, Of: 5}}).Acquire(ctx))
+	call(first.Locks([]client.LockRequest{{Path: "/b"}, {Path: "/c", Permits: 2, TotalPermits: 5}}).Acquire(ctx))
 	lease, err := cl.AcquireLease(ctx, client.LeaseRequest{Path: "/leased", TTL: time.Minute, Secret: leaseSecret})
 	step(err)
 	step(lease.Extend(ctx, time.Hour))

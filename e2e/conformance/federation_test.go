@@ -148,7 +148,7 @@ func TestSlotsMatchTheServer(t *testing.T) {
 		}
 		require.LessOrEqual(s, c.redirects(), 1)
 		c.Start("lock /slots/1 /slots/2").Expect("error Rejected cross_shard")
-		c.Start("lock /slots").Expect("error Rejected spread")
+		c.Start("lock /slots").Expect("error Rejected spread_root")
 	})
 }
 

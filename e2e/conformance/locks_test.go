@@ -38,9 +38,9 @@ func TestSharedLocksAndSemaphores(t *testing.T) {
 		c.Hold("lock /a shared")
 		c.Hold("lock /a shared wait=0")
 		c.Start("lock /a wait=0").Expect("error NotAcquired")
-		c.Hold("lock /pool permits=2 of=3")
-		c.Hold("lock /pool permits=1 of=3 wait=0")
-		c.Start("lock /pool permits=1 of=3 wait=0").Expect("error NotAcquired")
+		c.Hold("lock /pool permits=2 total_permits=3")
+		c.Hold("lock /pool permits=1 total_permits=3 wait=0")
+		c.Start("lock /pool permits=1 total_permits=3 wait=0").Expect("error NotAcquired")
 	})
 }
 
@@ -63,7 +63,8 @@ func TestMultiLockIsAtomic(t *testing.T) {
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	run(t, func(s *scenario) {
 		c := s.open("")
-		for _, request := range []string{"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 of=3", "/a shared permits=1 of=3"} {
+		for _, request := range []string{"/a//b", "/a wait=-1", "/a hold=0", "/a permits=4 total_permits=3",
+			"/a shared permits=1 total_permits=3"} {
 			c.Start("lock %s", request).Expect("error Rejected")
 		}
 	})

@@ -81,8 +81,8 @@ func TestReentrancyIsExplicit(t *testing.T) {
 		outer.Release()
 		s.awaitUnused("/")
 
-		permit := c.Hold("lock /pool permits=1 of=3")
-		c.Start("lock /pool permits=1 of=3 within=%s", permit).Expect("error Deadlock")
+		permit := c.Hold("lock /pool permits=1 total_permits=3")
+		c.Start("lock /pool permits=1 total_permits=3 within=%s", permit).Expect("error Deadlock")
 	})
 }
 

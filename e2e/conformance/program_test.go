@@ -75,7 +75,7 @@ func (g generator) step(depth int, blocking bool) step {
 	s.blocking, s.revoke = blocking, g.oneIn(25)
 	switch {
 	case g.oneIn(10):
-		s.paths, s.mode = []string{g.root + "/pool"}, "permits=2 of=3" // so any two holders conflict
+		s.paths, s.mode = []string{g.root + "/pool"}, "permits=2 total_permits=3" // so any two holders conflict
 	case depth > 0 && g.oneIn(8):
 		s.paths = []string{g.root + g.pick("/a", "/a/x"), g.root + g.pick("/b/x", "/c")}
 	}

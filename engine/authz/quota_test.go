@@ -29,7 +29,7 @@ func TestPrincipalsSeeTheirOwnEntries(t *testing.T) {
 			{Principal: "a", Locks: 2},
 			{Principal: "b", Locks: 2},
 		},
-		Revoked: []Revoked{{Principal: "b", Before: 1}},
+		Revoked: []Revoked{{Principal: "b", IssuedBefore: 1}},
 	}
 	assert.Equal(t, List{Rules: l.Rules[:1], Quotas: []Quota{l.Quotas[0], l.Quotas[2], l.Quotas[3]}}, l.Own("a"))
 }
@@ -46,7 +46,7 @@ func TestInvalidQuotasAndRevocations(t *testing.T) {
 	fine := func(string) error { return nil }
 	for want, l := range map[string]List{
 		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{
-			{Serial: "1f"}, {Principal: "a", Before: 1}, {Principal: "node/n1", Before: 1},
+			{Serial: "1f"}, {Principal: "a", IssuedBefore: 1}, {Principal: "node/n1", IssuedBefore: 1},
 		}},
 		"can only limit locks":            {Quotas: []Quota{{Namespace: "/a", Sessions: 1}}},
 		"invalid quota namespace":         {Quotas: []Quota{{Namespace: "/a/b", Locks: 1}}},
@@ -55,7 +55,7 @@ func TestInvalidQuotasAndRevocations(t *testing.T) {
 		"* is allowed only":               {Quotas: []Quota{{Principal: "a*b", Locks: 1}}},
 		"exactly one of":                  {Revoked: []Revoked{{Principal: "a"}}},
 		"40 lowercase hexadecimal digits": {Revoked: []Revoked{{Serial: "xyz"}}},
-		"twice or out of order":           {Revoked: []Revoked{{Principal: "a", Before: 1}, {Principal: "a", Before: 2}}},
+		"twice or out of order":           {Revoked: []Revoked{{Principal: "a", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 2}}},
 		"maximum 1024":                    {Quotas: make([]Quota, MaxEntries+1)},
 	} {
 		if err := l.Check(fine); want == "" {

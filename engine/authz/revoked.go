@@ -43,8 +43,8 @@ type Revoked struct {
 	Principal string
 	// Serial revokes the certificate with this serial number.
 	Serial string
-	// Before revokes all credentials issued before this time, in Unix seconds.
-	Before int64
+	// IssuedBefore revokes all credentials issued before this time, in Unix seconds.
+	IssuedBefore int64
 	// Password revokes the password with this ID, and prevents it from being issued again.
 	Password string
 }
@@ -65,7 +65,7 @@ func (r Revoked) Covers(c Credential) bool {
 	case r.Password != "":
 		return r.Password == c.Password
 	}
-	return c.Issued < r.Before && r.MatchesPrincipal(c.Principal)
+	return c.Issued < r.IssuedBefore && r.MatchesPrincipal(c.Principal)
 }
 
 // MatchesPrincipal reports whether a revocation by name applies to a principal.
@@ -81,7 +81,7 @@ func (r Revoked) MatchesPrincipal(principal string) bool {
 // operator input.
 func (r Revoked) Resembles(c Credential) bool {
 	r.Principal, c.Principal = strings.ToLower(r.Principal), strings.ToLower(c.Principal)
-	r.Before = c.Issued + 1
+	r.IssuedBefore = c.Issued + 1
 	return r.Covers(c)
 }
 
@@ -130,7 +130,7 @@ func (l *List) Missing(revocations []Revoked) []Revoked {
 	}
 	return slices.DeleteFunc(slices.Clone(revocations), func(r Revoked) bool {
 		i, found := slices.BinarySearchFunc(l.Revoked, r, Revoked.compare)
-		return found && l.Revoked[i].Before >= r.Before
+		return found && l.Revoked[i].IssuedBefore >= r.IssuedBefore
 	})
 }
 
@@ -150,7 +150,7 @@ func (l *List) Revoke(revocations ...Revoked) {
 			kept = append(kept, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b Revoked) int { return cmp.Or(a.compare(b), cmp.Compare(b.Before, a.Before)) })
+	slices.SortFunc(all, func(a, b Revoked) int { return cmp.Or(a.compare(b), cmp.Compare(b.IssuedBefore, a.IssuedBefore)) })
 	l.Revoked = slices.CompactFunc(all, func(a, b Revoked) bool { return a.compare(b) == 0 })
 	l.Passwords = kept
 }
@@ -158,7 +158,7 @@ func (l *List) Revoke(revocations ...Revoked) {
 // RevocationUsage returns the number of entries that count toward MaxRevokedIDs and MaxRevokedNames.
 func (l *List) RevocationUsage() (ids, names int) {
 	for _, r := range l.Revoked {
-		if r.Before == 0 {
+		if r.IssuedBefore == 0 {
 			ids++
 		} else if r.Principal != "*" && r.Principal != nodes+"*" {
 			names++
@@ -197,14 +197,14 @@ func (l *List) checkRevoked(checkName func(string) error) error {
 // check rejects a revocation that cannot match any credential.
 func (r Revoked) check(checkName func(string) error) error {
 	switch {
-	case r.Serial != "" && r.Password == "" && r.Before == 0:
+	case r.Serial != "" && r.Password == "" && r.IssuedBefore == 0:
 		if !serialSyntax.MatchString(r.Serial) {
 			return fmt.Errorf("invalid serial number %.64q: must be up to 40 lowercase hexadecimal digits without leading zeros", r.Serial)
 		}
 		return nil
-	case r.Serial == "" && r.Password != "" && r.Before == 0:
+	case r.Serial == "" && r.Password != "" && r.IssuedBefore == 0:
 		return checkPasswordID(r.Password)
-	case r.Serial != "" || r.Password != "" || r.Before <= 0:
+	case r.Serial != "" || r.Password != "" || r.IssuedBefore <= 0:
 		return errors.New("a revocation needs exactly one of: a serial number, a password ID, or a principal with a time")
 	case r.Principal != BareName(r.Principal):
 		return fmt.Errorf("invalid principal %q: use the bare name %q", r.Principal, BareName(r.Principal))

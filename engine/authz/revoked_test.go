@@ -16,15 +16,15 @@ func TestRevocationMatching(t *testing.T) {
 		principal string
 		want      bool
 	}{
-		{Revoked{Principal: "ann", Before: 101}, "ann", true},
-		{Revoked{Principal: "ann", Before: 100}, "ann", false},
-		{Revoked{Principal: "ann", Before: 101}, "anna", false},
-		{Revoked{Principal: "Ann", Before: 101}, "ann", false},
-		{Revoked{Principal: "Bob.example.org", Before: 101}, "bob.example.org", true},
-		{Revoked{Principal: "spiffe://example.org/*", Before: 101}, "spiffe://example.org/shop", true},
-		{Revoked{Principal: "*", Before: 101}, "ann", true},
-		{Revoked{Principal: "*", Before: 101}, "node/n1", false},
-		{Revoked{Principal: "node/*", Before: 101}, "node/n1", true},
+		{Revoked{Principal: "ann", IssuedBefore: 101}, "ann", true},
+		{Revoked{Principal: "ann", IssuedBefore: 100}, "ann", false},
+		{Revoked{Principal: "ann", IssuedBefore: 101}, "anna", false},
+		{Revoked{Principal: "Ann", IssuedBefore: 101}, "ann", false},
+		{Revoked{Principal: "Bob.example.org", IssuedBefore: 101}, "bob.example.org", true},
+		{Revoked{Principal: "spiffe://example.org/*", IssuedBefore: 101}, "spiffe://example.org/shop", true},
+		{Revoked{Principal: "*", IssuedBefore: 101}, "ann", true},
+		{Revoked{Principal: "*", IssuedBefore: 101}, "node/n1", false},
+		{Revoked{Principal: "node/*", IssuedBefore: 101}, "node/n1", true},
 		{Revoked{Principal: "bob", Serial: "a1"}, "ann", true},
 		{Revoked{Principal: "ann", Serial: "a2"}, "ann", false},
 		{Revoked{Principal: "ann", Password: "0123456789ab"}, "ann", false},
@@ -35,9 +35,9 @@ func TestRevocationMatching(t *testing.T) {
 }
 
 func TestRevocationsThatCannotMatchAreRejected(t *testing.T) {
-	wrong := []Revoked{{Serial: "0a"}, {Serial: "A1"}, {Serial: "a1:b2"}, {Principal: "ann", Serial: "a1", Before: 1}, {Password: "ann"}}
+	wrong := []Revoked{{Serial: "0a"}, {Serial: "A1"}, {Serial: "a1:b2"}, {Principal: "ann", Serial: "a1", IssuedBefore: 1}, {Password: "ann"}}
 	for _, name := range []string{"", "*.example.org", "cn:ann", "DNS:ann", "/CN=ann", "ann\n", " ann"} {
-		wrong = append(wrong, Revoked{Principal: name, Before: 1})
+		wrong = append(wrong, Revoked{Principal: name, IssuedBefore: 1})
 	}
 	for _, r := range wrong {
 		assert.Error(t, (&List{Revoked: []Revoked{r}}).Check(anyName), "%+v", r)
@@ -51,10 +51,10 @@ func TestRevocationsOnlyGrow(t *testing.T) {
 		list.Revoke(Revoked{Serial: fmt.Sprintf("%x", i)})
 	}
 	for _, before := range []int64{7, 9, 8} {
-		list, _ = list.After(&List{Revoked: []Revoked{{Principal: "c*", Before: before}}})
+		list, _ = list.After(&List{Revoked: []Revoked{{Principal: "c*", IssuedBefore: before}}})
 	}
 	require.NoError(t, list.Check(anyName))
-	require.Equal(t, []Revoked{{Principal: "c*", Before: 9}, {Principal: "ci", Password: p.ID}}, list.Revoked[MaxEntries:])
+	require.Equal(t, []Revoked{{Principal: "c*", IssuedBefore: 9}, {Principal: "ci", Password: p.ID}}, list.Revoked[MaxEntries:])
 	require.Empty(t, list.Passwords)
 
 	p.Principal, p.Issued = "other", 10

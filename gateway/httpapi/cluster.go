@@ -10,7 +10,7 @@ import (
 // changeMember executes a membership change. If the client sent no version, it uses the current one,
 // so that the gateway can retry safely.
 func (c *call) changeMember(ctx context.Context, m *lockstepv1.ChangeMember) (*lockstepv1.ChangeMemberResponse, error) {
-	hasVersion, disk := m.GetVersion().GetIndex() != 0, m.GetDisk()
+	hasVersion, disk := m.GetVersion().GetIndex() != 0, m.GetExpectedDiskId()
 	for conflicts := 1; ; conflicts++ {
 		if !hasVersion {
 			current, err := c.ask(ctx, frameOf(&lockstepv1.ListMembers{}))
@@ -18,7 +18,7 @@ func (c *call) changeMember(ctx context.Context, m *lockstepv1.ChangeMember) (*l
 				return nil, err
 			}
 			m.SetPreconditions(current.GetMemberList())
-			m.Disk = cmp.Or(disk, m.GetDisk())
+			m.ExpectedDiskId = cmp.Or(disk, m.GetExpectedDiskId())
 		}
 		// After a lost response, ask reports an unknown outcome instead of a conflict.
 		response, err := c.ask(ctx, frameOf(m))

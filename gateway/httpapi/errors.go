@@ -59,12 +59,13 @@ func failure(code connect.Code, reason, format string, args ...any) *connect.Err
 var codes = func() map[string]connect.Code {
 	all := map[string]connect.Code{}
 	for code, reasons := range map[connect.Code]string{
-		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window cross_shard spread",
-		connect.CodePermissionDenied:  "forbidden wrong_credential not_permitted not_bound",
-		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired run_unknown",
-		connect.CodeAborted:           "held adopted timed_out version revoked cancelled deadlock died upgrade_conflict already_run run_active",
+		connect.CodeInvalidArgument:  "invalid secret_reused sequence_reused sequence_too_high cross_shard spread_root",
+		connect.CodePermissionDenied: "forbidden wrong_credential not_permitted not_bound",
+		connect.CodeNotFound:         "lease_ended lease_unknown not_holder no_grant session_unknown session_expired run_unknown",
+		connect.CodeAborted: "held adopted timed_out version_mismatch revoked cancelled " +
+			"deadlock wait_die upgrade_conflict already_run run_active",
 		connect.CodeResourceExhausted: "quota resource_exhausted",
-		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member moving",
+		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping not_joined incompatible_version moving",
 	} {
 		for reason := range strings.FieldsSeq(reasons) {
 			all[reason] = code
@@ -74,7 +75,7 @@ var codes = func() map[string]connect.Code {
 }()
 
 // renamed disambiguates problem codes that have the same name as a rejection reason.
-var renamed = map[string]string{"resource_exhausted": "busy", "version": "old_member"}
+var renamed = map[string]string{"resource_exhausted": "busy"}
 
 // toConnectError converts err into the error that the client receives. It returns nil for nil.
 func toConnectError(err error) error {

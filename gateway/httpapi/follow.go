@@ -47,7 +47,7 @@ func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive ti
 			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_Response{Response: next}})
 		}
 		over = slices.ContainsFunc(events.GetEvents(), func(ev *lockstepv1.Event) bool {
-			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE
+			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_DELETED
 		})
 	}
 	return err

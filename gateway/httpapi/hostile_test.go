@@ -94,11 +94,11 @@ func TestDecodingIsBoundedAndCharged(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.allow("")
 		a := b.user("a", "n1")
-		a.want("429 too_large", "Lease/Acquire", `{"and":[%s{}]}`, strings.Repeat("{},", 20_000))
+		a.want("429 too_large", "Lease/Acquire", `{"additionalLocks":[%s{}]}`, strings.Repeat("{},", 20_000))
 		a.want("200", "Lease/Acquire", `{"path":"/open/x","value":%q}`, strings.Repeat(`{",`, 1000))
 		began := clock.Now()
 		for range 100 {
-			a.want("400 invalid", "Lease/Acquire", `{"and":[%s]}`, strings.Repeat("{},", 1500))
+			a.want("400 invalid", "Lease/Acquire", `{"additionalLocks":[%s]}`, strings.Repeat("{},", 1500))
 		}
 		require.Greater(t, clock.Since(began), time.Second)
 	})

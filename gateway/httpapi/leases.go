@@ -52,7 +52,7 @@ func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireReq
 	g := lease.GetGrant()
 	return &lockstepv1.LeaseServiceAcquireResponse{
 		Secret: string(request.GetSecret()), Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), And: additionalLocks(lease), Lease: lease.GetSession(),
+		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 
@@ -66,17 +66,18 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		return nil, err
 	case m.GetUntilReleased() && hold != 0:
 		return nil, invalid("ttlMs and untilReleased are mutually exclusive")
-	case m.GetPermits() > 0 && m.GetOf() == 0:
-		return nil, invalid("permits requires the semaphore size: add `of`")
+	case m.GetPermits() > 0 && m.GetTotalPermits() == 0:
+		return nil, invalid("permits requires the semaphore size: add `totalPermits`")
 	case m.GetWaitMs() < -1:
 		return nil, invalid("invalid waitMs %d: use -1 to wait indefinitely", m.GetWaitMs())
 	case !m.GetUntilReleased():
 		hold = cmp.Or(hold, defaultTTL)
 	}
 	request := &lockstepv1.AcquireLease{
-		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Host: m.GetHost(), Path: m.GetPath(), Of: m.GetOf(), Link: m.GetLink(),
-		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), DelayNs: int64(m.GetDelayMs()) * 1e6,
-		Priority: m.GetPriority(), And: m.GetAnd(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
+		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Host: m.GetHost(), Path: m.GetPath(),
+		TotalPermits: m.GetTotalPermits(), Link: m.GetLink(),
+		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), LockDelayNs: int64(m.GetLockDelayMs()) * 1e6,
+		Priority: m.GetPriority(), AdditionalLocks: m.GetAdditionalLocks(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
 	}
 	if m.GetSecret() == "" && key != nil { // proxies may log the key, so scope the secret to this principal
 		request.Secret = hex.AppendEncode([]byte(serve.ScopedPrefix), key)
@@ -85,9 +86,9 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
 		request.Host = cmp.Or(m.GetHost(), c.host())
 	}
-	request.Mode, request.Permits = modeOf(m.GetMode(), m.GetPermits(), m.GetOf())
-	for _, l := range request.GetAnd() {
-		l.Mode, l.Permits = modeOf(l.GetMode(), l.GetPermits(), l.GetOf())
+	request.Mode, request.Permits = modeOf(m.GetMode(), m.GetPermits(), m.GetTotalPermits())
+	for _, l := range request.GetAdditionalLocks() {
+		l.Mode, l.Permits = modeOf(l.GetMode(), l.GetPermits(), l.GetTotalPermits())
 	}
 	return request, nil
 }
@@ -200,7 +201,7 @@ func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
 func milliseconds(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }
 
 func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) {
-	for _, g := range lease.GetAnd() {
+	for _, g := range lease.GetAdditionalGrants() {
 		locks = append(locks, &lockstepv1.LeasedLock{Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor())})
 	}
 	return locks
@@ -228,7 +229,8 @@ func (c *call) adopt(ctx context.Context, m *lockstepv1.LeaseServiceAdoptRequest
 		return nil, err
 	}
 	return &lockstepv1.LeaseServiceAdoptResponse{
-		Path: r.GetPath(), Token: r.GetToken(), Floor: r.Floor, ValidForMs: r.ValidForMs, And: r.GetAnd(), Lease: r.GetLease(),
+		Path: r.GetPath(), Token: r.GetToken(), Floor: r.Floor, ValidForMs: r.ValidForMs,
+		AdditionalGrants: r.GetAdditionalGrants(), Lease: r.GetLease(),
 	}, nil
 }
 
@@ -253,7 +255,7 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 	lease, g := response.GetLeased(), response.GetLeased().GetGrant()
 	return &lockstepv1.LeaseServiceExtendResponse{
 		Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, 0 /* waited */), And: additionalLocks(lease), Lease: lease.GetSession(),
+		ValidForMs: validFor(lease, 0 /* waited */), AdditionalGrants: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 

@@ -22,10 +22,10 @@ const (
 
 func TestLeaseSecretWorksOnEveryNode(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		lease := b.user("a", "n1").want("200", "Lease/Acquire", `{"path":"/x","value":"v","and":[{"path":"/a","of":3}]}`)
+		lease := b.user("a", "n1").want("200", "Lease/Acquire", `{"path":"/x","value":"v","additionalLocks":[{"path":"/a","totalPermits":3}]}`)
 		require.Equal(t, []string{"/x", "2", "29405", "0", "/a", "1"}, []string{
 			lease.field("path"), lease.field("token"), lease.field("validForMs"), lease.field("waitedMs"),
-			lease.field("and", 0, "path"), lease.field("and", 0, "token"),
+			lease.field("additionalGrants", 0, "path"), lease.field("additionalGrants", 0, "token"),
 		})
 		for _, name := range b.Names() {
 			b.crash(name)

@@ -52,7 +52,7 @@ func (c *call) permitsFor(m *lockstepv1.RateLimitServiceTakeRequest) (*lockstepv
 	first := []*lockstepv1.RateLimitServiceTakeRequest_Limit{
 		{Path: m.GetPath(), Key: m.GetKey(), Rate: m.GetRate(), PeriodMs: m.GetPeriodMs(), Burst: m.Burst, Cost: m.Cost},
 	}
-	for _, l := range append(first, m.GetAnd()...) {
+	for _, l := range append(first, m.GetAdditionalLimits()...) {
 		if longest := uint64(engine.MaxPeriod.Milliseconds()); l.GetPeriodMs() == 0 || l.GetPeriodMs() > longest {
 			return nil, invalid("invalid periodMs %d: must be between 1 and %d", l.GetPeriodMs(), longest)
 		}

@@ -35,7 +35,7 @@ func TestMoveIsReported(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b user) {
 		held := a.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
 		mover, _, header := a.open()
-		mover.want("200", "Cluster/Drain", `{%s,"range":{"prefix":"/open"},"to":"b","forNs":30e9}`, header(1))
+		mover.want("200", "Cluster/Drain", `{%s,"range":{"prefix":"/open"},"targetCluster":"b","timeoutNs":30e9}`, header(1))
 		request := `{"path":"/open/y","secret":"` + rand.Text() + `"}`
 		require.Equal(t, "1", a.want("503 moving", "Lease/Acquire", "%s", request).header.Get("Retry-After"))
 		a.state("503 moving", "LOCK", "one")
@@ -86,9 +86,9 @@ func TestMoveEndsAWatch(t *testing.T) {
 func TestUnroutableRequests(t *testing.T) {
 	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ user) {
 		root, _, header := a.open()
-		root.want("200", "Cluster/Spread", `{%s,"path":"/open"}`, header(1))
-		root.want("400 routes", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
-		a.want("400 spread", "Lease/Acquire", `{"path":"/open"}`)
-		a.want("400 cross_shard", "Lease/Acquire", `{"path":"/open/x","and":[{"path":"/open/y"}]}`)
+		root.want("200", "Cluster/SpreadNamespace", `{%s,"path":"/open"}`, header(1))
+		root.want("400 route_conflict", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
+		a.want("400 spread_root", "Lease/Acquire", `{"path":"/open"}`)
+		a.want("400 cross_shard", "Lease/Acquire", `{"path":"/open/x","additionalLocks":[{"path":"/open/y"}]}`)
 	})
 }

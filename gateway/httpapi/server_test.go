@@ -41,7 +41,7 @@ func TestBadInputGetsATypedError(t *testing.T) {
 			{u.post("Lock/Acquire", `{"path":"/x"}`), "400 invalid", "LeaseService"},
 			{u.post("Session/SendHeartbeats", `{}`), "400 invalid", headerSession},
 			{u.post("Lease/Acquire", `{"path":"/x","mode":"shared"}`), "400 invalid", "MODE_SHARED"},
-			{u.post("Lease/Acquire", `{"path":"/x","permits":2}`), "400 invalid", "add `of`"},
+			{u.post("Lease/Acquire", `{"path":"/x","permits":2}`), "400 invalid", "add `totalPermits`"},
 			{u.post("Lease/Release", `{"path":"/x"}`), "400 invalid", "no secret"},
 			{u.with("Content-Encoding", "gzip").post("Lease/Acquire", `{}`), "400 invalid", "compressed"},
 			{u.send(http.MethodGet, "/terraform/x", nil), "400 invalid", "does not store state"},
@@ -130,7 +130,7 @@ func TestAllMethodsAreDescribedAndServed(t *testing.T) {
 func FuzzConnection(f *testing.F) {
 	seed := func(line, headers, body string) { f.Add(line+" HTTP/1.1\r\nHost: n\r\n"+headers, body) }
 	seed("POST "+acquirePath, "Idempotency-Key: 0123456789abcdef\r\n",
-		`{"path":"/open/x","waitMs":9,"value":"v","and":[{"path":"/open","of":2}]}`)
+		`{"path":"/open/x","waitMs":9,"value":"v","additionalLocks":[{"path":"/open","totalPermits":2}]}`)
 	seed("POST "+acquirePath, "Content-Type: application/grpc-web\r\n", "\x00\x00\x00\x00\x04\x0a\x02/x")
 	seed("POST /lockstep.v1.LeaseService/Release", "Authorization: Basic YTpi\r\n", `{"secret":"0123456789abcdef","token":1}`)
 	seed("POST /lockstep.v1.SessionService/SendHeartbeats", "Lockstep-Session: 1.00, 2.00\r\n",

@@ -67,7 +67,7 @@ func TestSessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				require.Equal(t, []uint64{2}, granted)
 				u.want("200", "Lease/Acquire", `{"path":"/y"}`)
 				for len(next(t, watch).GetEvents().GetEvents()) == 0 {
-					require.True(t, watch.Msg().GetEvents().GetThrough() != nil || watch.Msg().GetConfirmed() != nil)
+					require.True(t, watch.Msg().GetEvents().GetThroughPosition() != nil || watch.Msg().GetConfirmed() != nil)
 				}
 				require.Equal(t, "/y", watch.Msg().GetEvents().GetEvents()[0].GetPath())
 				u.want("200", "Session/EndSession", `{"header":{"sequence":2}}`)
@@ -153,7 +153,7 @@ func TestSessionRequestsRequireSecret(t *testing.T) {
 			want("404 session_unknown", "Session/GetSession", `{"session":%s}`, lease.field("lease"))
 
 		b.crash(b.Leader())
-		require.Equal(t, "1", u.want("200", "Lock/Acquire", exclusive, header(1)).field("granted", "grant", "count"))
+		require.Equal(t, "1", u.want("200", "Lock/Acquire", exclusive, header(1)).field("granted", "grant", "holdCount"))
 	})
 }
 

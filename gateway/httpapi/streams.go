@@ -50,7 +50,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 		return c.follow(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
 	case *lockstepv1.BackupRequest:
 		abort := func() { c.out.setDeadline(c.conn.clock.Now()) }
-		if m.GetReport() {
+		if m.GetBugReport() {
 			err = dedicated.Report(send, abort)
 		} else {
 			_, err = dedicated.Backup(send, abort)

@@ -46,7 +46,7 @@ func TestInvalidWatchSetsAreRejected(t *testing.T) {
 		one := watchSet("/").GetWatches()
 		for want, set := range map[string]*lockstepv1.WatchSet{
 			"at least one":         {},
-			"at least 250":         {Watches: one, ConfirmMs: 1},
+			"at least 250":         {Watches: one, ConfirmIntervalMs: 1},
 			"maximum 64":           {Watches: one, StreamId: strings.Repeat("x", 65)},
 			"duplicate watch ID 1": {Watches: slices.Repeat(one, 2)},
 		} {
@@ -97,7 +97,7 @@ func TestResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
 		u, set := b.user("a", b.Leader()), watchSet("/quiet", "/busy")
 		old := u.watch(set)
 		for _, start := range set.GetWatches() {
-			start.After = next(t, old).GetStarted().GetPosition()
+			start.AfterPosition = next(t, old).GetStarted().GetPosition()
 		}
 		require.NoError(t, old.Close())
 		u.want("200", "Lease/Acquire", `{"path":"/busy"}`)
@@ -110,7 +110,7 @@ func TestResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
 		}
 		require.Less(t, clock.Since(began), time.Second)
 		require.Len(t, got[2].GetEvents(), 1)
-		require.Equal(t, got[2].GetThrough().GetIndex(), got[1].GetThrough().GetIndex())
+		require.Equal(t, got[2].GetThroughPosition().GetIndex(), got[1].GetThroughPosition().GetIndex())
 	})
 }
 

@@ -143,7 +143,7 @@ func (c *call) force(path string, token uint64) error {
 	}
 	c.sessions = []session{{response.GetSessionOpened().GetSession(), secret}}
 	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Sequence: 1}
-	_, err = c.ask(c, frameOf(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Now: true, Reason: "force-unlock"}))
+	_, err = c.ask(c, frameOf(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Immediate: true, Reason: "force-unlock"}))
 	header.Sequence++
 	_, _ = c.ask(c, frameOf(&lockstepv1.EndSession{Header: header})) // if this fails, the session expires on its own
 	return err
@@ -155,8 +155,8 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	response, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
 	lock := response.GetExplanation().GetLock()
 	value := lock.GetValue()
-	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
-		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
+	if value.GetGrantToken() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
+		holder.token, holder.Path = value.GetGrantToken(), cmp.Or(holder.Path, path)
 		return holder, nil
 	}
 	// Non-Terraform clients lock the URL path itself.
@@ -167,7 +167,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	}
 	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: "see `lockstep explain " + prose.ShellArg(path, "PATH") + "`"}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
-		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
+		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetGrantedAtNs())).UTC()
 		for _, s := range response.GetExplanation().GetSessions() {
 			if s.GetSession() == g.GetSession() {
 				holder.Who = s.GetPrincipal() + " (" + s.GetLabel() + ")"

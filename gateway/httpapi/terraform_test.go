@@ -64,7 +64,7 @@ func TestOthersCannotRewriteTerraformsLock(t *testing.T) {
 		a := b.user("a", "n1")
 		a.state("200", "LOCK", "one")
 		other, _, header := b.user("b", "n2").open()
-		token := other.want("200", "Lock/Explain", `{"path":"/open/prod/#state"}`).field("explanation", "lock", "value", "grant")
+		token := other.want("200", "Lock/Explain", `{"path":"/open/prod/#state"}`).field("explanation", "lock", "value", "grantToken")
 		other.want("403 forbidden", "Lock/SetValue", `{%s,"path":"/open/prod/#state","token":%s,"data":"e30="}`, header(1), token)
 		a.state("200", "UNLOCK", "one")
 	})

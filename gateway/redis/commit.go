@@ -150,8 +150,8 @@ func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.secret[:]), Label: c.label, Host: c.host}
 	for i := range t.keys {
 		k := &t.keys[i]
-		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
-		change.Attempt = k.isAttempt() && (!k.confirmed || k.action == put) // don't count a failed attempt twice
+		change := &lockstepv1.KeyChange{Path: k.path, ExpectedToken: k.was.token, ExpectedExpiryNs: k.was.until, ExpectedBlocked: k.was.blocked}
+		change.IsAcquireAttempt = k.isAttempt() && (!k.confirmed || k.action == put) // don't count a failed attempt twice
 		m.Keys = append(m.Keys, change)
 		if changes {
 			change.Action, change.Forced = k.action, k.forced

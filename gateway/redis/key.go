@@ -22,7 +22,7 @@ type state struct {
 }
 
 func stateOf(m *lockstepv1.KeyState) state {
-	return state{token: m.GetToken(), until: m.GetUntilNs(), blocked: m.GetBlocked(), data: string(m.GetData())}
+	return state{token: m.GetToken(), until: m.GetExpiresAtNs(), blocked: m.GetBlocked(), data: string(m.GetData())}
 }
 
 // key tracks a key's assumed state and pending change within a transaction.
@@ -55,7 +55,7 @@ type key struct {
 // and remove deletes it.
 const (
 	put    = lockstepv1.KeyAction_KEY_ACTION_PUT
-	hold   = lockstepv1.KeyAction_KEY_ACTION_HOLD
+	hold   = lockstepv1.KeyAction_KEY_ACTION_SET_EXPIRY
 	remove = lockstepv1.KeyAction_KEY_ACTION_DELETE
 )
 

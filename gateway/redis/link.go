@@ -184,7 +184,7 @@ func (c *conn) notExecuted(err error, retryable bool) error {
 	switch p := serve.ProblemOf(err); {
 	case p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
 		return &limitError{p.GetDetail(), time.Duration(p.GetRetryAfterNs())}
-	case p.GetCode() == lockstepv1.Code_CODE_INVALID, p.GetCode() == lockstepv1.Code_CODE_VERSION:
+	case p.GetCode() == lockstepv1.Code_CODE_INVALID, p.GetCode() == lockstepv1.Code_CODE_INCOMPATIBLE_VERSION:
 		return fmt.Errorf("ERR %s", p.GetDetail())
 	case retryable:
 		return fmt.Errorf("%w: %s", errNoLeader, causeOf(err))

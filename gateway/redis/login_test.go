@@ -41,7 +41,7 @@ func TestAnonymousClientsHaveThePermissionsOfTheirPrincipal(t *testing.T) {
 		c := b.dial("", "n1")
 		c.terse = true
 		require.Equal(t, []string{"$-1", "-NOPERM"}, c.oneByOne("GET k", "SET k v"))
-		b.allow(fmt.Sprintf(`revoked {principal: "reader" before: %d}`, clock.Now().Unix()), "")
+		b.allow(fmt.Sprintf(`revoked {principal: "reader" issued_before: %d}`, clock.Now().Unix()), "")
 		require.Equal(t, closed, c.receive())
 		require.Regexp(t, "^-NOAUTH", b.dial("", "n1").do("GET k"))
 	})

@@ -28,7 +28,7 @@ func inFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federation
 }
 
 func (b *fixture) drainFor(d time.Duration) {
-	b.request(`drain {HEADER range {prefix: "/redis"} to: "b" for_ns: %d}`, d)
+	b.request(`drain {HEADER range {prefix: "/redis"} target_cluster: "b" timeout_ns: %d}`, d)
 }
 
 func TestHoldersWorkDuringDrain(t *testing.T) {

@@ -44,7 +44,7 @@ func (c *conn) acquire(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, e
 // poll sends an acquire attempt that the leader may queue. While waiting, it monitors the connection
 // for new commands or a disconnect.
 func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	f.GetChangeKeys().Polls = true
+	f.GetChangeKeys().IsPolling = true
 	c.ahead.start()
 	response, err := c.ask(f, true /* changes */, deadline)
 	switch c.ahead.status() {

@@ -154,7 +154,7 @@ func (c *conn) matchingKeys(pattern glob) (names []string, err error) {
 func (c *conn) eachPath(pattern glob, visit func(path string)) error {
 	after, prefix := pattern.bounds(c.db)
 	for examined := 0; examined < maxExamined; {
-		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: namespace + "/" + strconv.Itoa(c.db), After: after})
+		page, err := c.listLocks(&lockstepv1.ListLocks{Prefix: namespace + "/" + strconv.Itoa(c.db), AfterPath: after})
 		if err != nil {
 			return err
 		}

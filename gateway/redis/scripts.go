@@ -87,7 +87,7 @@ func (c *conn) script(args []string) (reply, error) {
 		return array(known...), nil
 	case is(args[1], "flush"):
 		c.server.scripts.Forget(c.principal())
-		_, err := c.shareScript(&lockstepv1.ShareScript{Forget: true})
+		_, err := c.shareScript(&lockstepv1.ShareScript{Flush: true})
 		return ok, err
 	case is(args[1], "kill"):
 		return null, errors.New("NOTBUSY scripts finish on their own within milliseconds")

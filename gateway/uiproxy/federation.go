@@ -56,7 +56,7 @@ func (f *federation) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name, err := url.PathUnescape(r.Header.Get(headerCluster))
 	to := f.find(name)
 	if err != nil || to == nil {
-		reject(w, r, connect.CodeUnavailable, "no_member", fmt.Errorf("unknown cluster %.100q: not found in any GetRoutes response", name))
+		reject(w, r, connect.CodeUnavailable, "not_joined", fmt.Errorf("unknown cluster %.100q: not found in any GetRoutes response", name))
 		return
 	}
 	to.ServeHTTP(w, r)
@@ -117,7 +117,7 @@ func (f *federation) learn(table *lockstepv1.RouteTable) {
 	}
 	for _, c := range table.GetClusters() {
 		f.clusters = f.clusters.Merge(routes.Cluster{
-			Name: c.GetName(), Stage: c.GetStage(), Addresses: c.GetAddresses(), Revision: c.GetRevision(),
+			Name: c.GetName(), StateChanges: c.GetStateChanges(), Addresses: c.GetAddresses(), AddressRevision: c.GetAddressRevision(),
 		})
 	}
 	for _, c := range f.clusters {

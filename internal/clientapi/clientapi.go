@@ -40,7 +40,7 @@ type ReadParams struct {
 type BuildRead func(ReadParams) *lockstepv1.ClientFrame
 
 // Response is one cluster's response to a read of a prefix.
-type Response interface{ GetInfo() *lockstepv1.ReadInfo }
+type Response interface{ GetReadInfo() *lockstepv1.ReadInfo }
 
 // FirstOf returns the index of the list with the smallest first item, or -1 if all lists are empty. It
 // is used to merge sorted responses from several clusters.

@@ -14,10 +14,10 @@ const expiryWarning = 30 * 24 * time.Hour
 
 // Certificates reports node and CA certificates that have expired or will expire soon.
 func Certificates(node string, own *lockstepv1.Certificates, now time.Time) (all health.Problems) {
-	if own.GetNotAfterS() == 0 {
+	if own.GetValidUntilS() == 0 {
 		return nil
 	}
-	until := time.Unix(own.GetNotAfterS(), 0).UTC()
+	until := time.Unix(own.GetValidUntilS(), 0).UTC()
 	for _, message := range Expiry("the certificate of node "+node, until, now) {
 		code := health.CertificateExpiring
 		if now.After(until) {
@@ -27,7 +27,7 @@ func Certificates(node string, own *lockstepv1.Certificates, now time.Time) (all
 	}
 	for _, ca := range own.GetCas() {
 		const advice = "rotate the CA: see `lockstepd certs ca --help`"
-		until := time.Unix(ca.GetNotAfterS(), 0).UTC()
+		until := time.Unix(ca.GetValidUntilS(), 0).UTC()
 		for _, message := range Expiry(fmt.Sprintf("the CA %q (%s)", ca.GetName(), ca.GetId()), until, now) {
 			if now.After(until) && ca.GetId() == own.GetIssuer() {
 				all.Add(health.CertificateExpired, node, message+", along with the certificate of node "+node, advice)

@@ -93,7 +93,7 @@ func nodeProblems(c *lockstepv1.Cluster, n *lockstepv1.Cluster_Node) health.Prob
 		all = all.Without(health.NoLeader)
 		all.Add(health.NoLeader, name, name+" is running, but is not receiving heartbeats from the leader "+c.GetLeader(),
 			"if this persists, "+checkPorts)
-	case applied < leader.GetOverdueIndex() && !s.GetQuorum() && len(all.Failures(name)) == 0:
+	case applied < leader.GetLagThresholdIndex() && !s.GetQuorum() && len(all.Failures(name)) == 0:
 		// The node may not have heard from the leader in time to notice. With a quorum, the lag would
 		// only be a sampling artifact.
 		all = append(all, Lagging(name, leader.GetPosition().GetIndex()-applied)...)

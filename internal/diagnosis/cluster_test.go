@@ -91,18 +91,18 @@ func TestAdviceDuringAnOutageNeedsNoQuorum(t *testing.T) {
 }
 
 func TestProblemsFromComparingNodes(t *testing.T) {
-	leader := voter("n1", &lockstepv1.Status{Version: "1", Position: &lockstepv1.Position{Index: 5000}, OverdueIndex: 1})
+	leader := voter("n1", &lockstepv1.Status{Version: "1", Position: &lockstepv1.Position{Index: 5000}, LagThresholdIndex: 1})
 	problems := func(s *lockstepv1.Status) health.Problems {
 		return Problems(&lockstepv1.Cluster{Leader: "n1", Nodes: []*lockstepv1.Cluster_Node{leader, voter("n2", s)}})
 	}
 	assert.Empty(t, problems(&lockstepv1.Status{Quorum: true}), "it merely responded earlier")
 	assert.Empty(t, problems(&lockstepv1.Status{Position: &lockstepv1.Position{Index: 1}}), "the other entries are recent")
-	far := []*lockstepv1.Distance{{Node: "n1", RoundTripNs: int64(800 * time.Millisecond)}}
+	far := []*lockstepv1.PeerLatency{{Node: "n1", RoundTripNs: int64(800 * time.Millisecond)}}
 	for want, status := range map[string]*lockstepv1.Status{
 		"unapplied log entries: 5000":     {},
 		"different versions: n1 1, n2 2":  {Quorum: true, Version: "2"},
 		"watches limit on n2 is 80% used": {Quorum: true, Capacity: []*lockstepv1.Capacity{{Name: "watches", Used: 8, Limit: 10}}},
-		"raft.election-timeout to 4s":     {Quorum: true, HeartbeatTimeoutNs: int64(time.Second), Distances: far},
+		"raft.election-timeout to 4s":     {Quorum: true, HeartbeatTimeoutNs: int64(time.Second), PeerLatencies: far},
 		"split brain: it differs":         {Quorum: true, SplitBrain: []*lockstepv1.SplitBrain{{Detail: "it differs"}}},
 	} {
 		if all := problems(status); assert.Len(t, all, 1, want) {
@@ -144,7 +144,7 @@ func TestExpiry(t *testing.T) {
 }
 
 func TestOnlyAnExpiredCertificateInUseFailsANode(t *testing.T) {
-	own := &lockstepv1.Certificates{NotAfterS: today.Unix(), Issuer: "new", Cas: []*lockstepv1.CA{{Id: "old", NotAfterS: 1}}}
+	own := &lockstepv1.Certificates{ValidUntilS: today.Unix(), Issuer: "new", Cas: []*lockstepv1.CA{{Id: "old", ValidUntilS: 1}}}
 	assert.Len(t, Certificates("n1", own, today).WithSeverity(health.Warning), 2)
 	assert.Len(t, Certificates("n1", own, today.Add(time.Second)).Failures("n1"), 1)
 	own.Issuer = "old"

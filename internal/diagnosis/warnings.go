@@ -54,7 +54,7 @@ func tooFar(c *lockstepv1.Cluster) (all health.Problems) {
 	var longest, timeout time.Duration
 	for _, n := range c.GetNodes() {
 		own := time.Duration(n.GetStatus().GetHeartbeatTimeoutNs())
-		for _, d := range n.GetStatus().GetDistances() {
+		for _, d := range n.GetStatus().GetPeerLatencies() {
 			trip := time.Duration(d.GetRoundTripNs())
 			if trip <= own/roundTripDivisor {
 				continue

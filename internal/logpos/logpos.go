@@ -32,8 +32,8 @@ func (p Position) Log() Log { return p.log }
 // Index returns the index in the log.
 func (p Position) Index() uint64 { return p.index }
 
-// N returns the event's 1-based number within its log entry.
-func (p Position) N() uint32 { return p.n }
+// Ordinal returns the event's 1-based number within its log entry.
+func (p Position) Ordinal() uint32 { return p.n }
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q.
 func (p Position) Compare(q Position) int {

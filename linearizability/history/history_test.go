@@ -73,8 +73,8 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[LockRequest]:
 			v.SetString(string(filled[LockRequest](t, n)))
 			return
-		case List[Outer]:
-			v.SetString(string(filled[Outer](t, n)))
+		case List[EnclosingOwner]:
+			v.SetString(string(filled[EnclosingOwner](t, n)))
 			return
 		case List[Grant]:
 			v.SetString(string(filled[Grant](t, n)))
@@ -230,12 +230,12 @@ func TestEnumNamesRoundTrip(t *testing.T) {
 		require.Greater(t, words, 1)
 	}
 	var p Position
-	text, err := Position{Index: 1 << 63, N: 9}.MarshalText()
+	text, err := Position{Index: 1 << 63, Ordinal: 9}.MarshalText()
 	require.NoError(t, err)
 	require.NoError(t, p.UnmarshalText(text))
-	require.Equal(t, Position{Index: 1 << 63, N: 9}, p)
-	require.Equal(t, -1, Position{Index: 4, N: 9}.Compare(Position{Index: 5}))
-	require.Equal(t, 1, Position{Index: 5, N: 2}.Compare(Position{Index: 5, N: 1}))
+	require.Equal(t, Position{Index: 1 << 63, Ordinal: 9}, p)
+	require.Equal(t, -1, Position{Index: 4, Ordinal: 9}.Compare(Position{Index: 5}))
+	require.Equal(t, 1, Position{Index: 5, Ordinal: 2}.Compare(Position{Index: 5, Ordinal: 1}))
 }
 
 func TestCorruptionIsReported(t *testing.T) {

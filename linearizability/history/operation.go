@@ -22,16 +22,16 @@ type Call struct {
 	Path string `json:"path,omitzero"`
 	Mode Mode   `json:"mode,omitzero"`
 	// Permits is the number of permits requested from a semaphore of size Of.
-	Permits uint32 `json:"permits,omitzero"`
-	Of      uint32 `json:"of,omitzero"`
-	// And lists the additional locks in a multi-lock request, sorted by path.
-	And List[LockRequest] `json:"and,omitzero"`
+	Permits      uint32 `json:"permits,omitzero"`
+	TotalPermits uint32 `json:"total_permits,omitzero"`
+	// AdditionalLocks lists the additional locks in a multi-lock request, sorted by path.
+	AdditionalLocks List[LockRequest] `json:"additional_locks,omitzero"`
 	// Priority is the request's priority, which only matters under a priority-based queue policy.
 	Priority uint32 `json:"priority,omitzero"`
 	// Wait is the maximum time to wait in the queue. Use 0 to fail immediately, or -1 to wait until the context is done.
-	Wait  time.Duration `json:"wait_ns,omitzero"`
-	Hold  time.Duration `json:"hold_ns,omitzero"`
-	Delay time.Duration `json:"delay_ns,omitzero"`
+	Wait      time.Duration `json:"wait_ns,omitzero"`
+	Hold      time.Duration `json:"hold_ns,omitzero"`
+	LockDelay time.Duration `json:"lock_delay_ns,omitzero"`
 	// Timeout is the timeout of the caller's context; 0 means none.
 	Timeout time.Duration `json:"timeout_ns,omitzero"`
 	// Yield is how long the caller waits before releasing a revoked grant.
@@ -40,17 +40,17 @@ type Call struct {
 	Token uint64 `json:"token,omitzero,string"`
 	// Data is the value to write, or empty to clear it. Checked makes the write conditional on Version.
 	// Ephemeral ties the value's lifetime to the grant identified by Token.
-	Data      string `json:"data,omitzero"`
-	Checked   bool   `json:"checked,omitzero"`
-	Version   uint64 `json:"version,omitzero,string"`
-	Ephemeral bool   `json:"ephemeral,omitzero"`
-	// Hierarchy, Policy and Scheme are the new rules of a namespace.
-	Hierarchy Switch `json:"hierarchy,omitzero"`
-	Policy    Policy `json:"policy,omitzero"`
-	Scheme    Scheme `json:"scheme,omitzero"`
-	// Stale is the maximum staleness that the caller accepts for a read. Use 0 for a linearizable read
+	Data         string `json:"data,omitzero"`
+	CheckVersion bool   `json:"check_version,omitzero"`
+	IfVersion    uint64 `json:"if_version,omitzero,string"`
+	Ephemeral    bool   `json:"ephemeral,omitzero"`
+	// Hierarchy, Policy and DeadlockScheme are the new rules of a namespace.
+	Hierarchy      Switch `json:"hierarchy,omitzero"`
+	Policy         Policy `json:"policy,omitzero"`
+	DeadlockScheme Scheme `json:"deadlock_scheme,omitzero"`
+	// MaxStaleness is the maximum staleness that the caller accepts for a read. Use 0 for a linearizable read
 	// or -1 for no limit.
-	Stale time.Duration `json:"stale_ns,omitzero"`
+	MaxStaleness time.Duration `json:"max_staleness_ns,omitzero"`
 	// Cached is set if the read goes through a client-side cache.
 	Cached bool `json:"cached,omitzero"`
 	// Limit and After paginate list operations. If Limit is 0, all rows are returned.
@@ -87,8 +87,8 @@ type Return struct {
 	Session uint64 `json:"session,omitzero"`
 	Token   uint64 `json:"token,omitzero,string"`
 	Floor   uint64 `json:"floor,omitzero,string"`
-	// And contains the results for the locks in Call.And, in the same order.
-	And List[Told] `json:"and,omitzero"`
+	// AdditionalGrants contains the results for the locks in Call.AdditionalLocks, in the same order.
+	AdditionalGrants List[Told] `json:"additional_grants,omitzero"`
 	// Waited and ValidFor are the durations reported by the HTTP API when it grants or extends a lease.
 	Waited   time.Duration `json:"waited_ns,omitzero"`
 	ValidFor time.Duration `json:"valid_for_ns,omitzero"`

@@ -9,15 +9,15 @@ type Told struct {
 // Parts splits a multi-lock call into one call per lock, sorted by path. Return.Part returns the
 // corresponding results.
 func (c Call) Parts() []Call {
-	and := c.And.Items()
-	c.And = ""
+	and := c.AdditionalLocks.Items()
+	c.AdditionalLocks = ""
 	parts := make([]Call, 1+len(and))
 	parts[0] = c
 	for i, w := range and {
 		c.Path = w.Path
 		c.Mode = w.Mode
 		c.Permits = w.Permits
-		c.Of = w.Of
+		c.TotalPermits = w.TotalPermits
 		parts[1+i] = c
 	}
 	return parts
@@ -25,8 +25,8 @@ func (c Call) Parts() []Call {
 
 // Part returns the result for the i-th lock of the call.
 func (r Return) Part(i int) Return {
-	and := r.And.Items()
-	r.And = ""
+	and := r.AdditionalGrants.Items()
+	r.AdditionalGrants = ""
 	if i > 0 && i <= len(and) {
 		r.Token, r.Floor = and[i-1].Token, and[i-1].Floor
 	}
@@ -34,4 +34,4 @@ func (r Return) Part(i int) Return {
 }
 
 // Grants returns the grants in a response, ordered by path.
-func (r Result) Grants() []Grant { return append([]Grant{r.Grant}, r.And.Items()...) }
+func (r Result) Grants() []Grant { return append([]Grant{r.Grant}, r.AdditionalGrants.Items()...) }

@@ -10,23 +10,23 @@ import (
 // Position identifies an event by its log index and its 1-based number within that entry. The zero
 // Position sorts before all others.
 type Position struct {
-	Index uint64
-	N     uint32
+	Index   uint64
+	Ordinal uint32
 }
 
 // Compare returns -1, 0 or +1 if p is before, at or after q.
 func (p Position) Compare(q Position) int {
-	return cmp.Or(cmp.Compare(p.Index, q.Index), cmp.Compare(p.N, q.N))
+	return cmp.Or(cmp.Compare(p.Index, q.Index), cmp.Compare(p.Ordinal, q.Ordinal))
 }
 
 // String formats the position for messages, such as "entry 12/3". Messages also contain times in
 // seconds, which "12.3" would resemble.
-func (p Position) String() string { return fmt.Sprintf("entry %d/%d", p.Index, p.N) }
+func (p Position) String() string { return fmt.Sprintf("entry %d/%d", p.Index, p.Ordinal) }
 
 // MarshalText implements encoding.TextMarshaler. The format is index.n, as in the CLI.
 func (p Position) MarshalText() ([]byte, error) {
 	text := append(strconv.AppendUint(nil, p.Index, 10), '.')
-	return strconv.AppendUint(text, uint64(p.N), 10), nil
+	return strconv.AppendUint(text, uint64(p.Ordinal), 10), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -40,6 +40,6 @@ func (p *Position) UnmarshalText(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: invalid position %q", ErrValue, text)
 	}
-	*p = Position{Index: i, N: uint32(m)}
+	*p = Position{Index: i, Ordinal: uint32(m)}
 	return nil
 }

@@ -43,9 +43,9 @@ func (h Header) String() string {
 
 // String implements Event.
 func (c Call) String() string {
-	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.And, "session", c.Session, "owner", c.Owner,
-		"token", c.Token, "permits", c.Permits, "wait", durationStr(c.Wait), "hold", durationStr(c.Hold), "lock delay", durationStr(c.Delay),
-		"data", c.Data, "if version", c.Version, "stale", durationStr(c.Stale), "TTL", durationStr(c.TTL), "", c.Program,
+	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
+		"token", c.Token, "permits", c.Permits, "wait", durationStr(c.Wait), "hold", durationStr(c.Hold), "lock delay", durationStr(c.LockDelay),
+		"data", c.Data, "if version", c.IfVersion, "stale", durationStr(c.MaxStaleness), "TTL", durationStr(c.TTL), "", c.Program,
 		"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
 }
 
@@ -55,7 +55,7 @@ func (c Call) Title() string { return strings.TrimSpace(c.Operation.String() + "
 // String implements Event.
 func (r Return) String() string {
 	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session,
-		"token", r.Token, "floor", r.Floor, "and", r.And, "value", r.Value.Data, "version", r.Value.Version,
+		"token", r.Token, "floor", r.Floor, "and", r.AdditionalGrants, "value", r.Value.Data, "version", r.Value.Version,
 		"held", r.View.Held, "as of", r.View.Position, "locks", len(r.View.Locks),
 		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters), "", r.Replies, "", r.Followed))
 }
@@ -73,10 +73,10 @@ func (a Response) String() string {
 
 // String formats the command and its nonzero fields.
 func (c Command) String() string {
-	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session,
-		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
-		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", durationStr(c.Wait), "stale", durationStr(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry,
+	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.AdditionalLocks, "session", c.Session,
+		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.IfVersion, "version", c.Version,
+		"target", c.TargetSequence, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
+		"term", c.Term, "wait", durationStr(c.Wait), "stale", durationStr(c.MaxStaleness), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry,
 		"", c.Limits, "withdraw", c.Withdraw, "run", c.ID, "retry", c.Retry, "rerun", c.Rerun, "", c.Outcome)
 }
 
@@ -93,17 +93,17 @@ func (r Result) String() string {
 	s, token := r.Kind.String(), r.Grant.Token
 	if r.Kind == ResultGranted {
 		for i, g := range r.Grants() {
-			s += []string{" ", " and "}[min(i, 1)] + g.Path + set("", g.Mode, "token", g.Token, "floor", g.Floor, "count", g.Count)
+			s += []string{" ", " and "}[min(i, 1)] + g.Path + set("", g.Mode, "token", g.Token, "floor", g.Floor, "count", g.HoldCount)
 		}
 		token = 0
 	}
 	if r.Kind == ResultRateDecision {
-		s += set("allowed", r.Allowed, "queued", r.Queued, "available", r.Available, "retry after", r.RetryAfter)
+		s += set("allowed", r.Allowed, "queued", r.Queued, "available", r.Remaining, "retry after", r.RetryAfter)
 	}
 	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "quota", r.Quota, "permission", r.Permission, "on", r.Path,
-		"", r.EndReason, "cluster", r.Cluster, "unconfirmed", r.Unconfirmed, "", r.Cancel,
+		"", r.EndReason, "cluster", r.Cluster, "unconfirmed", r.Inactive, "", r.Outcome,
 		"session", r.Session, "token", token,
-		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version,
+		"waiter", r.Waiter, "ahead", r.WaitersAhead, "remaining", r.RemainingHolds, "version", r.Version,
 		"changed", r.Changed, "keys", r.Keys, "run", r.Run.ID, "", r.Run.State, "attempt", r.Run.Attempts, "at", r.Position)
 }
 
@@ -116,22 +116,22 @@ var changeWords = map[ChangeKind]string{
 	ChangeSessionAlive:    "is responsive again",
 	ChangeSessionExpired:  "expires",
 	ChangeSessionEnded:    "is closed by its client",
-	ChangeSessionGone:     "is removed",
+	ChangeSessionDeleted:  "is removed",
 	ChangeQueued:          "waits for",
 	ChangeGranted:         "is granted",
 	ChangeReentered:       "reenters",
-	ChangeLeftOnce:        "releases once",
+	ChangeReentryReleased: "releases once",
 	ChangeGrantEnded:      "no longer holds",
 	ChangeWaitEnded:       "no longer waits for",
-	ChangeClosed:          "a lock delay begins on",
-	ChangeReopened:        "the lock delay expires on",
+	ChangeDelayStarted:    "a lock delay begins on",
+	ChangeDelayEnded:      "the lock delay expires on",
 	ChangeConverted:       "converts its grant of",
 	ChangeValueSet:        "sets the value of",
 	ChangeValueCleared:    "clears the value of",
 	ChangeRulesSet:        "sets the rules of",
 	ChangeACLSet:          "sets the access control list of",
 	ChangeRevoking:        "is asked to release",
-	ChangeLeftBehind:      "ends and leaves a persistent grant on",
+	ChangeOrphaned:        "ends and leaves a persistent grant on",
 }
 
 // String formats the change and its nonzero fields.
@@ -142,8 +142,9 @@ func (c Change) String() string {
 	}
 	does := cmp.Or(changeWords[c.Kind], c.Kind.String())
 	return strings.TrimSpace(who+" "+does+" "+c.Path) + set("", c.Mode, "owner", c.Owner, "token", c.Token,
-		"previous token", c.Previous, "floor", c.Floor, "count", c.Count, "permits", c.Permits, "waiter", c.Waiter, "until", durationStr(c.Until),
-		"", c.Reason, "term", c.Term, "revocation", c.Revocation, "data", c.Value.Data,
+		"previous token", c.PreviousToken, "floor", c.Floor, "count", c.HoldCount, "permits", c.Permits,
+		"waiter", c.Waiter, "until", durationStr(c.ExpiresAt),
+		"", c.Reason, "term", c.Term, "revocation", c.RevocationNumber, "data", c.Value.Data,
 		"version", c.Value.Version, "at", c.Position)
 }
 

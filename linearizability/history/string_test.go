@@ -9,10 +9,12 @@ import (
 
 func TestEventString(t *testing.T) {
 	grant := Change{
-		Position: Position{Index: 6, N: 1}, Kind: ChangeGranted, Path: "/a", Session: 3, Owner: 1, Mode: Exclusive, Token: 7, Floor: 5,
+		Position: Position{Index: 6, Ordinal: 1}, Kind: ChangeGranted, Path: "/a", Session: 3, Owner: 1, Mode: Exclusive, Token: 7, Floor: 5,
 	}
 	command := Command{Kind: CommandAcquire, Session: 3, Owner: 1, Path: "/a", Mode: Exclusive, Wait: -1}
-	granted := Result{Kind: ResultGranted, Position: grant.Position, Grant: Grant{Path: "/a", Mode: Exclusive, Token: 7, Floor: 5, Count: 1}}
+	granted := Result{
+		Kind: ResultGranted, Position: grant.Position, Grant: Grant{Path: "/a", Mode: Exclusive, Token: 7, Floor: 5, HoldCount: 1},
+	}
 	for want, event := range map[string]interface{ String() string }{
 		"the run begins (target sim, seed 4)": Header{Target: TargetSim, Seed: 4},
 		"c1/w1 calls acquire /a (exclusive, session 3, wait 2s)": Call{

@@ -15,34 +15,35 @@ type Command struct {
 	TTL               time.Duration          `json:"ttl_ns,omitzero"`
 	Grace             time.Duration          `json:"grace_ns,omitzero"`
 	Label             string                 `json:"label,omitzero"`
-	Outers            List[Outer]            `json:"outers,omitzero"`
+	EnclosingOwners   List[EnclosingOwner]   `json:"enclosing_owners,omitzero"`
 	Session           uint64                 `json:"session,omitzero"`
 	Sequence          uint64                 `json:"sequence,omitzero"`
-	AckedThrough      uint64                 `json:"acked,omitzero"`
-	SeenThrough       Position               `json:"seen,omitzero"`
+	AckedThrough      uint64                 `json:"acked_through,omitzero"`
+	EventsSeenThrough Position               `json:"events_seen_through,omitzero"`
 	Owner             uint64                 `json:"owner,omitzero"`
 	Path              string                 `json:"path,omitzero"`
 	Mode              Mode                   `json:"mode,omitzero"`
 	Wait              time.Duration          `json:"wait_ns,omitzero"`
 	Hold              time.Duration          `json:"hold_ns,omitzero"`
-	Delay             time.Duration          `json:"delay_ns,omitzero"`
+	LockDelay         time.Duration          `json:"lock_delay_ns,omitzero"`
 	Permits           uint32                 `json:"permits,omitzero"`
-	Of                uint32                 `json:"of,omitzero"`
+	TotalPermits      uint32                 `json:"total_permits,omitzero"`
 	Priority          uint32                 `json:"priority,omitzero"`
 	Persistent        bool                   `json:"persistent,omitzero"`
-	And               List[LockRequest]      `json:"and,omitzero"`
+	AdditionalLocks   List[LockRequest]      `json:"additional_locks,omitzero"`
 	Token             uint64                 `json:"token,omitzero,string"`
-	Target            uint64                 `json:"target,omitzero"`
+	TargetSequence    uint64                 `json:"target_sequence,omitzero"`
 	Policy            Policy                 `json:"policy,omitzero"`
-	Scheme            Scheme                 `json:"scheme,omitzero"`
-	Step              time.Duration          `json:"step_ns,omitzero"`
+	DeadlockScheme    Scheme                 `json:"deadlock_scheme,omitzero"`
+	AgingStep         time.Duration          `json:"aging_step_ns,omitzero"`
 	Seed              uint64                 `json:"seed,omitzero,string"`
 	Data              string                 `json:"data,omitzero"`
-	Version           uint64                 `json:"version,omitzero,string"`
+	IfVersion         uint64                 `json:"if_version,omitzero,string"`
 	Ephemeral         bool                   `json:"ephemeral,omitzero"`
-	Now               bool                   `json:"now,omitzero"`
-	Number            uint64                 `json:"number,omitzero"`
+	Immediate         bool                   `json:"immediate,omitzero"`
+	RevocationNumber  uint64                 `json:"revocation_number,omitzero"`
 	ACL               ACL                    `json:"acl,omitzero"`
+	Version           uint64                 `json:"version,omitzero,string"`
 	AllowLockout      bool                   `json:"allow_lockout,omitzero"`
 	Nonce             uint64                 `json:"nonce,omitzero,string"`
 	Adopter           uint64                 `json:"adopter,omitzero,string"`
@@ -51,16 +52,20 @@ type Command struct {
 	Federation        string                 `json:"federation,omitzero"`
 	Clusters          List[FederatedCluster] `json:"clusters,omitzero"`
 	ExpectedClusters  List[FederatedCluster] `json:"expected_clusters,omitzero"`
+	AboveToken        uint64                 `json:"above_token,omitzero,string"`
 	Table             RouteTable             `json:"table,omitzero"`
 	OldClusterStopped bool                   `json:"old_cluster_stopped,omitzero"`
-	First             bool                   `json:"first,omitzero"`
+	NewFederation     bool                   `json:"new_federation,omitzero"`
 	Range             Range                  `json:"range,omitzero"`
-	To                string                 `json:"to,omitzero"`
-	For               time.Duration          `json:"for_ns,omitzero"`
+	TargetCluster     string                 `json:"target_cluster,omitzero"`
+	DrainNumber       uint64                 `json:"drain_number,omitzero"`
+	Timeout           time.Duration          `json:"timeout_ns,omitzero"`
 	Writable          bool                   `json:"writable,omitzero"`
+	FencingNumber     uint64                 `json:"fencing_number,omitzero"`
 	Values            List[CopiedValue]      `json:"values,omitzero"`
 	Digest            uint64                 `json:"digest,omitzero,string"`
-	Recopies          uint64                 `json:"recopies,omitzero"`
+	RouteVersion      uint64                 `json:"route_version,omitzero"`
+	CopyRequests      uint64                 `json:"copy_requests,omitzero"`
 	AllowLoss         bool                   `json:"allow_loss,omitzero"`
 	Limits            List[RateLimit]        `json:"limits,omitzero"`
 	RequestID         string                 `json:"request_id,omitzero"`
@@ -80,15 +85,15 @@ type Command struct {
 	Outcome           RunState               `json:"outcome,omitzero"`
 	ClearFloor        bool                   `json:"clear_floor,omitzero"`
 	Prune             bool                   `json:"prune,omitzero"`
-	ForHold           bool                   `json:"for_hold,omitzero"`
-	Stale             time.Duration          `json:"stale_ns,omitzero"`
+	ForHoldTime       bool                   `json:"for_hold_time,omitzero"`
+	MaxStaleness      time.Duration          `json:"max_staleness_ns,omitzero"`
 	Limit             uint32                 `json:"limit,omitzero"`
 	AfterPath         string                 `json:"after_path,omitzero"`
 	AfterNumber       uint64                 `json:"after_number,omitzero"`
 	Exact             bool                   `json:"exact,omitzero"`
 	AfterID           string                 `json:"after_id,omitzero"`
-	// Checked means that a write requires the current value to have Version.
-	Checked bool `json:"checked,omitzero"`
+	// CheckVersion means that a write requires the current value to have IfVersion.
+	CheckVersion bool `json:"check_version,omitzero"`
 	// Hierarchy specifies how a set-rules command changes hierarchical locking.
 	Hierarchy Switch `json:"hierarchy,omitzero"`
 	// Node is the node that is becoming the leader.
@@ -128,7 +133,7 @@ const (
 	CommandSetRules            CommandKind = 15
 	CommandSetValue            CommandKind = 16
 	CommandRevoke              CommandKind = 17
-	CommandRevocationSeen      CommandKind = 18
+	CommandAckRevocation       CommandKind = 18
 	CommandSetACL              CommandKind = 19
 	CommandAcquireLease        CommandKind = 20
 	CommandExtendLease         CommandKind = 21
@@ -138,7 +143,7 @@ const (
 	CommandSetClusters         CommandKind = 25
 	CommandSetRoutes           CommandKind = 26
 	CommandActivateCluster     CommandKind = 27
-	CommandSpread              CommandKind = 28
+	CommandSpreadNamespace     CommandKind = 28
 	CommandDrain               CommandKind = 29
 	CommandCopyValues          CommandKind = 30
 	CommandTransferRange       CommandKind = 31
@@ -161,7 +166,7 @@ const (
 )
 
 var commandKindNames = names{
-	CommandBecomeLeader:        "take-leadership",
+	CommandBecomeLeader:        "become-leader",
 	CommandTick:                "tick",
 	CommandUnresponsive:        "unresponsive",
 	CommandAlive:               "alive",
@@ -178,7 +183,7 @@ var commandKindNames = names{
 	CommandSetRules:            "set-rules",
 	CommandSetValue:            "set-value",
 	CommandRevoke:              "revoke",
-	CommandRevocationSeen:      "revocation-seen",
+	CommandAckRevocation:       "ack-revocation",
 	CommandSetACL:              "set-acl",
 	CommandAcquireLease:        "acquire-lease",
 	CommandExtendLease:         "extend-lease",
@@ -188,7 +193,7 @@ var commandKindNames = names{
 	CommandSetClusters:         "set-clusters",
 	CommandSetRoutes:           "set-routes",
 	CommandActivateCluster:     "activate-cluster",
-	CommandSpread:              "spread",
+	CommandSpreadNamespace:     "spread-namespace",
 	CommandDrain:               "drain",
 	CommandCopyValues:          "copy-values",
 	CommandTransferRange:       "transfer-range",
@@ -225,39 +230,40 @@ func (v *CommandKind) UnmarshalText(text []byte) error {
 // It combines the fields of the body messages in lockstep.v1.NodeFrame.
 // The kind determines which fields are set; all others are zero.
 type Result struct {
-	Kind          ResultKind     `json:"kind,omitzero"`
-	Reason        Reason         `json:"reason,omitzero"`
-	Detail        string         `json:"detail,omitzero"`
-	Grant         Grant          `json:"grant,omitzero"`
-	Limit         string         `json:"limit,omitzero"`
-	RetryAfter    time.Duration  `json:"retry_after_ns,omitzero"`
-	Position      Position       `json:"position,omitzero"`
-	Age           uint64         `json:"age,omitzero"`
-	Quota         uint32         `json:"quota,omitzero"`
-	Permission    string         `json:"permission,omitzero"`
-	Path          string         `json:"path,omitzero"`
-	EndReason     EndReason      `json:"end_reason,omitzero"`
-	Cluster       string         `json:"cluster,omitzero"`
-	Unconfirmed   bool           `json:"unconfirmed,omitzero"`
-	Run           Run            `json:"run,omitzero"`
-	Session       uint64         `json:"session,omitzero"`
-	TTL           time.Duration  `json:"ttl_ns,omitzero"`
-	Grace         time.Duration  `json:"grace_ns,omitzero"`
-	And           List[Grant]    `json:"and,omitzero"`
-	HoldRemaining time.Duration  `json:"hold_remaining_ns,omitzero"`
-	Waiter        uint64         `json:"waiter,omitzero"`
-	Ahead         uint32         `json:"ahead,omitzero"`
-	Remaining     uint32         `json:"remaining,omitzero"`
-	Cancel        CancelOutcome  `json:"cancel,omitzero"`
-	Version       uint64         `json:"version,omitzero,string"`
-	Number        uint64         `json:"number,omitzero"`
-	Time          time.Duration  `json:"time_ns,omitzero"`
-	Changed       bool           `json:"changed,omitzero"`
-	Keys          List[KeyState] `json:"keys,omitzero"`
-	Allowed       bool           `json:"allowed,omitzero"`
-	Available     uint64         `json:"available,omitzero"`
-	Queued        bool           `json:"queued,omitzero"`
-	Code          Code           `json:"code,omitzero"`
+	Kind             ResultKind     `json:"kind,omitzero"`
+	Reason           Reason         `json:"reason,omitzero"`
+	Detail           string         `json:"detail,omitzero"`
+	Grant            Grant          `json:"grant,omitzero"`
+	Limit            string         `json:"limit,omitzero"`
+	RetryAfter       time.Duration  `json:"retry_after_ns,omitzero"`
+	Position         Position       `json:"position,omitzero"`
+	OwnerAge         uint64         `json:"owner_age,omitzero"`
+	Quota            uint32         `json:"quota,omitzero"`
+	Permission       string         `json:"permission,omitzero"`
+	Path             string         `json:"path,omitzero"`
+	EndReason        EndReason      `json:"end_reason,omitzero"`
+	Cluster          string         `json:"cluster,omitzero"`
+	Inactive         bool           `json:"inactive,omitzero"`
+	Run              Run            `json:"run,omitzero"`
+	Session          uint64         `json:"session,omitzero"`
+	TTL              time.Duration  `json:"ttl_ns,omitzero"`
+	Grace            time.Duration  `json:"grace_ns,omitzero"`
+	AdditionalGrants List[Grant]    `json:"additional_grants,omitzero"`
+	HoldRemaining    time.Duration  `json:"hold_remaining_ns,omitzero"`
+	Waiter           uint64         `json:"waiter,omitzero"`
+	WaitersAhead     uint32         `json:"waiters_ahead,omitzero"`
+	RemainingHolds   uint32         `json:"remaining_holds,omitzero"`
+	Outcome          CancelOutcome  `json:"outcome,omitzero"`
+	Version          uint64         `json:"version,omitzero,string"`
+	RevocationNumber uint64         `json:"revocation_number,omitzero"`
+	Time             time.Duration  `json:"time_ns,omitzero"`
+	Changed          bool           `json:"changed,omitzero"`
+	Keys             List[KeyState] `json:"keys,omitzero"`
+	DrainNumber      uint64         `json:"drain_number,omitzero"`
+	Allowed          bool           `json:"allowed,omitzero"`
+	Remaining        uint64         `json:"remaining,omitzero"`
+	Queued           bool           `json:"queued,omitzero"`
+	Code             Code           `json:"code,omitzero"`
 	// Links describes the wait cycle if Reason is ReasonDeadlock. It is only set in log entries.
 	Links List[Link] `json:"links,omitzero"`
 }
@@ -289,7 +295,7 @@ const (
 )
 
 var resultKindNames = names{
-	ResultBecameLeader: "leadership-taken",
+	ResultBecameLeader: "became-leader",
 	ResultView:         "view",
 	ResultLost:         "lost",
 	ResultRejected:     "rejected",
@@ -324,40 +330,40 @@ func (v *ResultKind) UnmarshalText(text []byte) error {
 
 // Grant mirrors lockstep.v1.Grant. See that message for field documentation.
 type Grant struct {
-	Path       string        `json:"path,omitzero"`
-	Session    uint64        `json:"session,omitzero"`
-	Owner      uint64        `json:"owner,omitzero"`
-	Mode       Mode          `json:"mode,omitzero"`
-	Token      uint64        `json:"token,omitzero,string"`
-	Floor      uint64        `json:"floor,omitzero,string"`
-	Count      uint32        `json:"count,omitzero"`
-	Since      Position      `json:"since,omitzero"`
-	Waiter     uint64        `json:"waiter,omitzero"`
-	Until      time.Duration `json:"until_ns,omitzero"`
-	SinceTime  time.Duration `json:"since_ns,omitzero"`
-	First      uint64        `json:"first,omitzero,string"`
-	Permits    uint32        `json:"permits,omitzero"`
-	Revocation uint64        `json:"revocation,omitzero"`
-	Persistent bool          `json:"persistent,omitzero"`
+	Path             string        `json:"path,omitzero"`
+	Session          uint64        `json:"session,omitzero"`
+	Owner            uint64        `json:"owner,omitzero"`
+	Mode             Mode          `json:"mode,omitzero"`
+	Token            uint64        `json:"token,omitzero,string"`
+	Floor            uint64        `json:"floor,omitzero,string"`
+	HoldCount        uint32        `json:"hold_count,omitzero"`
+	GrantedPosition  Position      `json:"granted_position,omitzero"`
+	Waiter           uint64        `json:"waiter,omitzero"`
+	ExpiresAt        time.Duration `json:"expires_at_ns,omitzero"`
+	GrantedAt        time.Duration `json:"granted_at_ns,omitzero"`
+	FirstToken       uint64        `json:"first_token,omitzero,string"`
+	Permits          uint32        `json:"permits,omitzero"`
+	RevocationNumber uint64        `json:"revocation_number,omitzero"`
+	Persistent       bool          `json:"persistent,omitzero"`
 }
 
 // Waiter mirrors lockstep.v1.Waiter. See that message for field documentation.
 type Waiter struct {
-	Waiter    uint64            `json:"waiter,omitzero"`
-	Path      string            `json:"path,omitzero"`
-	Session   uint64            `json:"session,omitzero"`
-	Owner     uint64            `json:"owner,omitzero"`
-	Mode      Mode              `json:"mode,omitzero"`
-	Since     Position          `json:"since,omitzero"`
-	Deadline  time.Duration     `json:"deadline_ns,omitzero"`
-	Ahead     uint32            `json:"ahead,omitzero"`
-	SinceTime time.Duration     `json:"since_ns,omitzero"`
-	Sequence  uint64            `json:"sequence,omitzero"`
-	Converts  uint64            `json:"converts,omitzero,string"`
-	Permits   uint32            `json:"permits,omitzero"`
-	Of        uint32            `json:"of,omitzero"`
-	Priority  uint32            `json:"priority,omitzero"`
-	And       List[LockRequest] `json:"and,omitzero"`
+	Waiter          uint64            `json:"waiter,omitzero"`
+	Path            string            `json:"path,omitzero"`
+	Session         uint64            `json:"session,omitzero"`
+	Owner           uint64            `json:"owner,omitzero"`
+	Mode            Mode              `json:"mode,omitzero"`
+	QueuedPosition  Position          `json:"queued_position,omitzero"`
+	Deadline        time.Duration     `json:"deadline_ns,omitzero"`
+	WaitersAhead    uint32            `json:"waiters_ahead,omitzero"`
+	QueuedAt        time.Duration     `json:"queued_at_ns,omitzero"`
+	Sequence        uint64            `json:"sequence,omitzero"`
+	ConvertingToken uint64            `json:"converting_token,omitzero,string"`
+	Permits         uint32            `json:"permits,omitzero"`
+	TotalPermits    uint32            `json:"total_permits,omitzero"`
+	Priority        uint32            `json:"priority,omitzero"`
+	AdditionalLocks List[LockRequest] `json:"additional_locks,omitzero"`
 }
 
 // WaitOutcome mirrors lockstep.v1.WaitOutcome. See that message for field documentation.
@@ -367,45 +373,45 @@ type WaitOutcome struct {
 	Token    uint64    `json:"token,omitzero,string"`
 	Reason   EndReason `json:"reason,omitzero"`
 	Position Position  `json:"position,omitzero"`
-	Age      uint64    `json:"age,omitzero"`
+	OwnerAge uint64    `json:"owner_age,omitzero"`
 }
 
 // LockRequest mirrors lockstep.v1.LockRequest. See that message for field documentation.
 type LockRequest struct {
-	Path    string `json:"path,omitzero"`
-	Mode    Mode   `json:"mode,omitzero"`
-	Permits uint32 `json:"permits,omitzero"`
-	Of      uint32 `json:"of,omitzero"`
+	Path         string `json:"path,omitzero"`
+	Mode         Mode   `json:"mode,omitzero"`
+	Permits      uint32 `json:"permits,omitzero"`
+	TotalPermits uint32 `json:"total_permits,omitzero"`
 }
 
 // KeyChange mirrors lockstep.v1.KeyChange. See that message for field documentation.
 type KeyChange struct {
-	Path    string        `json:"path,omitzero"`
-	Token   uint64        `json:"token,omitzero,string"`
-	Until   time.Duration `json:"until_ns,omitzero"`
-	Blocked bool          `json:"blocked,omitzero"`
-	Action  KeyAction     `json:"action,omitzero"`
-	Data    string        `json:"data,omitzero"`
-	Hold    time.Duration `json:"hold_ns,omitzero"`
-	Forced  bool          `json:"forced,omitzero"`
-	Attempt bool          `json:"attempt,omitzero"`
+	Path             string        `json:"path,omitzero"`
+	ExpectedToken    uint64        `json:"expected_token,omitzero,string"`
+	ExpectedExpiry   time.Duration `json:"expected_expiry_ns,omitzero"`
+	ExpectedBlocked  bool          `json:"expected_blocked,omitzero"`
+	Action           KeyAction     `json:"action,omitzero"`
+	Data             string        `json:"data,omitzero"`
+	Hold             time.Duration `json:"hold_ns,omitzero"`
+	Forced           bool          `json:"forced,omitzero"`
+	IsAcquireAttempt bool          `json:"is_acquire_attempt,omitzero"`
 }
 
 // KeyState mirrors lockstep.v1.KeyState. See that message for field documentation.
 type KeyState struct {
-	Token   uint64        `json:"token,omitzero,string"`
-	Until   time.Duration `json:"until_ns,omitzero"`
-	Blocked bool          `json:"blocked,omitzero"`
-	Data    string        `json:"data,omitzero"`
-	Created bool          `json:"created,omitzero"`
+	Token     uint64        `json:"token,omitzero,string"`
+	ExpiresAt time.Duration `json:"expires_at_ns,omitzero"`
+	Blocked   bool          `json:"blocked,omitzero"`
+	Data      string        `json:"data,omitzero"`
+	Created   bool          `json:"created,omitzero"`
 }
 
 // LockDelay mirrors lockstep.v1.LockDelay. See that message for field documentation.
 type LockDelay struct {
-	Mode    Mode          `json:"mode,omitzero"`
-	Token   uint64        `json:"token,omitzero,string"`
-	Until   time.Duration `json:"until_ns,omitzero"`
-	Permits uint32        `json:"permits,omitzero"`
+	Mode      Mode          `json:"mode,omitzero"`
+	Token     uint64        `json:"token,omitzero,string"`
+	ExpiresAt time.Duration `json:"expires_at_ns,omitzero"`
+	Permits   uint32        `json:"permits,omitzero"`
 }
 
 // Lock mirrors lockstep.v1.Lock. See that message for field documentation.
@@ -417,37 +423,37 @@ type Lock struct {
 	LastToken      uint64      `json:"last_token,omitzero,string"`
 	Value          Value       `json:"value,omitzero"`
 	WaitingSession uint64      `json:"waiting_session,omitzero"`
-	MoreHolders    uint32      `json:"more_holders,omitzero"`
+	OmittedHolders uint32      `json:"omitted_holders,omitzero"`
 	// Permits is an active semaphore's total permit count.
 	Permits uint32 `json:"permits,omitzero"`
 }
 
 // Value mirrors lockstep.v1.Value. See that message for field documentation.
 type Value struct {
-	Data    string `json:"data,omitzero"`
-	Version uint64 `json:"version,omitzero,string"`
-	Grant   uint64 `json:"grant,omitzero,string"`
+	Data       string `json:"data,omitzero"`
+	Version    uint64 `json:"version,omitzero,string"`
+	GrantToken uint64 `json:"grant_token,omitzero,string"`
 }
 
 // SessionInfo mirrors lockstep.v1.SessionInfo. See that message for field documentation.
 type SessionInfo struct {
-	Session       uint64        `json:"session,omitzero"`
-	State         SessionState  `json:"state,omitzero"`
-	Principal     string        `json:"principal,omitzero"`
-	Label         string        `json:"label,omitzero"`
-	TTL           time.Duration `json:"ttl_ns,omitzero"`
-	Grace         time.Duration `json:"grace_ns,omitzero"`
-	Grants        uint32        `json:"grants,omitzero"`
-	Waiters       uint32        `json:"waiters,omitzero"`
-	Opened        Position      `json:"opened,omitzero"`
-	Unresponsive  time.Duration `json:"unresponsive_ns,omitzero"`
-	GrantsChanged Position      `json:"grants_changed,omitzero"`
-	Ended         bool          `json:"ended,omitzero"`
-	Lease         bool          `json:"lease,omitzero"`
+	Session         uint64        `json:"session,omitzero"`
+	State           SessionState  `json:"state,omitzero"`
+	Principal       string        `json:"principal,omitzero"`
+	Label           string        `json:"label,omitzero"`
+	TTL             time.Duration `json:"ttl_ns,omitzero"`
+	Grace           time.Duration `json:"grace_ns,omitzero"`
+	Grants          uint32        `json:"grants,omitzero"`
+	Waiters         uint32        `json:"waiters,omitzero"`
+	OpenedPosition  Position      `json:"opened_position,omitzero"`
+	Unresponsive    time.Duration `json:"unresponsive_ns,omitzero"`
+	LastGrantChange Position      `json:"last_grant_change,omitzero"`
+	Ended           bool          `json:"ended,omitzero"`
+	IsLease         bool          `json:"is_lease,omitzero"`
 }
 
-// Outer mirrors lockstep.v1.OpenSession.Outer. See that message for field documentation.
-type Outer struct {
+// EnclosingOwner mirrors lockstep.v1.OpenSession.EnclosingOwner. See that message for field documentation.
+type EnclosingOwner struct {
 	Session uint64 `json:"session,omitzero"`
 	Owner   uint64 `json:"owner,omitzero"`
 }
@@ -482,36 +488,36 @@ type Quota struct {
 
 // RevokedCertificate mirrors lockstep.v1.RevokedCertificate. See that message for field documentation.
 type RevokedCertificate struct {
-	Principal string `json:"principal,omitzero"`
-	Serial    string `json:"serial,omitzero"`
-	Before    int64  `json:"before,omitzero"`
-	Password  string `json:"password,omitzero"`
+	Principal    string `json:"principal,omitzero"`
+	Serial       string `json:"serial,omitzero"`
+	IssuedBefore int64  `json:"issued_before,omitzero"`
+	Password     string `json:"password,omitzero"`
 }
 
 // Range mirrors lockstep.v1.Range. See that message for field documentation.
 type Range struct {
-	Path  string `json:"path,omitzero"`
-	First uint32 `json:"first,omitzero"`
-	Slots uint32 `json:"slots,omitzero"`
+	Prefix    string `json:"prefix,omitzero"`
+	FirstSlot uint32 `json:"first_slot,omitzero"`
+	SlotCount uint32 `json:"slot_count,omitzero"`
 }
 
 // Route mirrors lockstep.v1.Route. See that message for field documentation.
 type Route struct {
-	Range   Range  `json:"range,omitzero"`
-	Cluster string `json:"cluster,omitzero"`
-	Number  uint64 `json:"number,omitzero"`
-	Source  string `json:"source,omitzero"`
-	Digest  uint64 `json:"digest,omitzero,string"`
-	Arrival uint64 `json:"arrival,omitzero"`
+	Range           Range  `json:"range,omitzero"`
+	Cluster         string `json:"cluster,omitzero"`
+	Version         uint64 `json:"version,omitzero,string"`
+	SourceCluster   string `json:"source_cluster,omitzero"`
+	Digest          uint64 `json:"digest,omitzero,string"`
+	AcceptedVersion uint64 `json:"accepted_version,omitzero"`
 }
 
 // FederatedCluster mirrors lockstep.v1.FederatedCluster. See that message for field documentation.
 type FederatedCluster struct {
 	Name            string       `json:"name,omitzero"`
 	Epoch           uint64       `json:"epoch,omitzero"`
-	Stage           uint32       `json:"stage,omitzero"`
+	StateChanges    uint32       `json:"state_changes,omitzero"`
 	Addresses       List[string] `json:"addresses,omitzero"`
-	Revision        uint32       `json:"revision,omitzero"`
+	AddressRevision uint32       `json:"address_revision,omitzero"`
 	FormerAddresses List[string] `json:"former_addresses,omitzero"`
 }
 
@@ -519,8 +525,8 @@ type FederatedCluster struct {
 type RouteTable struct {
 	Federation string                 `json:"federation,omitzero"`
 	Cluster    string                 `json:"cluster,omitzero"`
-	Confirmed  bool                   `json:"confirmed,omitzero"`
-	Counter    uint64                 `json:"counter,omitzero"`
+	Active     bool                   `json:"active,omitzero"`
+	LastToken  uint64                 `json:"last_token,omitzero,string"`
 	Clusters   List[FederatedCluster] `json:"clusters,omitzero"`
 	Routes     List[Route]            `json:"routes,omitzero"`
 }
@@ -574,34 +580,34 @@ type Run struct {
 
 // Change mirrors lockstep.v1.Event. See that message for field documentation.
 type Change struct {
-	Position   Position      `json:"position,omitzero"`
-	Kind       ChangeKind    `json:"kind,omitzero"`
-	Time       time.Duration `json:"time_ns,omitzero"`
-	Path       string        `json:"path,omitzero"`
-	Session    uint64        `json:"session,omitzero"`
-	Owner      uint64        `json:"owner,omitzero"`
-	Mode       Mode          `json:"mode,omitzero"`
-	Token      uint64        `json:"token,omitzero,string"`
-	Floor      uint64        `json:"floor,omitzero,string"`
-	Count      uint32        `json:"count,omitzero"`
-	Waiter     uint64        `json:"waiter,omitzero"`
-	Until      time.Duration `json:"until_ns,omitzero"`
-	Reason     EndReason     `json:"reason,omitzero"`
-	Name       string        `json:"name,omitzero"`
-	Term       uint64        `json:"term,omitzero"`
-	Sequence   uint64        `json:"sequence,omitzero"`
-	Previous   uint64        `json:"previous,omitzero,string"`
-	Permits    uint32        `json:"permits,omitzero"`
-	Value      Value         `json:"value,omitzero"`
-	Revocation uint64        `json:"revocation,omitzero"`
-	Age        uint64        `json:"age,omitzero"`
+	Position         Position      `json:"position,omitzero"`
+	Kind             ChangeKind    `json:"kind,omitzero"`
+	Time             time.Duration `json:"time_ns,omitzero"`
+	Path             string        `json:"path,omitzero"`
+	Session          uint64        `json:"session,omitzero"`
+	Owner            uint64        `json:"owner,omitzero"`
+	Mode             Mode          `json:"mode,omitzero"`
+	Token            uint64        `json:"token,omitzero,string"`
+	Floor            uint64        `json:"floor,omitzero,string"`
+	HoldCount        uint32        `json:"hold_count,omitzero"`
+	Waiter           uint64        `json:"waiter,omitzero"`
+	ExpiresAt        time.Duration `json:"expires_at_ns,omitzero"`
+	Reason           EndReason     `json:"reason,omitzero"`
+	Name             string        `json:"name,omitzero"`
+	Term             uint64        `json:"term,omitzero"`
+	Sequence         uint64        `json:"sequence,omitzero"`
+	PreviousToken    uint64        `json:"previous_token,omitzero,string"`
+	Permits          uint32        `json:"permits,omitzero"`
+	Value            Value         `json:"value,omitzero"`
+	RevocationNumber uint64        `json:"revocation_number,omitzero"`
+	OwnerAge         uint64        `json:"owner_age,omitzero"`
 }
 
 // Deadlock mirrors lockstep.v1.Deadlock. See that message for field documentation.
 type Deadlock struct {
-	Position Position   `json:"position,omitzero"`
-	Links    List[Link] `json:"links,omitzero"`
-	Length   uint32     `json:"length,omitzero"`
+	Position    Position   `json:"position,omitzero"`
+	Links       List[Link] `json:"links,omitzero"`
+	CycleLength uint32     `json:"cycle_length,omitzero"`
 }
 
 // Link mirrors lockstep.v1.Deadlock.Link. See that message for field documentation.
@@ -695,27 +701,27 @@ const (
 	ReasonSessionExpired       Reason = 2
 	ReasonWrongCredential      Reason = 4
 	ReasonSequenceAcknowledged Reason = 5
-	ReasonSequenceWindow       Reason = 6
+	ReasonSequenceTooHigh      Reason = 6
 	ReasonSequenceReused       Reason = 7
 	ReasonCancelled            Reason = 8
 	ReasonHeld                 Reason = 9
 	ReasonNotHolder            Reason = 10
-	ReasonConversion           Reason = 11
+	ReasonConversionRequired   Reason = 11
 	ReasonAlreadyWaiting       Reason = 12
 	ReasonResourceExhausted    Reason = 13
 	ReasonInvalid              Reason = 14
 	ReasonStaleTerm            Reason = 16
 	ReasonUpgradeConflict      Reason = 17
-	ReasonVersion              Reason = 18
+	ReasonVersionMismatch      Reason = 18
 	ReasonNotExclusive         Reason = 19
 	ReasonRevoked              Reason = 20
 	ReasonNoGrant              Reason = 21
 	ReasonDeadlock             Reason = 24
-	ReasonDied                 Reason = 25
-	ReasonOrder                Reason = 26
-	ReasonPermits              Reason = 27
+	ReasonWaitDie              Reason = 25
+	ReasonLockOrder            Reason = 26
+	ReasonPermitsMismatch      Reason = 27
 	ReasonNamespaceInUse       Reason = 28
-	ReasonNamespaceRules       Reason = 29
+	ReasonNamespaceOnlyRule    Reason = 29
 	ReasonForbidden            Reason = 30
 	ReasonLockout              Reason = 31
 	ReasonQuota                Reason = 32
@@ -726,8 +732,8 @@ const (
 	ReasonMoved                Reason = 37
 	ReasonMoving               Reason = 38
 	ReasonCrossShard           Reason = 39
-	ReasonSpread               Reason = 40
-	ReasonRoutes               Reason = 41
+	ReasonSpreadRoot           Reason = 40
+	ReasonRouteConflict        Reason = 41
 	ReasonAdopted              Reason = 42
 	ReasonAlreadyRun           Reason = 43
 	ReasonRunTooOld            Reason = 44
@@ -740,27 +746,27 @@ var reasonNames = names{
 	ReasonSessionExpired:       "session-expired",
 	ReasonWrongCredential:      "wrong-credential",
 	ReasonSequenceAcknowledged: "sequence-acknowledged",
-	ReasonSequenceWindow:       "sequence-window",
+	ReasonSequenceTooHigh:      "sequence-too-high",
 	ReasonSequenceReused:       "sequence-reused",
 	ReasonCancelled:            "cancelled",
 	ReasonHeld:                 "held",
 	ReasonNotHolder:            "not-holder",
-	ReasonConversion:           "conversion",
+	ReasonConversionRequired:   "conversion-required",
 	ReasonAlreadyWaiting:       "already-waiting",
 	ReasonResourceExhausted:    "resource-exhausted",
 	ReasonInvalid:              "invalid",
 	ReasonStaleTerm:            "stale-term",
 	ReasonUpgradeConflict:      "upgrade-conflict",
-	ReasonVersion:              "version",
+	ReasonVersionMismatch:      "version-mismatch",
 	ReasonNotExclusive:         "not-exclusive",
 	ReasonRevoked:              "revoked",
 	ReasonNoGrant:              "no-grant",
 	ReasonDeadlock:             "deadlock",
-	ReasonDied:                 "died",
-	ReasonOrder:                "order",
-	ReasonPermits:              "permits",
+	ReasonWaitDie:              "wait-die",
+	ReasonLockOrder:            "lock-order",
+	ReasonPermitsMismatch:      "permits-mismatch",
 	ReasonNamespaceInUse:       "namespace-in-use",
-	ReasonNamespaceRules:       "namespace-rules",
+	ReasonNamespaceOnlyRule:    "namespace-only-rule",
 	ReasonForbidden:            "forbidden",
 	ReasonLockout:              "lockout",
 	ReasonQuota:                "quota",
@@ -771,8 +777,8 @@ var reasonNames = names{
 	ReasonMoved:                "moved",
 	ReasonMoving:               "moving",
 	ReasonCrossShard:           "cross-shard",
-	ReasonSpread:               "spread",
-	ReasonRoutes:               "routes",
+	ReasonSpreadRoot:           "spread-root",
+	ReasonRouteConflict:        "route-conflict",
 	ReasonAdopted:              "adopted",
 	ReasonAlreadyRun:           "already-run",
 	ReasonRunTooOld:            "run-too-old",
@@ -793,15 +799,15 @@ func (v *Reason) UnmarshalText(text []byte) error { return reasonNames.unmarshal
 type KeyAction uint8
 
 const (
-	KeyPut    KeyAction = 1
-	KeyHold   KeyAction = 2
-	KeyDelete KeyAction = 3
+	KeyPut       KeyAction = 1
+	KeySetExpiry KeyAction = 2
+	KeyDelete    KeyAction = 3
 )
 
 var keyActionNames = names{
-	KeyPut:    "put",
-	KeyHold:   "hold",
-	KeyDelete: "delete",
+	KeyPut:       "put",
+	KeySetExpiry: "set-expiry",
+	KeyDelete:    "delete",
 }
 
 // String returns the value's name.
@@ -873,39 +879,39 @@ func (v *RunState) UnmarshalText(text []byte) error {
 type Code uint8
 
 const (
-	CodeNoLeader          Code = 1
-	CodeNoQuorum          Code = 2
-	CodeUnknownOutcome    Code = 3
-	CodeResourceExhausted Code = 4
-	CodeInvalid           Code = 5
-	CodeNotBound          Code = 6
-	CodeWrongCluster      Code = 7
-	CodeWrongEpoch        Code = 8
-	CodeVersion           Code = 9
-	CodeTooStale          Code = 10
-	CodeNotPermitted      Code = 11
-	CodeStopping          Code = 12
-	CodeNoMember          Code = 13
-	CodeMembership        Code = 14
-	CodeMembershipChanged Code = 15
+	CodeNoLeader            Code = 1
+	CodeNoQuorum            Code = 2
+	CodeUnknownOutcome      Code = 3
+	CodeResourceExhausted   Code = 4
+	CodeInvalid             Code = 5
+	CodeNotBound            Code = 6
+	CodeWrongCluster        Code = 7
+	CodeWrongEpoch          Code = 8
+	CodeIncompatibleVersion Code = 9
+	CodeTooStale            Code = 10
+	CodeNotPermitted        Code = 11
+	CodeStopping            Code = 12
+	CodeNotJoined           Code = 13
+	CodeMembershipRejected  Code = 14
+	CodeMembershipChanged   Code = 15
 )
 
 var codeNames = names{
-	CodeNoLeader:          "no-leader",
-	CodeNoQuorum:          "no-quorum",
-	CodeUnknownOutcome:    "unknown-outcome",
-	CodeResourceExhausted: "resource-exhausted",
-	CodeInvalid:           "invalid",
-	CodeNotBound:          "not-bound",
-	CodeWrongCluster:      "wrong-cluster",
-	CodeWrongEpoch:        "wrong-epoch",
-	CodeVersion:           "version",
-	CodeTooStale:          "too-stale",
-	CodeNotPermitted:      "not-permitted",
-	CodeStopping:          "stopping",
-	CodeNoMember:          "no-member",
-	CodeMembership:        "membership",
-	CodeMembershipChanged: "membership-changed",
+	CodeNoLeader:            "no-leader",
+	CodeNoQuorum:            "no-quorum",
+	CodeUnknownOutcome:      "unknown-outcome",
+	CodeResourceExhausted:   "resource-exhausted",
+	CodeInvalid:             "invalid",
+	CodeNotBound:            "not-bound",
+	CodeWrongCluster:        "wrong-cluster",
+	CodeWrongEpoch:          "wrong-epoch",
+	CodeIncompatibleVersion: "incompatible-version",
+	CodeTooStale:            "too-stale",
+	CodeNotPermitted:        "not-permitted",
+	CodeStopping:            "stopping",
+	CodeNotJoined:           "not-joined",
+	CodeMembershipRejected:  "membership-rejected",
+	CodeMembershipChanged:   "membership-changed",
 }
 
 // String returns the value's name.
@@ -975,20 +981,20 @@ const (
 	ChangeSessionAlive    ChangeKind = 6
 	ChangeSessionExpired  ChangeKind = 7
 	ChangeSessionEnded    ChangeKind = 8
-	ChangeSessionGone     ChangeKind = 9
+	ChangeSessionDeleted  ChangeKind = 9
 	ChangeQueued          ChangeKind = 10
 	ChangeGranted         ChangeKind = 11
 	ChangeReentered       ChangeKind = 12
-	ChangeLeftOnce        ChangeKind = 13
+	ChangeReentryReleased ChangeKind = 13
 	ChangeGrantEnded      ChangeKind = 14
 	ChangeWaitEnded       ChangeKind = 15
-	ChangeClosed          ChangeKind = 16
-	ChangeReopened        ChangeKind = 17
+	ChangeDelayStarted    ChangeKind = 16
+	ChangeDelayEnded      ChangeKind = 17
 	ChangeConverted       ChangeKind = 18
 	ChangeValueSet        ChangeKind = 19
 	ChangeValueCleared    ChangeKind = 20
 	ChangeRevoking        ChangeKind = 21
-	ChangeLeftBehind      ChangeKind = 22
+	ChangeOrphaned        ChangeKind = 22
 	ChangeRulesSet        ChangeKind = 25
 	ChangeACLSet          ChangeKind = 26
 	ChangeExtended        ChangeKind = 27
@@ -1002,20 +1008,20 @@ var changeKindNames = names{
 	ChangeSessionAlive:    "session-alive",
 	ChangeSessionExpired:  "session-expired",
 	ChangeSessionEnded:    "session-ended",
-	ChangeSessionGone:     "session-gone",
+	ChangeSessionDeleted:  "session-deleted",
 	ChangeQueued:          "queued",
 	ChangeGranted:         "granted",
 	ChangeReentered:       "reentered",
-	ChangeLeftOnce:        "left-once",
+	ChangeReentryReleased: "reentry-released",
 	ChangeGrantEnded:      "grant-ended",
 	ChangeWaitEnded:       "wait-ended",
-	ChangeClosed:          "closed",
-	ChangeReopened:        "reopened",
+	ChangeDelayStarted:    "delay-started",
+	ChangeDelayEnded:      "delay-ended",
 	ChangeConverted:       "converted",
 	ChangeValueSet:        "value-set",
 	ChangeValueCleared:    "value-cleared",
 	ChangeRevoking:        "revoking",
-	ChangeLeftBehind:      "left-behind",
+	ChangeOrphaned:        "orphaned",
 	ChangeRulesSet:        "rules-set",
 	ChangeACLSet:          "acl-set",
 	ChangeExtended:        "extended",

@@ -8,8 +8,8 @@ type View struct {
 	Node         string   `json:"node,omitzero"`
 	Position     Position `json:"position,omitzero"`
 	Linearizable bool     `json:"linearizable,omitzero"`
-	// Age is an upper bound on the staleness of a stale read, or -1 if unknown.
-	Age time.Duration `json:"age_ns,omitzero"`
+	// Staleness is an upper bound on the staleness of a stale read, or -1 if unknown.
+	Staleness time.Duration `json:"staleness_ns,omitzero"`
 	// More is set if there is another page.
 	More bool `json:"more,omitzero"`
 

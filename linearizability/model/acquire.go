@@ -13,9 +13,11 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	w := &waiter{
-		session: x, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
+		session: x, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.LockDelay,
 		persistent: c.Persistent, priority: c.Priority, index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait),
-		requested: append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...),
+		requested: append([]history.LockRequest{
+			{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
+		}, c.AdditionalLocks.Items()...),
 	}
 	for _, want := range w.requested {
 		l := s.locks[want.Path]
@@ -27,18 +29,18 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 		case own == nil || own.until != 0 && own.until <= s.now: // an expired grant cannot be reentered
 		case len(w.requested) == 1 && own.revocation != 0:
 			return s.reject(history.ReasonRevoked)
-		case len(w.requested) > 1 || own.mode != want.Mode || own.permits != want.Permits || own.of != want.Of:
-			return s.reject(history.ReasonConversion)
+		case len(w.requested) > 1 || own.mode != want.Mode || own.permits != want.Permits || own.of != want.TotalPermits:
+			return s.reject(history.ReasonConversionRequired)
 		default:
 			return s.reenter(own)
 		}
 	}
 	for _, want := range w.requested {
-		if l := s.locks[want.Path]; l != nil && l.requests() > 0 && l.permits() != want.Of {
-			return s.reject(history.ReasonPermits)
+		if l := s.locks[want.Path]; l != nil && l.requests() > 0 && l.permits() != want.TotalPermits {
+			return s.reject(history.ReasonPermitsMismatch)
 		}
 		if s.rulesOf(want.Path).scheme == history.Ordered && x.holdsBehind(c.Owner, want.Path) {
-			return s.reject(history.ReasonOrder)
+			return s.reject(history.ReasonLockOrder)
 		}
 	}
 	w.age = s.ageOf(x, c)
@@ -153,14 +155,14 @@ func (s *Service) reenter(g *grant) history.Result {
 	g.count++
 	g.session.grantsChanged = s.change(history.Change{
 		Kind: history.ChangeReentered, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode,
-		Token: g.token, Count: g.count,
+		Token: g.token, HoldCount: g.count,
 	})
 	return s.granted(g)
 }
 
 func (s *Service) granted(grants ...*grant) history.Result {
 	return history.Result{
-		Kind: history.ResultGranted, Grant: grants[0].info(), And: history.ListOf(infos(grants[1:])...),
+		Kind: history.ResultGranted, Grant: grants[0].info(), AdditionalGrants: history.ListOf(infos(grants[1:])...),
 		HoldRemaining: s.remaining(grants[0].until), Position: s.position(),
 	}
 }
@@ -182,13 +184,13 @@ func (s *Service) enqueue(w *waiter) history.Result {
 	scheme, x := s.rulesOf(w.requested[0].Path).scheme, w.session
 	if scheme == history.WaitDie && s.blockedByOlder(w) {
 		s.gaveWay(x, w.owner, w.age)
-		r := s.reject(history.ReasonDied)
-		r.Age = w.age
+		r := s.reject(history.ReasonWaitDie)
+		r.OwnerAge = w.age
 		return r
 	}
 	s.lastWaiter++
 	w.id = s.lastWaiter
-	w.since = s.changeWait(w, history.Change{Kind: history.ChangeQueued, Until: w.deadline})
+	w.since = s.changeWait(w, history.Change{Kind: history.ChangeQueued, ExpiresAt: w.deadline})
 	s.enterQueues(w)
 	x.waits = append(x.waits, w)
 	s.deadline(w.deadline)
@@ -201,7 +203,7 @@ func (s *Service) enqueue(w *waiter) history.Result {
 		}
 	}
 	ahead := len(s.locks[w.requested[0].Path].ahead(w))
-	return history.Result{Kind: history.ResultQueued, Waiter: w.id, Ahead: uint32(ahead), Position: s.position()}
+	return history.Result{Kind: history.ResultQueued, Waiter: w.id, WaitersAhead: uint32(ahead), Position: s.position()}
 }
 
 // decided returns the result of a request that was granted or rejected immediately after being queued.
@@ -213,7 +215,7 @@ func (s *Service) decided(w *waiter, links history.List[history.Link]) history.R
 	x.outcomes = slices.Delete(x.outcomes, i, i+1)
 	if rejected {
 		r := s.reject(history.ReasonDeadlock)
-		r.Age, r.Links = w.age, links
+		r.OwnerAge, r.Links = w.age, links
 		if len(x.outers) > 0 {
 			r.Grant = s.held(w).Grant // the holder may be an owner that this session is nested under
 		}

@@ -26,7 +26,7 @@ func invalid(c *history.Command) bool {
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
-		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
+		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxOuters
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return invalidLease(c)
 	case history.CommandTakePermits:
@@ -44,7 +44,7 @@ func invalid(c *history.Command) bool {
 
 func invalidAcquire(c *history.Command) bool {
 	return c.Owner == 0 || !validLocks(c) || c.Priority > maxPriority || !validWait(c.Wait) ||
-		!within(c.Hold, minHold, maxHold) && c.Hold != 0 || !within(c.Delay, 0, maxDelay)
+		!within(c.Hold, minHold, maxHold) && c.Hold != 0 || !within(c.LockDelay, 0, maxDelay)
 }
 
 func invalidConvert(c *history.Command) bool {
@@ -52,36 +52,38 @@ func invalidConvert(c *history.Command) bool {
 }
 
 func invalidValue(c *history.Command) bool {
-	return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.Version != 0 && !c.Checked ||
+	return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.IfVersion != 0 && !c.CheckVersion ||
 		c.Ephemeral && (c.Token == 0 || c.Data == "")
 }
 
 func invalidRules(c *history.Command) bool {
-	others := c.Policy != 0 || c.Scheme != 0 || c.Step != 0 || c.Seed != 0
+	others := c.Policy != 0 || c.DeadlockScheme != 0 || c.AgingStep != 0 || c.Seed != 0
 	return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.Unset || c.Policy > history.Random ||
-		c.Scheme > history.Ordered || c.Step != 0 && !within(c.Step, minStep, maxStep) ||
+		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !within(c.AgingStep, minStep, maxStep) ||
 		c.Hierarchy == 0 && !others || c.Hierarchy == history.Unset && others
 }
 
 func invalidCancel(c *history.Command) bool {
-	return c.Target < 1 || c.Target > maxSequence || c.Target == c.Sequence
+	return c.TargetSequence < 1 || c.TargetSequence > maxSequence || c.TargetSequence == c.Sequence
 }
 
 func namesNoGrant(c *history.Command) bool  { return c.Owner == 0 || !validPath(c.Path) || c.Token == 0 }
 func invalidRevoke(c *history.Command) bool { return !validPath(c.Path) || c.Token == 0 }
 func invalidRange(c *history.Command) bool  { return !validRange(c.Range) }
-func invalidNumber(c *history.Command) bool { return c.Number == 0 }
+func invalidNumber(c *history.Command) bool { return c.RevocationNumber == 0 }
 func invalidACL(c *history.Command) bool    { return !validACL(c.ACL) }
 
 // validLocks reports whether the requested locks are distinct, sorted by path and use valid modes.
 func validLocks(c *history.Command) bool {
-	requested := append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...)
+	requested := append([]history.LockRequest{
+		{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
+	}, c.AdditionalLocks.Items()...)
 	for i, w := range requested {
-		counting := w.Permits > 0 && w.Permits <= w.Of && w.Of <= maxPermits
+		counting := w.Permits > 0 && w.Permits <= w.TotalPermits && w.TotalPermits <= maxPermits
 		switch {
 		case !validPath(w.Path) || !w.Mode.Valid():
 			return false
-		case w.Mode == history.Permit && !counting, w.Mode != history.Permit && (w.Permits != 0 || w.Of != 0):
+		case w.Mode == history.Permit && !counting, w.Mode != history.Permit && (w.Permits != 0 || w.TotalPermits != 0):
 			return false
 		case i > 0 && w.Path <= requested[i-1].Path:
 			return false
@@ -123,14 +125,14 @@ func validPath(path string) bool {
 // validation.
 
 func invalidNames(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
-func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" && !c.First }
+func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" && !c.NewFederation }
 
 func invalidSpread(c *history.Command) bool {
-	return c.Path == "/redis" || !validRange(history.Range{Path: c.Path, Slots: Slots})
+	return c.Path == "/redis" || !validRange(history.Range{Prefix: c.Path, SlotCount: Slots})
 }
 
 func invalidDrain(c *history.Command) bool {
-	return !validRange(c.Range) || c.To == "" || !within(c.For, 0, maxDrain)
+	return !validRange(c.Range) || c.TargetCluster == "" || !within(c.Timeout, 0, maxDrain)
 }
 
 func invalidCopy(c *history.Command) bool {
@@ -145,5 +147,5 @@ func invalidCopy(c *history.Command) bool {
 }
 
 func validRange(r history.Range) bool {
-	return r == history.Range{Path: everything} || validPath(r.Path) && namespaceOf(r.Path) == r.Path && slotAfter(r) <= Slots
+	return r == history.Range{Prefix: everything} || validPath(r.Prefix) && namespaceOf(r.Prefix) == r.Prefix && slotAfter(r) <= Slots
 }

@@ -24,7 +24,7 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 		return s.granted(g)
 	}
 	if g.mode == history.Permit {
-		return s.reject(history.ReasonPermits)
+		return s.reject(history.ReasonPermitsMismatch)
 	}
 	if s.runningUnder(g.token) != nil {
 		return s.reject(history.ReasonRunActive)
@@ -87,7 +87,7 @@ func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
 	s.lastToken++
 	c := history.Change{
 		Kind: history.ChangeConverted, Path: l.path, Session: x.id, Owner: g.owner, Mode: m, Token: s.lastToken,
-		Previous: g.token, Floor: s.floor(places), Count: g.count, Until: g.until,
+		PreviousToken: g.token, Floor: s.floor(places), HoldCount: g.count, ExpiresAt: g.until,
 	}
 	g.first = cmp.Or(g.first, g.token)
 	g.mode = m

@@ -11,7 +11,7 @@ import (
 // copyValues writes or deletes copied values in a range owned by another cluster.
 func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	if !s.table.isConfirmed() || s.outdated(c) {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	locks, bytes := len(s.locks), s.usageBy(func(string) bool { return true }).Values
 	for _, v := range c.Values.Items() {
@@ -32,10 +32,10 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 	if limit := s.limitForCopies(c.Values.Items()); limit != "" {
 		return s.exhausted(limit)
 	}
-	if s.table.awaits(c.Range, c.Number) {
+	if s.table.awaits(c.Range, c.FencingNumber) {
 		s.table.recopies++
 	}
-	s.copies[c.Range] = c.Number
+	s.copies[c.Range] = c.FencingNumber
 	s.forgetCopies()
 	for _, v := range c.Values.Items() {
 		if v.Kind != 0 {
@@ -55,7 +55,7 @@ func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
 // because a newer copy includes one of its paths.
 func (s *Service) outdated(c *history.Command) bool {
 	all := s.table.routes
-	if s.table.awaits(c.Range, c.Number) {
+	if s.table.awaits(c.Range, c.FencingNumber) {
 		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !all.contains(c.Range, v.Path) })
 	}
 	for _, v := range c.Values.Items() {
@@ -63,13 +63,13 @@ func (s *Service) outdated(c *history.Command) bool {
 			return true
 		}
 		for r, number := range s.copies {
-			if number > c.Number && all.contains(r, v.Path) {
+			if number > c.FencingNumber && all.contains(r, v.Path) {
 				return true
 			}
 		}
 	}
-	return s.copies[c.Range] > c.Number ||
-		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.stores(o) || o.Number > c.Number })
+	return s.copies[c.Range] > c.FencingNumber ||
+		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.stores(o) || o.Number > c.FencingNumber })
 }
 
 // forgetCopies stops tracking a range's copy once all routes in the range are at least as new as the copy.

@@ -62,7 +62,7 @@ func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 			Session: l.at.session.id, Owner: l.at.owner, Path: l.at.requested[0].Path, Mode: l.at.requested[0].Mode, Token: l.token,
 		})
 	}
-	return victim, history.Deadlock{Links: history.ListOf(links[:min(len(links), s.limits.MaxLinks)]...), Length: uint32(len(links))}
+	return victim, history.Deadlock{Links: history.ListOf(links[:min(len(links), s.limits.MaxLinks)]...), CycleLength: uint32(len(links))}
 }
 
 // detects reports whether a scheme uses deadlock detection. Wait-die and wound-wait need it too,
@@ -126,7 +126,7 @@ func (s *Service) waitsOf(g *grant) (all []*waiter) {
 		return all
 	}
 	for _, x := range s.sessions {
-		if slices.Contains(x.outers, history.Outer{Session: g.session.id, Owner: g.owner}) {
+		if slices.Contains(x.outers, history.EnclosingOwner{Session: g.session.id, Owner: g.owner}) {
 			all = append(all, x.waits...)
 		}
 	}

@@ -34,19 +34,19 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 	var uses []use
 	switch c.Kind { //nolint:exhaustive // the others have no path, or need a grant, which never moves
 	case history.CommandAcquire:
-		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.And.Items()...) {
+		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.AdditionalLocks.Items()...) {
 			uses = append(uses, use{path: want.Path, isNew: x == nil || !s.holdsUpDrain(x, c.Owner)})
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandActivateCluster, history.CommandCopyValues:
 		if clusterStateOf(s.table.clusters[s.table.cluster]) == clusterRemoved {
-			return s.reject(history.ReasonRoutes)
+			return s.reject(history.ReasonRouteConflict)
 		}
 	case history.CommandSetValue:
 		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
 	case history.CommandChangeKeys:
 		for _, k := range c.Keys.Items() {
-			uses = append(uses, use{path: k.Path, isNew: k.Action == history.KeyPut && k.Token == 0})
+			uses = append(uses, use{path: k.Path, isNew: k.Action == history.KeyPut && k.ExpectedToken == 0})
 		}
 	case history.CommandRevoke:
 		if len(cmp.Or(s.locks[c.Path], &lock{}).holders) == 0 {
@@ -58,7 +58,7 @@ func (s *Service) misrouted(x *session, c *history.Command) history.Result {
 
 // misroutedLease is like misrouted, but for a new lease. It does not reveal routes to unauthorized callers.
 func (s *Service) misroutedLease(c *history.Command) history.Result {
-	requested := append(c.And.Items(), history.LockRequest{Path: c.Path})
+	requested := append(c.AdditionalLocks.Items(), history.LockRequest{Path: c.Path})
 	if !s.mayWait(&waiter{session: &session{principal: c.Principal}, requested: requested}) {
 		return history.Result{}
 	}
@@ -80,7 +80,7 @@ func (s *Service) rejectUses(uses ...use) history.Result {
 		case !t.serves(first):
 			return s.moving(movingHint)
 		case t.routes.of(u.path).spread:
-			return s.reject(history.ReasonSpread)
+			return s.reject(history.ReasonSpreadRoot)
 		case !t.serves(u.path), slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
 			return s.reject(history.ReasonCrossShard)
 		}
@@ -93,7 +93,7 @@ func (s *Service) rejectUses(uses ...use) history.Result {
 
 func (s *Service) moving(hint time.Duration) history.Result {
 	r := s.reject(history.ReasonMoving)
-	r.Unconfirmed = !s.table.confirmed
+	r.Inactive = !s.table.confirmed
 	r.RetryAfter = hint
 	return r
 }
@@ -101,7 +101,7 @@ func (s *Service) moving(hint time.Duration) history.Result {
 // mayGive reports whether this cluster owns all of r and can transfer it to the target cluster.
 func (s *Service) mayGive(r history.Range, to string) bool {
 	t := s.table
-	if t == nil || to == t.cluster || t.routes.of(r.Path).spread != (r.Slots != 0) {
+	if t == nil || to == t.cluster || t.routes.of(r.Prefix).spread != (r.SlotCount != 0) {
 		return false
 	}
 	target, known := t.clusters[to]
@@ -110,23 +110,23 @@ func (s *Service) mayGive(r history.Range, to string) bool {
 
 // keepDrain starts, renews or cancels a drain.
 func (s *Service) keepDrain(_ *session, c *history.Command) history.Result {
-	rejection := s.reject(history.ReasonRoutes)
+	rejection := s.reject(history.ReasonRouteConflict)
 	switch {
-	case c.Number != 0 && c.Number != s.drain.number, !s.mayGive(c.Range, c.To):
+	case c.DrainNumber != 0 && c.DrainNumber != s.drain.number, !s.mayGive(c.Range, c.TargetCluster):
 		return rejection
 	case s.drain.number == 0:
 		s.lastToken++
-		s.drain = drain{of: c.Range, to: c.To, number: s.lastToken}
+		s.drain = drain{of: c.Range, to: c.TargetCluster, number: s.lastToken}
 		s.reroute()
-	case s.drain.of != c.Range || s.drain.to != c.To:
+	case s.drain.of != c.Range || s.drain.to != c.TargetCluster:
 		rejection.RetryAfter = s.drain.until - s.now
 		return rejection
 	}
 	number := s.drain.number
 	s.drain.frozen = s.drain.frozen || !c.Writable
-	s.drain.until = s.now + c.For
+	s.drain.until = s.now + c.Timeout
 	s.lapseDrain()
-	return history.Result{Kind: history.ResultDrained, Number: number, Position: s.position()}
+	return history.Result{Kind: history.ResultDrained, DrainNumber: number, Position: s.position()}
 }
 
 func (s *Service) lapseDrain() {
@@ -143,11 +143,12 @@ func (s *Service) drains(path string) bool {
 // holdsUpDrain reports whether an owner or one of its outer owners holds a lock in the draining range.
 // The server checks only 256 grants, but no test workload holds more than that.
 func (s *Service) holdsUpDrain(x *session, owner uint64) bool {
-	return slices.ContainsFunc(append([]history.Outer{{Session: x.id, Owner: owner}}, x.outers...), func(o history.Outer) bool {
-		holder := s.sessions[o.Session]
-		inRange := func(g *grant) bool { return g.owner == o.Owner && s.drains(g.lock.path) }
-		return holder != nil && slices.ContainsFunc(holder.grants, inRange)
-	})
+	return slices.ContainsFunc(append([]history.EnclosingOwner{{Session: x.id, Owner: owner}}, x.outers...),
+		func(o history.EnclosingOwner) bool {
+			holder := s.sessions[o.Session]
+			inRange := func(g *grant) bool { return g.owner == o.Owner && s.drains(g.lock.path) }
+			return holder != nil && slices.ContainsFunc(holder.grants, inRange)
+		})
 }
 
 func (s *Service) needsDrainingRange(w *waiter) bool {
@@ -184,22 +185,22 @@ func (s *Service) reroute() {
 // transferRange routes the drained range to its target. The leader verifies that the range is idle
 // before proposing this command.
 func (s *Service) transferRange(x *session, c *history.Command) history.Result {
-	if c.Number != s.drain.number {
-		return s.reject(history.ReasonRoutes)
+	if c.DrainNumber != s.drain.number {
+		return s.reject(history.ReasonRouteConflict)
 	}
 	next := s.table.clone()
 	next.routes.put(s.drain.of, Owner{Cluster: s.drain.to, Number: s.lastToken + 1, Source: next.cluster, Digest: c.Digest})
-	return s.putTable(x, s.drain.of.Path, next, 0 /* counter */)
+	return s.putTable(x, s.drain.of.Prefix, next, 0 /* counter */)
 }
 
 // acceptRange starts serving a range that has been transferred to this cluster. The leader has already
 // verified the command against the copied data.
 func (s *Service) acceptRange(x *session, c *history.Command) history.Result {
 	t := s.table
-	if !t.awaits(c.Range, c.Number) || c.Recopies != t.recopies || c.Digest != t.routes.in(c.Range)[0].Digest && !c.AllowLoss {
-		return s.reject(history.ReasonRoutes)
+	if !t.awaits(c.Range, c.RouteVersion) || c.CopyRequests != t.recopies || c.Digest != t.routes.in(c.Range)[0].Digest && !c.AllowLoss {
+		return s.reject(history.ReasonRouteConflict)
 	}
 	next := t.clone()
 	next.routes.put(c.Range, Owner{Cluster: t.cluster, Number: s.lastToken + 1, Arrival: s.lastToken + 1})
-	return s.putTable(x, c.Range.Path, next, 0 /* counter */)
+	return s.putTable(x, c.Range.Prefix, next, 0 /* counter */)
 }

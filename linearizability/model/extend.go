@@ -29,6 +29,6 @@ func (s *Service) moveEnd(g *grant, until time.Duration) {
 	g.until = until
 	s.deadline(until)
 	g.session.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: until,
+		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Token: g.token, ExpiresAt: until,
 	})
 }

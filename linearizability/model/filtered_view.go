@@ -49,7 +49,7 @@ func (v FilteredView) Sessions(after uint64, limit uint32) (sessions []history.S
 			})
 			info.Grants = uint32(len(grants))
 			info.Waiters = uint32(len(waits))
-			info.GrantsChanged = history.Position{}
+			info.LastGrantChange = history.Position{}
 			if info.Grants+info.Waiters == 0 {
 				continue
 			}

@@ -29,7 +29,7 @@ func invalidKeys(c *history.Command) bool {
 			return true
 		case len(k.Data) > maxValueBytes || k.Hold != 0 && !within(k.Hold, minHold, maxKeyHold):
 			return true
-		case k.Action != 0 && (k.Blocked || k.Token == 0 && k.Action != history.KeyPut):
+		case k.Action != 0 && (k.ExpectedBlocked || k.ExpectedToken == 0 && k.Action != history.KeyPut):
 			return true
 		}
 	}
@@ -39,7 +39,7 @@ func invalidKeys(c *history.Command) bool {
 // Key returns the state of the key at a path.
 func (s *Service) Key(path string) history.KeyState {
 	if g := s.keyGrant(path); g != nil {
-		return history.KeyState{Token: g.token, Until: g.until, Data: g.session.lease.asked.Data}
+		return history.KeyState{Token: g.token, ExpiresAt: g.until, Data: g.session.lease.asked.Data}
 	}
 	taken := !s.admits(s.requestFor("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
 	return history.KeyState{Blocked: taken || s.awaited(path)}
@@ -100,7 +100,7 @@ func (s *Service) ReadKeys(c *history.Command) history.Result {
 
 func (s *Service) unexpected(k history.KeyChange) bool {
 	state := s.Key(k.Path)
-	return state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked
+	return state.Token != k.ExpectedToken || state.ExpiresAt != k.ExpectedExpiry || state.Blocked != k.ExpectedBlocked
 }
 
 // unreadable returns a rejection unless the principal can read every key.
@@ -129,7 +129,7 @@ func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.
 		return s.permissionDenied(history.Force, k.Path)
 	case k.Action == history.KeyPut && s.awaited(k.Path):
 		return s.reject(history.ReasonHeld)
-	case k.Action == history.KeyPut, k.Action == history.KeyHold && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):
+	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):
 		return s.unreliable(g.session)
 	}
 	return history.Result{}

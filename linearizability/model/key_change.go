@@ -25,7 +25,7 @@ func (s *Service) changeKeys(c *history.Command) history.Result {
 	remembered := full == "" // if memory is full, TTL-only changes proceed without a receipt
 	for _, k := range c.Keys.Items() {
 		switch k.Action {
-		case history.KeyHold:
+		case history.KeySetExpiry:
 			s.holdKey(k)
 		case history.KeyPut, history.KeyDelete:
 			s.replaceKey(c, k)

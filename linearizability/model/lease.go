@@ -33,11 +33,14 @@ func (s *Service) leaseOf(secretHash string) *session {
 
 // acquireOf converts a lease request to an acquire command with sorted locks.
 func acquireOf(c *history.Command) *history.Command {
-	all := append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...)
+	all := append([]history.LockRequest{
+		{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
+	}, c.AdditionalLocks.Items()...)
 	slices.SortFunc(all, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	return &history.Command{
-		Kind: history.CommandAcquire, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
-		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, Of: all[0].Of, And: history.ListOf(all[1:]...),
+		Kind: history.CommandAcquire, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, LockDelay: c.LockDelay,
+		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, TotalPermits: all[0].TotalPermits,
+		AdditionalLocks: history.ListOf(all[1:]...),
 	}
 }
 
@@ -114,8 +117,8 @@ func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
 	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
 		return s.permissionDenied(history.Write, c.Path)
-	case c.Checked && c.Version != l.value.Version:
-		return s.reject(history.ReasonVersion)
+	case c.CheckVersion && c.IfVersion != l.value.Version:
+		return s.reject(history.ReasonVersionMismatch)
 	case c.Data != "":
 		return s.checkValueCapacity(c.Principal, l, c)
 	}
@@ -138,7 +141,7 @@ func (s *Service) claimLease(x *session, c *history.Command) history.Result {
 func (s *Service) leased(x *session) history.Result {
 	r := history.Result{Kind: history.ResultLeased, Session: x.id, Time: s.now, Position: s.position()}
 	for _, w := range x.waits {
-		r.Waiter, r.Ahead = w.id, s.waiterInfo(w, w.requested).Ahead
+		r.Waiter, r.WaitersAhead = w.id, s.waiterInfo(w, w.requested).WaitersAhead
 	}
 	var others []history.Grant
 	for _, g := range x.grants {
@@ -148,7 +151,7 @@ func (s *Service) leased(x *session) history.Result {
 			others = append(others, g.info())
 		}
 	}
-	r.And = history.ListOf(others...)
+	r.AdditionalGrants = history.ListOf(others...)
 	return r
 }
 

@@ -141,7 +141,7 @@ func (l *lock) permits() uint32 {
 		return c.of
 	}
 	for _, w := range l.waiting() {
-		return w.wanted(l.path).Of
+		return w.wanted(l.path).TotalPermits
 	}
 	return 0
 }
@@ -183,7 +183,7 @@ func (s *Service) give(w *waiter) []*grant {
 	var grants []*grant
 	for _, want := range w.requested {
 		grants = append(grants, &grant{
-			session: w.session, owner: w.owner, mode: want.Mode, permits: want.Permits, of: want.Of, age: w.age,
+			session: w.session, owner: w.owner, mode: want.Mode, permits: want.Permits, of: want.TotalPermits, age: w.age,
 			floor: s.floor(s.places(want)), until: s.endOf(w.hold), delay: w.delay,
 			persistent: w.persistent,
 		})
@@ -224,7 +224,7 @@ func (s *Service) grant(g *grant, w *waiter) {
 	s.count(g)
 	c := history.Change{
 		Kind: history.ChangeGranted, Path: l.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
-		Token: g.token, Floor: g.floor, Count: 1, Until: g.until,
+		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.until,
 	}
 	if w.id != 0 {
 		c.Waiter, c.Sequence = w.id, w.sequence
@@ -258,7 +258,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 			lock: l, mode: g.mode, permits: g.permits, of: g.of, token: g.token, until: s.now + g.delay, maker: g.principal(),
 		}
 		c.since = s.change(history.Change{
-			Kind: history.ChangeClosed, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, Until: c.until,
+			Kind: history.ChangeDelayStarted, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, ExpiresAt: c.until,
 		})
 		s.claim(s.places(g.want()), nil, c)
 		l.lockDelays = append(l.lockDelays, c)
@@ -277,7 +277,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 func (s *Service) reopen(c *lockDelay) {
 	l := c.lock
 	l.lockDelays = remove(l.lockDelays, c)
-	s.change(history.Change{Kind: history.ChangeReopened, Path: l.path, Mode: c.mode, Permits: c.permits, Token: c.token})
+	s.change(history.Change{Kind: history.ChangeDelayEnded, Path: l.path, Mode: c.mode, Permits: c.permits, Token: c.token})
 	s.unclaim(s.places(history.LockRequest{Path: l.path, Mode: c.mode}), nil, c)
 }
 
@@ -286,7 +286,7 @@ func (s *Service) changeWait(w *waiter, c history.Change) history.Position {
 	var positions []history.Position
 	for _, r := range w.requested {
 		positions = append(positions, s.change(history.Change{
-			Kind: c.Kind, Until: c.Until, Reason: c.Reason, Age: c.Age, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
+			Kind: c.Kind, ExpiresAt: c.ExpiresAt, Reason: c.Reason, OwnerAge: c.OwnerAge, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
 			Session: w.session.id, Owner: w.owner, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence,
 		}))
 	}
@@ -296,11 +296,11 @@ func (s *Service) changeWait(w *waiter, c history.Change) history.Position {
 // endWait removes a waiter from the queues without a grant.
 func (s *Service) endWait(w *waiter, why history.EndReason) {
 	s.dequeue(w)
-	at := s.changeWait(w, history.Change{Kind: history.ChangeWaitEnded, Reason: why, Age: ageAfter(why, w.age)})
+	at := s.changeWait(w, history.Change{Kind: history.ChangeWaitEnded, Reason: why, OwnerAge: ageAfter(why, w.age)})
 	w.session.loses(why)
 	if !w.session.over() { // otherwise there is no client to notify
 		w.session.outcomes = append(w.session.outcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Reason: why, Position: at, Age: ageAfter(why, w.age),
+			Waiter: w.id, Sequence: w.sequence, Reason: why, Position: at, OwnerAge: ageAfter(why, w.age),
 		})
 		if ageAfter(why, w.age) != 0 {
 			s.gaveWay(w.session, w.owner, w.age)
@@ -319,7 +319,7 @@ func ageAfter(why history.EndReason, age uint64) uint64 {
 func (s *Service) dequeue(w *waiter) {
 	s.leaveQueues(w)
 	w.session.waits = remove(w.session.waits, w)
-	maps.DeleteFunc(s.pendingChecks, func(o history.Outer, _ *pendingCheck) bool { return len(s.waitingFor(o)) == 0 })
+	maps.DeleteFunc(s.pendingChecks, func(o history.EnclosingOwner, _ *pendingCheck) bool { return len(s.waitingFor(o)) == 0 })
 }
 
 // settle grants unblocked requests in queue order until none remain or the log entry's work budget is

@@ -81,7 +81,7 @@ func TestReadersDoNotOvertakeAWaitingWriter(t *testing.T) {
 	require.Equal(t, history.ResultGranted, s.acquire(a, 1, "/x", history.Shared, 0).Kind)
 	require.Equal(t, history.ResultQueued, s.acquire(b, 1, "/x", history.Exclusive, -1).Kind)
 	require.Equal(t, history.ReasonHeld, s.acquire(c, 1, "/x", history.Shared, 0).Reason)
-	require.Equal(t, uint32(1), s.acquire(c, 1, "/x", history.Shared, -1).Ahead)
+	require.Equal(t, uint32(1), s.acquire(c, 1, "/x", history.Shared, -1).WaitersAhead)
 	require.Equal(t, history.ResultReleased, s.release(a, 1, "/x", 1).Kind)
 	require.Equal(t, []history.ChangeKind{history.ChangeGrantEnded, history.ChangeGranted}, s.kinds())
 	assert.Equal(t, b, s.changes[1].Session)
@@ -94,10 +94,10 @@ func TestReentryIsCountedUnderOneToken(t *testing.T) {
 	require.Equal(t, uint64(1), s.acquire(a, 1, "/x", history.Exclusive, 0).Grant.Token)
 	r := s.acquire(a, 1, "/x", history.Exclusive, 0)
 	require.Equal(t, uint64(1), r.Grant.Token)
-	require.Equal(t, uint32(2), r.Grant.Count)
-	require.Equal(t, history.ReasonConversion, s.acquire(a, 1, "/x", history.Shared, 0).Reason)
+	require.Equal(t, uint32(2), r.Grant.HoldCount)
+	require.Equal(t, history.ReasonConversionRequired, s.acquire(a, 1, "/x", history.Shared, 0).Reason)
 	require.Equal(t, history.ReasonHeld, s.acquire(a, 2, "/x", history.Exclusive, 0).Reason, "two owners of a session exclude each other")
-	require.Equal(t, uint32(1), s.release(a, 1, "/x", 1).Remaining)
+	require.Equal(t, uint32(1), s.release(a, 1, "/x", 1).RemainingHolds)
 	require.Equal(t, history.ResultReleased, s.release(a, 1, "/x", 1).Kind)
 	require.Equal(t, history.ReasonNotHolder, s.release(a, 1, "/x", 1).Reason)
 }
@@ -105,13 +105,13 @@ func TestReentryIsCountedUnderOneToken(t *testing.T) {
 func TestFullLockRequestWoundsPermitHolders(t *testing.T) {
 	s := begin(t, history.Limits{})
 	older, younger := s.open("older"), s.open("younger")
-	s.request(older, history.Command{Kind: history.CommandSetRules, Path: "/t", Scheme: history.WoundWait})
+	s.request(older, history.Command{Kind: history.CommandSetRules, Path: "/t", DeadlockScheme: history.WoundWait})
 	s.acquire(older, 1, "/x", history.Exclusive, 0)
-	permits := history.Command{Kind: history.CommandAcquire, Owner: 1, Path: "/t/n", Mode: history.Permit, Permits: 2, Of: 4}
+	permits := history.Command{Kind: history.CommandAcquire, Owner: 1, Path: "/t/n", Mode: history.Permit, Permits: 2, TotalPermits: 4}
 	require.Equal(t, history.ResultGranted, s.request(younger, permits).Kind)
 	whole := history.Command{
 		Kind: history.CommandAcquire, Owner: 1, Path: "/t", Mode: history.Exclusive, Wait: -1,
-		And: history.ListOf(history.LockRequest{Path: "/t/n", Mode: history.Permit, Permits: 2, Of: 4}),
+		AdditionalLocks: history.ListOf(history.LockRequest{Path: "/t/n", Mode: history.Permit, Permits: 2, TotalPermits: 4}),
 	}
 	require.Equal(t, history.ResultQueued, s.request(older, whole).Kind)
 	assert.Equal(t, []history.ChangeKind{history.ChangeQueued, history.ChangeQueued, history.ChangeRevoking}, s.kinds(),
@@ -139,15 +139,15 @@ func TestLockDelayFollowsAnUngracefulEnd(t *testing.T) {
 	s := begin(t, history.Limits{})
 	a, b := s.open("a"), s.open("b")
 	s.request(a, history.Command{
-		Kind: history.CommandAcquire, Owner: 1, Path: "/x", Mode: history.Exclusive, Hold: time.Second, Delay: 5 * time.Second,
+		Kind: history.CommandAcquire, Owner: 1, Path: "/x", Mode: history.Exclusive, Hold: time.Second, LockDelay: 5 * time.Second,
 	})
 	require.Equal(t, history.ResultQueued, s.acquire(b, 1, "/x", history.Exclusive, 3*time.Second).Kind)
 	s.tick(time.Second)
-	require.Equal(t, []history.ChangeKind{history.ChangeGrantEnded, history.ChangeClosed}, s.kinds())
+	require.Equal(t, []history.ChangeKind{history.ChangeGrantEnded, history.ChangeDelayStarted}, s.kinds())
 	s.tick(3 * time.Second)
 	require.Equal(t, []history.ChangeKind{history.ChangeWaitEnded}, s.kinds())
 	s.tick(6 * time.Second)
-	require.Equal(t, []history.ChangeKind{history.ChangeReopened}, s.kinds())
+	require.Equal(t, []history.ChangeKind{history.ChangeDelayEnded}, s.kinds())
 	require.Zero(t, s.Counts().Locks)
 }
 
@@ -162,7 +162,7 @@ func TestExpiredSessionIsFreedInBatches(t *testing.T) {
 	s.tick(0)
 	require.Equal(t, []history.ChangeKind{history.ChangeGrantEnded, history.ChangeGranted}, s.kinds())
 	s.tick(0)
-	require.Equal(t, []history.ChangeKind{history.ChangeSessionGone}, s.kinds())
+	require.Equal(t, []history.ChangeKind{history.ChangeSessionDeleted}, s.kinds())
 }
 
 func TestDecisionsOfAnotherLeadershipAreRejected(t *testing.T) {

@@ -15,7 +15,7 @@ const searchInterval = time.Second
 // pendingCheck identifies an owner whose waiting requests, including those of its nested sessions,
 // have not yet been checked for deadlocks.
 type pendingCheck struct {
-	history.Outer
+	history.EnclosingOwner
 	principal string
 	// next is the lowest unchecked waiter ID. again is the starting ID for another pass, or 0.
 	next, again uint64
@@ -24,7 +24,7 @@ type pendingCheck struct {
 // deferNestedChecks schedules deadlock detection if a session nested under g's owner is waiting.
 // Requests blocked by g now depend on that session too.
 func (s *Service) deferNestedChecks(g *grant) {
-	o := history.Outer{Session: g.session.id, Owner: g.owner}
+	o := history.EnclosingOwner{Session: g.session.id, Owner: g.owner}
 	if s.nested && slices.ContainsFunc(s.waitingFor(o), func(w *waiter) bool { return !w.mine(g) }) {
 		s.deferChecksFrom(g.session, g.owner, 1)
 	}
@@ -32,8 +32,8 @@ func (s *Service) deferNestedChecks(g *grant) {
 
 // deferChecksFrom schedules deadlock detection for an owner's waiters, starting at id.
 func (s *Service) deferChecksFrom(x *session, owner, id uint64) {
-	o := history.Outer{Session: x.id, Owner: owner}
-	d := cmp.Or(s.pendingChecks[o], &pendingCheck{Outer: o, principal: x.principal, next: id})
+	o := history.EnclosingOwner{Session: x.id, Owner: owner}
+	d := cmp.Or(s.pendingChecks[o], &pendingCheck{EnclosingOwner: o, principal: x.principal, next: id})
 	s.pendingChecks[o] = d
 	if id < d.next {
 		d.again = min(cmp.Or(d.again, id), id)
@@ -51,7 +51,7 @@ func (s *Service) searchInline(w *waiter) (links history.List[history.Link], wai
 }
 
 // waitingFor returns the requests of an owner and of the sessions nested in it, in log order.
-func (s *Service) waitingFor(o history.Outer) []*waiter {
+func (s *Service) waitingFor(o history.EnclosingOwner) []*waiter {
 	return those(s.waiting(), func(w *waiter) bool {
 		return slices.Contains(w.session.outers, o) || w.session.id == o.Session && w.owner == o.Owner
 	})
@@ -85,7 +85,7 @@ func (s *Service) nextPendingCheck(principal string) *pendingCheck {
 
 // examineNext checks the owner's next waiter for a deadlock.
 func (s *Service) examineNext(d *pendingCheck) {
-	rest := slices.DeleteFunc(s.waitingFor(d.Outer), func(w *waiter) bool { return w.id < d.next })
+	rest := slices.DeleteFunc(s.waitingFor(d.EnclosingOwner), func(w *waiter) bool { return w.id < d.next })
 	switch {
 	case len(rest) > 0:
 		w := rest[0]
@@ -96,6 +96,6 @@ func (s *Service) examineNext(d *pendingCheck) {
 	case d.again != 0:
 		d.next, d.again = d.again, 0
 	default:
-		delete(s.pendingChecks, d.Outer)
+		delete(s.pendingChecks, d.EnclosingOwner)
 	}
 }

@@ -38,7 +38,7 @@ func (s *Service) open(c *history.Command) history.Result {
 		secretHash: c.SecretHash, principal: c.Principal, label: c.Label, ttl: c.TTL, grace: c.Grace,
 		responses: make(map[uint64]response),
 	}
-	for _, o := range c.Outers.Items() {
+	for _, o := range c.EnclosingOwners.Items() {
 		if outer := s.sessions[o.Session]; outer != nil && outer.lease == nil && outer.principal == c.Principal {
 			x.outers, s.nested = append(x.outers, o), true
 		}

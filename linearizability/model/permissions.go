@@ -64,7 +64,7 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	turnsOff := len(next.rules) == 0 && len(s.acl.rules) > 0
 	switch {
 	case c.Version != s.acl.version:
-		return s.reject(history.ReasonVersion)
+		return s.reject(history.ReasonVersionMismatch)
 	case len(next.rules) > 0 && !governed, !c.AllowLockout && (turnsOff || !next.operator(x.principal)):
 		return s.reject(history.ReasonLockout)
 	}
@@ -84,9 +84,9 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 // revokePrincipal marks a principal's waiters for removal if r is a new revocation by name.
 func (s *Service) revokePrincipal(r history.RevokedCertificate) {
 	isKnown := slices.ContainsFunc(s.revokedNames, func(old history.RevokedCertificate) bool {
-		return old.Principal == r.Principal && old.Before >= r.Before
+		return old.Principal == r.Principal && old.IssuedBefore >= r.IssuedBefore
 	})
-	if r.Before == 0 || isKnown {
+	if r.IssuedBefore == 0 || isKnown {
 		return
 	}
 	s.revokedNames = append(s.revokedNames, r)
@@ -120,7 +120,7 @@ func (s *Service) authorize(x *session, c *history.Command) history.Result {
 	permission, path := requests[c.Kind].permission, c.Path
 	switch c.Kind { //nolint:exhaustive // the requests table covers the rest
 	case history.CommandAcquire:
-		for _, r := range c.And.Items() {
+		for _, r := range c.AdditionalLocks.Items() {
 			if !s.acl.May(x.principal, permission, r.Path) {
 				path = r.Path
 			}
@@ -133,7 +133,8 @@ func (s *Service) authorize(x *session, c *history.Command) history.Result {
 		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.ownerless && g.maker == x.principal {
 			return history.Result{} // a principal may revoke its own persistent grant
 		}
-	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,
+	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes,
+		history.CommandSpreadNamespace,
 		history.CommandDrain, history.CommandCopyValues, history.CommandTransferRange, history.CommandAcceptRange,
 		history.CommandActivateCluster:
 		path = everything

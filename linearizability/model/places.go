@@ -174,7 +174,7 @@ func (s *Service) admits(w *waiter, counts func(g *grant, ahead *waiter) bool) b
 					taken += c.permits
 				}
 			}
-			if taken > want.Of {
+			if taken > want.TotalPermits {
 				return false
 			}
 		}

@@ -120,11 +120,11 @@ func validRevocation(r history.RevokedCertificate) bool {
 	case len(r.Principal) > maxPrincipalBytes:
 		return false
 	case r.Serial != "":
-		return r.Before == 0 && r.Password == "" && len(r.Serial) <= maxSerial && serialNumber.MatchString(r.Serial)
+		return r.IssuedBefore == 0 && r.Password == "" && len(r.Serial) <= maxSerial && serialNumber.MatchString(r.Serial)
 	case r.Password != "":
-		return r.Before == 0 && passwordID.MatchString(r.Password)
+		return r.IssuedBefore == 0 && passwordID.MatchString(r.Password)
 	}
-	return r.Before > 0 && validPattern(r.Principal) && !decoratedName.MatchString(r.Principal)
+	return r.IssuedBefore > 0 && validPattern(r.Principal) && !decoratedName.MatchString(r.Principal)
 }
 
 func validPattern(pattern string) bool {

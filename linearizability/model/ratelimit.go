@@ -145,7 +145,7 @@ func slowest(demands []demand, arrival uint64) demand {
 
 func (s *Service) takePermits(c *history.Command) history.Result {
 	if earlier := s.chargeOf(c); earlier != nil && !c.Peek {
-		return history.Result{Kind: history.ResultRateDecision, Allowed: true, Available: earlier.available, Position: s.position()}
+		return history.Result{Kind: history.ResultRateDecision, Allowed: true, Remaining: earlier.available, Position: s.position()}
 	}
 	var uses []use
 	for _, l := range c.Limits.Items() {
@@ -197,7 +197,7 @@ func (s *Service) allow(c *history.Command, demands []demand) history.Result {
 		d.used = plus(d.used, int64(d.Cost))
 	}
 	r := s.rateDecision(demands, history.Result{Allowed: true})
-	s.charges = append(s.charges, &charge{c.RequestHash, c.Principal, s.now, r.Available})
+	s.charges = append(s.charges, &charge{c.RequestHash, c.Principal, s.now, r.Remaining})
 	return r
 }
 
@@ -233,9 +233,9 @@ func (s *Service) denyOrQueue(c *history.Command, demands []demand, arrival uint
 
 func (s *Service) rateDecision(demands []demand, r history.Result) history.Result {
 	r.Kind, r.Position = history.ResultRateDecision, s.position()
-	r.Available = maxRate
+	r.Remaining = maxRate
 	for _, d := range demands {
-		r.Available = min(r.Available, uint64(max(0, int64(d.Burst)-roundUp(d.used).Int64()-d.reserved(newcomer))))
+		r.Remaining = min(r.Remaining, uint64(max(0, int64(d.Burst)-roundUp(d.used).Int64()-d.reserved(newcomer))))
 		s.scheduleCheck(d.record)
 	}
 	return r

@@ -15,10 +15,10 @@ func (s *Service) release(x *session, c *history.Command) history.Result {
 	if g.count > 1 {
 		g.count--
 		x.grantsChanged = s.change(history.Change{
-			Kind: history.ChangeLeftOnce, Path: c.Path, Session: x.id, Owner: c.Owner, Mode: g.mode,
-			Token: g.token, Count: g.count,
+			Kind: history.ChangeReentryReleased, Path: c.Path, Session: x.id, Owner: c.Owner, Mode: g.mode,
+			Token: g.token, HoldCount: g.count,
 		})
-		return history.Result{Kind: history.ResultReleased, Remaining: g.count, Position: s.position()}
+		return history.Result{Kind: history.ResultReleased, RemainingHolds: g.count, Position: s.position()}
 	}
 	s.endGrant(g, history.EndReleased)
 	return history.Result{Kind: history.ResultReleased, Position: s.position()}
@@ -44,35 +44,35 @@ func (s *Service) grantNamed(x *session, owner uint64, path string, token uint64
 // cancel cancels the acquire request whose sequence number is c.Target, even if that request has not
 // arrived yet.
 func (s *Service) cancel(x *session, c *history.Command) history.Result {
-	if c.Target > x.acked+window {
-		return s.reject(history.ReasonSequenceWindow)
+	if c.TargetSequence > x.acked+window {
+		return s.reject(history.ReasonSequenceTooHigh)
 	}
-	if w := first(x.waits, func(w *waiter) bool { return w.sequence == c.Target }); w != nil {
+	if w := first(x.waits, func(w *waiter) bool { return w.sequence == c.TargetSequence }); w != nil {
 		s.endWait(w, history.EndCancelled)
 		s.settle()
 		return s.cancelled(history.CancelWithdrawn)
 	}
 	for _, o := range x.outcomes {
-		if o.Sequence == c.Target {
+		if o.Sequence == c.TargetSequence {
 			return s.cancelledLate(x, o.Token != 0, func(g *grant) bool { return g.waiter == o.Waiter })
 		}
 	}
-	kept, found := x.responses[c.Target]
+	kept, found := x.responses[c.TargetSequence]
 	switch {
 	case found && kept.asked.Kind == 0:
 		return s.cancelled(history.CancelNeverExecuted)
 	case found && kept.result.Kind == history.ResultGranted:
 		return s.cancelledLate(x, true, func(g *grant) bool {
 			return g.token == kept.result.Grant.Token ||
-				slices.ContainsFunc(kept.result.And.Items(), func(other history.Grant) bool { return g.token == other.Token })
+				slices.ContainsFunc(kept.result.AdditionalGrants.Items(), func(other history.Grant) bool { return g.token == other.Token })
 		})
 	case found:
 		return s.cancelled(history.CancelWasEnded)
-	case c.Target <= x.acked:
+	case c.TargetSequence <= x.acked:
 		return s.reject(history.ReasonSequenceAcknowledged)
 	}
-	x.lastSequence = max(x.lastSequence, c.Target)
-	x.responses[c.Target] = response{result: s.reject(history.ReasonCancelled)}
+	x.lastSequence = max(x.lastSequence, c.TargetSequence)
+	x.responses[c.TargetSequence] = response{result: s.reject(history.ReasonCancelled)}
 	return s.cancelled(history.CancelNeverExecuted)
 }
 
@@ -81,17 +81,17 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) bool) history.Result {
 	r := s.cancelled(history.CancelWasEnded)
 	if granted {
-		r.Cancel = history.CancelWasLost
+		r.Outcome = history.CancelWasLost
 	}
 	if left := those(x.grants, its); len(left) > 0 {
-		r.Cancel = history.CancelWasGranted
+		r.Outcome = history.CancelWasGranted
 		r.Grant = left[0].info()
-		r.And = history.ListOf(infos(left[1:])...)
+		r.AdditionalGrants = history.ListOf(infos(left[1:])...)
 		r.HoldRemaining = s.remaining(left[0].until)
 	}
 	return r
 }
 
 func (s *Service) cancelled(outcome history.CancelOutcome) history.Result {
-	return history.Result{Kind: history.ResultCancelled, Cancel: outcome, Position: s.position()}
+	return history.Result{Kind: history.ResultCancelled, Outcome: outcome, Position: s.position()}
 }

@@ -20,12 +20,12 @@ var requests = map[history.CommandKind]struct {
 	history.CommandSetRules:        {perform: (*Service).setRules, invalid: invalidRules, permission: history.Admin},
 	history.CommandSetACL:          {perform: (*Service).setACL, invalid: invalidACL, permission: history.Admin},
 	history.CommandRevoke:          {perform: (*Service).revoke, invalid: invalidRevoke, permission: history.Force},
-	history.CommandRevocationSeen:  {perform: (*Service).revocationSeen, invalid: invalidNumber},
+	history.CommandAckRevocation:   {perform: (*Service).revocationSeen, invalid: invalidNumber},
 	history.CommandInitRoutes:      {perform: (*Service).initRoutes, invalid: invalidNames, permission: history.Admin},
 	history.CommandSetClusters:     {perform: (*Service).setClusters, permission: history.Admin},
 	history.CommandActivateCluster: {perform: (*Service).activateCluster, invalid: lacksRoutes, permission: history.Admin},
 	history.CommandSetRoutes:       {perform: (*Service).setRoutes, invalid: lacksRoutes, permission: history.Admin},
-	history.CommandSpread:          {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
+	history.CommandSpreadNamespace: {perform: (*Service).spread, invalid: invalidSpread, permission: history.Admin},
 	history.CommandDrain:           {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.Admin},
 	history.CommandCopyValues:      {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.Admin},
 	history.CommandAcceptRange:     {perform: (*Service).acceptRange, invalid: invalidRange, permission: history.Admin},
@@ -39,12 +39,12 @@ func (s *Service) request(c *history.Command) history.Result {
 	if x == nil {
 		return rejection
 	}
-	x.acknowledge(c.AckedThrough, c.SeenThrough)
+	x.acknowledge(c.AckedThrough, c.EventsSeenThrough)
 	switch {
 	case c.Sequence <= x.acked:
 		return s.reject(history.ReasonSequenceAcknowledged)
 	case c.Sequence > x.acked+window:
-		return s.reject(history.ReasonSequenceWindow)
+		return s.reject(history.ReasonSequenceTooHigh)
 	}
 	if kept, found := x.responses[c.Sequence]; found {
 		if kept.asked.Kind != 0 && kept.asked != body(c) {
@@ -72,7 +72,7 @@ func body(c *history.Command) history.Command {
 	b.Session = 0
 	b.Sequence = 0
 	b.AckedThrough = 0
-	b.SeenThrough = history.Position{}
+	b.EventsSeenThrough = history.Position{}
 	if c.Kind == history.CommandActivateCluster {
 		b.Token = 0 // this field is set by the leader, not the client
 	}

@@ -11,7 +11,7 @@ func (s *Service) revoke(_ *session, c *history.Command) history.Result {
 		return s.reject(history.ReasonNoGrant)
 	case g.session == s.ownerless:
 		s.endGrant(g, history.EndRevoked)
-	case c.Now:
+	case c.Immediate:
 		s.endGrant(g, history.EndBroken)
 	default:
 		if g.revocation == 0 {
@@ -20,8 +20,8 @@ func (s *Service) revoke(_ *session, c *history.Command) history.Result {
 		s.settle()
 	}
 	r := history.Result{Kind: history.ResultRevoked, Position: s.position()}
-	if !c.Now {
-		r.Number = g.revocation
+	if !c.Immediate {
+		r.RevocationNumber = g.revocation
 	}
 	return r
 }
@@ -32,7 +32,7 @@ func (s *Service) revocation(g *grant, why history.EndReason) {
 	g.revocation, g.revocationReason = s.lastRevocation, why
 	g.session.grantsChanged = s.change(history.Change{
 		Kind: history.ChangeRevoking, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode,
-		Token: g.token, Revocation: g.revocation, Reason: why, Age: ageAfter(why, g.age),
+		Token: g.token, RevocationNumber: g.revocation, Reason: why, OwnerAge: ageAfter(why, g.age),
 	})
 	if ageAfter(why, g.age) != 0 {
 		s.gaveWay(g.session, g.owner, g.age)
@@ -44,7 +44,7 @@ func (s *Service) revocation(g *grant, why history.EndReason) {
 
 // revocationSeen removes a revoked grant once the client has acknowledged the revocation.
 func (s *Service) revocationSeen(x *session, c *history.Command) history.Result {
-	g := first(x.grants, func(g *grant) bool { return g.revocation == c.Number })
+	g := first(x.grants, func(g *grant) bool { return g.revocation == c.RevocationNumber })
 	if g == nil {
 		return s.done()
 	}
@@ -56,7 +56,7 @@ func (s *Service) revocationSeen(x *session, c *history.Command) history.Result 
 func (s *Service) leaveBehind(g *grant, why history.EndReason) {
 	x := g.session
 	x.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeLeftBehind, Path: g.lock.path, Session: x.id, Owner: g.owner, Mode: g.mode, Token: g.token,
+		Kind: history.ChangeOrphaned, Path: g.lock.path, Session: x.id, Owner: g.owner, Mode: g.mode, Token: g.token,
 		Reason: why,
 	})
 	x.grants = remove(x.grants, g)

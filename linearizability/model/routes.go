@@ -42,7 +42,7 @@ func (o Owner) ServedBy(cluster string) bool { return o.Cluster == cluster && o.
 func RoutesOf(t history.RouteTable) Routes {
 	all := Routes{}
 	for _, r := range t.Routes.Items() {
-		all.put(r.Range, Owner{r.Cluster, r.Number, r.Source, r.Digest, r.Arrival})
+		all.put(r.Range, Owner{r.Cluster, r.Version, r.SourceCluster, r.Digest, r.AcceptedVersion})
 	}
 	return all
 }
@@ -66,27 +66,27 @@ func (rs Routes) of(namespace string) *division {
 }
 
 // in returns the owner of each slot in r.
-func (rs Routes) in(r history.Range) []Owner { return rs.of(r.Path).slots[r.First:slotAfter(r)] }
+func (rs Routes) in(r history.Range) []Owner { return rs.of(r.Prefix).slots[r.FirstSlot:slotAfter(r)] }
 
-func slotAfter(r history.Range) uint32 { return r.First + cmp.Or(r.Slots, Slots) }
+func slotAfter(r history.Range) uint32 { return r.FirstSlot + cmp.Or(r.SlotCount, Slots) }
 
 // put assigns a range to a new owner. It copies the namespace's slots first, because clones of the map
 // may share them.
 func (rs Routes) put(r history.Range, to Owner) {
-	d := *rs.of(r.Path)
-	d.spread = r.Slots != 0
-	for slot := r.First; slot < slotAfter(r); slot++ {
+	d := *rs.of(r.Prefix)
+	d.spread = r.SlotCount != 0
+	for slot := r.FirstSlot; slot < slotAfter(r); slot++ {
 		d.slots[slot] = to
 	}
-	rs[r.Path] = &d
+	rs[r.Prefix] = &d
 }
 
 // contains reports whether path is in r. The "/" range covers all namespaces without explicit routes.
 func (rs Routes) contains(r history.Range, path string) bool {
-	if r.Path == everything {
+	if r.Prefix == everything {
 		return rs[namespaceOf(path)] == nil
 	}
-	return namespaceOf(path) == r.Path && Slot(path) >= int(r.First) && Slot(path) < int(slotAfter(r))
+	return namespaceOf(path) == r.Prefix && Slot(path) >= int(r.FirstSlot) && Slot(path) < int(slotAfter(r))
 }
 
 func (rs Routes) highest() (number uint64) {

@@ -52,8 +52,8 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 	if none && !set {
 		return s.done()
 	}
-	if single && !none && (r.hierarchy || c.Hierarchy != 0 || c.Scheme != 0) {
-		return s.reject(history.ReasonNamespaceRules)
+	if single && !none && (r.hierarchy || c.Hierarchy != 0 || c.DeadlockScheme != 0) {
+		return s.reject(history.ReasonNamespaceOnlyRule)
 	}
 	hierarchy := c.Hierarchy == history.On || c.Hierarchy == 0 && r.hierarchy
 	if none {
@@ -71,8 +71,8 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 		r.hierarchy = hierarchy
 	}
 	r.policy = cmp.Or(c.Policy, r.policy)
-	r.scheme = cmp.Or(c.Scheme, r.scheme)
-	r.step = cmp.Or(c.Step, r.step)
+	r.scheme = cmp.Or(c.DeadlockScheme, r.scheme)
+	r.step = cmp.Or(c.AgingStep, r.step)
 	r.seed = cmp.Or(c.Seed, r.seed)
 	if limit := s.checkRulesCapacity(x.principal); !set && limit != "" {
 		return s.exhausted(limit)

@@ -43,7 +43,7 @@ type Service struct {
 	rules         map[string]rules
 	acl           ACL
 	deadlocks     []history.Deadlock
-	pendingChecks map[history.Outer]*pendingCheck
+	pendingChecks map[history.EnclosingOwner]*pendingCheck
 	// touched lists the locks whose queues need to be reevaluated.
 	touched []*lock
 	// ownerless holds persistent grants that have outlived their sessions.
@@ -74,7 +74,7 @@ type Service struct {
 func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
-		rules: make(map[string]rules), pendingChecks: make(map[history.Outer]*pendingCheck),
+		rules: make(map[string]rules), pendingChecks: make(map[history.EnclosingOwner]*pendingCheck),
 		ownerless: &session{state: history.SessionExpired}, copies: make(map[history.Range]uint64),
 	}
 }
@@ -126,7 +126,9 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 func (s *Service) Now() time.Duration { return s.now }
 
 // position returns the position of the last change.
-func (s *Service) position() history.Position { return history.Position{Index: s.index, N: s.told} }
+func (s *Service) position() history.Position {
+	return history.Position{Index: s.index, Ordinal: s.told}
+}
 
 // change records a change and returns its position.
 func (s *Service) change(c history.Change) history.Position {

@@ -24,7 +24,7 @@ type session struct {
 	grantsChanged history.Position
 
 	// outers lists the owners that this session is nested under. They all have the same principal.
-	outers []history.Outer
+	outers []history.EnclosingOwner
 
 	lastSequence uint64
 	acked        uint64
@@ -118,6 +118,6 @@ func (s *Service) freeNext(x *session) {
 	default:
 		s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
 		delete(s.sessions, x.id)
-		s.change(history.Change{Kind: history.ChangeSessionGone, Session: x.id})
+		s.change(history.Change{Kind: history.ChangeSessionDeleted, Session: x.id})
 	}
 }

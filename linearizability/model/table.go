@@ -30,7 +30,7 @@ const (
 
 // clusterStateOf decodes c.Stage, which counts state transitions so that the higher value is the newer.
 func clusterStateOf(c history.FederatedCluster) clusterState {
-	return clusterState(c.Stage) % numClusterStates
+	return clusterState(c.StateChanges) % numClusterStates
 }
 
 // Routes returns the cluster's routes, and whether they are confirmed. The caller must not change them.
@@ -58,12 +58,12 @@ func (t *table) stores(o Owner) bool {
 // awaits reports whether exactly the range r is waiting to be accepted by this cluster, at the given
 // route version.
 func (t *table) awaits(r history.Range, number uint64) bool {
-	if !t.isConfirmed() || t.routes[r.Path] == nil || t.routes[r.Path].spread != (r.Slots != 0) {
+	if !t.isConfirmed() || t.routes[r.Prefix] == nil || t.routes[r.Prefix].spread != (r.SlotCount != 0) {
 		return false
 	}
-	slots, end := t.routes[r.Path].slots, slotAfter(r)
-	o := slots[r.First]
-	extends := r.First > 0 && slots[r.First-1] == o || end < Slots && slots[end] == o
+	slots, end := t.routes[r.Prefix].slots, slotAfter(r)
+	o := slots[r.FirstSlot]
+	extends := r.FirstSlot > 0 && slots[r.FirstSlot-1] == o || end < Slots && slots[end] == o
 	divided := slices.ContainsFunc(t.routes.in(r), func(other Owner) bool { return other != o })
 	return !extends && !divided && o.Source != "" && o.Cluster == t.cluster && o.Number == number
 }
@@ -76,7 +76,7 @@ func (t *table) isConfirmed() bool { return t != nil && t.confirmed }
 // agrees reports whether two tables have the same clusters in the same epochs and stages.
 func (t *table) agrees(other *table) bool {
 	return maps.EqualFunc(t.clusters, other.clusters, func(a, b history.FederatedCluster) bool {
-		return a.Epoch == b.Epoch && a.Stage == b.Stage
+		return a.Epoch == b.Epoch && a.StateChanges == b.StateChanges
 	})
 }
 
@@ -85,11 +85,11 @@ func (t *table) learn(news ...history.FederatedCluster) {
 	for _, c := range news {
 		old := t.clusters[c.Name]
 		c.Epoch = max(c.Epoch, old.Epoch)
-		c.Stage = max(c.Stage, old.Stage)
-		order := cmp.Or(cmp.Compare(old.Revision, c.Revision), slices.Compare(old.Addresses.Items(), c.Addresses.Items()),
+		c.StateChanges = max(c.StateChanges, old.StateChanges)
+		order := cmp.Or(cmp.Compare(old.AddressRevision, c.AddressRevision), slices.Compare(old.Addresses.Items(), c.Addresses.Items()),
 			slices.Compare(old.FormerAddresses.Items(), c.FormerAddresses.Items()))
 		if order > 0 {
-			c.Addresses, c.Revision = old.Addresses, old.Revision
+			c.Addresses, c.AddressRevision = old.Addresses, old.AddressRevision
 			c.FormerAddresses = old.FormerAddresses
 		}
 		t.clusters[c.Name] = c
@@ -120,14 +120,14 @@ func (t *table) matches(other history.RouteTable) bool {
 // initRoutes makes a standalone cluster the owner of all paths.
 func (s *Service) initRoutes(x *session, c *history.Command) history.Result {
 	if s.table != nil {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	return s.ownEverything(x, s.tableFor(c))
 }
 
 func (s *Service) ownEverything(x *session, next *table) history.Result {
 	next.confirmed = true
-	next.routes.put(history.Range{Path: everything}, Owner{Cluster: next.cluster})
+	next.routes.put(history.Range{Prefix: everything}, Owner{Cluster: next.cluster})
 	return s.putTable(x, everything, next, 0 /* counter */)
 }
 
@@ -135,7 +135,7 @@ func (s *Service) ownEverything(x *session, next *table) history.Result {
 // rejects its removal while it still owns ranges.
 func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	if s.table == nil || s.table.federation != c.Federation {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	next := s.table.clone()
 	next.learn(c.Clusters.Items()...)
@@ -145,14 +145,14 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 	}
 	switch {
 	case c.ExpectedClusters != "" && !maps.Equal(listing(c.ExpectedClusters).clusters, s.table.clusters):
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	case self.Epoch != s.table.clusters[next.cluster].Epoch:
 		next = s.table.clone()
 		next.confirmed = false
 	case owner && clusterStateOf(self) == clusterRemoved:
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.putTable(x, everything, next, c.Token)
+	return s.putTable(x, everything, next, c.AboveToken)
 }
 
 // activateCluster confirms the routing table. If the cluster has a predecessor or existing data, the
@@ -160,37 +160,37 @@ func (s *Service) setClusters(x *session, c *history.Command) history.Result {
 func (s *Service) activateCluster(x *session, c *history.Command) history.Result {
 	old, told := s.table, RoutesOf(c.Table)
 	if !old.matches(c.Table) || c.Table.Cluster != old.cluster {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	if old.confirmed {
 		return s.done()
 	}
-	if c.First && (len(old.routes) > 0 || len(old.clusters) > 1) {
-		return s.reject(history.ReasonRoutes)
+	if c.NewFederation && (len(old.routes) > 0 || len(old.clusters) > 1) {
+		return s.reject(history.ReasonRouteConflict)
 	}
 	if c.OldClusterStopped {
-		if c.First {
+		if c.NewFederation {
 			told = Routes{}
-			told.put(history.Range{Path: everything}, Owner{Cluster: old.cluster})
+			told.put(history.Range{Prefix: everything}, Owner{Cluster: old.cluster})
 		}
-		return s.mergeRoutes(x, told, max(c.Table.Counter, c.Token))
+		return s.mergeRoutes(x, told, max(c.Table.LastToken, c.Token))
 	}
 	inherits := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.cluster })
 	hasData := len(s.records) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).used)
 	switch {
-	case inherits, len(old.routes) > 0, c.First && s.restored, !c.First && hasData:
-		return s.reject(history.ReasonRoutes)
-	case c.First:
+	case inherits, len(old.routes) > 0, c.NewFederation && s.restored, !c.NewFederation && hasData:
+		return s.reject(history.ReasonRouteConflict)
+	case c.NewFederation:
 		return s.ownEverything(x, old.clone())
 	}
-	return s.mergeRoutes(x, told, c.Table.Counter)
+	return s.mergeRoutes(x, told, c.Table.LastToken)
 }
 
 func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
-	if !s.table.matches(c.Table) || !s.table.confirmed || !c.Table.Confirmed {
-		return s.reject(history.ReasonRoutes)
+	if !s.table.matches(c.Table) || !s.table.confirmed || !c.Table.Active {
+		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.mergeRoutes(x, RoutesOf(c.Table), c.Table.Counter)
+	return s.mergeRoutes(x, RoutesOf(c.Table), c.Table.LastToken)
 }
 
 // mergeRoutes merges routes into the table and assigns a new version to each route that this cluster
@@ -204,7 +204,7 @@ func (s *Service) mergeRoutes(x *session, told Routes, counter uint64) history.R
 		for slot, o := range d.slots {
 			switch before := old.routes.At(namespace, slot); {
 			case old.owns(before) && o != before:
-				return s.reject(history.ReasonRoutes)
+				return s.reject(history.ReasonRouteConflict)
 			case !old.owns(before) && next.owns(o):
 				d.slots[slot].Number = counter + 1
 			}
@@ -216,7 +216,7 @@ func (s *Service) mergeRoutes(x *session, told Routes, counter uint64) history.R
 // spread divides a namespace into slots, unless its root path is in use.
 func (s *Service) spread(x *session, c *history.Command) history.Result {
 	if !s.table.isConfirmed() {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	if s.table.routes.of(c.Path).spread {
 		return s.done()
@@ -226,10 +226,10 @@ func (s *Service) spread(x *session, c *history.Command) history.Result {
 	}
 	hasRuns := first(s.budgetOf(history.RecordRun).used, func(r *record) bool { return r.path == c.Path }) != nil
 	if _, used := s.Lock(c.Path); used || hasRuns {
-		return s.reject(history.ReasonRoutes)
+		return s.reject(history.ReasonRouteConflict)
 	}
 	next := s.table.clone()
-	next.routes.put(history.Range{Path: c.Path, Slots: Slots}, next.routes.Find(c.Path))
+	next.routes.put(history.Range{Prefix: c.Path, SlotCount: Slots}, next.routes.Find(c.Path))
 	return s.putTable(x, c.Path, next, 0 /* counter */)
 }
 

@@ -115,7 +115,7 @@ func memoryOf(r history.Result) (n int) {
 	if r.Reason == history.ReasonDeadlock {
 		return 8192
 	}
-	for _, g := range r.And.Items() {
+	for _, g := range r.AdditionalGrants.Items() {
 		n += 256 + len(g.Path)
 	}
 	return n

@@ -22,12 +22,12 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 			return s.reject(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.reject(history.ReasonNotExclusive)
-		case (c.Ephemeral || l.value.Grant != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
+		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
 			return s.permissionDenied(history.Force, c.Path) // an ephemeral value belongs to the holder
 		}
 	}
-	if c.Checked && c.Version != l.value.Version {
-		return s.reject(history.ReasonVersion)
+	if c.CheckVersion && c.IfVersion != l.value.Version {
+		return s.reject(history.ReasonVersionMismatch)
 	}
 	if c.Data == "" {
 		if l.value.Data != "" {
@@ -50,7 +50,7 @@ func (s *Service) writeValue(x *session, c *history.Command) history.Result {
 	s.lastToken++
 	l.value = history.Value{Data: c.Data, Version: s.lastToken}
 	if c.Ephemeral {
-		l.value.Grant = c.Token
+		l.value.GrantToken = c.Token
 	}
 	s.change(history.Change{Kind: history.ChangeValueSet, Path: l.path, Session: x.id, Token: c.Token, Value: l.value})
 	return history.Result{Kind: history.ResultValueSet, Version: l.value.Version, Position: s.position()}
@@ -84,7 +84,7 @@ func (s *Service) clearValue(l *lock, c history.Change) {
 
 // dropValue clears an ephemeral value tied to g, even if it was written before a conversion.
 func (s *Service) dropValue(g *grant, why history.EndReason) {
-	with := g.lock.value.Grant
+	with := g.lock.value.GrantToken
 	if with == g.token && with != 0 || g.first != 0 && with >= g.first && with < g.token {
 		s.clearValue(g.lock, history.Change{Session: g.session.id, Token: g.token, Reason: why})
 	}

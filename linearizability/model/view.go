@@ -14,8 +14,9 @@ import (
 func (g *grant) info() history.Grant {
 	return history.Grant{
 		Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Token: g.token, Floor: g.floor,
-		Count: g.count, Permits: g.permits, Since: g.since, SinceTime: g.sinceTime, Waiter: g.waiter, Until: g.until, First: g.first,
-		Revocation: g.revocation, Persistent: g.persistent,
+		HoldCount: g.count, Permits: g.permits, GrantedPosition: g.since, GrantedAt: g.sinceTime,
+		Waiter: g.waiter, ExpiresAt: g.until, FirstToken: g.first,
+		RevocationNumber: g.revocation, Persistent: g.persistent,
 	}
 }
 
@@ -31,9 +32,9 @@ func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history
 	ahead := len(s.locks[first.Path].ahead(w))
 	return history.Waiter{
 		Waiter: w.id, Path: first.Path, Session: w.session.id, Owner: w.owner, Mode: first.Mode, Sequence: w.sequence,
-		Permits: first.Permits, Of: first.Of, And: history.ListOf(requested[1:]...), Priority: w.priority,
-		Since: w.since, SinceTime: w.sinceTime, Deadline: w.deadline, Ahead: uint32(ahead),
-		Converts: w.convertsToken(),
+		Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(requested[1:]...), Priority: w.priority,
+		QueuedPosition: w.since, QueuedAt: w.sinceTime, Deadline: w.deadline, WaitersAhead: uint32(ahead),
+		ConvertingToken: w.convertsToken(),
 	}
 }
 
@@ -43,7 +44,7 @@ func (l *lock) info() history.Lock {
 		Value: l.value, Holders: infos(l.holders),
 	}
 	for _, c := range l.lockDelays {
-		info.LockDelays = append(info.LockDelays, history.LockDelay{Mode: c.mode, Permits: c.permits, Token: c.token, Until: c.until})
+		info.LockDelays = append(info.LockDelays, history.LockDelay{Mode: c.mode, Permits: c.permits, Token: c.token, ExpiresAt: c.until})
 	}
 	return info
 }
@@ -52,7 +53,7 @@ func (x *session) info() history.SessionInfo {
 	return history.SessionInfo{
 		Session: x.id, State: x.state, Ended: x.why == history.EndSessionEnded, Principal: x.principal,
 		Label: x.label, TTL: x.ttl, Grace: x.grace, Unresponsive: x.silence, Grants: uint32(len(x.grants)),
-		Waiters: uint32(len(x.waits)), Opened: x.opened, GrantsChanged: x.grantsChanged, Lease: x.lease != nil,
+		Waiters: uint32(len(x.waits)), OpenedPosition: x.opened, LastGrantChange: x.grantsChanged, IsLease: x.lease != nil,
 	}
 }
 

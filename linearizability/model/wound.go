@@ -51,5 +51,5 @@ func (w *waiter) lacksPermits(l *lock) bool {
 			needed += g.permits
 		}
 	}
-	return needed > want.Of
+	return needed > want.TotalPermits
 }

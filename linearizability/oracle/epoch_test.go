@@ -208,7 +208,7 @@ func TestListingArrivesInTheNextEpoch(t *testing.T) {
 		a.queue(2, "/x", history.Exclusive)
 		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchBegin, Prefix: "/"})
 		locks, _ := r.service.Locks("/", "", 0)
-		at := history.Position{Index: r.index, N: ^uint32(0)}
+		at := history.Position{Index: r.index, Ordinal: ^uint32(0)}
 		if spoiled {
 			locks[0].Waiters = 7
 		}

@@ -37,8 +37,8 @@ func (f *federation) in(cluster string, e history.Event) {
 }
 
 func (f *federation) routes(cluster, owner string) {
-	all := history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: owner})
-	f.in(cluster, history.Entry{Table: history.RouteTable{Confirmed: true, Routes: all}})
+	all := history.ListOf(history.Route{Range: history.Range{Prefix: "/"}, Cluster: owner})
+	f.in(cluster, history.Entry{Table: history.RouteTable{Active: true, Routes: all}})
 }
 
 func (f *federation) change(cluster string, kind history.ChangeKind, token, floor uint64) history.Change {
@@ -82,10 +82,12 @@ func (f *federation) forget(cluster string) {
 // before the given step: 0 (transfer), 1 (accept) or 2 (update of the source's routes).
 func (f *federation) forgetInMove(cluster string, step int) {
 	f.value(history.OpSetValue, history.Value{Data: "v", Version: 6})
-	f.in("b", history.Entry{Commands: []history.Command{{Kind: history.CommandCopyValues, Number: 7}}})
+	f.in("b", history.Entry{Commands: []history.Command{{Kind: history.CommandCopyValues, FencingNumber: 7}}})
 	entry := func(kind history.CommandKind, source string, number uint64) history.Entry {
-		all := history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: "b", Number: number, Source: source})
-		return history.Entry{Commands: []history.Command{{Kind: kind, Number: 7}}, Table: history.RouteTable{Confirmed: true, Routes: all}}
+		all := history.ListOf(history.Route{Range: history.Range{Prefix: "/"}, Cluster: "b", Version: number, SourceCluster: source})
+		return history.Entry{
+			Commands: []history.Command{{Kind: kind, DrainNumber: 7, RouteVersion: 7}}, Table: history.RouteTable{Active: true, Routes: all},
+		}
 	}
 	events := []history.In{
 		{Cluster: "a", Event: entry(history.CommandTransferRange, "a", 8)},
@@ -132,7 +134,10 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"no owner", "path-ownership", "0 clusters", func(f *federation) { f.in("a", history.Epoch{}); f.in("", settled) }},
 		{"a foreign grant", "path-ownership", "does not serve /x", func(f *federation) { f.change("b", history.ChangeGranted, 9, 8) }},
 		{"a held lock moves", "path-ownership", "transferred /x while", func(f *federation) { f.routes("a", "b") }},
-		{"a lock delay moves", "path-ownership", "still in use", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
+		{
+			"a lock delay moves", "path-ownership", "still in use",
+			func(f *federation) { f.change("a", history.ChangeDelayStarted, 5, 0); f.move() },
+		},
 		{"a waiter stays behind", "path-ownership", "but has a waiter", func(f *federation) {
 			f.in("a", history.Entry{Changes: []history.Change{{Kind: history.ChangeQueued, Path: "/x", Waiter: 1}}})
 			f.move()

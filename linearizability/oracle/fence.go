@@ -98,7 +98,7 @@ type write struct{ seq, token uint64 }
 func atOnce(e history.Entry) map[uint64]uint64 {
 	first, ofWaiter := map[uint64]uint64{}, map[uint64]uint64{}
 	for _, r := range e.Results {
-		if (r.Kind == history.ResultGranted || hasGrants(r)) && r.And != "" {
+		if (r.Kind == history.ResultGranted || hasGrants(r)) && r.AdditionalGrants != "" {
 			for _, g := range r.Grants() {
 				first[g.Token] = r.Grant.Token
 			}

@@ -110,12 +110,12 @@ func (k *validityTracker) line(l history.Line) {
 	case history.Request:
 		q := callName{e.Client, e.Call}
 		if _, again := k.asked[q]; !again {
-			k.asked[q] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHold}
+			k.asked[q] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
 		}
 		switch e.Command.Kind { //nolint:exhaustive // other commands do not affect retention
 		case history.CommandBindSession:
 			k.life(e.Command.Session).bound = l.At
-		case history.CommandRevocationSeen:
+		case history.CommandAckRevocation:
 			k.letGo(l, e)
 		}
 	case history.Response:
@@ -180,16 +180,16 @@ func (k *validityTracker) entry(l history.Line, e history.Entry) {
 		case history.ChangeGranted:
 			g := k.grant(c.Token)
 			g.session = c.Session
-			g.timed = c.Until != 0
+			g.timed = c.ExpiresAt != 0
 			g.owner = c.Owner
 			g.path = c.Path
 		case history.ChangeConverted:
-			k.origins[c.Token] = k.origin(c.Previous)
-		case history.ChangeGrantEnded, history.ChangeLeftBehind:
+			k.origins[c.Token] = k.origin(c.PreviousToken)
+		case history.ChangeGrantEnded, history.ChangeOrphaned:
 			k.grant(c.Token).over = l.At
 		case history.ChangeRevoking:
 			g := k.grant(c.Token)
-			g.revoked, g.revocation = cmp.Or(g.revoked, l.At), c.Revocation
+			g.revoked, g.revocation = cmp.Or(g.revoked, l.At), c.RevocationNumber
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (k *validityTracker) returned(l history.Line, e history.Return) {
 				c.Worker, c.Session, e.Detail)
 		}
 	case "ErrRevoked":
-		if (c.Operation == history.OpAcquire || c.Operation == history.OpTry) && c.And == "" {
+		if (c.Operation == history.OpAcquire || c.Operation == history.OpTry) && c.AdditionalLocks == "" {
 			k.checkRevokedAcquire(begun, l, c)
 		}
 	case "ErrCircuitOpen":
@@ -53,7 +53,7 @@ func (k *validityTracker) got(l history.Line, c history.Call, e history.Return) 
 			s.had = !c.HTTP // the workload manages HTTP sessions itself
 		}
 	case history.OpAcquire, history.OpTry:
-		for i := range 1 + len(e.And.Items()) {
+		for i := range 1 + len(e.AdditionalGrants.Items()) {
 			g := k.grant(e.Part(i).Token)
 			g.had[c.Worker], g.yields[c.Worker] = l.At, c.Yield
 		}

@@ -69,15 +69,15 @@ func wholeOf(worker string) string {
 func (k *validityTracker) responded(l history.Line, e history.Response) {
 	q := k.asked[callName{e.Client, e.Call}]
 	note := func(g history.Grant, remaining time.Duration) {
-		if g.Until == 0 {
+		if g.ExpiresAt == 0 {
 			return
 		}
 		v := validity{seq: q.seq, known: l.At, sent: q.at, length: time.Duration(float64(remaining) * k.share)}
 		kept := k.grant(g.Token)
 		if q.kind == history.CommandExtend {
-			k.extended(kept, e.Client, v, g.Until)
+			k.extended(kept, e.Client, v, g.ExpiresAt)
 		}
-		kept.holds[e.Client] = append(kept.holds[e.Client], keptHold{v, g.Until})
+		kept.holds[e.Client] = append(kept.holds[e.Client], keptHold{v, g.ExpiresAt})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
 		s := k.life(r.Session)

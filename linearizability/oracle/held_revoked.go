@@ -11,7 +11,7 @@ import (
 // letGo records a client's acknowledgment of a revocation.
 func (k *validityTracker) letGo(l history.Line, e history.Request) {
 	for _, g := range k.grants {
-		if g.session == e.Command.Session && g.revocation == e.Command.Number && g.letGo == 0 {
+		if g.session == e.Command.Session && g.revocation == e.Command.RevocationNumber && g.letGo == 0 {
 			g.letGo = l.At
 			k.checkStopMargin(l, e.Client, g)
 		}

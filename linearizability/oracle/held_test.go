@@ -206,14 +206,14 @@ func TestHeldCatches(t *testing.T) {
 		"a rejection of who has let go of what is revoked": {nil, func(_ *run, p *testClient, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
 			p.pass(grace)
-			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
+			p.ask(p.request(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: 1}))
 			p.pass(10 * time.Millisecond)
 			p.rejectedAsRevoked(g)
 		}, "had already released"},
 		"a revocation that is acknowledged within the stop margin": {nil, func(_ *run, p *testClient, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
 			p.pass(grace - 500*time.Millisecond)
-			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
+			p.ask(p.request(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: 1}))
 		}, "its work may run for the stop margin"},
 		"a wait that is given up early": {nil, func(_ *run, p *testClient, _ history.Grant) {
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: 3 * time.Second})
@@ -274,8 +274,8 @@ func (p *testClient) sees(state history.SessionState) {
 
 // letsGo releases a revoked grant.
 func (p *testClient) letsGo(g history.Grant) {
-	number := p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))[0].Number
-	seen := p.request(history.Command{Kind: history.CommandRevocationSeen, Number: number})
+	number := p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))[0].RevocationNumber
+	seen := p.request(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: number})
 	p.ask(seen)
 	p.commit(seen)
 }

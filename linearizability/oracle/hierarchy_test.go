@@ -15,7 +15,8 @@ func (p *testClient) rule(c history.Command) (rejected bool) {
 	c = p.request(c)
 	c.Kind = history.CommandSetRules
 	op := p.call(history.Call{
-		Operation: history.OpSetRules, Session: p.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy, Scheme: c.Scheme,
+		Operation: history.OpSetRules, Session: p.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy,
+		DeadlockScheme: c.DeadlockScheme,
 	})
 	call := p.ask(c)
 	r := p.commit(c)[0]
@@ -139,12 +140,12 @@ func TestPorcupineAllowsIndeterminateRuleChanges(t *testing.T) {
 func TestPorcupineAdmitsOldOwners(t *testing.T) {
 	r := newRun(t)
 	a, b := r.join("c1"), r.join("c2")
-	require.False(t, a.rule(history.Command{Path: "/t", Scheme: history.WoundWait}))
+	require.False(t, a.rule(history.Command{Path: "/t", DeadlockScheme: history.WoundWait}))
 	a.acquire(1, "/t/old", history.Exclusive)
 	g := b.acquire(2, "/t/x", history.Exclusive)
 	w := a.queue(1, "/t/x", history.Exclusive)
 	b.valid(g, false)
-	seen := b.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1})
+	seen := b.request(history.Command{Kind: history.CommandAckRevocation, RevocationNumber: 1})
 	b.told(b.ask(seen), b.commit(seen)[0])
 	w.got()
 	a.try(3, "/t/x", history.Exclusive)

@@ -17,7 +17,9 @@ func (p *testClient) onKey(operation history.Operation, hold time.Duration) uint
 // changeKey commits a gateway request for op with the correct preconditions, and returns op.
 func (p *testClient) changeKey(op uint64, action history.KeyAction, hold time.Duration) uint64 {
 	was := p.service.Key("/x")
-	p.commitKeys(op, history.KeyChange{Path: "/x", Token: was.Token, Until: was.Until, Action: action, Data: p.name, Hold: hold})
+	p.commitKeys(op, history.KeyChange{
+		Path: "/x", ExpectedToken: was.Token, ExpectedExpiry: was.ExpiresAt, Action: action, Data: p.name, Hold: hold,
+	})
 	return op
 }
 
@@ -33,7 +35,7 @@ func (p *testClient) keysCommand(op uint64, change history.KeyChange) history.Co
 }
 
 func (p *testClient) holdKey(hold time.Duration) {
-	p.returned(p.changeKey(p.onKey(history.OpHoldKeys, hold), history.KeyHold, hold), ok(0, 0))
+	p.returned(p.changeKey(p.onKey(history.OpHoldKeys, hold), history.KeySetExpiry, hold), ok(0, 0))
 }
 
 func (p *testClient) actOnKey() {
@@ -109,7 +111,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 			oracle.Witness, "is valid", told(0, take, history.Return{Outcome: history.OutcomeRejected, Detail: "ERR syntax error"}),
 		},
 		"another TTL": {oracle.Witness, "a different change", func(a, _ *testClient) {
-			a.changeKey(a.onKey(hold, ttl), history.KeyHold, 0)
+			a.changeKey(a.onKey(hold, ttl), history.KeySetExpiry, 0)
 		}},
 		"an overwritten key": {oracle.Witness, "a different change", func(a, _ *testClient) {
 			a.changeKey(a.onKey(take, 0), history.KeyPut, 0)
@@ -124,7 +126,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 			a.returned(a.changeKey(a.changeKey(a.onKey(take, 0), history.KeyPut, 0), history.KeyDelete, 0), ok(0, 0))
 		}},
 		"two effects": {oracle.Witness, "and again", func(a, _ *testClient) {
-			a.changeKey(a.changeKey(a.onKey(hold, ttl), history.KeyHold, ttl), history.KeyHold, ttl)
+			a.changeKey(a.changeKey(a.onKey(hold, ttl), history.KeySetExpiry, ttl), history.KeySetExpiry, ttl)
 		}},
 		"an effect before LOADING": {oracle.Witness, "executes", func(a, _ *testClient) {
 			a.returned(a.changeKey(a.onKey(remove, 0), history.KeyDelete, 0), rejected(""))
@@ -136,7 +138,7 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 		"an end that was removed": {oracle.Time, "had no deadline", func(a, _ *testClient) {
 			a.holdKey(time.Second)
 			a.tickAfter(time.Second)
-			changed(a.run, history.ChangeExtended, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
+			changed(a.run, history.ChangeExtended, func(e *history.Entry, i int) { e.Changes[i].ExpiresAt = 0 })
 		}},
 		"a forbidden key": {oracle.Permissions, "lacks the acquire permission", func(a, _ *testClient) {
 			changed(a.run, history.ChangeGranted, func(e *history.Entry, _ int) { e.Commands[0].Principal = "stranger" })

@@ -25,7 +25,7 @@ func (o owners) follow(l history.Line) {
 	case history.Epoch, history.Loss:
 		delete(o, l.Cluster)
 	case history.Entry:
-		if e.Table.Confirmed {
+		if e.Table.Active {
 			o[l.Cluster] = model.RoutesOf(e.Table)
 		} else if e.Table != (history.RouteTable{}) {
 			delete(o, l.Cluster)
@@ -88,7 +88,7 @@ func (o *ownership) entry(l history.Line, e history.Entry) {
 			o.broke([]uint64{l.Seq}, "cluster %s does not serve %s, but changed it: %v", l.Cluster, c.Path, c)
 		}
 	}
-	if !e.Table.Confirmed {
+	if !e.Table.Active {
 		return
 	}
 	o.count(l.Seq, 0 /* least */)
@@ -117,14 +117,15 @@ func (o *ownership) track(l history.Line, c history.Change) {
 		switch begun := g.change; begun.Kind { //nolint:exhaustive // the rest are grants
 		case history.ChangeQueued:
 			return c.Kind != history.ChangeQueued && c.Waiter == begun.Waiter
-		case history.ChangeClosed:
-			return c.Kind == history.ChangeReopened && c.Token == begun.Token
+		case history.ChangeDelayStarted:
+			return c.Kind == history.ChangeDelayEnded && c.Token == begun.Token
 		default:
-			return c.Kind == history.ChangeGrantEnded && c.Token == begun.Token || c.Kind == history.ChangeConverted && c.Previous == begun.Token
+			return c.Kind == history.ChangeGrantEnded && c.Token == begun.Token ||
+				c.Kind == history.ChangeConverted && c.PreviousToken == begun.Token
 		}
 	})
 	switch c.Kind { //nolint:exhaustive // other changes do not make a lock busy
-	case history.ChangeQueued, history.ChangeClosed, history.ChangeGranted, history.ChangeConverted:
+	case history.ChangeQueued, history.ChangeDelayStarted, history.ChangeGranted, history.ChangeConverted:
 		o.busy[l.Cluster] = append(o.busy[l.Cluster], grantRecord{l.Seq, c})
 	}
 }

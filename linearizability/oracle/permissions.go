@@ -72,7 +72,7 @@ func (r *permissions) responded(seq uint64, e history.Response) {
 	r.listed(seq, e.Client, e.View.Locks, index)
 	for _, w := range e.View.Waiters {
 		r.shows(seq, e.Client, w.Path, index)
-		for _, other := range w.And.Items() {
+		for _, other := range w.AdditionalLocks.Items() {
 			r.shows(seq, e.Client, other.Path, index)
 		}
 	}
@@ -148,7 +148,7 @@ func (r *permissions) leased(seq uint64, c history.Command, response history.Res
 // skipped because they have no effect.
 func (r *permissions) keysChanged(seq uint64, c history.Command, response history.Result) {
 	for _, k := range c.Keys.Items() {
-		if !r.done[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeyHold) {
+		if !r.done[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeySetExpiry) {
 			r.may(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: response.Position, Path: k.Path}, history.Acquire)
 		}
 	}

@@ -36,7 +36,7 @@ func (p *testClient) watches() (yields func()) {
 	from := len(p.log.Lines)
 	p.record(history.Watch{
 		Watcher: p.name + "/watch", Client: p.name, Step: history.WatchBegin, Prefix: "/",
-		Resumed: true, After: history.Position{Index: p.index, N: ^uint32(0)},
+		Resumed: true, After: history.Position{Index: p.index, Ordinal: ^uint32(0)},
 	})
 	return func() {
 		acl := p.service.ACL()
@@ -138,7 +138,7 @@ func TestPermissionsCatches(t *testing.T) {
 		}, "saw /"},
 		"a waiter that also wants a hidden lock": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Response) bool {
-				e.View.Waiters = []history.Waiter{{Path: "/a/x", And: history.ListOf(history.LockRequest{Path: "/secret"})}}
+				e.View.Waiters = []history.Waiter{{Path: "/a/x", AdditionalLocks: history.ListOf(history.LockRequest{Path: "/secret"})}}
 				return e.Client == "c2" && len(e.View.Locks) > 0
 			})
 		}, "saw /secret"},
@@ -160,7 +160,7 @@ func TestPermissionsCatches(t *testing.T) {
 					return false
 				}
 				e.Changes = []history.Change{
-					{Kind: history.ChangeGranted, Session: 2, Path: "/secret", Position: history.Position{Index: e.Index, N: 1}},
+					{Kind: history.ChangeGranted, Session: 2, Path: "/secret", Position: history.Position{Index: e.Index, Ordinal: 1}},
 				}
 				return true
 			})
@@ -173,7 +173,7 @@ func TestPermissionsCatches(t *testing.T) {
 				e.Commands = []history.Command{{Kind: history.CommandRevoke, Session: 2, Path: "/secret", Token: 1}}
 				e.Changes = []history.Change{{
 					Kind: history.ChangeGrantEnded, Session: 1, Path: "/secret", Token: 1,
-					Reason: history.EndBroken, Position: history.Position{Index: e.Index, N: 1},
+					Reason: history.EndBroken, Position: history.Position{Index: e.Index, Ordinal: 1},
 				}}
 				return true
 			})

@@ -30,12 +30,12 @@ func withoutCaches(log *history.Log, all []*operation) (plain []*operation) {
 		if c.Cached && !promised {
 			continue
 		}
-		if c.Cached && c.Stale > 0 && op.succeeded() {
-			by := reader{wholeOf(c.Worker), c.Path, c.Stale}
+		if c.Cached && c.MaxStaleness > 0 && op.succeeded() {
+			by := reader{wholeOf(c.Worker), c.Path, c.MaxStaleness}
 			before, n := reads[by], len(reads[by])
 			called := op.seq
-			op.call.Stale = 0
-			op.seq = max(eventBefore(log, op.seq, c.Stale), min(written[told.Data], op.ended))
+			op.call.MaxStaleness = 0
+			op.seq = max(eventBefore(log, op.seq, c.MaxStaleness), min(written[told.Data], op.ended))
 			for _, earlier := range before {
 				if earlier.ended < called { // several goroutines may share the cache
 					op.seq = max(op.seq, earlier.seq)

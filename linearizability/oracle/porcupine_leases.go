@@ -18,7 +18,7 @@ func withoutLeases(all []*operation) (plain []*operation) {
 			c.Operation, c.Token = history.OpValidate, op.result.Token
 		case history.OpReleaseLease:
 			// Skip retries and multi-lock releases, which can succeed even if this lock is no longer held.
-			if !released[c.SecretHash] && c.And == "" {
+			if !released[c.SecretHash] && c.AdditionalLocks == "" {
 				c.Operation = history.OpRelease
 			}
 			released[c.SecretHash] = true

@@ -42,7 +42,7 @@ func lossesOf(log *history.Log) (all []loss) {
 		serving.follow(l)
 		switch e := l.Event.(type) {
 		case history.Entry:
-			if e.Table.Confirmed {
+			if e.Table.Active {
 				newest = newest.Merge(serving[l.Cluster])
 			}
 		case history.Loss:

@@ -118,12 +118,12 @@ func registerOf(path string, ops []operation, hidden bool) object {
 	o := object{name: "the value of " + path, model: modelOf(register.step)}
 	for _, op := range ops {
 		c, told := op.call, op.result.Value
-		in := registerOp{actor: c.Worker, value: content{data: c.Data}, checked: c.Checked, expected: c.Version}
+		in := registerOp{actor: c.Worker, value: content{data: c.Data}, checked: c.CheckVersion, expected: c.IfVersion}
 		if told.Data != "" {
-			in.value = content{told.Data, told.Version, told.Grant != 0}
+			in.value = content{told.Data, told.Version, told.GrantToken != 0}
 		}
 		switch {
-		case c.Operation == history.OpReadValue && op.succeeded() && c.Stale == 0 && (told.Data != "" || !hidden):
+		case c.Operation == history.OpReadValue && op.succeeded() && c.MaxStaleness == 0 && (told.Data != "" || !hidden):
 			in.verb = reads
 		case c.Operation != history.OpSetValue:
 			continue

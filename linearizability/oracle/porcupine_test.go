@@ -168,7 +168,7 @@ func TestPorcupineAllowsUnknownOutcomes(t *testing.T) {
 		},
 		"a lock-delay that has passed": func(r *run, a, b *testClient) {
 			c := acquireOf(1, "/p", history.Exclusive, -1)
-			c.Delay = 20 * time.Second
+			c.LockDelay = 20 * time.Second
 			a.acquireAs(c)
 			r.pass(ttl + 20*time.Second)
 			b.fakeAcquire(1, "/p", history.Exclusive, ok(50, 49))
@@ -187,17 +187,17 @@ func TestPorcupineAllowsUnknownOutcomes(t *testing.T) {
 		},
 		"a lock-delay for a grant that ended unobserved": func(r *run, a, b *testClient) {
 			c := acquireOf(1, "/p", history.Exclusive, -1)
-			c.Hold, c.Delay = 100*time.Millisecond, 20*time.Second
+			c.Hold, c.LockDelay = 100*time.Millisecond, 20*time.Second
 			c = a.request(c)
 			op := a.call(callOf(c))
 			a.ask(c)
 			a.commit(c)
 			r.pass(time.Second)
-			withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
+			withdrawal := a.request(history.Command{Kind: history.CommandCancel, TargetSequence: c.Sequence})
 			withdrawal.AckedThrough = c.AckedThrough
 			call := a.ask(withdrawal)
 			response := a.commit(withdrawal)[0]
-			require.Equal(r.t, history.CancelWasLost, response.Cancel)
+			require.Equal(r.t, history.CancelWasLost, response.Outcome)
 			a.told(call, response)
 			a.returned(op, rejected("ErrTimeout"))
 			b.fakeAcquire(1, "/p", history.Exclusive, rejected("ErrHeld"))
@@ -206,11 +206,11 @@ func TestPorcupineAllowsUnknownOutcomes(t *testing.T) {
 			g := b.acquire(1, "/p", history.Exclusive)
 			late := a.queue(2, "/p", history.Exclusive)
 			b.release(g)
-			withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: late.command.Sequence})
-			withdrawal.AckedThrough, withdrawal.SeenThrough = late.command.AckedThrough, history.Position{Index: r.index, N: ^uint32(0)}
+			withdrawal := a.request(history.Command{Kind: history.CommandCancel, TargetSequence: late.command.Sequence})
+			withdrawal.AckedThrough, withdrawal.EventsSeenThrough = late.command.AckedThrough, history.Position{Index: r.index, Ordinal: ^uint32(0)}
 			call := a.ask(withdrawal)
 			response := a.commit(withdrawal)[0]
-			require.Equal(r.t, history.CancelWasEnded, response.Cancel)
+			require.Equal(r.t, history.CancelWasEnded, response.Outcome)
 			a.told(call, response)
 			b.list("/p")
 			a.commit(a.request(history.Command{Kind: history.CommandRelease, Owner: 2, Path: "/p", Token: g.Token + 1}))

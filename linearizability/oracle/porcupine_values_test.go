@@ -15,17 +15,17 @@ func (p *testClient) set(path, data string, version int) history.Result {
 	p.t.Helper()
 	c := history.Command{Kind: history.CommandSetValue, Path: path, Data: data}
 	if version >= 0 {
-		c.Checked, c.Version = true, uint64(version)
+		c.CheckVersion, c.IfVersion = true, uint64(version)
 	}
 	c = p.request(c)
 	op := p.call(history.Call{
-		Operation: history.OpSetValue, Session: p.session, Path: path, Data: data, Checked: c.Checked, Version: c.Version,
+		Operation: history.OpSetValue, Session: p.session, Path: path, Data: data, CheckVersion: c.CheckVersion, IfVersion: c.IfVersion,
 	})
 	call := p.ask(c)
 	r := p.commit(c)[0]
 	p.told(call, r)
 	if r.Kind != history.ResultValueSet {
-		require.Equal(p.t, history.ReasonVersion, r.Reason)
+		require.Equal(p.t, history.ReasonVersionMismatch, r.Reason)
 		p.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrValueChanged"})
 		return r
 	}
@@ -67,7 +67,7 @@ func TestPorcupineAllowsOnlyValuesWithACause(t *testing.T) {
 		p.returned(p.call(history.Call{Operation: history.OpSetValue, Path: "/x", Data: "two"}), history.Return{Outcome: history.OutcomeUnknown})
 	}
 	permissions := func(p *testClient) { p.ask(history.Command{Kind: history.CommandSetACL}) }
-	ephemeral := history.Value{Data: "one", Version: 5, Grant: 4}
+	ephemeral := history.Value{Data: "one", Version: 5, GrantToken: 4}
 	for name, c := range map[string]struct {
 		written history.Value
 		then    func(*testClient)
@@ -138,7 +138,7 @@ func TestPorcupineChecksCachedReads(t *testing.T) {
 		a.set("/x", "newest", -1)
 		for _, data := range responses {
 			r.pass(time.Second)
-			op := b.call(history.Call{Operation: history.OpReadValue, Path: "/x", Cached: true, Stale: bound})
+			op := b.call(history.Call{Operation: history.OpReadValue, Path: "/x", Cached: true, MaxStaleness: bound})
 			b.returned(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: versions[data]}})
 		}
 		return len(oracle.Porcupine{}.Check(&r.log).Findings)

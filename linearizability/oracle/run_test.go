@@ -94,7 +94,7 @@ func (r *run) join(name string) *testClient {
 	result := r.commit(c)[0]
 	p.session = result.Session
 	told := result
-	told.Position.N = ^uint32(0)
+	told.Position.Ordinal = ^uint32(0)
 	p.told(call, told)
 	r.record(history.Sent{Client: name, Session: p.session, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
 	r.record(history.Session{Client: name, Session: p.session, State: history.SessionAlive, TTL: ttl, Grace: grace})
@@ -153,8 +153,9 @@ func acquireOf(owner uint64, path string, m history.Mode, wait time.Duration) hi
 
 func callOf(c history.Command) history.Call {
 	call := history.Call{
-		Operation: history.OpAcquire, Session: c.Session, Owner: c.Owner, Path: c.Path, Mode: c.Mode, Wait: c.Wait, Hold: c.Hold, Delay: c.Delay,
-		Priority: c.Priority, And: c.And,
+		Operation: history.OpAcquire, Session: c.Session, Owner: c.Owner, Path: c.Path, Mode: c.Mode,
+		Wait: c.Wait, Hold: c.Hold, LockDelay: c.LockDelay,
+		Priority: c.Priority, AdditionalLocks: c.AdditionalLocks,
 	}
 	if c.Wait == 0 {
 		call.Operation = history.OpTry
@@ -266,7 +267,7 @@ func (p *testClient) validate(g history.Grant) {
 	op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
 	call := p.ask(history.Command{Kind: history.CommandValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
 	now, stands := p.service.Validate(p.session, g.Owner, g.Path, g.Token)
-	v := history.View{Position: history.Position{Index: p.index, N: ^uint32(0)}, Linearizable: true, Held: stands}
+	v := history.View{Position: history.Position{Index: p.index, Ordinal: ^uint32(0)}, Linearizable: true, Held: stands}
 	e := history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld"}
 	if stands {
 		v.Grants, v.Remaining = []history.Grant{now}, []time.Duration{0}
@@ -281,7 +282,7 @@ func (p *testClient) list(prefix string) {
 	op := p.call(history.Call{Operation: history.OpListLocks, Path: prefix})
 	call := p.ask(history.Command{Kind: history.CommandListLocks, Path: prefix, Limit: 1000})
 	locks, more := p.service.For(p.name).Locks(prefix, "", 1000)
-	v := history.View{Position: history.Position{Index: p.index, N: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
+	v := history.View{Position: history.Position{Index: p.index, Ordinal: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
 	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	p.returned(op, history.Return{Outcome: history.OutcomeOK, View: v})
 }

@@ -15,7 +15,7 @@ func exclusively(path string) history.LockRequest {
 
 // together adds more locks to a request.
 func together(c history.Command, and ...history.LockRequest) history.Command {
-	c.And = history.ListOf(and...)
+	c.AdditionalLocks = history.ListOf(and...)
 	return c
 }
 
@@ -26,7 +26,7 @@ func multiGrantReturn(session uint64, grants []history.Grant) history.Return {
 	for _, g := range grants[1:] {
 		and = append(and, history.Told{Token: g.Token, Floor: g.Floor})
 	}
-	e.And = history.ListOf(and...)
+	e.AdditionalGrants = history.ListOf(and...)
 	return e
 }
 
@@ -90,7 +90,7 @@ func (w waiting) gotAll() (all []history.Grant) {
 			all = append(all, g)
 		}
 	}
-	require.Len(w.t, all, 1+len(w.command.And.Items()))
+	require.Len(w.t, all, 1+len(w.command.AdditionalLocks.Items()))
 	w.returned(w.op, multiGrantReturn(w.session, all))
 	for _, g := range all {
 		w.valid(g, true)
@@ -158,9 +158,10 @@ func (p *testClient) fakeGrants(c history.Command, first, second uint64) {
 	c = p.request(c)
 	op := p.call(callOf(c))
 	p.told(p.ask(c),
-		history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first}, And: history.ListOf(history.Grant{
-			Path: c.And.Items()[0].Path, Token: second,
-		})})
+		history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first},
+			AdditionalGrants: history.ListOf(history.Grant{
+				Path: c.AdditionalLocks.Items()[0].Path, Token: second,
+			})})
 	p.returned(op, multiGrantReturn(p.session, []history.Grant{{Token: first, Floor: first - 1}, {Token: second, Floor: first - 1}}))
 }
 

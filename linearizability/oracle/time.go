@@ -166,11 +166,11 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 		t.alive[c.Session] = h
 		t.neverEarly(c.Session, h)
 	case history.ChangeQueued:
-		if c.Until != 0 {
-			t.waits[c.Waiter] = deadline{l.Seq, c.Until}
+		if c.ExpiresAt != 0 {
+			t.waits[c.Waiter] = deadline{l.Seq, c.ExpiresAt}
 		}
-	case history.ChangeClosed:
-		t.lockDelays[c.Token] = deadline{l.Seq, c.Until}
+	case history.ChangeDelayStarted:
+		t.lockDelays[c.Token] = deadline{l.Seq, c.ExpiresAt}
 	case history.ChangeGrantEnded:
 		if c.Reason == history.EndHoldExpired {
 			t.due(l, e, "a hold on "+c.Path, t.until[c.Token])
@@ -182,11 +182,11 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 		if c.Reason == history.EndAbandoned {
 			t.due(l, e, "a lease's queue position on "+c.Path, t.places[c.Waiter])
 		}
-	case history.ChangeReopened:
+	case history.ChangeDelayEnded:
 		t.due(l, e, "a lock delay on "+c.Path, t.lockDelays[c.Token])
 	default:
-		if c.Until != 0 {
-			t.until[c.Token] = deadline{l.Seq, c.Until}
+		if c.ExpiresAt != 0 {
+			t.until[c.Token] = deadline{l.Seq, c.ExpiresAt}
 		} else if c.Kind == history.ChangeExtended { // the key's TTL was removed
 			delete(t.until, c.Token)
 		}

@@ -73,12 +73,12 @@ func (d *delays) epoch(seq uint64, kept map[uint64]time.Duration) {
 // asked records the lock delay of a request that was just granted or queued.
 func (d *delays) asked(index uint64, c history.Command, r history.Result) {
 	switch {
-	case hasGrants(r), r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
+	case hasGrants(r), r.Kind == history.ResultGranted && r.Grant.GrantedPosition.Index == index && r.Grant.HoldCount == 1:
 		for _, g := range r.Grants() {
-			d.byToken[g.Token] = c.Delay
+			d.byToken[g.Token] = c.LockDelay
 		}
 	case r.Kind == history.ResultLeased, r.Kind == history.ResultQueued && r.Position.Index == index:
-		d.byWaiter[r.Waiter] = c.Delay
+		d.byWaiter[r.Waiter] = c.LockDelay
 	}
 }
 
@@ -90,7 +90,7 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 	}
 	switch c.Kind { //nolint:exhaustive // in the other changes, Until is when a hold limit expires
 	case history.ChangeQueued:
-		d.expect(deadlineName{waits, c.Waiter}, c.Until, l.Seq)
+		d.expect(deadlineName{waits, c.Waiter}, c.ExpiresAt, l.Seq)
 	case history.ChangeWaitEnded:
 		delete(d.current, deadlineName{waits, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut || c.Reason == history.EndAbandoned
@@ -99,27 +99,27 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 			delete(d.current, deadlineName{waits, c.Waiter})
 			d.byToken[c.Token] = d.byWaiter[c.Waiter]
 		}
-		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
+		d.expect(deadlineName{holds, c.Token}, c.ExpiresAt, l.Seq)
 		d.checkLockDelay(l, c)
 	case history.ChangeConverted:
 		if c.Waiter != 0 {
 			delete(d.current, deadlineName{waits, c.Waiter})
 		}
-		d.byToken[c.Token] = d.byToken[c.Previous]
-		delete(d.current, deadlineName{holds, c.Previous})
-		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
+		d.byToken[c.Token] = d.byToken[c.PreviousToken]
+		delete(d.current, deadlineName{holds, c.PreviousToken})
+		d.expect(deadlineName{holds, c.Token}, c.ExpiresAt, l.Seq)
 		d.checkLockDelay(l, c)
 	case history.ChangeGrantEnded:
 		delete(d.current, deadlineName{holds, c.Token})
 		d.ended(l, c)
 		return c.Reason == history.EndHoldExpired || c.Reason == history.EndAbandoned
-	case history.ChangeClosed:
-		d.expect(deadlineName{closings, c.Token}, c.Until, l.Seq)
-	case history.ChangeReopened:
+	case history.ChangeDelayStarted:
+		d.expect(deadlineName{closings, c.Token}, c.ExpiresAt, l.Seq)
+	case history.ChangeDelayEnded:
 		delete(d.current, deadlineName{closings, c.Token})
 		return true
 	default:
-		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
+		d.expect(deadlineName{holds, c.Token}, c.ExpiresAt, l.Seq)
 	}
 	return false
 }

@@ -33,10 +33,10 @@ func (p *promises) entry(e history.Entry) {
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // other changes do not affect holds
 		case history.ChangeGranted, history.ChangeExtended, history.ChangeConverted:
-			delete(p.holders, c.Previous)
+			delete(p.holders, c.PreviousToken)
 			p.holders[c.Token] = c.Session
-			p.longest[c.Session] = max(p.longest[c.Session], c.Until-p.now)
-		case history.ChangeGrantEnded, history.ChangeLeftBehind:
+			p.longest[c.Session] = max(p.longest[c.Session], c.ExpiresAt-p.now)
+		case history.ChangeGrantEnded, history.ChangeOrphaned:
 			delete(p.holders, c.Token)
 		}
 	}

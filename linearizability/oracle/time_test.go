@@ -16,7 +16,7 @@ func timed(t *testing.T) (r *run, a, b *testClient) {
 	r = newRun(t)
 	a, b = r.join("c1"), r.join("c2")
 	c := acquireOf(1, "/h", history.Exclusive, -1)
-	c.Hold, c.Delay = 3*time.Second, 2*time.Second
+	c.Hold, c.LockDelay = 3*time.Second, 2*time.Second
 	a.acquireAs(c)
 	q := acquireOf(1, "/h", history.Exclusive, 4*time.Second)
 	b.queueAs(q)
@@ -29,7 +29,7 @@ func timed(t *testing.T) (r *run, a, b *testClient) {
 	r.pass(time.Second)
 	r.tick()
 	d := acquireOf(2, "/d", history.Exclusive, -1)
-	d.Delay = 5 * time.Second
+	d.LockDelay = 5 * time.Second
 	a.acquireAs(d)
 	a.beat()
 	b.beat()
@@ -78,16 +78,16 @@ func TestTimeCatches(t *testing.T) {
 			a.beat()
 		}, "after an acknowledged heartbeat was sent"},
 		"a hold that ends early": {func(r *run, _, _ *testClient) {
-			changed(r, history.ChangeGranted, func(e *history.Entry, i int) { e.Changes[i].Until += time.Second })
+			changed(r, history.ChangeGranted, func(e *history.Entry, i int) { e.Changes[i].ExpiresAt += time.Second })
 		}, "a hold on /h expired"},
 		"a wait that ends early": {func(r *run, _, _ *testClient) {
-			changed(r, history.ChangeQueued, func(e *history.Entry, i int) { e.Changes[i].Until += 2 * time.Second })
+			changed(r, history.ChangeQueued, func(e *history.Entry, i int) { e.Changes[i].ExpiresAt += 2 * time.Second })
 		}, "a wait for /h expired"},
 		"a lock delay that ends early": {func(r *run, _, _ *testClient) {
-			changed(r, history.ChangeClosed, func(e *history.Entry, i int) { e.Changes[i].Until += time.Second })
+			changed(r, history.ChangeDelayStarted, func(e *history.Entry, i int) { e.Changes[i].ExpiresAt += time.Second })
 		}, "a lock delay on /h expired"},
 		"a wait forever that ends": {func(r *run, _, _ *testClient) {
-			changed(r, history.ChangeQueued, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
+			changed(r, history.ChangeQueued, func(e *history.Entry, i int) { e.Changes[i].ExpiresAt = 0 })
 		}, "had no deadline"},
 		"a hold that does not end": {func(r *run, _, _ *testClient) {
 			changed(r, history.ChangeGrantEnded, without)
@@ -96,20 +96,20 @@ func TestTimeCatches(t *testing.T) {
 			changed(r, history.ChangeWaitEnded, without)
 		}, "the timeout for waiter 1 was due"},
 		"a lock-delay that does not end": {func(r *run, _, _ *testClient) {
-			changed(r, history.ChangeReopened, without)
+			changed(r, history.ChangeDelayEnded, without)
 		}, "the lock delay for token 1 was due"},
 		"a lock-delay that is forgotten": {func(r *run, a, b *testClient) {
 			c := acquireOf(7, "/f", history.Exclusive, -1)
-			c.Delay = time.Minute
+			c.LockDelay = time.Minute
 			g := b.acquireAs(c)
 			r.pass(2 * ttl)
 			r.record(history.Entry{Index: 100, Term: 1, Time: r.at, Changes: []history.Change{
-				{Kind: history.ChangeSessionExpired, Session: b.session, Position: history.Position{Index: 100, N: 1}},
+				{Kind: history.ChangeSessionExpired, Session: b.session, Position: history.Position{Index: 100, Ordinal: 1}},
 				{
 					Kind: history.ChangeGrantEnded, Session: b.session, Path: "/f", Token: g.Token, Mode: g.Mode,
-					Reason: history.EndSessionExpired, Position: history.Position{Index: 100, N: 2},
+					Reason: history.EndSessionExpired, Position: history.Position{Index: 100, Ordinal: 2},
 				},
-				{Kind: history.ChangeGranted, Path: "/f", Token: g.Token + 1, Mode: history.Shared, Position: history.Position{Index: 100, N: 3}},
+				{Kind: history.ChangeGranted, Path: "/f", Token: g.Token + 1, Mode: history.Shared, Position: history.Position{Index: 100, Ordinal: 3}},
 			}})
 		}, "although the lock delay for token"},
 		"log time that runs ahead": {func(r *run, _, b *testClient) {

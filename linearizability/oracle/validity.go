@@ -192,7 +192,7 @@ func checkUseAfterEnd(log *history.Log, v *Assessment, bound bool) {
 			for _, c := range e.Changes {
 				// Skip force-released grants, whose holders are notified later. Include persistent grants,
 				// which lose their owner along with the session.
-				if c.Kind == history.ChangeGrantEnded && c.Reason != history.EndBroken || c.Kind == history.ChangeLeftBehind {
+				if c.Kind == history.ChangeGrantEnded && c.Reason != history.EndBroken || c.Kind == history.ChangeOrphaned {
 					ends[grantID{c.Session, c.Owner, c.Token, c.Path}] = end{l.Seq, c.Reason}
 				}
 			}

@@ -28,7 +28,7 @@ func watched(t *testing.T) *run {
 	t.Helper()
 	r := ordinary(t)
 	r.follow("w1", "/", history.Position{})
-	r.follow("w2", "/x", history.Position{Index: 4, N: 1})
+	r.follow("w2", "/x", history.Position{Index: 4, Ordinal: 1})
 	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchBegin, Prefix: "/"})
 	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchListing, After: history.Position{Index: 6}})
 	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchEnd})
@@ -58,10 +58,14 @@ func TestWatchCatches(t *testing.T) {
 		}, "skipped"},
 		"an event that is doubled": {func(r *run) {
 			drop(r, func(e history.Watch) bool { return e.Watcher == "w3" && e.Step == history.WatchEnd })
-			r.record(history.Watch{Watcher: "w1", Step: history.WatchChange, Change: history.Change{Position: history.Position{Index: 5, N: 1}}})
+			r.record(history.Watch{
+				Watcher: "w1", Step: history.WatchChange, Change: history.Change{Position: history.Position{Index: 5, Ordinal: 1}},
+			})
 		}, "after already reaching"},
 		"an event that is not in the log": {func(r *run) {
-			r.record(history.Watch{Watcher: "w1", Step: history.WatchChange, Change: history.Change{Position: history.Position{Index: 500, N: 1}}})
+			r.record(history.Watch{
+				Watcher: "w1", Step: history.WatchChange, Change: history.Change{Position: history.Position{Index: 500, Ordinal: 1}},
+			})
 		}, "where the log has no change"},
 		"an event that the log has otherwise": {func(r *run) {
 			mutateEvent(r, 3, func(e *history.Watch) bool { e.Change.Token += 5; return of(e, "w1") })
@@ -74,7 +78,7 @@ func TestWatchCatches(t *testing.T) {
 		}, `yields a change of "/x"`},
 		"an event delivered before it is committed": {func(r *run) {
 			w := &r.log.Lines[len(r.log.Lines)-1]
-			c := history.Change{Kind: history.ChangeLeadershipBegan, Position: history.Position{Index: r.index + 1, N: 1}}
+			c := history.Change{Kind: history.ChangeLeadershipBegan, Position: history.Position{Index: r.index + 1, Ordinal: 1}}
 			w.Event = history.Watch{Watcher: "w1", Step: history.WatchChange, Change: c}
 			r.record(history.Entry{Index: r.index + 1, Changes: []history.Change{c}})
 		}, "before it was committed"},

@@ -308,11 +308,11 @@ func (w *witness) changed(l history.Line, changes []history.Change) {
 			w.recordGrant(l, c, &tallies{acquired: 1})
 		case history.ChangeConverted:
 			counts := new(tallies)
-			if before := w.grants[c.Previous]; before != nil {
+			if before := w.grants[c.PreviousToken]; before != nil {
 				before.end, counts = l.Seq, before.tallies
 			}
 			w.recordGrant(l, c, counts)
-		case history.ChangeReentered, history.ChangeLeftOnce, history.ChangeGrantEnded:
+		case history.ChangeReentered, history.ChangeReentryReleased, history.ChangeGrantEnded:
 			if g := w.grants[c.Token]; g != nil {
 				g.follow(l, c)
 				w.releasedByAll(l, g)

@@ -36,11 +36,11 @@ type ownerName struct {
 
 // callOwner returns the ownerName for a call. requestOwner does the same for a request.
 func callOwner(c *history.Call) ownerName {
-	return ownerName{c.Client, c.Session, c.Owner, c.Path, c.And}
+	return ownerName{c.Client, c.Session, c.Owner, c.Path, c.AdditionalLocks}
 }
 
 func requestOwner(client string, c *history.Command) ownerName {
-	return ownerName{client, c.Session, c.Owner, c.Path, c.And}
+	return ownerName{client, c.Session, c.Owner, c.Path, c.AdditionalLocks}
 }
 
 // Owner IDs at or above lockerOwner are placeholders for calls whose real owner ID is unknown.
@@ -72,7 +72,7 @@ func (g *grantHistory) follow(l history.Line, c history.Change) {
 	switch c.Kind { //nolint:exhaustive // the other changes do not affect an existing grant
 	case history.ChangeReentered:
 		g.acquired++
-	case history.ChangeLeftOnce:
+	case history.ChangeReentryReleased:
 		g.released++
 	case history.ChangeGrantEnded:
 		g.end = l.Seq
@@ -235,7 +235,7 @@ func (w *witness) waitedFor(a *sentRequest) []*grantHistory {
 
 // requestsPath reports whether c requests the lock at path.
 func requestsPath(c *history.Command, path string) bool {
-	return c.Path == path || slices.ContainsFunc(c.And.Items(), func(w history.LockRequest) bool { return w.Path == path })
+	return c.Path == path || slices.ContainsFunc(c.AdditionalLocks.Items(), func(w history.LockRequest) bool { return w.Path == path })
 }
 
 // checkGrantsMatchLog checks that each returned grant matches a distinct acquisition in the log and was

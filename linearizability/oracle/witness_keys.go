@@ -15,7 +15,8 @@ import (
 
 // keyActions maps each operation to the action it applies to its keys.
 var keyActions = map[history.Operation]history.KeyAction{
-	history.OpTakeKeys: history.KeyPut, history.OpHoldKeys: history.KeyHold, history.OpDeleteKeys: history.KeyDelete, history.OpReadToken: 0,
+	history.OpTakeKeys: history.KeyPut, history.OpHoldKeys: history.KeySetExpiry, history.OpDeleteKeys: history.KeyDelete,
+	history.OpReadToken: 0,
 }
 
 // keyWitness tracks Redis key operations.
@@ -112,16 +113,16 @@ func (w *witness) keysExecuted(x *execution) {
 // undoneBy reports whether c deletes exactly the keys that x created.
 func (x *execution) undoneBy(c *history.Command) bool {
 	return slices.EqualFunc(c.Keys.Items(), x.result.Keys.Items(), func(k history.KeyChange, s history.KeyState) bool {
-		return k.Action == history.KeyDelete && s.Created && k.Token == s.Token
+		return k.Action == history.KeyDelete && s.Created && k.ExpectedToken == s.Token
 	})
 }
 
 // askedFor reports whether c matches the change requested by op.
 func (w *witness) askedFor(op *keyOperation, c *history.Command) bool {
 	same := func(k history.KeyChange, part history.Call) bool {
-		meant := w.keys.values[k.Token] == part.Data
+		meant := w.keys.values[k.ExpectedToken] == part.Data
 		if k.Action == history.KeyPut {
-			meant = k.Token == 0 && k.Data == part.Data
+			meant = k.ExpectedToken == 0 && k.Data == part.Data
 		}
 		return meant && k.Path == part.Path && k.Action == keyActions[part.Operation] && k.Hold == part.Hold && !k.Forced
 	}

@@ -21,7 +21,7 @@ var leaseRejections = map[string][]history.Reason{
 	"ErrHeld":         {history.ReasonHeld},
 	"ErrAdopted":      {history.ReasonAdopted},
 	"ErrRevoked":      {history.ReasonRevoked},
-	"ErrValueChanged": {history.ReasonVersion},
+	"ErrValueChanged": {history.ReasonVersionMismatch},
 	"ErrNotHeld":      {history.ReasonLeaseEnded, history.ReasonLeaseUnknown, history.ReasonNotHolder},
 	"ErrTimeout":      {history.ReasonTimedOut, history.ReasonCancelled, history.ReasonMoving, history.ReasonMoved},
 }

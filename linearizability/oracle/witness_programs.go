@@ -102,7 +102,9 @@ func (w *witness) programExecuted(p *program, x *execution) {
 		m.States[k.Path], m.Tokens[k.Path] = state, state.Token
 		if x.result.Changed {
 			m.commit, m.changes = x, changes
-			m.States[k.Path] = history.KeyState{Token: k.Token, Until: k.Until, Blocked: k.Blocked, Data: w.keys.values[k.Token]}
+			m.States[k.Path] = history.KeyState{
+				Token: k.ExpectedToken, ExpiresAt: k.ExpectedExpiry, Blocked: k.ExpectedBlocked, Data: w.keys.values[k.ExpectedToken],
+			}
 		}
 	}
 	if w.term() == p.term { // the clock of an earlier leader may have been ahead

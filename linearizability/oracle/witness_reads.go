@@ -122,7 +122,7 @@ func (w *witness) readsAreFresh() {
 			if !w.ageIsWithin(r) {
 				continue
 			}
-			fresh := r.sent.At - time.Duration(float64(r.view.Age)/w.slowest)
+			fresh := r.sent.At - time.Duration(float64(r.view.Staleness)/w.slowest)
 			i := sort.Search(len(w.entries), func(i int) bool { return w.entries[i].line.At >= fresh })
 			if i < len(w.entries) {
 				limit = min(limit, w.entries[i].line.Seq)
@@ -132,14 +132,14 @@ func (w *witness) readsAreFresh() {
 		if i > 0 && w.entries[i-1].index > r.view.Position.Index {
 			w.broke([]uint64{w.entries[i-1].line.Seq, r.sent.Seq, r.line.Seq},
 				"%s: %s shows the state at %v, although entry %d had been committed before the request (age %v)",
-				r.client, r.command, r.view.Position, w.entries[i-1].index, r.view.Age)
+				r.client, r.command, r.view.Position, w.entries[i-1].index, r.view.Staleness)
 		}
 	}
 }
 
 // ageIsWithin reports whether a stale read's reported age is within the requested limit.
 func (w *witness) ageIsWithin(r *read) bool {
-	asked, age := r.command.Stale, r.view.Age
+	asked, age := r.command.MaxStaleness, r.view.Staleness
 	switch {
 	case asked == 0:
 		w.broke([]uint64{r.line.Seq}, "%s: %s was served by a stale read", r.client, r.command)

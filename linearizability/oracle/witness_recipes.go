@@ -49,7 +49,7 @@ func checkRecipes(log *history.Log, v *Assessment) {
 		case history.Call:
 			w.calls[e.Op] = l
 			if k := made(w.locks, e.Path); e.Operation == history.OpEnterBarrier && k.size == 0 {
-				k.size, k.parties = int(e.Of), map[uint64][]uint64{}
+				k.size, k.parties = int(e.TotalPermits), map[uint64][]uint64{}
 			}
 		case history.Return:
 			if c, known := w.calls[e.Op].Event.(history.Call); known {
@@ -81,7 +81,7 @@ func (w *recipeWitness) change(seq uint64, c history.Change) {
 			k.revoked = append(k.revoked, c.Token)
 		}
 	case history.ChangeValueSet:
-		k.valueSince, k.publisher = seq, c.Value.Grant
+		k.valueSince, k.publisher = seq, c.Value.GrantToken
 		if gate := w.locks[path.Dir(c.Path)+"/.gate"]; gate != nil {
 			w.expect(!gate.holds(gate.exclusive), []uint64{seq}, "%s joins while its group is frozen", c.Path)
 		}
@@ -99,10 +99,10 @@ func (w *recipeWitness) returned(seqs []uint64, c history.Call, r history.Return
 			"member %s stops with token %d, although its name was neither revoked nor taken: %s", c.Path, r.Token, r.Detail)
 	case r.Outcome != history.OutcomeOK:
 	case c.Operation == history.OpLookUp && k.holds(r.Token) && r.Token >= w.firstToken:
-		w.expect(r.Value.Data == c.Data && (c.Data == "" || r.Value.Grant == r.Token), seqs,
-			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.Grant, r.Token, c.Data)
+		w.expect(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
+			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.GrantToken, r.Token, c.Data)
 	case c.Operation == history.OpEnterBarrier:
-		w.expect(k.parties[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.Of)
+		w.expect(k.parties[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
 	case c.Operation == history.OpLeaveBarrier:
 		w.expect(!slices.ContainsFunc(k.parties[r.Token], k.holds), seqs,
 			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, k.parties[r.Token], k.holders)

@@ -199,7 +199,7 @@ func (w *witness) negative(l history.Line, client string, a *sentRequest, r hist
 	w.checked()
 	truly := true
 	known := uint64(0)
-	if a.command.Stale == 0 && a.command.Kind != history.CommandOpenSession {
+	if a.command.MaxStaleness == 0 && a.command.Kind != history.CommandOpenSession {
 		known = w.aclHistory.known(a.first)
 	}
 	switch r.Reason { //nolint:exhaustive // the other reasons are not checked here

@@ -82,7 +82,7 @@ func (w *witness) isOver(l history.Line, op *operation) {
 	w.checked()
 	c := op.call
 	g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token)
-	if overdue := g.Until != 0 && g.Until <= w.model.Now(); stands && g.Token == c.Token && !overdue {
+	if overdue := g.ExpiresAt != 0 && g.ExpiresAt <= w.model.Now(); stands && g.Token == c.Token && !overdue {
 		w.broke([]uint64{op.seq, l.Seq}, "%s got ErrNotHeld for its %v of %s, but token %d is still held",
 			c.Worker, c.Operation, c.Path, c.Token)
 	}
@@ -93,7 +93,7 @@ func (w *witness) isOver(l history.Line, op *operation) {
 // client may assemble a page from several responses, including one fetched for the previous page.
 func (w *witness) listingReturned(l history.Line, op *operation) {
 	c, view := op.call, op.result.View
-	if !op.succeeded() || c.Stale != 0 || w.diverged {
+	if !op.succeeded() || c.MaxStaleness != 0 || w.diverged {
 		return
 	}
 	w.checked()

@@ -11,7 +11,7 @@ import (
 // briefly returns a request for /p with a short hold limit and a lock delay.
 func briefly() history.Command {
 	c := acquireOf(1, "/p", history.Exclusive, -1)
-	c.Hold, c.Delay = 100*time.Millisecond, 20*time.Second
+	c.Hold, c.LockDelay = 100*time.Millisecond, 20*time.Second
 	return c
 }
 
@@ -131,7 +131,7 @@ func TestWitnessCatchesATimeoutAfterACancellationReportsALostGrant(t *testing.T)
 	a.ask(c)
 	a.commit(c)
 	a.pass(time.Second)
-	withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
+	withdrawal := a.request(history.Command{Kind: history.CommandCancel, TargetSequence: c.Sequence})
 	withdrawal.AckedThrough = c.AckedThrough
 	a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
 	a.returned(op, rejected("ErrTimeout"))

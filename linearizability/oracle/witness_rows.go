@@ -138,8 +138,8 @@ func (w *witness) sessionShown(r *read) {
 func (w *witness) grantShown(r *read, i int, g history.Grant) {
 	w.checked()
 	left := time.Duration(0)
-	if g.Until != 0 {
-		left = max(g.Until-w.model.Now(), 1)
+	if g.ExpiresAt != 0 {
+		left = max(g.ExpiresAt-w.model.Now(), 1)
 	}
 	if r.view.Grants[i] != g {
 		w.broke([]uint64{r.line.Seq}, "%s: %s shows %+v at %v, where the log has %+v",

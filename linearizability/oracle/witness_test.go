@@ -54,7 +54,7 @@ func TestWitnessCatches(t *testing.T) {
 		}, "the model expects"},
 		"an engine that releases a lock held twice": {func(r *run) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
-				if len(e.Changes) == 1 && e.Changes[0].Kind == history.ChangeLeftOnce {
+				if len(e.Changes) == 1 && e.Changes[0].Kind == history.ChangeReentryReleased {
 					e.Changes = []history.Change{e.Changes[0]}
 					e.Changes[0].Kind = history.ChangeGrantEnded
 					return true
@@ -247,8 +247,8 @@ func TestWitnessCatchesReads(t *testing.T) {
 func TestWitnessEnforcesMaxStaleness(t *testing.T) {
 	stale := func(r *run, index uint64, age time.Duration) {
 		p := testClient{run: r, name: "c9"}
-		call := p.ask(history.Command{Kind: history.CommandListWaiters, Path: "/", Stale: 5 * time.Second})
-		v := history.View{Position: history.Position{Index: index}, Age: age}
+		call := p.ask(history.Command{Kind: history.CommandListWaiters, Path: "/", MaxStaleness: 5 * time.Second})
+		v := history.View{Position: history.Position{Index: index}, Staleness: age}
 		r.record(history.Response{Client: "c9", Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	}
 	r := ordinary(t)

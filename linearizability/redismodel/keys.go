@@ -57,8 +57,8 @@ func (ks *Keys) key(path string) *key {
 		if was.Blocked {
 			k.value = foreign
 		}
-		if was.Until != 0 {
-			k.ttl = ttl{max(was.Until-ks.at.Latest, time.Millisecond), max(was.Until-ks.at.Earliest, time.Millisecond)}
+		if was.ExpiresAt != 0 {
+			k.ttl = ttl{max(was.ExpiresAt-ks.at.Latest, time.Millisecond), max(was.ExpiresAt-ks.at.Earliest, time.Millisecond)}
 		}
 		ks.used[path] = k
 	}
@@ -107,7 +107,7 @@ func (k *key) action() history.KeyAction {
 	case k.created:
 		return history.KeyPut
 	case k.retimed:
-		return history.KeyHold
+		return history.KeySetExpiry
 	case !k.exists && k.was.Token != 0:
 		return history.KeyDelete
 	}

@@ -14,8 +14,8 @@ func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
 	// These events are not audited, because they do not change lock ownership or open or close a session.
 	leftOut := []engine.EventKind{
 		0, engine.EventLeadershipBegan, engine.EventSessionJeopardy, engine.EventSessionAlive,
-		engine.EventSessionGone, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventWaitEnded,
-		engine.EventClosed, engine.EventReopened, engine.EventExtended,
+		engine.EventSessionDeleted, engine.EventQueued, engine.EventReentered, engine.EventReentryReleased, engine.EventWaitEnded,
+		engine.EventDelayStarted, engine.EventDelayEnded, engine.EventExtended,
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)

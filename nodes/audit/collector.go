@@ -98,9 +98,9 @@ func (c *Collector) enter(epoch uint64) {
 		c.through = c.applied.Index
 	}
 	if last := c.written; last.Epoch == epoch {
-		c.seen = engine.Position{Index: last.Index, N: last.N}
+		c.seen = engine.Position{Index: last.Index, Ordinal: last.N}
 		if last.Node != "" {
-			c.seen.N = ^uint32(0) // a node-local record follows all events in its log entry
+			c.seen.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
 		}
 		c.through = max(c.through, last.Index)
 	}
@@ -121,7 +121,7 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 		return Released
 	case engine.EventRevoking:
 		return Revoking
-	case engine.EventLeftBehind:
+	case engine.EventOrphaned:
 		return LeftLocked
 	case engine.EventValueSet:
 		return ValueSet
@@ -175,12 +175,12 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 		it.mode = ev.Mode
 		it.reason = ev.Reason
 		it.index = ev.Position.Index
-		it.n = ev.Position.N
+		it.n = ev.Position.Ordinal
 		it.at = at
 		it.path = ev.Path
 		it.session = ev.Session
 		it.token = ev.Token
-		it.previous = ev.Previous
+		it.previous = ev.PreviousToken
 		it.client = ev.Client
 		it.revoker = by
 		it.origin = a.Origins[ev.Command]
@@ -191,7 +191,7 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 				it.origin = nil // the grant was triggered by another client's command
 			}
 		case engine.EventGrantEnded:
-			it.held = c.clocks.Passed(ev.Since, ev.Time)
+			it.held = c.clocks.Passed(ev.StartedAt, ev.Time)
 		case engine.EventRulesSet:
 			rules, _ := e.RulesOf(ev.Path)
 			it.record = &Record{Reason: describe(rules)}
@@ -210,13 +210,13 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 // a job to run twice with the same run ID.
 func (c *Collector) collectRuns(a *replica.Applied, at time.Time) {
 	for i, change := range a.Outcome.Runs {
-		position := engine.Position{Index: a.Entry.Index, N: uint32(len(a.Outcome.Events) + i + 1)}
+		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
 		r := runAuditRecord(&change, a.Entry.Commands)
 		if r == nil || position.Compare(c.seen) <= 0 || !c.admit(r.Account(), a.Entry.Index) {
 			continue
 		}
 		r.Time = stamp(at)
-		r.Position = Position{Epoch: c.epoch, Index: position.Index, N: position.N}
+		r.Position = Position{Epoch: c.epoch, Index: position.Index, N: position.Ordinal}
 		r.setOrigin(a.Origins[change.Command])
 		c.next().record = r
 	}

@@ -119,7 +119,7 @@ func (s *server) useKeys() {
 	for i, principal := range []string{"web", "web", "alice"} {
 		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}), &engine.ChangeKeys{
 			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
-			Keys: []engine.KeyChange{{Path: "/redis/0/job", Token: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
+			Keys: []engine.KeyChange{{Path: "/redis/0/job", ExpectedToken: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
 		})[0].(*engine.Keys).Keys[0].Token
 	}
 }
@@ -164,19 +164,21 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 3), Path: "/deploy", Token: token})
 
 	broken := s.acquire(ci, "/broken", engine.Exclusive)
-	s.apply(&engine.Revoke{Request: s.of(ops), Path: "/broken", Token: broken, Now: true, Reason: "the deployment is stuck"})
+	s.apply(&engine.Revoke{Request: s.of(ops), Path: "/broken", Token: broken, Immediate: true, Reason: "the deployment is stuck"})
 	asked := s.acquire(ci, "/asked", engine.Exclusive)
-	number := s.apply(&engine.Revoke{Request: s.of(ops), Path: "/asked", Token: asked, Reason: "my turn"})[0].(*engine.Revoked).Number
-	s.apply(&engine.RevocationSeen{Request: s.of(ci), Number: number})
+	number := s.apply(&engine.Revoke{
+		Request: s.of(ops), Path: "/asked", Token: asked, Reason: "my turn",
+	})[0].(*engine.Revoked).RevocationNumber
+	s.apply(&engine.AckRevocation{Request: s.of(ci), RevocationNumber: number})
 
 	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.Priority})
-	s.apply(&engine.SetACL{Request: s.of(ops), List: authz.List{
+	s.apply(&engine.SetACL{Request: s.of(ops), ACL: authz.List{
 		Rules: []authz.Rule{
 			{Principal: "alice", Path: "/", Permissions: authz.Admin}, {Principal: "ci", Path: "/", Permissions: authz.Acquire | authz.Value},
 		},
-		Revoked: []authz.Revoked{{Principal: "mallory", Before: 1}},
+		Revoked: []authz.Revoked{{Principal: "mallory", IssuedBefore: 1}},
 	}})
-	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, List: authz.List{
+	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, ACL: authz.List{
 		Rules:  []authz.Rule{{Principal: "*", Path: "/", Permissions: authz.Acquire}, {Principal: "alice", Path: "/", Permissions: authz.Admin}},
 		Quotas: []authz.Quota{{Principal: "ci", Sessions: 100}},
 	}})
@@ -384,10 +386,10 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
 	s.apply(&engine.Acquire{Request: s.of(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
 	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
-		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).Number
-	s.apply(&engine.RevocationSeen{Request: s.of(a), Number: number})
+		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).RevocationNumber
+	s.apply(&engine.AckRevocation{Request: s.of(a), RevocationNumber: number})
 	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
-		&engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
+		&engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Immediate: true})
 
 	var relays []string
 	for _, line := range splitLines(s.lines()) {

@@ -16,15 +16,15 @@ func routeChanges(c *routes.Change) string {
 		before = new(routes.Table)
 		news = append(news, "federation "+c.After.Federation)
 	}
-	if c.After.Confirmed && !before.Confirmed {
+	if c.After.Active && !before.Active {
 		news = append(news, "activated")
 	}
-	if before.Confirmed && !c.After.Confirmed {
+	if before.Active && !c.After.Active {
 		news = append(news, "deactivated by its successor")
 	}
 	for _, cluster := range c.After.Clusters {
 		switch old, known := before.Clusters.Find(cluster.Name); {
-		case !known || old.Stage != cluster.Stage:
+		case !known || old.StateChanges != cluster.StateChanges:
 			news = append(news, fmt.Sprintf("cluster %s is %v", cluster.Name, cluster.State()))
 		case old.Epoch != cluster.Epoch:
 			news = append(news, fmt.Sprintf("cluster %s was restored or wiped", cluster.Name))
@@ -33,7 +33,7 @@ func routeChanges(c *routes.Change) string {
 		}
 	}
 	for _, r := range c.After.Routes {
-		if !slices.Equal(before.Routes.In(r.Range), routes.Routes{r}) || r.Slots != 0 && !before.Routes.IsSpread(r.Prefix) {
+		if !slices.Equal(before.Routes.In(r.Range), routes.Routes{r}) || r.SlotCount != 0 && !before.Routes.IsSpread(r.Prefix) {
 			news = append(news, describeRoute(r))
 		}
 	}
@@ -42,7 +42,7 @@ func routeChanges(c *routes.Change) string {
 
 func describeRoute(r routes.Route) string {
 	if r.Pending() {
-		return fmt.Sprintf("%v is moving from %s to %s", r.Range, r.Source, r.Cluster)
+		return fmt.Sprintf("%v is moving from %s to %s", r.Range, r.SourceCluster, r.Cluster)
 	}
 	return fmt.Sprintf("%v belongs to %s", r.Range, r.Cluster)
 }

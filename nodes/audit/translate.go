@@ -138,7 +138,7 @@ func describe(r engine.Rules) string {
 	if r.Hierarchy {
 		hierarchy = "on"
 	}
-	return fmt.Sprintf("queue %v, deadlocks %v, hierarchy %s", r.Policy, r.Scheme, hierarchy)
+	return fmt.Sprintf("queue %v, deadlocks %v, hierarchy %s", r.Policy, r.DeadlockScheme, hierarchy)
 }
 
 // setOrigin copies the request's origin into the record. It does nothing if o is nil.

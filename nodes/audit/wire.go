@@ -15,8 +15,9 @@ const maxActions = 64
 // FromRequest validates a request and converts it to a Query.
 func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	q := Query{
-		Prefix: m.GetPrefix(), Exact: m.GetExact(), Principal: m.GetPrincipal(), Before: fromPosition(m.GetBefore()), Limit: int(m.GetLimit()),
-		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetWaitNs()) / 2, // leave time to send the response
+		Prefix: m.GetPrefix(), Exact: m.GetExact(), Principal: m.GetPrincipal(), Before: fromPosition(m.GetBeforePosition()),
+		Limit: int(m.GetLimit()),
+		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetTimeoutNs()) / 2, // leave time to send the response
 	}
 	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
 	if err := lockpath.ValidatePrefix(q.Prefix); err != nil {
@@ -36,14 +37,14 @@ func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 
 // Respond converts a search result to its protobuf form.
 func Respond(f *Found) *lockstepv1.History {
-	m := &lockstepv1.History{Next: position(f.Next)}
+	m := &lockstepv1.History{NextPosition: position(f.Next)}
 	for i := range f.Hits {
 		m.Records = append(m.Records, f.Hits[i].Line)
 	}
 	for _, s := range f.Missing {
-		m.Missing = append(m.Missing, &lockstepv1.HistoryGap{
-			After: position(s.After), Through: position(s.Through), SinceNs: unix(s.Since), UntilNs: unix(s.Until),
-			Of: string(s.Of), Principal: s.Principal, Lost: s.Lost,
+		m.Gaps = append(m.Gaps, &lockstepv1.HistoryGap{
+			AfterPosition: position(s.After), ThroughPosition: position(s.Through), SinceNs: unix(s.Since), UntilNs: unix(s.Until),
+			Action: string(s.Of), Principal: s.Principal, LostRecords: s.Lost,
 		})
 	}
 	return m
@@ -51,17 +52,17 @@ func Respond(f *Found) *lockstepv1.History {
 
 // FromResponse decodes another node's response, skipping malformed records.
 func FromResponse(m *lockstepv1.History) Found {
-	f := Found{Next: fromPosition(m.GetNext())}
+	f := Found{Next: fromPosition(m.GetNextPosition())}
 	for _, line := range m.GetRecords() {
 		if r, err := ParseLine(line); err == nil {
 			f.Hits = append(f.Hits, Hit{r, line})
 		}
 	}
-	for _, gap := range m.GetMissing() {
+	for _, gap := range m.GetGaps() {
 		f.Missing = append(f.Missing, Span{
-			After: fromPosition(gap.GetAfter()), Through: fromPosition(gap.GetThrough()),
+			After: fromPosition(gap.GetAfterPosition()), Through: fromPosition(gap.GetThroughPosition()),
 			Since: fromUnix(gap.GetSinceNs()), Until: fromUnix(gap.GetUntilNs()),
-			Of: Action(gap.GetOf()), Principal: gap.GetPrincipal(), Lost: gap.GetLost(),
+			Of: Action(gap.GetAction()), Principal: gap.GetPrincipal(), Lost: gap.GetLostRecords(),
 		})
 	}
 	return f
@@ -86,9 +87,9 @@ func position(p Position) *lockstepv1.HistoryPosition {
 	if p == (Position{}) {
 		return nil
 	}
-	return &lockstepv1.HistoryPosition{Epoch: p.Epoch, Index: p.Index, N: p.N, Node: p.Node}
+	return &lockstepv1.HistoryPosition{Epoch: p.Epoch, Index: p.Index, Ordinal: p.N, Node: p.Node}
 }
 
 func fromPosition(p *lockstepv1.HistoryPosition) Position {
-	return Position{Epoch: p.GetEpoch(), Index: p.GetIndex(), N: p.GetN(), Node: p.GetNode()}
+	return Position{Epoch: p.GetEpoch(), Index: p.GetIndex(), N: p.GetOrdinal(), Node: p.GetNode()}
 }

@@ -65,11 +65,11 @@ func (k *Keeper) MayDialPeers() bool {
 
 // RecordProbes advances the address check with the responses from the stored addresses of the voters and
 // of this node.
-func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.Introduction) {
+func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	// For example, the node was added under a DNS name and advertises its IP address.
-	isAtStoredAddress := k.record.MovedFrom == "" && probed[k.cfg.Node].GetProcess() == k.process
+	isAtStoredAddress := k.record.MovedFrom == "" && probed[k.cfg.Node].GetProcessId() == k.process
 	switch {
 	case k.addressCheck != awaitingProbes:
 	case isAtStoredAddress, k.hasNewerLogWithAddress(probed):
@@ -81,10 +81,10 @@ func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.Introduction) {
 
 // confirmAddress reports whether the node's address allows it to join, given the introductions that it has
 // accepted. k.mu must be held.
-func (k *Keeper) confirmAddress(accepted map[string]*lockstepv1.Introduction) bool {
+func (k *Keeper) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
 	mutual := maps.Clone(accepted)
-	maps.DeleteFunc(mutual, func(_ string, intro *lockstepv1.Introduction) bool {
-		return intro.GetMemory().GetProcess() != k.process
+	maps.DeleteFunc(mutual, func(_ string, intro *lockstepv1.PeerHandshake) bool {
+		return intro.GetReceiverDiskState().GetProcessId() != k.process
 	})
 	if k.hasNewerLogWithAddress(accepted) || k.addressCheck == awaitingAcceptance && k.includesHalfOfVoters(mutual) {
 		k.addressCheck = addressConfirmed
@@ -93,7 +93,7 @@ func (k *Keeper) confirmAddress(accepted map[string]*lockstepv1.Introduction) bo
 }
 
 // hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
-func (k *Keeper) hasNewerLogWithAddress(intros map[string]*lockstepv1.Introduction) bool {
+func (k *Keeper) hasNewerLogWithAddress(intros map[string]*lockstepv1.PeerHandshake) bool {
 	own := k.own()
 	for _, intro := range intros {
 		isNewer := intro.GetClusterId() == k.record.Cluster && compare(intro, own) > 0
@@ -106,10 +106,10 @@ func (k *Keeper) hasNewerLogWithAddress(intros map[string]*lockstepv1.Introducti
 
 // includesHalfOfVoters reports whether intros covers at least half of the voters, not counting this node
 // or any that has moved.
-func (k *Keeper) includesHalfOfVoters(intros map[string]*lockstepv1.Introduction) bool {
+func (k *Keeper) includesHalfOfVoters(intros map[string]*lockstepv1.PeerHandshake) bool {
 	members, unmovedVoters := k.own().GetMembers(), 0
 	for node, intro := range intros {
-		if node != k.cfg.Node && intro.GetClusterId() == k.record.Cluster && find(members, node).GetVoter() && intro.GetMovedFrom() == "" {
+		if node != k.cfg.Node && intro.GetClusterId() == k.record.Cluster && find(members, node).GetVoter() && intro.GetOldAddress() == "" {
 			unmovedVoters++
 		}
 	}
@@ -154,8 +154,8 @@ func (k *Keeper) RequestedAddresses() map[string]string {
 		switch intro := k.heard[m.Node]; {
 		case m.Node == k.cfg.Node && k.record.MovedFrom == m.Address:
 			requested[m.Node] = k.cfg.Address
-		case intro.GetMovedFrom() == m.Address:
-			requested[m.Node] = intro.GetMovedTo()
+		case intro.GetOldAddress() == m.Address:
+			requested[m.Node] = intro.GetNewAddress()
 		}
 	}
 	return requested
@@ -164,8 +164,8 @@ func (k *Keeper) RequestedAddresses() map[string]string {
 // AddressRequests returns a channel that is signaled when a node connects and requests an address change.
 func (k *Keeper) AddressRequests() <-chan struct{} { return k.addressRequests }
 
-func (k *Keeper) noteAddressRequest(intro *lockstepv1.Introduction) {
-	if intro.GetMovedFrom() == "" {
+func (k *Keeper) noteAddressRequest(intro *lockstepv1.PeerHandshake) {
+	if intro.GetOldAddress() == "" {
 		return
 	}
 	select {

@@ -8,7 +8,7 @@ import (
 )
 
 // Admit checks a peer's introduction and returns nil if the connection can be used.
-func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) Admit(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.belongs() {
@@ -23,7 +23,7 @@ func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.
 		k.heard[node], k.expelled = intro, nil
 		k.noteAddressRequest(intro)
 		if k.ready {
-			k.checkRollback(node, intro.GetMemory())
+			k.checkRollback(node, intro.GetReceiverDiskState())
 		}
 	}
 	switch {
@@ -40,7 +40,7 @@ func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.
 
 // judge checks that the peer and this node can be members of the same cluster. If not, it returns the
 // node at fault and the problem. k.mu must be held.
-func (k *Keeper) judge(node string, intro *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
+func (k *Keeper) judge(node string, intro *lockstepv1.PeerHandshake) (about string, _ *lockstepv1.Problem) {
 	theirs, mine := intro.GetClusterId(), k.record.Cluster
 	switch {
 	case !k.belongs():
@@ -51,7 +51,7 @@ func (k *Keeper) judge(node string, intro *lockstepv1.Introduction) (about strin
 		return k.returning(node, intro)
 	default:
 		k.yield(node, intro)
-		if k.settled() && !intro.GetUnsettled() { // a node that missed a restore has no leader, so it cannot grant locks
+		if k.settled() && !intro.GetQuorumUncertain() { // a node that missed a restore has no leader, so it cannot grant locks
 			k.deps.SplitBrain.Rival(node, intro)
 		}
 		return k.cfg.Node, k.foreign(node, intro)
@@ -60,7 +60,7 @@ func (k *Keeper) judge(node string, intro *lockstepv1.Introduction) (about strin
 
 // returning checks a peer that already has data from this cluster. The peer must be a member. If the
 // two nodes disagree about a disk ID, the newer configuration wins.
-func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
+func (k *Keeper) returning(node string, intro *lockstepv1.PeerHandshake) (about string, _ *lockstepv1.Problem) {
 	newer, members := compare(intro, k.own()), k.roster()
 	switch {
 	case find(members, node) == nil && newer > 0 && find(intro.GetMembers(), node) != nil:
@@ -68,9 +68,9 @@ func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about s
 	case find(members, node) == nil:
 		testprobe.Reached(testprobe.IdentityExpelled)
 		return node, expelled(node, k.cfg.Cluster)
-	case newer < 0 && !mayHave(members, node, intro.GetDisk()):
+	case newer < 0 && !mayHave(members, node, intro.GetDiskId()):
 		return node, replaced(node, k.cfg.Cluster)
-	case newer >= 0 && !intro.GetUnsettled() && find(intro.GetMembers(), k.cfg.Node) == nil:
+	case newer >= 0 && !intro.GetQuorumUncertain() && find(intro.GetMembers(), k.cfg.Node) == nil:
 		why := expelled(k.cfg.Node, k.cfg.Cluster)
 		k.expelled = errorOf(why)
 		return k.cfg.Node, why
@@ -85,12 +85,12 @@ func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about s
 }
 
 // checkEmptyPeer checks a peer with an empty disk, which can join only if the configuration lists it.
-func (k *Keeper) checkEmptyPeer(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) checkEmptyPeer(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	members := k.roster()
 	if len(members) == 0 {
 		return notYet("%s has only just joined and has not received the member list yet", k.cfg.Node)
 	}
-	if rejected := k.checkEmptyDisk(node, intro.GetDisk(), members); rejected != nil || k.ahead == nil && k.deps.Raft.Agreed() {
+	if rejected := k.checkEmptyDisk(node, intro.GetDiskId(), members); rejected != nil || k.ahead == nil && k.deps.Raft.Agreed() {
 		return rejected
 	}
 	return notYet("%s is waiting for the latest membership change to commit", k.cfg.Node)
@@ -98,12 +98,12 @@ func (k *Keeper) checkEmptyPeer(node string, intro *lockstepv1.Introduction) *lo
 
 // checkEmptyDisk returns a problem unless a node with an empty disk is allowed to join these members.
 // A voter with no recorded disk ID is rejected, because it may have voted using another disk.
-func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
+func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	for _, m := range members {
 		switch {
 		case m.GetNode() != node:
 			continue
-		case m.GetDisk() == disk, m.GetDisk() == "" && !m.GetVoter():
+		case m.GetDiskId() == disk, m.GetDiskId() == "" && !m.GetVoter():
 			return nil
 		}
 		testprobe.Reached(testprobe.IdentityWiped)
@@ -113,8 +113,8 @@ func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.DiskMem
 }
 
 // join handles an introduction while this node does not belong to a cluster yet.
-func (k *Keeper) join(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
-	if intro.GetClusterId() == "" || intro.GetForming() {
+func (k *Keeper) join(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	if intro.GetClusterId() == "" || intro.GetBootstrapping() {
 		return k.form()
 	}
 	if k.record.Cluster != "" {

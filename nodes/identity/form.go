@@ -24,7 +24,7 @@ import (
 // InitCluster starts creating a cluster. probed holds the introductions that the other configured
 // members have sent since the operator's request. It returns nil once the charter is persisted.
 // Otherwise nothing has changed, and the code is CODE_NO_LEADER if a retry may succeed.
-func (k *Keeper) InitCluster(probed map[string]*lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.belongs() {
@@ -90,7 +90,7 @@ func (k *Keeper) abandonCreation(node string) *lockstepv1.Problem {
 // waiting for the rest to agree.
 func (k *Keeper) isInitStarted() bool {
 	for node := range k.cfg.Members {
-		if node != k.cfg.Node && k.heard[node].GetForming() {
+		if node != k.cfg.Node && k.heard[node].GetBootstrapping() {
 			return true
 		}
 	}
@@ -98,7 +98,7 @@ func (k *Keeper) isInitStarted() bool {
 }
 
 // buildCharter returns the configured members with the disk IDs from their introductions.
-func (k *Keeper) buildCharter(intros map[string]*lockstepv1.Introduction) ([]member, *lockstepv1.Problem) {
+func (k *Keeper) buildCharter(intros map[string]*lockstepv1.PeerHandshake) ([]member, *lockstepv1.Problem) {
 	charter := sortedMembers(k.cfg.Members)
 	var missing []string
 	for i, m := range charter {
@@ -111,7 +111,7 @@ func (k *Keeper) buildCharter(intros map[string]*lockstepv1.Introduction) ([]mem
 			return nil, problem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
 				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.members()), m.Node, formatMembers(intro.GetMembers()))
 		default:
-			charter[i].Disk = intro.GetDisk()
+			charter[i].Disk = intro.GetDiskId()
 		}
 	}
 	if len(missing) > 0 {
@@ -126,7 +126,7 @@ func (k *Keeper) buildCharter(intros map[string]*lockstepv1.Introduction) ([]mem
 func (k *Keeper) peerWithData() string {
 	for _, node := range slices.Sorted(maps.Keys(k.heard)) {
 		intro := k.heard[node]
-		if id := intro.GetClusterId(); id != "" && id != k.record.Cluster && !intro.GetForming() {
+		if id := intro.GetClusterId(); id != "" && id != k.record.Cluster && !intro.GetBootstrapping() {
 			return node
 		}
 	}
@@ -166,14 +166,14 @@ func (k *Keeper) agree(charter []member) *lockstepv1.Problem {
 	return k.bootstrap()
 }
 
-func sameList(theirs []*lockstepv1.DiskMember, mine []member) bool {
-	return slices.EqualFunc(theirs, mine, func(a *lockstepv1.DiskMember, b member) bool {
+func sameList(theirs []*lockstepv1.HandshakeMember, mine []member) bool {
+	return slices.EqualFunc(theirs, mine, func(a *lockstepv1.HandshakeMember, b member) bool {
 		return a.GetNode() == b.Node && a.GetAddress() == b.Address
 	})
 }
 
 // formatMembers formats a member list as in a configuration file.
-func formatMembers(members []*lockstepv1.DiskMember) string {
+func formatMembers(members []*lockstepv1.HandshakeMember) string {
 	if len(members) == 0 {
 		return "none"
 	}

@@ -10,7 +10,7 @@ import (
 
 // initWith asks p to create the cluster while the given nodes are reachable.
 func (p *process) initWith(reachable ...*process) *lockstepv1.Problem {
-	probed := make(map[string]*lockstepv1.Introduction)
+	probed := make(map[string]*lockstepv1.PeerHandshake)
 	for _, other := range reachable {
 		probed[other.node] = other.Introduce(p.node)
 	}

@@ -94,7 +94,7 @@ type Keeper struct {
 	// unsaved is set if memories has changed since the last save.
 	unsaved bool
 	// heard holds the latest introduction received from each node, and agreed records whether it was accepted.
-	heard  map[string]*lockstepv1.Introduction
+	heard  map[string]*lockstepv1.PeerHandshake
 	agreed map[string]bool
 	// restarted records when each peer was last seen to restart.
 	restarted map[string]time.Time
@@ -124,7 +124,7 @@ type Keeper struct {
 func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // avoid 0, which means "no process"
-		memories: make(map[string]memory), heard: make(map[string]*lockstepv1.Introduction), agreed: make(map[string]bool),
+		memories: make(map[string]memory), heard: make(map[string]*lockstepv1.PeerHandshake), agreed: make(map[string]bool),
 		restarted: make(map[string]time.Time), opened: deps.Clock.Now(), addressRequests: make(chan struct{}, 1),
 	}
 	id := randomID(deps.Rand)
@@ -182,7 +182,7 @@ func (k *Keeper) ClusterID() string {
 }
 
 // Members returns the cluster members, or the configured initial members before bootstrap.
-func (k *Keeper) Members() []*lockstepv1.DiskMember {
+func (k *Keeper) Members() []*lockstepv1.HandshakeMember {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.members()
@@ -200,28 +200,28 @@ func (k *Keeper) Disk(node string) string {
 }
 
 // Introduce returns this node's introduction to another node.
-func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
+func (k *Keeper) Introduce(node string) *lockstepv1.PeerHandshake {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.record.Silent && node != k.cfg.Node { // probing its own address is not contact with a peer
 		k.record.Silent = false
 		save(k.deps.Raft, recordKey, k.record)
 	}
-	intro := &lockstepv1.Introduction{
-		Disk: k.record.Disk, ClusterId: k.record.Cluster, Forming: k.forming(),
-		Start: k.record.Start, Process: k.process,
+	intro := &lockstepv1.PeerHandshake{
+		DiskId: k.record.Disk, ClusterId: k.record.Cluster, Bootstrapping: k.forming(),
+		StartCount: k.record.Start, ProcessId: k.process,
 		Term:    k.deps.Raft.Term(),
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
-		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(),
+		ReceiverDiskState: k.memories[node].message(), RecoveryStage: k.alone(), Epoch: k.epoch(), QuorumUncertain: !k.settled(),
 	}
 	if k.record.MovedFrom != "" {
-		intro.MovedFrom, intro.MovedTo = k.record.MovedFrom, k.cfg.Address
+		intro.OldAddress, intro.NewAddress = k.record.MovedFrom, k.cfg.Address
 	}
 	return intro
 }
 
 // Overhear records an introduction that was intended for a different node.
-func (k *Keeper) Overhear(node string, intro *lockstepv1.Introduction) {
+func (k *Keeper) Overhear(node string, intro *lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.belongs() {
@@ -242,14 +242,14 @@ func (k *Keeper) Rejected(why *lockstepv1.Problem) {
 }
 
 // own returns the part of this node's introduction that describes its log and its members.
-func (k *Keeper) own() *lockstepv1.Introduction {
-	return &lockstepv1.Introduction{
+func (k *Keeper) own() *lockstepv1.PeerHandshake {
+	return &lockstepv1.PeerHandshake{
 		Members: listed(k.deps.Raft.Members()), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
 	}
 }
 
 // compare returns 1 if a has the newer log, and thus the newer configuration, -1 if b does, and 0 otherwise.
-func compare(a, b *lockstepv1.Introduction) int {
+func compare(a, b *lockstepv1.PeerHandshake) int {
 	return cmp.Or(cmp.Compare(a.GetLastTerm(), b.GetLastTerm()), cmp.Compare(a.GetLastIndex(), b.GetLastIndex()))
 }
 
@@ -274,7 +274,7 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 			k.cfg.Node, strings.Join(slices.Compact(silent), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
-		k.checkRollback(node, accepted[node].GetMemory())
+		k.checkRollback(node, accepted[node].GetReceiverDiskState())
 		if k.record.Outdated != "" {
 			return k.record.outdatedProblem()
 		}
@@ -287,8 +287,8 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 }
 
 // accepted returns the introductions of the members that this process has accepted.
-func (k *Keeper) accepted() map[string]*lockstepv1.Introduction {
-	members, accepted := k.roster(), make(map[string]*lockstepv1.Introduction)
+func (k *Keeper) accepted() map[string]*lockstepv1.PeerHandshake {
+	members, accepted := k.roster(), make(map[string]*lockstepv1.PeerHandshake)
 	for node, agreed := range k.agreed {
 		if agreed && find(members, node) != nil {
 			accepted[node] = k.heard[node]
@@ -324,7 +324,7 @@ func (k *Keeper) Ready() bool {
 
 // newest compares this node's introduction with the accepted introductions from its peers, and returns
 // the one with the most up-to-date log.
-func (k *Keeper) newest(accepted map[string]*lockstepv1.Introduction) *lockstepv1.Introduction {
+func (k *Keeper) newest(accepted map[string]*lockstepv1.PeerHandshake) *lockstepv1.PeerHandshake {
 	newest := k.own()
 	for _, intro := range accepted {
 		if compare(intro, newest) > 0 {
@@ -336,7 +336,9 @@ func (k *Keeper) newest(accepted map[string]*lockstepv1.Introduction) *lockstepv
 
 // silent returns the voters that have not introduced themselves yet. It also reports whether the
 // remaining voters form a majority.
-func (k *Keeper) silent(members []*lockstepv1.DiskMember, accepted map[string]*lockstepv1.Introduction) (silent []string, enough bool) {
+func (k *Keeper) silent(
+	members []*lockstepv1.HandshakeMember, accepted map[string]*lockstepv1.PeerHandshake,
+) (silent []string, enough bool) {
 	voters := 0
 	for _, m := range members {
 		if !m.GetVoter() {
@@ -352,7 +354,7 @@ func (k *Keeper) silent(members []*lockstepv1.DiskMember, accepted map[string]*l
 
 // abstain prevents this node from voting in any term that its peers have seen, in case its disk has
 // lost an earlier vote.
-func (k *Keeper) abstain(accepted map[string]*lockstepv1.Introduction) {
+func (k *Keeper) abstain(accepted map[string]*lockstepv1.PeerHandshake) {
 	var past raftwire.Past
 	for _, intro := range accepted {
 		if intro.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
@@ -403,21 +405,21 @@ func (k *Keeper) shouldLog(line string) bool {
 	return true
 }
 
-func (k *Keeper) members() []*lockstepv1.DiskMember {
+func (k *Keeper) members() []*lockstepv1.HandshakeMember {
 	if servers := k.deps.Raft.Members(); len(servers) > 0 {
 		return listed(servers)
 	}
-	var all []*lockstepv1.DiskMember
+	var all []*lockstepv1.HandshakeMember
 	for _, m := range sortedMembers(k.cfg.Members) {
-		all = append(all, &lockstepv1.DiskMember{Node: m.Node, Address: m.Address, Voter: true})
+		all = append(all, &lockstepv1.HandshakeMember{Node: m.Node, Address: m.Address, Voter: true})
 	}
 	return all
 }
 
-func listed(servers []raftwire.Server) []*lockstepv1.DiskMember {
-	all := make([]*lockstepv1.DiskMember, 0, len(servers))
+func listed(servers []raftwire.Server) []*lockstepv1.HandshakeMember {
+	all := make([]*lockstepv1.HandshakeMember, 0, len(servers))
 	for _, s := range servers {
-		all = append(all, &lockstepv1.DiskMember{Node: s.Node, Address: s.Address, Disk: s.Disk, Voter: s.Voter})
+		all = append(all, &lockstepv1.HandshakeMember{Node: s.Node, Address: s.Address, DiskId: s.Disk, Voter: s.Voter})
 	}
 	return all
 }

@@ -114,9 +114,9 @@ func introducePair(a, b *process, others ...*process) (rejectedB, rejectedA *loc
 
 // receiveIntro delivers an introduction and returns any rejection. The other nodes are available to
 // confirm the sender's member list.
-func (p *process) receiveIntro(from string, intro *lockstepv1.Introduction, others ...*process) *lockstepv1.Problem {
+func (p *process) receiveIntro(from string, intro *lockstepv1.PeerHandshake, others ...*process) *lockstepv1.Problem {
 	if ask := p.Witnesses(from, intro); ask != nil {
-		responses := make(map[string]*lockstepv1.Introduction)
+		responses := make(map[string]*lockstepv1.PeerHandshake)
 		for _, other := range others {
 			if ask[other.node] != "" {
 				responses[other.node] = other.Introduce(p.node)
@@ -164,7 +164,7 @@ func TestReplacedDiskIsRejected(t *testing.T) {
 	n2.disk.append(2, replaced...)
 	old := start(t, "n3", n3.disk)
 	for _, other := range []*process{n1, n2} {
-		require.Nil(t, other.receiveIntro("n3", &lockstepv1.Introduction{Disk: "another disk", Start: 1}))
+		require.Nil(t, other.receiveIntro("n3", &lockstepv1.PeerHandshake{DiskId: "another disk", StartCount: 1}))
 		theirs, own := introducePair(other, old)
 		assert.Contains(t, theirs.GetDetail(), "members replace n3")
 		assert.Contains(t, own.GetDetail(), "members replace n3")
@@ -341,7 +341,7 @@ func TestRejectedNodesDoNotLetANodeReturn(t *testing.T) {
 	returned := start(t, "n1", n1.disk)
 	returned.clock.Advance(quorumWait)
 	for _, other := range []string{"n2", "n3"} {
-		foreign := &lockstepv1.Introduction{Disk: other, ClusterId: "another cluster", Start: 1, Process: 1}
+		foreign := &lockstepv1.PeerHandshake{DiskId: other, ClusterId: "another cluster", StartCount: 1, ProcessId: 1}
 		require.NotNil(t, returned.Admit(other, foreign))
 	}
 	returned.Proceed()
@@ -421,7 +421,7 @@ func TestAgreementIsBroadcastImmediately(t *testing.T) {
 func TestOnlyAFoundingMemberCompletesTheFormation(t *testing.T) {
 	n1 := agreeing(t, func() {})
 	intro := start(t, "n9", nil).Introduce("n1")
-	intro.ClusterId, intro.Forming = n1.record.Cluster, false
+	intro.ClusterId, intro.Bootstrapping = n1.record.Cluster, false
 	assert.NotNil(t, n1.Admit("n9", intro))
 	assert.Empty(t, n1.disk.members)
 	assert.False(t, n1.Ready())
@@ -438,7 +438,7 @@ func TestUncommittedRemovalKeepsDiskValid(t *testing.T) {
 func TestNodesWithDifferentMembersShowBothLists(t *testing.T) {
 	n1, intro := start(t, "n1", nil), start(t, "n2", nil).Introduce("n1")
 	intro.Members = intro.GetMembers()[:2]
-	assert.Contains(t, n1.InitCluster(map[string]*lockstepv1.Introduction{"n2": intro}).GetDetail(),
+	assert.Contains(t, n1.InitCluster(map[string]*lockstepv1.PeerHandshake{"n2": intro}).GetDetail(),
 		"n1 has n1=n1:1,n2=n2:1,n3=n3:1, n2 has n1=n1:1,n2=n2:1;")
 }
 
@@ -446,5 +446,5 @@ func TestNodesWithDifferentMembersShowBothLists(t *testing.T) {
 func TestProbeOfOwnAddressDoesNotCountAsStart(t *testing.T) {
 	n1, _, _ := formed(t)
 	first := start(t, "n1", n1.disk).Introduce("n1")
-	assert.Equal(t, first.GetStart(), start(t, "n1", n1.disk).Introduce("n1").GetStart())
+	assert.Equal(t, first.GetStartCount(), start(t, "n1", n1.disk).Introduce("n1").GetStartCount())
 }

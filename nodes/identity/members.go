@@ -16,17 +16,17 @@ import (
 // newerConfig is a cluster configuration that was learned from peers and is not in this node's log yet.
 type newerConfig struct {
 	cluster string
-	members []*lockstepv1.DiskMember
+	members []*lockstepv1.HandshakeMember
 	// end is the oldest log position among the voters that confirmed the configuration. Once our log
 	// reaches it, our log contains the configuration too.
-	end *lockstepv1.Introduction
+	end *lockstepv1.PeerHandshake
 	// alone is set if only one voter confirmed the configuration. That is only sufficient if this node's disk is empty.
 	alone bool
 }
 
 // roster returns the known members. While a membership change is uncommitted, it also includes the
 // previous members, whose votes may still be needed. k.mu must be held.
-func (k *Keeper) roster() []*lockstepv1.DiskMember {
+func (k *Keeper) roster() []*lockstepv1.HandshakeMember {
 	own := k.own()
 	if k.ahead != nil && compare(own, k.ahead.end) < 0 {
 		return k.ahead.members
@@ -75,11 +75,11 @@ func (k *Keeper) Relays(node string) bool {
 
 // Witnesses returns the nodes and addresses to contact in order to verify a peer's member list. It
 // returns nil if no verification is needed.
-func (k *Keeper) Witnesses(node string, intro *lockstepv1.Introduction) map[string]string {
+func (k *Keeper) Witnesses(node string, intro *lockstepv1.PeerHandshake) map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	members, known := intro.GetMembers(), k.roster()
-	joins := k.record.Cluster == "" && intro.GetClusterId() != "" && !intro.GetForming()
+	joins := k.record.Cluster == "" && intro.GetClusterId() != "" && !intro.GetBootstrapping()
 	switch {
 	case !joins && (!k.belongs() || intro.GetClusterId() != k.record.Cluster),
 		compare(intro, k.own()) <= 0, find(members, node) == nil, !mayHave(members, k.cfg.Node, k.record.Disk),
@@ -105,11 +105,11 @@ const maxWitnesses = 32
 // is a member. Together with the peer and this node, they must form a majority of the voters in the
 // new list. If the peer is not in our own list, a majority of the voters in that list is also
 // sufficient. A node that has data never adopts a list based on the peer's claim alone.
-func (k *Keeper) Confirm(node string, intro *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction) {
+func (k *Keeper) Confirm(node string, intro *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	own, next := k.own(), newerConfig{cluster: intro.GetClusterId(), members: intro.GetMembers(), end: intro}
-	agree := func(members []*lockstepv1.DiskMember) (others, voters int, enough bool) {
+	agree := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
 			heard := witnesses[m.GetNode()]
@@ -123,7 +123,7 @@ func (k *Keeper) Confirm(node string, intro *lockstepv1.Introduction, witnesses 
 				continue
 			case m.GetNode() == k.cfg.Node:
 				itself = 1
-			case heard.GetClusterId() == next.cluster && mayHave(heard.GetMembers(), node, intro.GetDisk()) && compare(heard, own) > 0:
+			case heard.GetClusterId() == next.cluster && mayHave(heard.GetMembers(), node, intro.GetDiskId()) && compare(heard, own) > 0:
 				others++
 				if compare(heard, next.end) < 0 {
 					next.end = heard
@@ -151,8 +151,8 @@ func (k *Keeper) Confirm(node string, intro *lockstepv1.Introduction, witnesses 
 	}
 }
 
-func find(members []*lockstepv1.DiskMember, node string) *lockstepv1.DiskMember {
-	if i := slices.IndexFunc(members, func(m *lockstepv1.DiskMember) bool { return m.GetNode() == node }); i >= 0 {
+func find(members []*lockstepv1.HandshakeMember, node string) *lockstepv1.HandshakeMember {
+	if i := slices.IndexFunc(members, func(m *lockstepv1.HandshakeMember) bool { return m.GetNode() == node }); i >= 0 {
 		return members[i]
 	}
 	return nil
@@ -160,15 +160,15 @@ func find(members []*lockstepv1.DiskMember, node string) *lockstepv1.DiskMember 
 
 // sameMembers reports whether two configurations have the same members, with the same disk IDs and
 // voting status.
-func sameMembers(a, b []*lockstepv1.DiskMember) bool {
-	return slices.EqualFunc(a, b, func(a, b *lockstepv1.DiskMember) bool {
-		return a.GetNode() == b.GetNode() && a.GetDisk() == b.GetDisk() && a.GetVoter() == b.GetVoter()
+func sameMembers(a, b []*lockstepv1.HandshakeMember) bool {
+	return slices.EqualFunc(a, b, func(a, b *lockstepv1.HandshakeMember) bool {
+		return a.GetNode() == b.GetNode() && a.GetDiskId() == b.GetDiskId() && a.GetVoter() == b.GetVoter()
 	})
 }
 
 // mayHave reports whether members allows node to use the given disk. members must be newer than the
 // configuration on that disk.
-func mayHave(members []*lockstepv1.DiskMember, node, disk string) bool {
+func mayHave(members []*lockstepv1.HandshakeMember, node, disk string) bool {
 	m := find(members, node)
-	return m != nil && (m.GetDisk() == "" || m.GetDisk() == disk)
+	return m != nil && (m.GetDiskId() == "" || m.GetDiskId() == disk)
 }

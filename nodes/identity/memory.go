@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-func (m memory) message() *lockstepv1.DiskMemory {
-	return &lockstepv1.DiskMemory{Disk: m.Disk, Start: m.Start, Process: m.Process, Term: m.Term, Index: m.Index}
+func (m memory) message() *lockstepv1.PeerDiskState {
+	return &lockstepv1.PeerDiskState{DiskId: m.Disk, StartCount: m.Start, ProcessId: m.Process, Term: m.Term, AckedIndex: m.Index}
 }
 
 // haltDelay is how long a node that has not joined keeps running after finding that its disk is stale.
@@ -20,18 +20,18 @@ const haltDelay = 100 * time.Millisecond
 
 // checkRollback compares this disk with a peer's record of it. If the disk is behind, it was restored from an
 // old copy and has lost votes or log entries that other nodes rely on, so the process halts. k.mu must be held.
-func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
-	if m.GetDisk() != k.record.Disk {
+func (k *Keeper) checkRollback(node string, m *lockstepv1.PeerDiskState) {
+	if m.GetDiskId() != k.record.Disk {
 		return
 	}
 	var lost string
 	switch term, last := k.deps.Raft.Term(), k.deps.Raft.LastIndex(); {
-	case m.GetStart() > k.record.Start || m.GetStart() == k.record.Start && m.GetProcess() != k.process:
+	case m.GetStartCount() > k.record.Start || m.GetStartCount() == k.record.Start && m.GetProcessId() != k.process:
 		lost = "the node was started after this copy was made"
 	case m.GetTerm() > term:
 		lost = fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
-	case m.GetIndex() > last:
-		lost = fmt.Sprintf("the node stored log entry %d, but this copy ends at %d", m.GetIndex(), last)
+	case m.GetAckedIndex() > last:
+		lost = fmt.Sprintf("the node stored log entry %d, but this copy ends at %d", m.GetAckedIndex(), last)
 	default:
 		return
 	}
@@ -47,23 +47,23 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
 
 // remember records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
 // If the peer has restarted, its new start count is persisted before it is accepted.
-func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) remember(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	m := k.memories[node]
-	if m.Disk != intro.GetDisk() {
-		m = memory{Disk: intro.GetDisk()}
+	if m.Disk != intro.GetDiskId() {
+		m = memory{Disk: intro.GetDiskId()}
 	}
 	if k.provesOldCopy(node, m, intro) {
-		k.deps.SplitBrain.OldCopy(node, intro.GetDisk())
+		k.deps.SplitBrain.OldCopy(node, intro.GetDiskId())
 	}
-	started := intro.GetStart() > m.Start
+	started := intro.GetStartCount() > m.Start
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
 	// introduction was delayed.
-	if !started && (intro.GetStart() < m.Start || intro.GetProcess() != m.Process) || started && intro.GetTerm() < m.Term {
+	if !started && (intro.GetStartCount() < m.Start || intro.GetProcessId() != m.Process) || started && intro.GetTerm() < m.Term {
 		return diskProblem("%s", copied(node))
 	}
 	k.unsaved = k.unsaved || intro.GetTerm() > m.Term
-	m.Start = intro.GetStart()
-	m.Process = intro.GetProcess()
+	m.Start = intro.GetStartCount()
+	m.Process = intro.GetProcessId()
 	m.Term = max(intro.GetTerm(), m.Term)
 	k.memories[node] = m
 	if started {
@@ -78,12 +78,12 @@ func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstep
 const lateIntroductions = 30 * time.Second
 
 // provesOldCopy reports whether an introduction proves that the peer's disk was rolled back. k.mu must be held.
-func (k *Keeper) provesOldCopy(node string, m memory, intro *lockstepv1.Introduction) bool {
+func (k *Keeper) provesOldCopy(node string, m memory, intro *lockstepv1.PeerHandshake) bool {
 	switch {
-	case intro.GetStart() > m.Start:
+	case intro.GetStartCount() > m.Start:
 		return intro.GetTerm() < m.Term || intro.GetLastIndex() < m.Index
-	case intro.GetStart() == m.Start:
-		return intro.GetProcess() != m.Process
+	case intro.GetStartCount() == m.Start:
+		return intro.GetProcessId() != m.Process
 	default:
 		return k.deps.Clock.Since(k.restarted[node]) > lateIntroductions
 	}

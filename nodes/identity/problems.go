@@ -17,7 +17,7 @@ func notYet(format string, args ...any) *lockstepv1.Problem {
 }
 
 func problem(format string, args ...any) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: fmt.Sprintf(format, args...)}
+	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: fmt.Sprintf(format, args...)}
 }
 
 // diskProblem is a problem that requires the node's latest disk or a member replacement.
@@ -82,13 +82,13 @@ func (k *Keeper) unknown(node string) *lockstepv1.Problem {
 }
 
 // notAMember reports that the cluster is running and does not list the node as a member.
-func notAMember(node, cluster string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
+func notAMember(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityNonMember)
 	return problem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, names(members), node)
 }
 
-func names(members []*lockstepv1.DiskMember) string {
+func names(members []*lockstepv1.HandshakeMember) string {
 	var all []string
 	for _, m := range members {
 		all = append(all, m.GetNode())
@@ -97,7 +97,7 @@ func names(members []*lockstepv1.DiskMember) string {
 }
 
 // foreign reports that the two disks belong to different clusters.
-func (k *Keeper) foreign(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) foreign(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityForeign)
 	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+

@@ -46,7 +46,7 @@ func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error)
 func (k *Keeper) Rivals() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.alone() == lockstepv1.Alone_ALONE_UNSPECIFIED {
+	if k.alone() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
 		return nil
 	}
 	return k.record.Alone.Others
@@ -67,16 +67,16 @@ func (k *Keeper) OldClusterAddresses(now time.Time) map[string]string {
 }
 
 // alone returns the recovery state to advertise in introductions. k.mu must be held.
-func (k *Keeper) alone() lockstepv1.Alone {
+func (k *Keeper) alone() lockstepv1.RecoveryStage {
 	switch {
 	case k.record.Alone == nil, voters(listed(k.deps.Raft.Members())) > 1:
-		return lockstepv1.Alone_ALONE_UNSPECIFIED
+		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
 	case k.record.Alone.Rebuilt:
-		return lockstepv1.Alone_ALONE_REBUILT
+		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
 	case k.record.Alone.Served:
-		return lockstepv1.Alone_ALONE_SERVING
+		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
-	return lockstepv1.Alone_ALONE_STARTING
+	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
 // rebuilt sets Recovery.Rebuilt once the recovered cluster has multiple voters again. k.mu must be held.
@@ -95,7 +95,7 @@ func (k *Keeper) epoch() uint64 {
 	return 0
 }
 
-func voters(members []*lockstepv1.DiskMember) (n int) {
+func voters(members []*lockstepv1.HandshakeMember) (n int) {
 	for _, m := range members {
 		if m.GetVoter() {
 			n++
@@ -125,17 +125,18 @@ func (k *Keeper) recoveryWaitReason() error {
 // yield halts this node if the peer was recovered separately and its cluster takes precedence (see
 // Recovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
 // members of the old cluster, because they may be part of a test restore. k.mu must be held.
-func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
+func (k *Keeper) yield(node string, intro *lockstepv1.PeerHandshake) {
 	mine := k.alone()
-	theirs := intro.GetAlone()
+	theirs := intro.GetRecoveryStage()
 	epoch := intro.GetEpoch()
-	if mine == lockstepv1.Alone_ALONE_UNSPECIFIED || mine == lockstepv1.Alone_ALONE_REBUILT || epoch <= k.record.Alone.From {
+	if mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED || mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT ||
+		epoch <= k.record.Alone.From {
 		return
 	}
 	if _, member := k.record.Alone.Others[node]; !member {
 		return
 	}
-	if voters(intro.GetMembers()) < 2 && (theirs == lockstepv1.Alone_ALONE_UNSPECIFIED ||
+	if voters(intro.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
 		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Alone.Epoch), cmp.Compare(intro.GetClusterId(), k.record.Cluster)) < 0) {
 		return
 	}

@@ -45,7 +45,7 @@ func (k *Keeper) NotReadyReason() error {
 	if k.waits == nil && k.record.Quorum > 0 {
 		return k.incomplete()
 	}
-	if k.waits == nil && k.alone() == lockstepv1.Alone_ALONE_STARTING {
+	if k.waits == nil && k.alone() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
 		return k.recoveryWaitReason()
 	}
 	if k.waits == nil {
@@ -112,13 +112,13 @@ func (k *Keeper) settled() bool {
 // checkInvitation returns nil if this node can join the peer's cluster. The peer must have data, because
 // otherwise its member list only reflects its configuration file. The peer must also have a leader. If it has
 // none, its disk may predate a restore, and joining it would lock this node out of the restored cluster.
-func (k *Keeper) checkInvitation(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) checkInvitation(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	for _, m := range intro.GetMembers() {
-		if intro.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDisk() == "" {
+		if intro.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
 			return notYet("%s has only just joined cluster %q, so %s is waiting for a node that has data", node, k.cfg.Cluster, k.cfg.Node)
 		}
 	}
-	if rejected := k.checkEmptyDisk(k.cfg.Node, k.record.Disk, intro.GetMembers()); rejected != nil || !intro.GetUnsettled() {
+	if rejected := k.checkEmptyDisk(k.cfg.Node, k.record.Disk, intro.GetMembers()); rejected != nil || !intro.GetQuorumUncertain() {
 		return rejected
 	}
 	return notYet("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",

@@ -75,12 +75,13 @@ func alone(t *testing.T) *process {
 	return n1
 }
 
-func later(voters ...string) *lockstepv1.Introduction {
-	intro := &lockstepv1.Introduction{
-		Disk: "another", ClusterId: "another", Epoch: 9, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_SERVING,
+func later(voters ...string) *lockstepv1.PeerHandshake {
+	intro := &lockstepv1.PeerHandshake{
+		DiskId: "another", ClusterId: "another", Epoch: 9, LastIndex: 7, LastTerm: 3,
+		RecoveryStage: lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING,
 	}
 	for _, node := range voters {
-		intro.Members = append(intro.Members, &lockstepv1.DiskMember{Node: node, Voter: true})
+		intro.Members = append(intro.Members, &lockstepv1.HandshakeMember{Node: node, Voter: true})
 	}
 	return intro
 }
@@ -103,9 +104,11 @@ func TestRebuiltClusterNeverYields(t *testing.T) {
 	n1.disk.members = n1.disk.members[:1]
 	assert.NotNil(t, n1.Admit("n2", later("n2")))
 	assert.Empty(t, n1.halted)
-	assert.Equal(t, lockstepv1.Alone_ALONE_REBUILT, n1.Introduce("n2").GetAlone())
+	assert.Equal(t, lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT, n1.Introduce("n2").GetRecoveryStage())
 	other := alone(t)
 	other.Admit("n2",
-		&lockstepv1.Introduction{Disk: "x", ClusterId: "x", Epoch: 3, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_REBUILT})
+		&lockstepv1.PeerHandshake{
+			DiskId: "x", ClusterId: "x", Epoch: 3, LastIndex: 7, LastTerm: 3, RecoveryStage: lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT,
+		})
 	assert.NotEmpty(t, other.halted, "a node that goes on alone yields to a rebuilt cluster")
 }

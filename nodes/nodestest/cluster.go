@@ -164,7 +164,7 @@ func (c *Cluster) StartInit(name string) {
 	node, running := c.nodes[name].node, c.nodes[name].running
 	go func() {
 		for running.Err() == nil {
-			if problem := node.InitCluster(running); problem == nil || problem.GetCode() == lockstepv1.Code_CODE_MEMBERSHIP {
+			if problem := node.InitCluster(running); problem == nil || problem.GetCode() == lockstepv1.Code_CODE_MEMBERSHIP_REJECTED {
 				return
 			}
 			select {

@@ -47,7 +47,7 @@ func (r *Random) Begin(session uint64) { r.session, r.last = session, 0 }
 // Header returns the header of the session's next request.
 func (r *Random) Header() *lockstepv1.RequestHeader {
 	r.last++
-	return &lockstepv1.RequestHeader{Session: r.session, Sequence: r.last, AcknowledgedThrough: r.last - 1}
+	return &lockstepv1.RequestHeader{Session: r.session, Sequence: r.last, AckedThrough: r.last - 1}
 }
 
 // noticed is the capacity of Random.seen.
@@ -73,9 +73,10 @@ func (r *Random) Request() *lockstepv1.ClientFrame {
 	r.odd, r.counting = r.IntN(4) == 0, r.IntN(6) == 0
 	r.set(f.ProtoReflect(), kind, 0)
 	if a := f.GetAcquire(); a != nil && !r.odd {
-		slices.SortFunc(a.And, func(x, y *lockstepv1.LockRequest) int { return strings.Compare(x.GetPath(), y.GetPath()) })
-		a.And = slices.CompactFunc(a.GetAnd(), func(x, y *lockstepv1.LockRequest) bool { return x.GetPath() == y.GetPath() })
-		a.And = slices.DeleteFunc(a.GetAnd(), func(x *lockstepv1.LockRequest) bool { return x.GetPath() <= a.GetPath() })
+		slices.SortFunc(a.AdditionalLocks, func(x, y *lockstepv1.LockRequest) int { return strings.Compare(x.GetPath(), y.GetPath()) })
+		a.AdditionalLocks = slices.CompactFunc(a.GetAdditionalLocks(),
+			func(x, y *lockstepv1.LockRequest) bool { return x.GetPath() == y.GetPath() })
+		a.AdditionalLocks = slices.DeleteFunc(a.GetAdditionalLocks(), func(x *lockstepv1.LockRequest) bool { return x.GetPath() <= a.GetPath() })
 	}
 	if m := f.GetChangeKeys(); m != nil && !r.odd {
 		m.Secret, m.Keys = fmt.Appendf(nil, "%16d", r.IntN(50)), []*lockstepv1.KeyChange{r.keyChange()}
@@ -86,10 +87,10 @@ func (r *Random) Request() *lockstepv1.ClientFrame {
 // keyChange returns a valid key change, which random fields would rarely produce. The token is usually wrong.
 func (r *Random) keyChange() *lockstepv1.KeyChange {
 	k := &lockstepv1.KeyChange{
-		Path: pick(r, "/team/a", "/team/a/key", "/user/key", "/key"), Token: pick(r, 0, r.number("token", false /* odd */)),
+		Path: pick(r, "/team/a", "/team/a/key", "/user/key", "/key"), ExpectedToken: pick(r, 0, r.number("token", false /* odd */)),
 		Action: lockstepv1.KeyAction_KEY_ACTION_PUT, HoldNs: r.span("hold_ns", false /* odd */),
 	}
-	if k.GetToken() != 0 {
+	if k.GetExpectedToken() != 0 {
 		k.Action = lockstepv1.KeyAction(r.IntN(len(lockstepv1.KeyAction_name)))
 	}
 	return k
@@ -177,7 +178,7 @@ func (r *Random) scalar(field protoreflect.FieldDescriptor) protoreflect.Value {
 }
 
 func (r *Random) text(name string, odd bool) string {
-	isPath := strings.Contains(name, "path") || name == "prefix" || name == "after" || name == "namespace"
+	isPath := strings.Contains(name, "path") || name == "prefix" || name == "namespace"
 	switch {
 	case isPath && odd:
 		return pick(r, "", "/", "//", "/team/", "/team\x00", "/é", "/team/../user", strings.Repeat("/x", 32), strings.Repeat("/y", 2048))
@@ -210,7 +211,7 @@ func (r *Random) span(name string, odd bool) int64 {
 		return int64(time.Minute)
 	case name == "grace_ns":
 		return int64(30 * time.Second)
-	case name == "wait_ns" || name == "stale_ns":
+	case name == "wait_ns" || name == "max_staleness_ns":
 		return pick(r, 0, -1, -1, int64(time.Second))
 	default:
 		return pick(r, 0, 0, int64(time.Second), int64(time.Minute))
@@ -230,16 +231,17 @@ func (r *Random) number(name string, odd bool) uint64 {
 	case "sequence":
 		r.last++
 		return r.last
-	case "acknowledged_through":
+	case "acked_through":
 		return max(1, r.last) - 1
 	case "owner":
 		return uint64(1 + r.IntN(30))
-	case "permits", "of":
+	case "permits", "total_permits":
 		if !r.counting {
 			return 0
 		}
-		return map[string]uint64{"permits": 2, "of": 3}[name]
-	case "token", "target", "after_waiter", "number", "if_version", "index":
+		return map[string]uint64{"permits": 2, "total_permits": 3}[name]
+	case "token", "expected_token", "above_token", "target_sequence", "after_waiter", "if_version", "index",
+		"revocation_number", "drain_number", "fencing_number", "route_version":
 		if len(r.seen) > 0 {
 			return r.seen[r.IntN(len(r.seen))]
 		}

@@ -43,12 +43,12 @@ type Responder interface {
 	// ReadIndex runs a quorum check and calls done with the commit index, or with a problem if the check fails.
 	ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem))
 	// View returns this node's view of the leader, or nil if Raft has not loaded its state yet.
-	View() *lockstepv1.ViewReply
+	View() *lockstepv1.LeaderProbeReply
 	// History searches the local audit log and calls done once with the results or a problem. Canceling
 	// ctx stops the search.
 	History(ctx context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem))
 	// Abilities returns this node's supported cluster version, certificates, digests and health.
-	Abilities() *lockstepv1.AbilitiesReply
+	Abilities() *lockstepv1.CapabilitiesReply
 	// ProbedStatus returns this node's status, or nil if Raft has not loaded its state yet. It may block briefly.
 	ProbedStatus() *lockstepv1.Status
 	// FindCredentials closes all revoked connections, and returns the matching credentials that this node has seen.
@@ -119,7 +119,7 @@ type peerStream struct {
 // writeLocked queues a request. View requests act as liveness probes, so they are preceded by a
 // padding frame. One padding frame in flight is enough, because the stream is ordered.
 func (l *peerStream) writeLocked(q *lockstepv1.PeerRequest) error {
-	if q.GetView() != nil && l.probeDone == nil {
+	if q.GetLeaderProbe() != nil && l.probeDone == nil {
 		if err := l.writer.TryEnqueue(peers.Padding()); err != nil {
 			return err
 		}
@@ -264,10 +264,10 @@ func (r responder) send(reply *lockstepv1.PeerReply) {
 func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerRequest) {
 	reply := &lockstepv1.PeerReply{}
 	switch body := q.GetBody().(type) {
-	case *lockstepv1.PeerRequest_Confirm:
+	case *lockstepv1.PeerRequest_QuorumCheck:
 		term, ready := a.responses.Term()
 		if ready {
-			reply.Body = &lockstepv1.PeerReply_Confirm{Confirm: &lockstepv1.ConfirmReply{Term: term, Nonce: body.Confirm.GetNonce()}}
+			reply.Body = &lockstepv1.PeerReply_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckReply{Term: term, Nonce: body.QuorumCheck.GetNonce()}}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
@@ -279,12 +279,12 @@ func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerReq
 			}
 			r.send(reply)
 		})
-	case *lockstepv1.PeerRequest_Abilities:
-		reply.Body = &lockstepv1.PeerReply_Abilities{Abilities: a.responses.Abilities()}
+	case *lockstepv1.PeerRequest_Capabilities:
+		reply.Body = &lockstepv1.PeerReply_Capabilities{Capabilities: a.responses.Abilities()}
 		r.send(reply)
-	case *lockstepv1.PeerRequest_View:
+	case *lockstepv1.PeerRequest_LeaderProbe:
 		if view := a.responses.View(); view != nil {
-			reply.Body = &lockstepv1.PeerReply_View{View: view}
+			reply.Body = &lockstepv1.PeerReply_LeaderProbe{LeaderProbe: view}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_Status:

@@ -49,13 +49,13 @@ func (n *node) FindCredentials(*lockstepv1.RevokedCertificate) *lockstepv1.NodeC
 
 func (n *node) ProbedStatus() *lockstepv1.Status { return nil }
 
-func (n *node) Abilities() *lockstepv1.AbilitiesReply { return nil }
+func (n *node) Abilities() *lockstepv1.CapabilitiesReply { return nil }
 
-func (n *node) View() *lockstepv1.ViewReply {
+func (n *node) View() *lockstepv1.LeaderProbeReply {
 	if !n.ready {
 		return nil
 	}
-	return &lockstepv1.ViewReply{Term: n.term}
+	return &lockstepv1.LeaderProbeReply{Term: n.term}
 }
 
 func (n *node) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
@@ -104,7 +104,9 @@ func pair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *node)) {
 }
 
 func confirmation(nonce uint64) *lockstepv1.PeerRequest {
-	return &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{Term: 7, Nonce: nonce}}}
+	return &lockstepv1.PeerRequest{
+		Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: 7, Nonce: nonce}},
+	}
 }
 
 func history() *lockstepv1.PeerRequest {
@@ -126,14 +128,14 @@ func TestResponsesMatchCalls(t *testing.T) {
 			open = append(open, ask(a, "b", confirmation(nonce)))
 		}
 		for nonce, replies := range open {
-			response := (<-replies).GetConfirm()
+			response := (<-replies).GetQuorumCheck()
 			assert.EqualValues(t, nonce, response.GetNonce())
 			assert.EqualValues(t, 9, response.GetTerm(), "the responding node's term")
 		}
 		index := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.EqualValues(t, 42, (<-index).GetReadIndex().GetIndex())
-		view := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}})
-		assert.EqualValues(t, 9, (<-view).GetView().GetTerm())
+		view := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}})
+		assert.EqualValues(t, 9, (<-view).GetLeaderProbe().GetTerm())
 		b.index = 0
 		index = ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, (<-index).GetProblem().GetCode())
@@ -148,7 +150,7 @@ func TestCallBeforeStateIsLoaded(t *testing.T) {
 		require.Len(t, silent, 1, "the request does not stay open")
 		assert.Nil(t, <-silent)
 		b.ready = true
-		assert.EqualValues(t, 2, (<-ask(a, "b", confirmation(2))).GetConfirm().GetNonce())
+		assert.EqualValues(t, 2, (<-ask(a, "b", confirmation(2))).GetQuorumCheck().GetNonce())
 		assert.Empty(t, silent, "no late response either")
 	})
 }
@@ -160,7 +162,7 @@ func TestBrokenStreamIsReopened(t *testing.T) {
 		synctest.Wait()
 		net.CutConnections("a", "b")
 		assert.Nil(t, <-open)
-		require.Eventually(t, func() bool { return (<-ask(a, "b", confirmation(2))).GetConfirm().GetNonce() == 2 },
+		require.Eventually(t, func() bool { return (<-ask(a, "b", confirmation(2))).GetQuorumCheck().GetNonce() == 2 },
 			time.Minute, 10*time.Millisecond)
 		assert.Nil(t, <-ask(a, "nobody", confirmation(3)), "unknown nodes cannot be asked")
 		synctest.Wait()

@@ -43,7 +43,7 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 		stream.Reset()
 	case rejected != nil:
 		m.rejections.note(in.Peer, in.Hello, rejected)
-		if intro := in.Hello.GetIntroduction(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
+		if intro := in.Hello.GetHandshake(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
 			m.identity.Overhear(in.Peer.Node, intro)
 		}
 		revoked := m.revoked(in.Peer)
@@ -57,7 +57,7 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 		if in.Peer.Node != "" && !m.introduced(conn) {
 			conn.Close(rejected.GetDetail())
 		}
-	case in.Hello.GetIntroduction() != nil:
+	case in.Hello.GetHandshake() != nil:
 		m.serveIntroduction(ctx, in)
 	default:
 		m.handle(ctx, in, h)
@@ -143,13 +143,13 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	if rejected := m.check(in.Peer, in.Hello, in.Stream.Purpose()); rejected != nil {
 		return nil, rejected, nil
 	}
-	if in.Hello.GetIntroduction() != nil {
+	if in.Hello.GetHandshake() != nil {
 		return nil, nil, nil // serveIntroduction sends the Welcome
 	}
 	switch kind := in.Hello.GetKind(); {
 	case kind == lockstepv1.Hello_KIND_CLIENT:
 	case !m.introduced(in.Conn) || m.identity.NonMember(in.Peer.Node):
-		return nil, problem(lockstepv1.Code_CODE_NO_MEMBER, "node %s has not completed the peer handshake", in.Peer.Node), nil
+		return nil, problem(lockstepv1.Code_CODE_NOT_JOINED, "node %s has not completed the peer handshake", in.Peer.Node), nil
 	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.Relays(in.Peer.Node):
 		return nil, problem(lockstepv1.Code_CODE_NO_LEADER, "%s cannot confirm yet that %s is a member", m.cfg.Node, in.Peer.Node), nil
 	}

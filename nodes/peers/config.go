@@ -88,19 +88,19 @@ type Deps struct {
 type Identity interface {
 	// ClusterID returns the ID of the cluster that this node belongs to, or "".
 	ClusterID() string
-	Introduce(node string) *lockstepv1.Introduction
+	Introduce(node string) *lockstepv1.PeerHandshake
 	// NonMember reports whether a node is known not to be a member of the cluster.
 	NonMember(node string) bool
 	// Relays reports whether a node may forward client requests to this node.
 	Relays(node string) bool
 	// Witnesses returns the IDs and addresses of any nodes that must be consulted to validate an
 	// introduction. Their responses are passed to Confirm.
-	Witnesses(node string, intro *lockstepv1.Introduction) map[string]string
-	Confirm(node string, intro *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction)
+	Witnesses(node string, intro *lockstepv1.PeerHandshake) map[string]string
+	Confirm(node string, intro *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake)
 	// Admit returns nil to accept a node's connection, or the reason for rejecting it.
-	Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem
+	Admit(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem
 	// Overhear is called with the introduction of a node that reached this node while dialing a different one.
-	Overhear(node string, intro *lockstepv1.Introduction)
+	Overhear(node string, intro *lockstepv1.PeerHandshake)
 	// Rejected is called with the reason when another node rejected this one without introducing
 	// itself.
 	Rejected(why *lockstepv1.Problem)

@@ -66,7 +66,7 @@ func versionAdvice(hello *lockstepv1.Hello) string {
 // check validates a Hello and returns a problem if the stream must be rejected.
 func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.Purpose) *lockstepv1.Problem {
 	if hello.GetVersion() != Version {
-		return problem(lockstepv1.Code_CODE_VERSION,
+		return problem(lockstepv1.Code_CODE_INCOMPATIBLE_VERSION,
 			"this node uses protocol version %d, not %d: %s", Version, hello.GetVersion(), versionAdvice(hello))
 	}
 	var rejected *lockstepv1.Problem
@@ -75,7 +75,7 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 		if peer.Node != "" {
 			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "the certificate belongs to node %s: use a client certificate", peer.Node)
 		}
-		if hello.GetIntroduction() != nil { // the response would reveal every member's disk ID
+		if hello.GetHandshake() != nil { // the response would reveal every member's disk ID
 			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes may send an introduction")
 		}
 		rejected = m.checkClient(hello)
@@ -89,7 +89,7 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 	if err := m.revoked(peer); rejected == nil && err != nil {
 		return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
 	}
-	if rejected != nil || hello.GetIntroduction() != nil {
+	if rejected != nil || hello.GetHandshake() != nil {
 		return rejected
 	}
 	if m.handler(hello.GetKind(), purpose) == nil {
@@ -184,13 +184,13 @@ func (m *Manager) wrongCluster(theirs, suspect string) *lockstepv1.Problem {
 }
 
 // respond sends the Welcome for a stream. rejected is nil if the stream is accepted.
-func (m *Manager) respond(in *Inbound, rejected *lockstepv1.Problem, introduction *lockstepv1.Introduction) error {
+func (m *Manager) respond(in *Inbound, rejected *lockstepv1.Problem, introduction *lockstepv1.PeerHandshake) error {
 	response := m.deps.Welcome()
 	if response == nil || rejected.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED { // don't reveal member addresses
 		response = new(lockstepv1.Welcome)
 	}
 	response.ClusterId = m.identity.ClusterID()
-	response.Introduction = introduction
+	response.Handshake = introduction
 	response.Version = Version
 	response.Cluster = m.cfg.Cluster
 	response.Epoch = m.epoch(in.Hello)
@@ -201,7 +201,7 @@ func (m *Manager) respond(in *Inbound, rejected *lockstepv1.Problem, introductio
 
 // respondAndClose sends the Welcome, waits for the peer to read it, and closes the stream. why is nil
 // unless the stream is rejected.
-func (m *Manager) respondAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
+func (m *Manager) respondAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.PeerHandshake) {
 	defer in.Stream.Reset()
 	if m.respond(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {
 		return

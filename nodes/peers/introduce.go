@@ -24,9 +24,10 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	if err != nil {
 		return err
 	}
-	intro, rejected := welcome.GetIntroduction(), welcome.GetProblem()
+	intro, rejected := welcome.GetHandshake(), welcome.GetProblem()
 	if intro == nil {
-		if rejected.GetCode() == lockstepv1.Code_CODE_VERSION { // reword, since the peer's "this node" would be misleading in our log
+		if rejected.GetCode() == lockstepv1.Code_CODE_INCOMPATIBLE_VERSION {
+			// Reword, since the peer's "this node" would be misleading in our log.
 			rejected = problem(rejected.GetCode(), "%s does not support protocol version %d: %s", l.node, Version, versionAdvice(nil))
 		}
 		l.m.identity.Rejected(rejected)
@@ -49,16 +50,16 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 
 // exchange sends an introduction and reads the response.
 func (m *Manager) exchange(
-	ctx context.Context, conn transport.Conn, node string, introduction *lockstepv1.Introduction,
+	ctx context.Context, conn transport.Conn, node string, introduction *lockstepv1.PeerHandshake,
 ) (*lockstepv1.Welcome, error) {
 	ctx, cancel := m.within(ctx, helloTimeout)
 	defer cancel()
-	hello := m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Introduction: introduction})
+	hello := m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Handshake: introduction})
 	welcome, err := SendHello(ctx, conn, introductions, hello)
 	if err != nil {
 		return nil, fmt.Errorf("peers: handshake with %s failed: %w", node, err)
 	}
-	if welcome.GetIntroduction() == nil && welcome.GetProblem() == nil {
+	if welcome.GetHandshake() == nil && welcome.GetProblem() == nil {
 		return nil, errors.New("peers: " + node + " sent no introduction in the handshake")
 	}
 	return welcome, nil
@@ -67,8 +68,8 @@ func (m *Manager) exchange(
 // serveIntroduction handles an incoming introduction. An empty introduction is a probe that only
 // requests this node's identity.
 func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
-	node, intro := in.Peer.Node, in.Hello.GetIntroduction()
-	if intro.GetDisk() == "" {
+	node, intro := in.Peer.Node, in.Hello.GetHandshake()
+	if intro.GetDiskId() == "" {
 		m.respondAndClose(in, nil, m.identity.Introduce(node))
 		return
 	}
@@ -86,8 +87,8 @@ func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 // receive validates an incoming introduction. It returns the reason for rejecting the connection, if
 // any, and this node's own introduction.
 func (m *Manager) receive(
-	ctx context.Context, in *Inbound, intro *lockstepv1.Introduction,
-) (rejected *lockstepv1.Problem, own *lockstepv1.Introduction) {
+	ctx context.Context, in *Inbound, intro *lockstepv1.PeerHandshake,
+) (rejected *lockstepv1.Problem, own *lockstepv1.PeerHandshake) {
 	node := in.Peer.Node
 	if m.identity.NonMember(node) {
 		return m.identity.Admit(node, intro), m.identity.Introduce(node)
@@ -104,7 +105,7 @@ func (m *Manager) receive(
 		l.admitted(intro)
 		m.observeEpoch(intro.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {
-			rejected = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are already connected", node, m.cfg.Node)
+			rejected = problem(lockstepv1.Code_CODE_NOT_JOINED, "%s and %s are already connected", node, m.cfg.Node)
 		}
 	}
 	return rejected, m.identity.Introduce(node)
@@ -112,7 +113,7 @@ func (m *Manager) receive(
 
 // consult asks other voters to confirm the member list in a peer's introduction, if necessary. It does
 // nothing if a check for the same peer is already running.
-func (m *Manager) consult(ctx context.Context, node string, intro *lockstepv1.Introduction) {
+func (m *Manager) consult(ctx context.Context, node string, intro *lockstepv1.PeerHandshake) {
 	ask := m.identity.Witnesses(node, intro)
 	if ask == nil {
 		return
@@ -145,10 +146,10 @@ func (m *Manager) introduced(conn transport.Conn) bool {
 // accepted if the address stays unresponsive for a while and the previous process does not reconnect.
 // A response from a different disk is ignored unless that process was already accepted, in which case
 // the Raft configuration determines which disk is valid.
-func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	l.mu.Lock()
 	known, address := l.process, l.address
-	if known == intro.GetProcess() {
+	if known == intro.GetProcessId() {
 		l.newcomer = 0
 	}
 	l.mu.Unlock()
@@ -157,27 +158,27 @@ func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *l
 			address = m.GetAddress() // SetMembers has not been called with this node yet
 		}
 	}
-	if known == intro.GetProcess() || address == "" {
+	if known == intro.GetProcessId() || address == "" {
 		return nil
 	}
 	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.probeIdentity(asking, address)
 	connected := l.current() != nil
-	if found.GetDisk() != intro.GetDisk() && intro.GetClusterId() != "" && (!connected || found.GetProcess() != known) {
+	if found.GetDiskId() != intro.GetDiskId() && intro.GetClusterId() != "" && (!connected || found.GetProcessId() != known) {
 		found = nil // the original may still come back, for example once its disk is mounted
 	}
 	switch {
-	case ctx.Err() != nil, found == nil && (connected || !l.alone(intro.GetProcess())):
+	case ctx.Err() != nil, found == nil && (connected || !l.alone(intro.GetProcessId())):
 		return problem(lockstepv1.Code_CODE_NO_LEADER,
 			"no process with this disk is responding at %s, the address of %s; %s is waiting a few seconds to rule out a duplicate",
 			address, l.node, l.m.cfg.Node)
-	case found.GetDisk() == intro.GetDisk() && found.GetProcess() != intro.GetProcess():
+	case found.GetDiskId() == intro.GetDiskId() && found.GetProcessId() != intro.GetProcessId():
 		testprobe.Reached(testprobe.PeersFoundACopy)
 		if report := l.m.deps.SecondProcess; report != nil {
-			report(l.node, intro.GetProcess(), hostOf(from))
+			report(l.node, intro.GetProcessId(), hostOf(from))
 		}
-		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s is already running at %s with the same disk ID: "+
+		return problem(lockstepv1.Code_CODE_NOT_JOINED, "%s is already running at %s with the same disk ID: "+
 			"one of the two data directories is a copy of the other; stop this process and delete its data directory", l.node, address)
 	}
 	return nil
@@ -185,10 +186,10 @@ func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *l
 
 // admitted records the peer's process ID as accepted. Any other process that is waiting to be accepted
 // has to start over.
-func (l *link) admitted(intro *lockstepv1.Introduction) {
+func (l *link) admitted(intro *lockstepv1.PeerHandshake) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.process, l.newcomer = intro.GetProcess(), 0
+	l.process, l.newcomer = intro.GetProcessId(), 0
 }
 
 // alone reports whether the given process has been the only one claiming to be this peer for at least
@@ -204,7 +205,7 @@ func (l *link) alone(process uint64) bool {
 }
 
 // probeIdentity probes address and returns the node's introduction, or nil if there is no response.
-func (l *link) probeIdentity(ctx context.Context, address string) *lockstepv1.Introduction {
+func (l *link) probeIdentity(ctx context.Context, address string) *lockstepv1.PeerHandshake {
 	conn, err := l.m.deps.Network.Dial(ctx, address)
 	if err != nil {
 		return nil
@@ -213,11 +214,11 @@ func (l *link) probeIdentity(ctx context.Context, address string) *lockstepv1.In
 	if conn.Peer().Node != l.node {
 		return nil
 	}
-	welcome, err := l.m.exchange(ctx, conn, l.node, new(lockstepv1.Introduction))
+	welcome, err := l.m.exchange(ctx, conn, l.node, new(lockstepv1.PeerHandshake))
 	if err != nil {
 		return nil
 	}
-	return welcome.GetIntroduction()
+	return welcome.GetHandshake()
 }
 
 // RunsAt reports whether a second instance of the node is running at the given address. The caller
@@ -229,7 +230,7 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 	m.mu.Unlock()
 	switch {
 	case node == m.cfg.Node:
-		l, known = newLink(m, node), m.identity.Introduce(node).GetProcess()
+		l, known = newLink(m, node), m.identity.Introduce(node).GetProcessId()
 	case l == nil:
 		return false
 	default:
@@ -239,30 +240,30 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 	}
 	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
-	found := l.probeIdentity(ctx, address).GetProcess()
+	found := l.probeIdentity(ctx, address).GetProcessId()
 	return known != 0 && found != 0 && found != known
 }
 
 // IntroductionsAt probes the given nodes in parallel and returns the introductions of those that respond.
-func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.Introduction {
+func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.PeerHandshake {
 	return m.IntroductionsWithin(ctx, addresses, dialTimeout/2)
 }
 
 // IntroductionsWithin is like IntroductionsAt, with the given timeout.
 func (m *Manager) IntroductionsWithin(
 	ctx context.Context, addresses map[string]string, timeout time.Duration,
-) map[string]*lockstepv1.Introduction {
+) map[string]*lockstepv1.PeerHandshake {
 	ctx, cancel := m.within(ctx, timeout)
 	defer cancel()
 	type response struct {
 		node  string
-		intro *lockstepv1.Introduction
+		intro *lockstepv1.PeerHandshake
 	}
 	found := make(chan response, len(addresses))
 	for _, node := range slices.Sorted(maps.Keys(addresses)) {
 		go func() { found <- response{node, newLink(m, node).probeIdentity(ctx, addresses[node])} }()
 	}
-	responses := make(map[string]*lockstepv1.Introduction)
+	responses := make(map[string]*lockstepv1.PeerHandshake)
 	for range addresses {
 		if a := <-found; a.intro != nil {
 			responses[a.node] = a.intro

@@ -48,7 +48,7 @@ func TestStreamsThatAreRejected(t *testing.T) {
 			lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes may send",
 		},
 		"client that introduces itself": {
-			user, transport.PurposeHeartbeat, client(), func(h *lockstepv1.Hello) { h.Introduction = new(lockstepv1.Introduction) },
+			user, transport.PurposeHeartbeat, client(), func(h *lockstepv1.Hello) { h.Handshake = new(lockstepv1.PeerHandshake) },
 			lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes may send an introduction",
 		},
 		"node claiming to be another": {
@@ -61,11 +61,11 @@ func TestStreamsThatAreRejected(t *testing.T) {
 		},
 		"older version": {
 			node, transport.PurposeRaft, good(), func(h *lockstepv1.Hello) { h.Version = 0 },
-			lockstepv1.Code_CODE_VERSION, "upgrade",
+			lockstepv1.Code_CODE_INCOMPATIBLE_VERSION, "upgrade",
 		},
 		"newer version": {
 			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = Version + 1 },
-			lockstepv1.Code_CODE_VERSION, "not 10",
+			lockstepv1.Code_CODE_INCOMPATIBLE_VERSION, "not 10",
 		},
 		"node of another cluster": {
 			node, transport.PurposeRaft, good(), func(h *lockstepv1.Hello) { h.Cluster = "c2" },
@@ -111,7 +111,7 @@ func TestStreamsThatAreRejected(t *testing.T) {
 				conn := w.dialRaw("x", c.who, "a")
 				if c.code == 0 && c.hello.GetKind() != lockstepv1.Hello_KIND_CLIENT {
 					hello := good()
-					hello.Introduction = &lockstepv1.Introduction{Disk: "disk of x", Process: 9}
+					hello.Handshake = &lockstepv1.PeerHandshake{DiskId: "disk of x", ProcessId: 9}
 					introduction, err := transport.AppendMessage(nil, hello)
 					require.NoError(t, err)
 					_, _, err = greetRaw(t, conn, transport.PurposeHeartbeat, introduction)
@@ -126,7 +126,7 @@ func TestStreamsThatAreRejected(t *testing.T) {
 					return
 				}
 				require.Contains(t, welcome.GetProblem().GetDetail(), c.words)
-				require.Nil(t, welcome.GetIntroduction())
+				require.Nil(t, welcome.GetHandshake())
 				require.Equal(t, c.code == lockstepv1.Code_CODE_NOT_PERMITTED, welcome.GetLeader() == nil, "%s", welcome)
 				_, err = stream.Read(make([]byte, 1))
 				require.ErrorIs(t, err, io.EOF, "the stream is closed behind the problem")

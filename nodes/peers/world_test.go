@@ -105,20 +105,20 @@ func (i *identity) ClusterID() string { return i.cluster }
 
 func (*identity) NonMember(node string) bool { return node == "former" }
 
-func (i *identity) Introduce(string) *lockstepv1.Introduction {
-	return &lockstepv1.Introduction{Disk: "disk of " + i.node, ClusterId: i.cluster, Process: i.process}
+func (i *identity) Introduce(string) *lockstepv1.PeerHandshake {
+	return &lockstepv1.PeerHandshake{DiskId: "disk of " + i.node, ClusterId: i.cluster, ProcessId: i.process}
 }
 
-func (i *identity) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (i *identity) Admit(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.rejects == node || intro.GetDisk() != "disk of "+node {
-		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s does not want %s", i.node, node)
+	if i.rejects == node || intro.GetDiskId() != "disk of "+node {
+		return problem(lockstepv1.Code_CODE_NOT_JOINED, "%s does not want %s", i.node, node)
 	}
 	return nil
 }
 
-func (i *identity) Overhear(node string, _ *lockstepv1.Introduction) {
+func (i *identity) Overhear(node string, _ *lockstepv1.PeerHandshake) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.heard = append(i.heard, node)

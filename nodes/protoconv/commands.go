@@ -12,24 +12,26 @@ import (
 // directives below list the exceptions. The caller fills in the principal and the secret hash.
 //
 //lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
-//lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- Version=IfVersion Checked=-
+//lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- CheckVersion=-
 //lockstep:also Source=sourceOf(Link)
 //lockstep:copy fromAcquire(*lockstepv1.Acquire) *engine.Acquire Source=sourceOf(Link)
 //lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
 //lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
 //lockstep:copy fromChangeKeys(*lockstepv1.ChangeKeys) *engine.ChangeKeys SecretHash=- Principal=-
-//lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-
-//lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Scheme=Deadlocks Hierarchy=-
-//lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL List=Acl
+//lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue CheckVersion=-
+//lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Hierarchy=-
+//lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL
 //lockstep:copy fromACL(*lockstepv1.ACL) authz.List Passwords=-
 //lockstep:copy fromPassword(*lockstepv1.Password) authz.Password Hash=-
-//lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AcknowledgedThrough
+//lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AckedThrough
 //lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=verbs(Permissions)
 
-func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) { c.Checked = m.IfVersion != nil }
+func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) {
+	c.CheckVersion = m.IfVersion != nil
+}
 
 func finishFromAcquireLease(c *engine.AcquireLease, m *lockstepv1.AcquireLease) {
-	c.Checked = m.IfVersion != nil
+	c.CheckVersion = m.IfVersion != nil
 }
 
 func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
@@ -46,9 +48,9 @@ func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 
 // finishFromSetACL sorts the list as the engine requires and adds any password change.
 func finishFromSetACL(c *engine.SetACL, m *lockstepv1.SetACL) {
-	c.List.Sort()
+	c.ACL.Sort()
 	if m.GetPassword() != nil {
-		c.List.Passwords = []authz.Password{fromPassword(m.GetPassword())}
+		c.ACL.Passwords = []authz.Password{fromPassword(m.GetPassword())}
 	}
 }
 

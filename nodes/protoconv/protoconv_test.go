@@ -19,7 +19,7 @@ func TestEnumerationsAgree(t *testing.T) {
 	assert.EqualValues(t, lockstepv1.Mode_MODE_EXCLUSIVE, engine.Exclusive)
 	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_LEADERSHIP_BEGAN, engine.EventLeadershipBegan)
 	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, engine.EventGranted)
-	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_REOPENED, engine.EventReopened)
+	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_DELAY_ENDED, engine.EventDelayEnded)
 	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_CONVERTED, engine.EventConverted)
 	assert.EqualValues(t, lockstepv1.EventKind_EVENT_KIND_VALUE_CLEARED, engine.EventValueCleared)
 	assert.EqualValues(t, lockstepv1.Reason_REASON_NOT_EXCLUSIVE, engine.ReasonNotExclusive)
@@ -53,8 +53,8 @@ func TestLockStates(t *testing.T) {
 		"held":                  {engine.LockInfo{Holders: make([]engine.Grant, 1)}, lockstepv1.LockState_LOCK_STATE_HELD},
 		"held and waited for":   {engine.LockInfo{Holders: make([]engine.Grant, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_HELD},
 		"only waited for":       {engine.LockInfo{Waiters: 2}, lockstepv1.LockState_LOCK_STATE_QUEUED},
-		"closed and waited for": {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_CLOSED},
-		"closed":                {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1)}, lockstepv1.LockState_LOCK_STATE_CLOSED},
+		"closed and waited for": {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_DELAYED},
+		"closed":                {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1)}, lockstepv1.LockState_LOCK_STATE_DELAYED},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, c.want, protoconv.Lock(&c.lock, 0, func(engine.SessionID) bool { return false }).GetState())

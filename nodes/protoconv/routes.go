@@ -8,10 +8,10 @@ import (
 
 //lockstep:copy RouteTable(*routes.Table) *lockstepv1.RouteTable
 //lockstep:copy FromRange(*lockstepv1.Range) routes.Range
-//lockstep:copy RangeCursor(*lockstepv1.GetRange) engine.RecordKey Kind=AfterKind Path=After ID=AfterId
-//lockstep:copy Draining(*engine.Draining) *lockstepv1.Draining
+//lockstep:copy RangeCursor(*lockstepv1.GetRange) engine.RecordKey Kind=AfterKind Path=AfterPath ID=AfterId
+//lockstep:copy Draining(*engine.ActiveDrain) *lockstepv1.ActiveDrain
 //lockstep:copy CopiedValue(*engine.CopiedValue) *lockstepv1.CopiedValue
-//lockstep:copy RangeSummary(*engine.RangeSummary) *lockstepv1.RangeState Served=- Drain=- Locks=- Page=- More=-
+//lockstep:copy RangeSummary(*engine.RangeSummary) *lockstepv1.RangeState Served=- DrainNumber=- Locks=- Page=- More=-
 //lockstep:copy fromInitRoutes(*lockstepv1.InitRoutes) *engine.InitRoutes Cluster=-
 //lockstep:copy fromActivateCluster(*lockstepv1.ActivateCluster) *engine.ActivateCluster Token=-
 

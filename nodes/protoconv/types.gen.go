@@ -10,8 +10,8 @@ import (
 	time "time"
 )
 
-// fromOpenSession_Outer converts *lockstepv1.OpenSession_Outer to engine.Outer.
-func fromOpenSession_Outer(in *lockstepv1.OpenSession_Outer) (out engine.Outer) {
+// fromOpenSession_EnclosingOwner converts *lockstepv1.OpenSession_EnclosingOwner to engine.EnclosingOwner.
+func fromOpenSession_EnclosingOwner(in *lockstepv1.OpenSession_EnclosingOwner) (out engine.EnclosingOwner) {
 	out.Session = engine.SessionID(in.GetSession())
 	out.Owner = engine.OwnerID(in.GetOwner())
 	return out
@@ -28,10 +28,10 @@ func fromOpenSession(in *lockstepv1.OpenSession) (out *engine.OpenSession) {
 	out.Label = in.GetLabel()
 	out.Host = in.GetHost()
 	out.ClientKind = in.GetClientKind()
-	if list := in.GetOuters(); len(list) > 0 {
-		out.Outers = make([]engine.Outer, len(list))
+	if list := in.GetEnclosingOwners(); len(list) > 0 {
+		out.EnclosingOwners = make([]engine.EnclosingOwner, len(list))
 		for i := range list {
-			out.Outers[i] = fromOpenSession_Outer(list[i])
+			out.EnclosingOwners[i] = fromOpenSession_EnclosingOwner(list[i])
 		}
 	}
 	return out
@@ -42,7 +42,7 @@ func fromLockRequest(in *lockstepv1.LockRequest) (out engine.LockRequest) {
 	out.Path = in.GetPath()
 	out.Mode = fromMode(in.GetMode())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
+	out.TotalPermits = in.GetTotalPermits()
 	return out
 }
 
@@ -58,19 +58,19 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 	out.Path = in.GetPath()
 	out.Mode = fromMode(in.GetMode())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
-	if list := in.GetAnd(); len(list) > 0 {
-		out.And = make([]engine.LockRequest, len(list))
+	out.TotalPermits = in.GetTotalPermits()
+	if list := in.GetAdditionalLocks(); len(list) > 0 {
+		out.AdditionalLocks = make([]engine.LockRequest, len(list))
 		for i := range list {
-			out.And[i] = fromLockRequest(list[i])
+			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
 	out.Wait = engine.Waiting(in.GetWaitNs())
 	out.Priority = in.GetPriority()
 	out.Hold = time.Duration(in.GetHoldNs())
-	out.Delay = time.Duration(in.GetDelayNs())
+	out.LockDelay = time.Duration(in.GetLockDelayNs())
 	out.Data = string(in.GetData())
-	out.Version = engine.Version(in.GetIfVersion())
+	out.IfVersion = engine.Version(in.GetIfVersion())
 	out.Source = sourceOf(in.GetLink())
 	finishFromAcquireLease(out, in)
 	return out
@@ -87,17 +87,17 @@ func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
 	out.Path = in.GetPath()
 	out.Mode = fromMode(in.GetMode())
 	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
-	if list := in.GetAnd(); len(list) > 0 {
-		out.And = make([]engine.LockRequest, len(list))
+	out.TotalPermits = in.GetTotalPermits()
+	if list := in.GetAdditionalLocks(); len(list) > 0 {
+		out.AdditionalLocks = make([]engine.LockRequest, len(list))
 		for i := range list {
-			out.And[i] = fromLockRequest(list[i])
+			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
 	out.Wait = engine.Waiting(in.GetWaitNs())
 	out.Priority = in.GetPriority()
 	out.Hold = time.Duration(in.GetHoldNs())
-	out.Delay = time.Duration(in.GetDelayNs())
+	out.LockDelay = time.Duration(in.GetLockDelayNs())
 	out.Persistent = in.GetPersistent()
 	out.Source = sourceOf(in.GetLink())
 	return out
@@ -132,9 +132,9 @@ func fromReleaseLease(in *lockstepv1.ReleaseLease) (out *engine.ReleaseLease) {
 // fromKeyChange converts *lockstepv1.KeyChange to engine.KeyChange.
 func fromKeyChange(in *lockstepv1.KeyChange) (out engine.KeyChange) {
 	out.Path = in.GetPath()
-	out.Token = engine.Token(in.GetToken())
-	out.Until = engine.LogTime(in.GetUntilNs())
-	out.Blocked = in.GetBlocked()
+	out.ExpectedToken = engine.Token(in.GetExpectedToken())
+	out.ExpectedExpiry = engine.LogTime(in.GetExpectedExpiryNs())
+	out.ExpectedBlocked = in.GetExpectedBlocked()
 	out.Action = engine.KeyAction(Small(in.GetAction()))
 	out.Data = string(in.GetData())
 	out.Hold = time.Duration(in.GetHoldNs())
@@ -170,7 +170,7 @@ func fromSetValue(in *lockstepv1.SetValue) (out *engine.SetValue) {
 	out.Path = in.GetPath()
 	out.Token = engine.Token(in.GetToken())
 	out.Data = string(in.GetData())
-	out.Version = engine.Version(in.GetIfVersion())
+	out.IfVersion = engine.Version(in.GetIfVersion())
 	out.Ephemeral = in.GetEphemeral()
 	finishFromSetValue(out, in)
 	return out
@@ -185,8 +185,8 @@ func fromSetRules(in *lockstepv1.SetRules) (out *engine.SetRules) {
 	out.Request = fromHeader(in.GetHeader())
 	out.Path = in.GetPath()
 	out.Policy = engine.Policy(Small(in.GetPolicy()))
-	out.Scheme = engine.Scheme(Small(in.GetDeadlocks()))
-	out.Step = time.Duration(in.GetStepNs())
+	out.DeadlockScheme = engine.Scheme(Small(in.GetDeadlockScheme()))
+	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	finishFromSetRules(out, in)
 	return out
@@ -199,7 +199,7 @@ func fromSetACL(in *lockstepv1.SetACL) (out *engine.SetACL) {
 	}
 	out = new(engine.SetACL)
 	out.Request = fromHeader(in.GetHeader())
-	out.List = fromACL(in.GetAcl())
+	out.ACL = fromACL(in.GetAcl())
 	out.Version = in.GetVersion()
 	out.AllowLockout = in.GetAllowLockout()
 	finishFromSetACL(out, in)
@@ -225,7 +225,7 @@ func fromQuota(in *lockstepv1.Quota) (out authz.Quota) {
 func fromRevokedCertificate(in *lockstepv1.RevokedCertificate) (out authz.Revoked) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
-	out.Before = in.GetBefore()
+	out.IssuedBefore = in.GetIssuedBefore()
 	out.Password = in.GetPassword()
 	return out
 }
@@ -270,8 +270,8 @@ func fromPassword(in *lockstepv1.Password) (out authz.Password) {
 func fromHeader(in *lockstepv1.RequestHeader) (out engine.Request) {
 	out.Session = engine.SessionID(in.GetSession())
 	out.Sequence = in.GetSequence()
-	out.AckedThrough = in.GetAcknowledgedThrough()
-	out.SeenThrough = FromPosition(in.GetSeenThrough())
+	out.AckedThrough = in.GetAckedThrough()
+	out.EventsSeenThrough = FromPosition(in.GetEventsSeenThrough())
 	return out
 }
 
@@ -429,10 +429,10 @@ func toCancelled(in *engine.Cancelled) (out *lockstepv1.Cancelled) {
 	}
 	out = new(lockstepv1.Cancelled)
 	out.Outcome = lockstepv1.Cancelled_Outcome(in.Outcome)
-	if list := in.And; len(list) > 0 {
-		out.And = make([]*lockstepv1.Grant, len(list))
+	if list := in.AdditionalGrants; len(list) > 0 {
+		out.AdditionalGrants = make([]*lockstepv1.Grant, len(list))
 		for i := range list {
-			out.And[i] = Grant(&list[i])
+			out.AdditionalGrants[i] = Grant(&list[i])
 		}
 	}
 	out.HoldRemainingNs = int64(in.HoldRemaining)
@@ -448,16 +448,16 @@ func toLeased(in *engine.Leased) (out *lockstepv1.Leased) {
 	}
 	out = new(lockstepv1.Leased)
 	out.Session = uint64(in.Session)
-	if list := in.And; len(list) > 0 {
-		out.And = make([]*lockstepv1.Grant, len(list))
+	if list := in.AdditionalGrants; len(list) > 0 {
+		out.AdditionalGrants = make([]*lockstepv1.Grant, len(list))
 		for i := range list {
-			out.And[i] = Grant(&list[i])
+			out.AdditionalGrants[i] = Grant(&list[i])
 		}
 	}
 	out.HoldRemainingNs = int64(in.HoldRemaining)
 	out.TimeNs = uint64(in.Time)
 	out.Waiter = uint64(in.Waiter)
-	out.Ahead = in.Ahead
+	out.WaitersAhead = in.WaitersAhead
 	out.Position = Position(in.Position)
 	finishToLeased(out, in)
 	return out
@@ -475,12 +475,12 @@ func toRejection(in *engine.Rejected) (out *lockstepv1.Rejection) {
 	out.Limit = in.Limit
 	out.RetryAfterNs = int64(in.RetryAfter)
 	out.Position = Position(in.Position)
-	out.Age = in.Age
+	out.OwnerAge = in.OwnerAge
 	out.Quota = in.Quota
 	out.Path = in.Path
 	out.EndReason = lockstepv1.EndReason(in.EndReason)
 	out.Cluster = in.Cluster
-	out.Unconfirmed = in.Unconfirmed
+	out.Inactive = in.Inactive
 	out.Run = Run(in.Run)
 	finishToRejection(out, in)
 	return out
@@ -494,9 +494,9 @@ func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
 	out = new(lockstepv1.FederatedCluster)
 	out.Name = in.Name
 	out.Epoch = in.Epoch
-	out.Stage = in.Stage
+	out.StateChanges = in.StateChanges
 	out.Addresses = in.Addresses
-	out.Revision = in.Revision
+	out.AddressRevision = in.AddressRevision
 	out.FormerAddresses = in.FormerAddresses
 	return out
 }
@@ -508,8 +508,8 @@ func toRange(in *routes.Range) (out *lockstepv1.Range) {
 	}
 	out = new(lockstepv1.Range)
 	out.Prefix = in.Prefix
-	out.First = in.First
-	out.Slots = in.Slots
+	out.FirstSlot = in.FirstSlot
+	out.SlotCount = in.SlotCount
 	return out
 }
 
@@ -521,10 +521,10 @@ func toRoute(in *routes.Route) (out *lockstepv1.Route) {
 	out = new(lockstepv1.Route)
 	out.Range = toRange(&in.Range)
 	out.Cluster = in.Cluster
-	out.Number = in.Number
-	out.Source = in.Source
+	out.Version = in.Version
+	out.SourceCluster = in.SourceCluster
 	out.Digest = in.Digest
-	out.Arrival = in.Arrival
+	out.AcceptedVersion = in.AcceptedVersion
 	return out
 }
 
@@ -536,8 +536,8 @@ func RouteTable(in *routes.Table) (out *lockstepv1.RouteTable) {
 	out = new(lockstepv1.RouteTable)
 	out.Federation = in.Federation
 	out.Cluster = in.Cluster
-	out.Confirmed = in.Confirmed
-	out.Counter = in.Counter
+	out.Active = in.Active
+	out.LastToken = in.LastToken
 	if list := in.Clusters; len(list) > 0 {
 		out.Clusters = make([]*lockstepv1.FederatedCluster, len(list))
 		for i := range list {
@@ -556,28 +556,28 @@ func RouteTable(in *routes.Table) (out *lockstepv1.RouteTable) {
 // FromRange converts *lockstepv1.Range to routes.Range.
 func FromRange(in *lockstepv1.Range) (out routes.Range) {
 	out.Prefix = in.GetPrefix()
-	out.First = in.GetFirst()
-	out.Slots = in.GetSlots()
+	out.FirstSlot = in.GetFirstSlot()
+	out.SlotCount = in.GetSlotCount()
 	return out
 }
 
 // RangeCursor converts *lockstepv1.GetRange to engine.RecordKey.
 func RangeCursor(in *lockstepv1.GetRange) (out engine.RecordKey) {
 	out.Kind = engine.RecordKind(Small(in.GetAfterKind()))
-	out.Path = in.GetAfter()
+	out.Path = in.GetAfterPath()
 	out.ID = in.GetAfterId()
 	return out
 }
 
-// Draining converts *engine.Draining to *lockstepv1.Draining.
-func Draining(in *engine.Draining) (out *lockstepv1.Draining) {
+// Draining converts *engine.ActiveDrain to *lockstepv1.ActiveDrain.
+func Draining(in *engine.ActiveDrain) (out *lockstepv1.ActiveDrain) {
 	if in == nil {
 		return nil
 	}
-	out = new(lockstepv1.Draining)
+	out = new(lockstepv1.ActiveDrain)
 	out.Range = toRange(&in.Range)
-	out.To = in.To
-	out.Number = uint64(in.Number)
+	out.TargetCluster = in.TargetCluster
+	out.DrainNumber = uint64(in.DrainNumber)
 	return out
 }
 
@@ -620,7 +620,7 @@ func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
 		return nil
 	}
 	out = new(lockstepv1.RangeState)
-	out.Busy = in.Busy
+	out.BusyLocks = in.BusyLocks
 	out.Values = in.Values
 	out.ValueBytes = in.ValueBytes
 	out.Digest = in.Digest
@@ -630,7 +630,7 @@ func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
 	out.Runs = in.Runs
 	out.FreeLimiters = in.FreeLimiters
 	out.FreeRuns = in.FreeRuns
-	out.Recopies = in.Recopies
+	out.CopyRequests = in.CopyRequests
 	return out
 }
 
@@ -649,9 +649,9 @@ func fromInitRoutes(in *lockstepv1.InitRoutes) (out *engine.InitRoutes) {
 func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
 	out.Name = in.GetName()
 	out.Epoch = in.GetEpoch()
-	out.Stage = in.GetStage()
+	out.StateChanges = in.GetStateChanges()
 	out.Addresses = in.GetAddresses()
-	out.Revision = in.GetRevision()
+	out.AddressRevision = in.GetAddressRevision()
 	out.FormerAddresses = in.GetFormerAddresses()
 	return out
 }
@@ -660,10 +660,10 @@ func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) 
 func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 	out.Range = FromRange(in.GetRange())
 	out.Cluster = in.GetCluster()
-	out.Number = in.GetNumber()
-	out.Source = in.GetSource()
+	out.Version = in.GetVersion()
+	out.SourceCluster = in.GetSourceCluster()
 	out.Digest = in.GetDigest()
-	out.Arrival = in.GetArrival()
+	out.AcceptedVersion = in.GetAcceptedVersion()
 	return out
 }
 
@@ -671,8 +671,8 @@ func fromRoute(in *lockstepv1.Route) (out routes.Route) {
 func fromRouteTable(in *lockstepv1.RouteTable) (out routes.Table) {
 	out.Federation = in.GetFederation()
 	out.Cluster = in.GetCluster()
-	out.Confirmed = in.GetConfirmed()
-	out.Counter = in.GetCounter()
+	out.Active = in.GetActive()
+	out.LastToken = in.GetLastToken()
 	if list := in.GetClusters(); len(list) > 0 {
 		out.Clusters = make(routes.Clusters, len(list))
 		for i := range list {
@@ -697,7 +697,7 @@ func fromActivateCluster(in *lockstepv1.ActivateCluster) (out *engine.ActivateCl
 	out.Request = fromHeader(in.GetHeader())
 	out.Table = fromRouteTable(in.GetTable())
 	out.OldClusterStopped = in.GetOldClusterStopped()
-	out.First = in.GetFirst()
+	out.NewFederation = in.GetNewFederation()
 	return out
 }
 
@@ -713,14 +713,14 @@ func Grant(in *engine.Grant) (out *lockstepv1.Grant) {
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Token = uint64(in.Token)
 	out.Floor = uint64(in.Floor)
-	out.Count = in.Count
-	out.Since = Position(in.Since)
+	out.HoldCount = in.HoldCount
+	out.GrantedPosition = Position(in.GrantedPosition)
 	out.Waiter = uint64(in.Waiter)
-	out.UntilNs = uint64(in.Until)
-	out.SinceNs = uint64(in.SinceTime)
-	out.First = uint64(in.First)
+	out.ExpiresAtNs = uint64(in.ExpiresAt)
+	out.GrantedAtNs = uint64(in.GrantedAt)
+	out.FirstToken = uint64(in.FirstToken)
 	out.Permits = in.Permits
-	out.Revocation = in.Revocation
+	out.RevocationNumber = in.RevocationNumber
 	out.Persistent = in.Persistent
 	finishGrant(out, in)
 	return out
@@ -749,7 +749,7 @@ func toLockRequest(in *engine.LockRequest) (out *lockstepv1.LockRequest) {
 	out.Path = in.Path
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Permits = in.Permits
-	out.Of = in.Of
+	out.TotalPermits = in.TotalPermits
 	return out
 }
 
@@ -764,19 +764,19 @@ func Waiter(in *engine.Waiter) (out *lockstepv1.Waiter) {
 	out.Session = uint64(in.Session)
 	out.Owner = uint64(in.Owner)
 	out.Mode = lockstepv1.Mode(in.Mode)
-	out.Since = Position(in.Since)
+	out.QueuedPosition = Position(in.QueuedPosition)
 	out.DeadlineNs = uint64(in.Deadline)
-	out.Ahead = in.Ahead
-	out.SinceNs = uint64(in.SinceTime)
+	out.WaitersAhead = in.WaitersAhead
+	out.QueuedAtNs = uint64(in.QueuedAt)
 	out.Sequence = in.Sequence
-	out.Converts = uint64(in.Converts)
+	out.ConvertingToken = uint64(in.ConvertingToken)
 	out.Permits = in.Permits
-	out.Of = in.Of
+	out.TotalPermits = in.TotalPermits
 	out.Priority = in.Priority
-	if list := in.And; len(list) > 0 {
-		out.And = make([]*lockstepv1.LockRequest, len(list))
+	if list := in.AdditionalLocks; len(list) > 0 {
+		out.AdditionalLocks = make([]*lockstepv1.LockRequest, len(list))
 		for i := range list {
-			out.And[i] = toLockRequest(&list[i])
+			out.AdditionalLocks[i] = toLockRequest(&list[i])
 		}
 	}
 	return out
@@ -793,7 +793,7 @@ func WaitOutcome(in *engine.WaitOutcome) (out *lockstepv1.WaitOutcome) {
 	out.Token = uint64(in.Token)
 	out.Reason = lockstepv1.EndReason(in.Reason)
 	out.Position = Position(in.Position)
-	out.Age = in.Age
+	out.OwnerAge = in.OwnerAge
 	return out
 }
 
@@ -811,7 +811,7 @@ func Deadlock(in *engine.Deadlock) (out *lockstepv1.Deadlock) {
 			out.Links[i] = toLink(&list[i])
 		}
 	}
-	out.Length = in.Length
+	out.CycleLength = in.CycleLength
 	finishDeadlock(out, in)
 	return out
 }
@@ -824,43 +824,43 @@ func toLockDelay(in *engine.LockDelay) (out *lockstepv1.LockDelay) {
 	out = new(lockstepv1.LockDelay)
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Token = uint64(in.Token)
-	out.UntilNs = uint64(in.Until)
+	out.ExpiresAtNs = uint64(in.ExpiresAt)
 	out.Permits = in.Permits
 	return out
 }
 
-// toBlockers converts *engine.Blocker to *lockstepv1.Blockers.
-func toBlockers(in *engine.Blocker) (out *lockstepv1.Blockers) {
+// toBlocker converts *engine.Blocker to *lockstepv1.Blocker.
+func toBlocker(in *engine.Blocker) (out *lockstepv1.Blocker) {
 	if in == nil {
 		return nil
 	}
-	out = new(lockstepv1.Blockers)
+	out = new(lockstepv1.Blocker)
 	out.Path = in.Path
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Holder = Grant(in.Holder)
 	out.WaitsFor = in.WaitsFor
 	out.LockDelay = toLockDelay(in.LockDelay)
-	out.Ahead = Waiter(in.Ahead)
-	out.Nested = in.Nested
+	out.WaiterAhead = Waiter(in.WaiterAhead)
+	out.NestedSessionWaits = in.NestedSessionWaits
 	return out
 }
 
-// Explained converts *engine.Explained to *lockstepv1.ExplainedWaiter.
-func Explained(in *engine.Explained) (out *lockstepv1.ExplainedWaiter) {
+// Explained converts *engine.ExplainedWaiter to *lockstepv1.ExplainedWaiter.
+func Explained(in *engine.ExplainedWaiter) (out *lockstepv1.ExplainedWaiter) {
 	if in == nil {
 		return nil
 	}
 	out = new(lockstepv1.ExplainedWaiter)
 	out.Waiter = Waiter(&in.Waiter)
-	if list := in.By; len(list) > 0 {
-		out.Blockers = make([]*lockstepv1.Blockers, len(list))
+	if list := in.Blockers; len(list) > 0 {
+		out.Blockers = make([]*lockstepv1.Blocker, len(list))
 		for i := range list {
-			out.Blockers[i] = toBlockers(&list[i])
+			out.Blockers[i] = toBlocker(&list[i])
 		}
 	}
-	out.More = in.More
-	out.Hidden = in.Hidden
-	out.Moving = in.Moving
+	out.HasMoreBlockers = in.HasMoreBlockers
+	out.HasHiddenBlockers = in.HasHiddenBlockers
+	out.LockIsMoving = in.LockIsMoving
 	return out
 }
 
@@ -872,7 +872,7 @@ func toValue(in *engine.Value) (out *lockstepv1.Value) {
 	out = new(lockstepv1.Value)
 	out.Data = []byte(in.Data)
 	out.Version = uint64(in.Version)
-	out.Grant = uint64(in.Grant)
+	out.GrantToken = uint64(in.GrantToken)
 	return out
 }
 
@@ -904,17 +904,17 @@ func Event(in *engine.Event) (out *lockstepv1.Event) {
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Token = uint64(in.Token)
 	out.Floor = uint64(in.Floor)
-	out.Count = in.Count
+	out.HoldCount = in.HoldCount
 	out.Waiter = uint64(in.Waiter)
-	out.UntilNs = uint64(in.Until)
+	out.ExpiresAtNs = uint64(in.ExpiresAt)
 	out.Reason = lockstepv1.EndReason(in.Reason)
 	out.Term = in.Term
 	out.Sequence = in.Sequence
-	out.Previous = uint64(in.Previous)
+	out.PreviousToken = uint64(in.PreviousToken)
 	out.Permits = in.Permits
 	out.Value = toValue(in.Value)
-	out.Revocation = in.Revocation
-	out.Age = in.Age
+	out.RevocationNumber = in.RevocationNumber
+	out.OwnerAge = in.OwnerAge
 	out.Revoker = toRevoker(in.Revoker)
 	finishEvent(out, in)
 	return out
@@ -934,12 +934,12 @@ func Session(in *engine.SessionInfo) (out *lockstepv1.SessionInfo) {
 	out.GraceNs = int64(in.Grace)
 	out.Grants = in.Grants
 	out.Waiters = in.Waiters
-	out.Opened = Position(in.Opened)
+	out.OpenedPosition = Position(in.OpenedPosition)
 	out.UnresponsiveNs = int64(in.Unresponsive)
-	out.GrantsPosition = Position(in.GrantsChanged)
+	out.LastGrantChange = Position(in.LastGrantChange)
 	out.Ended = in.Ended
-	out.OpenedNs = uint64(in.OpenedTime)
-	out.Lease = in.Lease
+	out.OpenedAtNs = uint64(in.OpenedAt)
+	out.IsLease = in.IsLease
 	out.Host = in.Host
 	out.ClientKind = in.ClientKind
 	return out
@@ -994,14 +994,14 @@ func toBlockedRequest(in *engine.BlockedRequest) (out *lockstepv1.BlockedRequest
 	}
 	out = new(lockstepv1.BlockedRequest)
 	out.Waiter = Waiter(&in.Waiter)
-	if list := in.Holds; len(list) > 0 {
-		out.Holds = make([]*lockstepv1.BlockingLock, len(list))
+	if list := in.HeldLocks; len(list) > 0 {
+		out.HeldLocks = make([]*lockstepv1.BlockingLock, len(list))
 		for i := range list {
-			out.Holds[i] = toBlockingLock(&list[i])
+			out.HeldLocks[i] = toBlockingLock(&list[i])
 		}
 	}
-	out.MoreHolds = in.MoreHolds
-	out.Behind = uint64(in.Behind)
+	out.OmittedLocks = in.OmittedLocks
+	out.BehindWaiter = uint64(in.BehindWaiter)
 	return out
 }
 
@@ -1018,7 +1018,7 @@ func toBlockingLock(in *engine.BlockingLock) (out *lockstepv1.BlockingLock) {
 			out.Holders[i] = Grant(&list[i])
 		}
 	}
-	out.MoreHolders = in.MoreHolders
+	out.OmittedHolders = in.OmittedHolders
 	out.LockDelay = toLockDelay(in.LockDelay)
 	if list := in.Requests; len(list) > 0 {
 		out.Requests = make([]*lockstepv1.BlockedRequest, len(list))
@@ -1026,13 +1026,13 @@ func toBlockingLock(in *engine.BlockingLock) (out *lockstepv1.BlockingLock) {
 			out.Requests[i] = toBlockedRequest(&list[i])
 		}
 	}
-	out.MoreRequests = in.MoreRequests
+	out.OmittedRequests = in.OmittedRequests
 	out.Waiters = in.Waiters
 	out.WaitingSinceNs = uint64(in.WaitingSince)
-	out.Deadlock = in.Deadlock
-	out.Repeated = in.Repeated
+	out.InDeadlock = in.InDeadlock
+	out.AlreadyListed = in.AlreadyListed
 	out.Stuck = in.Stuck
-	out.Expected = in.Expected
+	out.LongWaitExpected = in.LongWaitExpected
 	return out
 }
 
@@ -1063,7 +1063,7 @@ func toRevokedCertificate(in *authz.Revoked) (out *lockstepv1.RevokedCertificate
 	out = new(lockstepv1.RevokedCertificate)
 	out.Principal = in.Principal
 	out.Serial = in.Serial
-	out.Before = in.Before
+	out.IssuedBefore = in.IssuedBefore
 	out.Password = in.Password
 	return out
 }
@@ -1134,11 +1134,11 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	out.Principal = in.Principal
 	out.Sessions = in.Sessions
 	out.Waiters = in.Waiters
-	out.Leftovers = in.Leftovers
+	out.OrphanedLocks = in.OrphanedLocks
 	out.Values = in.Values
 	out.ValueBytes = uint64(in.ValueBytes)
 	out.Rules = in.Rules
-	out.Memory = uint64(in.Memory)
+	out.MemoryBytes = uint64(in.MemoryBytes)
 	out.Leases = in.Leases
 	out.Limiters = in.Limiters
 	out.Runs = in.Runs
@@ -1176,7 +1176,7 @@ func fromCancel(in *lockstepv1.Cancel) (out *engine.Cancel) {
 	}
 	out = new(engine.Cancel)
 	out.Request = fromHeader(in.GetHeader())
-	out.Target = in.GetTarget()
+	out.TargetSequence = in.GetTargetSequence()
 	return out
 }
 
@@ -1204,20 +1204,20 @@ func fromRevoke(in *lockstepv1.Revoke) (out *engine.Revoke) {
 	out.Request = fromHeader(in.GetHeader())
 	out.Path = in.GetPath()
 	out.Token = engine.Token(in.GetToken())
-	out.Now = in.GetNow()
+	out.Immediate = in.GetImmediate()
 	out.Reason = in.GetReason()
 	out.ForMove = in.GetForMove()
 	return out
 }
 
-// fromRevocationSeen converts *lockstepv1.RevocationSeen to *engine.RevocationSeen.
-func fromRevocationSeen(in *lockstepv1.RevocationSeen) (out *engine.RevocationSeen) {
+// fromAckRevocation converts *lockstepv1.AckRevocation to *engine.AckRevocation.
+func fromAckRevocation(in *lockstepv1.AckRevocation) (out *engine.AckRevocation) {
 	if in == nil {
 		return nil
 	}
-	out = new(engine.RevocationSeen)
+	out = new(engine.AckRevocation)
 	out.Request = fromHeader(in.GetHeader())
-	out.Number = in.GetNumber()
+	out.RevocationNumber = in.GetRevocationNumber()
 	return out
 }
 
@@ -1255,7 +1255,7 @@ func fromSetClusters(in *lockstepv1.SetClusters) (out *engine.SetClusters) {
 			out.ExpectedClusters[i] = fromFederatedCluster(list[i])
 		}
 	}
-	out.Token = engine.Token(in.GetToken())
+	out.AboveToken = engine.Token(in.GetAboveToken())
 	return out
 }
 
@@ -1270,12 +1270,12 @@ func fromSetRoutes(in *lockstepv1.SetRoutes) (out *engine.SetRoutes) {
 	return out
 }
 
-// fromSpread converts *lockstepv1.Spread to *engine.Spread.
-func fromSpread(in *lockstepv1.Spread) (out *engine.Spread) {
+// fromSpreadNamespace converts *lockstepv1.SpreadNamespace to *engine.SpreadNamespace.
+func fromSpreadNamespace(in *lockstepv1.SpreadNamespace) (out *engine.SpreadNamespace) {
 	if in == nil {
 		return nil
 	}
-	out = new(engine.Spread)
+	out = new(engine.SpreadNamespace)
 	out.Request = fromHeader(in.GetHeader())
 	out.Path = in.GetPath()
 	return out
@@ -1289,9 +1289,9 @@ func fromDrain(in *lockstepv1.Drain) (out *engine.Drain) {
 	out = new(engine.Drain)
 	out.Request = fromHeader(in.GetHeader())
 	out.Range = FromRange(in.GetRange())
-	out.To = in.GetTo()
-	out.Number = engine.Token(in.GetNumber())
-	out.For = time.Duration(in.GetForNs())
+	out.TargetCluster = in.GetTargetCluster()
+	out.DrainNumber = engine.Token(in.GetDrainNumber())
+	out.Timeout = time.Duration(in.GetTimeoutNs())
 	out.Writable = in.GetWritable()
 	return out
 }
@@ -1303,7 +1303,7 @@ func fromTransferRange(in *lockstepv1.TransferRange) (out *engine.TransferRange)
 	}
 	out = new(engine.TransferRange)
 	out.Request = fromHeader(in.GetHeader())
-	out.Number = engine.Token(in.GetNumber())
+	out.DrainNumber = engine.Token(in.GetDrainNumber())
 	out.Digest = in.GetDigest()
 	return out
 }
@@ -1364,7 +1364,7 @@ func fromCopyValues(in *lockstepv1.CopyValues) (out *engine.CopyValues) {
 	out = new(engine.CopyValues)
 	out.Request = fromHeader(in.GetHeader())
 	out.Range = FromRange(in.GetRange())
-	out.Number = engine.Token(in.GetNumber())
+	out.FencingNumber = engine.Token(in.GetFencingNumber())
 	if list := in.GetValues(); len(list) > 0 {
 		out.Values = make([]engine.CopiedValue, len(list))
 		for i := range list {
@@ -1382,9 +1382,9 @@ func fromAcceptRange(in *lockstepv1.AcceptRange) (out *engine.AcceptRange) {
 	out = new(engine.AcceptRange)
 	out.Request = fromHeader(in.GetHeader())
 	out.Range = FromRange(in.GetRange())
-	out.Number = engine.Token(in.GetNumber())
+	out.RouteVersion = engine.Token(in.GetRouteVersion())
 	out.Digest = in.GetDigest()
-	out.Recopies = in.GetRecopies()
+	out.CopyRequests = in.GetCopyRequests()
 	out.AllowLoss = in.GetAllowLoss()
 	return out
 }
@@ -1408,8 +1408,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromSetValue(body.SetValue)
 	case *lockstepv1.ClientFrame_Revoke:
 		return fromRevoke(body.Revoke)
-	case *lockstepv1.ClientFrame_RevocationSeen:
-		return fromRevocationSeen(body.RevocationSeen)
+	case *lockstepv1.ClientFrame_AckRevocation:
+		return fromAckRevocation(body.AckRevocation)
 	case *lockstepv1.ClientFrame_SetRules:
 		return fromSetRules(body.SetRules)
 	case *lockstepv1.ClientFrame_SetAcl:
@@ -1430,8 +1430,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromSetClusters(body.SetClusters)
 	case *lockstepv1.ClientFrame_SetRoutes:
 		return fromSetRoutes(body.SetRoutes)
-	case *lockstepv1.ClientFrame_Spread:
-		return fromSpread(body.Spread)
+	case *lockstepv1.ClientFrame_SpreadNamespace:
+		return fromSpreadNamespace(body.SpreadNamespace)
 	case *lockstepv1.ClientFrame_Drain:
 		return fromDrain(body.Drain)
 	case *lockstepv1.ClientFrame_TransferRange:
@@ -1463,7 +1463,7 @@ func toKeyState(in *engine.KeyState) (out *lockstepv1.KeyState) {
 	}
 	out = new(lockstepv1.KeyState)
 	out.Token = uint64(in.Token)
-	out.UntilNs = int64(in.Until)
+	out.ExpiresAtNs = int64(in.ExpiresAt)
 	out.Blocked = in.Blocked
 	out.Data = []byte(in.Data)
 	out.Created = in.Created
@@ -1519,10 +1519,10 @@ func toGranted(in *engine.Granted) (out *lockstepv1.Granted) {
 	}
 	out = new(lockstepv1.Granted)
 	out.Grant = Grant(&in.Grant)
-	if list := in.And; len(list) > 0 {
-		out.And = make([]*lockstepv1.Grant, len(list))
+	if list := in.AdditionalGrants; len(list) > 0 {
+		out.AdditionalGrants = make([]*lockstepv1.Grant, len(list))
 		for i := range list {
-			out.And[i] = Grant(&list[i])
+			out.AdditionalGrants[i] = Grant(&list[i])
 		}
 	}
 	out.HoldRemainingNs = int64(in.HoldRemaining)
@@ -1538,7 +1538,7 @@ func toQueued(in *engine.Queued) (out *lockstepv1.Queued) {
 	out = new(lockstepv1.Queued)
 	out.Waiter = uint64(in.Waiter)
 	out.Position = Position(in.Position)
-	out.Ahead = in.Ahead
+	out.WaitersAhead = in.WaitersAhead
 	return out
 }
 
@@ -1548,7 +1548,7 @@ func toReleased(in *engine.Released) (out *lockstepv1.Released) {
 		return nil
 	}
 	out = new(lockstepv1.Released)
-	out.Remaining = in.Remaining
+	out.RemainingHolds = in.RemainingHolds
 	out.Position = Position(in.Position)
 	return out
 }
@@ -1570,7 +1570,7 @@ func toRevoked(in *engine.Revoked) (out *lockstepv1.Revoked) {
 		return nil
 	}
 	out = new(lockstepv1.Revoked)
-	out.Number = in.Number
+	out.RevocationNumber = in.RevocationNumber
 	out.Position = Position(in.Position)
 	return out
 }
@@ -1581,7 +1581,7 @@ func toDrained(in *engine.Drained) (out *lockstepv1.Drained) {
 		return nil
 	}
 	out = new(lockstepv1.Drained)
-	out.Number = uint64(in.Number)
+	out.DrainNumber = uint64(in.DrainNumber)
 	out.Position = Position(in.Position)
 	return out
 }

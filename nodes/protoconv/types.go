@@ -9,22 +9,22 @@ import (
 	"lockstep/engine/authz"
 )
 
-//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant Lease=- Link=- TraceId=-
+//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant IsLease=- Link=- TraceId=-
 //lockstep:copy toLink(*engine.Link) *lockstepv1.Deadlock_Link Label=-
 //lockstep:copy Waiter(*engine.Waiter) *lockstepv1.Waiter Waiter=ID
 //lockstep:copy WaitOutcome(*engine.WaitOutcome) *lockstepv1.WaitOutcome
 //lockstep:copy Deadlock(*engine.Deadlock) *lockstepv1.Deadlock
-//lockstep:copy Explained(*engine.Explained) *lockstepv1.ExplainedWaiter Blockers=By
-//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=- Label=-
-//lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged Ending=-
-//lockstep:also HeardNs=- RequestsPerSecond=- Address=- RemainingNs=-
-//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- MoreHolders=-
-//lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- Info=-
+//lockstep:copy Explained(*engine.ExplainedWaiter) *lockstepv1.ExplainedWaiter
+//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- WallTimeNs=- IsLease=- Label=-
+//lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID LastGrantChange=LastGrantChange NearExpiry=-
+//lockstep:also HeartbeatAgeNs=- RequestsPerSecond=- Address=- RemainingNs=-
+//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- OmittedHolders=-
+//lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- ReadInfo=-
 //lockstep:copy toBlockingLock(*engine.BlockingLock) *lockstepv1.BlockingLock Attempts=-
-//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Nodes=-
+//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- ReadInfo=- Usage=- Nodes=-
 //lockstep:copy toPassword(*authz.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*authz.Rule) *lockstepv1.AccessRule
-//lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-
+//lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- BusiestAddress=-
 
 func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
 	if g.Source == nil {
@@ -37,7 +37,7 @@ func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
 }
 
 func finishEvent(m *lockstepv1.Event, e *engine.Event) {
-	m.Lease = e.Client != nil && e.Client.Lease
+	m.IsLease = e.Client != nil && e.Client.Lease
 	if e.Kind == engine.EventLeadershipBegan {
 		m.Node = e.Name
 	} else {
@@ -51,16 +51,18 @@ func finishDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
 	}
 }
 
-func finishUsage(m *lockstepv1.Usage, u engine.Usage) { m.Locks = u.Grants + u.Wanted + u.Leftovers }
+func finishUsage(m *lockstepv1.Usage, u engine.Usage) {
+	m.Locks = u.Grants + u.Wanted + u.OrphanedLocks
+}
 
 // Position converts a position to its protobuf form.
 func Position(p engine.Position) *lockstepv1.Position {
-	return &lockstepv1.Position{Index: p.Index, N: p.N}
+	return &lockstepv1.Position{Index: p.Index, Ordinal: p.Ordinal}
 }
 
 // FromPosition converts a position. nil maps to the zero position.
 func FromPosition(p *lockstepv1.Position) engine.Position {
-	return engine.Position{Index: p.GetIndex(), N: p.GetN()}
+	return engine.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
 // Lock converts a lock's state to its protobuf form. now is the current log time.
@@ -69,7 +71,7 @@ func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID)
 	lock.State, lock.NowNs = lockState(l), uint64(now)
 	for _, held := range lock.GetHolders() {
 		held.Path = "" // avoid repeating the path for up to 100,000 holders
-		held.Lease = isLease(engine.SessionID(held.GetSession()))
+		held.IsLease = isLease(engine.SessionID(held.GetSession()))
 	}
 	return lock
 }
@@ -79,7 +81,7 @@ func lockState(l *engine.LockInfo) lockstepv1.LockState {
 	case len(l.Holders) > 0:
 		return lockstepv1.LockState_LOCK_STATE_HELD
 	case len(l.LockDelays) > 0:
-		return lockstepv1.LockState_LOCK_STATE_CLOSED
+		return lockstepv1.LockState_LOCK_STATE_DELAYED
 	case l.Waiters > 0:
 		return lockstepv1.LockState_LOCK_STATE_QUEUED
 	default:
@@ -97,29 +99,31 @@ func ACL(l authz.List, version uint64) *lockstepv1.ACL {
 // Rules converts the rules set at a path. An empty path means that no rules are set.
 func Rules(path string, r engine.Rules) *lockstepv1.Rules {
 	return &lockstepv1.Rules{
-		Path: path, Hierarchy: r.Hierarchy, Policy: lockstepv1.Policy(r.Policy), Deadlocks: lockstepv1.DeadlockScheme(r.Scheme),
-		StepNs: int64(r.Step), Seed: r.Seed,
+		Path: path, Hierarchy: r.Hierarchy, Policy: lockstepv1.Policy(r.Policy), DeadlockScheme: lockstepv1.DeadlockScheme(r.DeadlockScheme),
+		AgingStepNs: int64(r.AgingStep), Seed: r.Seed,
 	}
 }
 
-// Leftover converts a record that has outlived its session.
-func Leftover(l engine.Leftover, principal string) *lockstepv1.Leftover {
-	return &lockstepv1.Leftover{Path: l.Path, Kind: lockstepv1.Leftover_Kind(l.Kind), Token: uint64(l.Token), Principal: principal}
-}
-
-// LeftoverLimiter converts a rate limiter for a listing of leftovers.
-func LeftoverLimiter(id engine.LimiterID, principal string) *lockstepv1.Leftover {
-	return &lockstepv1.Leftover{
-		Path: id.Path, Kind: lockstepv1.Leftover_KIND_LIMITER, KeyHash: id.Key, PeriodMs: id.PeriodMs, Principal: principal,
+// OrphanedResource converts a record that has outlived its session.
+func OrphanedResource(l engine.OrphanedResource, principal string) *lockstepv1.OrphanedResource {
+	return &lockstepv1.OrphanedResource{
+		Path: l.Path, Kind: lockstepv1.OrphanedResource_Kind(l.Kind), Token: uint64(l.Token), Principal: principal,
 	}
 }
 
-// LeftoverAfter converts a pagination cursor.
-func LeftoverAfter(l *lockstepv1.Leftover) engine.Leftover {
-	return engine.Leftover{Path: l.GetPath(), Kind: engine.LeftoverKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
+// OrphanedLimiter converts a rate limiter for a listing of leftovers.
+func OrphanedLimiter(id engine.LimiterID, principal string) *lockstepv1.OrphanedResource {
+	return &lockstepv1.OrphanedResource{
+		Path: id.Path, Kind: lockstepv1.OrphanedResource_KIND_LIMITER, KeyHash: id.Key, PeriodMs: id.PeriodMs, Principal: principal,
+	}
+}
+
+// OrphanCursor converts a pagination cursor.
+func OrphanCursor(l *lockstepv1.OrphanedResource) engine.OrphanedResource {
+	return engine.OrphanedResource{Path: l.GetPath(), Kind: engine.OrphanKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
 }
 
 // ClockMark builds a mapping from a log time to the leader's wall clock time.
 func ClockMark(from engine.LogTime, at time.Time) *lockstepv1.ClockMark {
-	return &lockstepv1.ClockMark{LogTimeNs: uint64(from), ClockNs: at.UnixNano()}
+	return &lockstepv1.ClockMark{LogTimeNs: uint64(from), WallTimeNs: at.UnixNano()}
 }

@@ -84,7 +84,7 @@ func (s *Server) Revoked(peer transport.Peer) error {
 		return fmt.Errorf("the certificate for %q (serial %s) is revoked; %s", peer.Principal, peer.Serial, next)
 	default:
 		return fmt.Errorf("certificates for %q issued before %s are revoked; %s (this one was issued %s)",
-			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next, peer.Issued.UTC().Format(time.RFC3339))
+			peer.Principal, time.Unix(by.IssuedBefore, 0).UTC().Format(time.RFC3339), next, peer.Issued.UTC().Format(time.RFC3339))
 	}
 }
 

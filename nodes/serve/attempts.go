@@ -32,11 +32,11 @@ func (s *Server) countAttempts(e *engine.Engine, a *replica.Applied) {
 		switch c := a.Entry.Commands[i].(type) {
 		case *engine.Acquire:
 			session, _ := e.Session(c.Session)
-			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
-			s.countRejection(session.Principal, contested(first, c.And, r.Holder), e.Time())
+			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits}
+			s.countRejection(session.Principal, contested(first, c.AdditionalLocks, r.Holder), e.Time())
 		case *engine.AcquireLease:
-			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
-			s.countRejection(c.Principal, contested(first, c.And, r.Holder), e.Time())
+			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits}
+			s.countRejection(c.Principal, contested(first, c.AdditionalLocks, r.Holder), e.Time())
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (b *keyBits) has(i int) bool { return b[i/8]&(1<<(i%8)) != 0 }
 // attemptedKeys returns the set of keys that the request is trying to acquire.
 func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBits) {
 	for i, k := range m.GetKeys() {
-		if k.GetAttempt() && i < engine.MaxKeysAtOnce { // the request may be invalid
+		if k.GetIsAcquireAttempt() && i < engine.MaxKeysAtOnce { // the request may be invalid
 			bits.set(i)
 		}
 	}

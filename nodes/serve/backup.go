@@ -147,7 +147,7 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 }
 
 func (s *Server) sendFile(request *lockstepv1.BackupRequest, to *backupStream, client *transport.Peer) error {
-	if request.GetReport() {
+	if request.GetBugReport() {
 		return s.sendReport(to, client)
 	}
 	h, err := s.backup(to, client)

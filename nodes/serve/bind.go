@@ -48,7 +48,7 @@ func (q *request) tryBind() (rejected *engine.Rejected) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !info.Lease && !e.HidesSession(info.Principal, q.Principal())
+		found = found && !info.IsLease && !e.HidesSession(info.Principal, q.Principal())
 		rejected = q.mayBind(info, found, b)
 		if rejected != nil {
 			return
@@ -105,4 +105,4 @@ func (q *request) bind(e *engine.Engine, id engine.SessionID, response *lockstep
 }
 
 // after returns the position after all events of an entry.
-func after(index uint64) engine.Position { return engine.Position{Index: index, N: ^uint32(0)} }
+func after(index uint64) engine.Position { return engine.Position{Index: index, Ordinal: ^uint32(0)} }

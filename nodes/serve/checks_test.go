@@ -18,13 +18,13 @@ import (
 func whole() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Sequence: 1}
 	secret, whatever := make([]byte, minSecret), int64(-1)
-	c := &lockstepv1.Consistency{StaleNs: &whatever}
+	c := &lockstepv1.Consistency{MaxStalenessNs: &whatever}
 	root := &lockstepv1.Range{Prefix: "/"}
 	clusters := []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}, FormerAddresses: []string{"a:2"}}, {Name: "b"}}
 	const failed = lockstepv1.RunState_RUN_STATE_FAILED
 	random, now := string(secret), fixedWall().Format(time.RFC3339)
 	return []*lockstepv1.ClientFrame{
-		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, After: "/a", AfterId: "i"}}},
+		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, AfterPath: "/a", AfterId: "i"}}},
 		{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: &lockstepv1.TakePermits{
 			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
 		}}},
@@ -66,13 +66,14 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: h, Federation: "f"}}},
 		{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: h, Federation: "f", Clusters: clusters}}},
 		{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: h, Table: &lockstepv1.RouteTable{
-			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a", Number: 1, Source: "b"}},
+			Federation: "f", Cluster: "a", Clusters: clusters,
+			Routes: []*lockstepv1.Route{{Range: root, Cluster: "a", Version: 1, SourceCluster: "b"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: &lockstepv1.ActivateCluster{Header: h, Table: &lockstepv1.RouteTable{
 			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
 		}}}},
-		{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: h, Path: "/a"}}},
-		{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: h, Range: root, To: "a"}}},
+		{Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: h, Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: h, Range: root, TargetCluster: "a"}}},
 		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{
 			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{{Path: "/a", Data: []byte("v"), Version: 1, Principal: "p"}},
 		}}},
@@ -82,7 +83,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: 1, Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED, Link: "http://l",
-			And: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},
+			AdditionalLocks: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{Header: h, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_Convert{
@@ -98,7 +99,7 @@ func whole() []*lockstepv1.ClientFrame {
 			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}, {Password: "0123456789ab"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{
-			Find: &lockstepv1.RevokedCertificate{Principal: "p", Serial: "1", Password: "1"},
+			FindCredentials: &lockstepv1.RevokedCertificate{Principal: "p", Serial: "1", Password: "1"},
 		}}},
 		{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
 			Secret: secret, Label: "l", Host: "h", ClientKind: "k",
@@ -115,7 +116,7 @@ func whole() []*lockstepv1.ClientFrame {
 			Id: "0123456789ab", Principal: "p", Note: "n", Hash: []byte(strings.Repeat("h", 32)), Networks: []string{"10.0.0.0/8"},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
-		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
+		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{
 			ListLocks: &lockstepv1.ListLocks{Search: &lockstepv1.LockSearch{Path: "p", Client: "c", Host: "h"}},
 		}},
@@ -124,32 +125,32 @@ func whole() []*lockstepv1.ClientFrame {
 		}},
 		{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
-		{Body: &lockstepv1.ClientFrame_ListLeftovers{
-			ListLeftovers: &lockstepv1.ListLeftovers{
-				Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a", KeyHash: strings.Repeat("a", engine.HashTextBytes)},
+		{Body: &lockstepv1.ClientFrame_ListOrphans{
+			ListOrphans: &lockstepv1.ListOrphans{
+				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.HashTextBytes)},
 			},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a", Consistency: c}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
-			Disk: "disk",
-			Node: "n", Address: "a:1", Old: "o", FromLeader: "l", Client: "c", Host: "h",
+			ExpectedDiskId: "disk",
+			Node:           "n", Address: "a:1", ReplacedNode: "o", ExpectedLeader: "l", ClientLabel: "c", Host: "h",
 		}}},
 		{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{
-			Prefix: "/a", Principal: "p", Before: &lockstepv1.HistoryPosition{Node: "n"},
+			Prefix: "/a", Principal: "p", BeforePosition: &lockstepv1.HistoryPosition{Node: "n"},
 		}}},
 	}
 }
 
 // elsewhere lists the string fields that are unused or validated outside parse and engine.Check.
 var elsewhere = map[protoreflect.FullName]string{
-	"lockstep.v1.ACL.principal":       "it belongs to an answer",
-	"lockstep.v1.ACL.info":            "it belongs to an answer",
-	"lockstep.v1.ACL.nodes":           "it belongs to a response",
-	"lockstep.v1.ACL.usage":           "it belongs to an answer",
-	"lockstep.v1.Leftover.principal":  "it belongs to an answer",
-	"lockstep.v1.ListHistory.actions": "package audit knows the actions",
+	"lockstep.v1.ACL.principal":              "it belongs to an answer",
+	"lockstep.v1.ACL.read_info":              "it belongs to an answer",
+	"lockstep.v1.ACL.nodes":                  "it belongs to a response",
+	"lockstep.v1.ACL.usage":                  "it belongs to an answer",
+	"lockstep.v1.OrphanedResource.principal": "it belongs to an answer",
+	"lockstep.v1.ListHistory.actions":        "package audit knows the actions",
 
 	"lockstep.v1.RateLimit.key":           "any key is valid, and only its hash is kept",
 	"lockstep.v1.ResetLimiter.key":        "any key is valid, and only its hash is kept",

@@ -31,7 +31,7 @@ func (q *request) translate() (c engine.Command, err error) {
 		err = checkTokenBound(c)
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
-		q.polls = q.frame.GetChangeKeys().GetPolls()
+		q.polls = q.frame.GetChangeKeys().GetIsPolling()
 		q.attempted = attemptedKeys(q.frame.GetChangeKeys())
 	case *engine.TakePermits:
 		id := q.frame.GetTakePermits().GetRequestId()

@@ -25,7 +25,7 @@ func explain(q *request) {
 		lock.Path = q.path
 	}
 	r, at := v.RulesOf(q.path)
-	out := &lockstepv1.Explanation{Info: v.info, Rules: protoconv.Rules(at, r), Lock: protoconv.Lock(&lock, v.now, v.IsLease)}
+	out := &lockstepv1.Explanation{ReadInfo: v.info, Rules: protoconv.Rules(at, r), Lock: protoconv.Lock(&lock, v.now, v.IsLease)}
 	q.addDemand(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
@@ -41,12 +41,12 @@ func explain(q *request) {
 		x := &explained[i]
 		out.Waiters = append(out.Waiters, protoconv.Explained(x))
 		mention(x.Waiter.Session)
-		for _, by := range x.By {
+		for _, by := range x.Blockers {
 			switch {
 			case by.Holder != nil:
 				mention(by.Holder.Session)
-			case by.Ahead != nil:
-				mention(by.Ahead.Session)
+			case by.WaiterAhead != nil:
+				mention(by.WaiterAhead.Session)
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func (q *request) facts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighb
 	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.operator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
-		held.Lease = q.view.IsLease(g.Session)
+		held.IsLease = q.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
 	permitted := q.mayAffectOthers()

@@ -279,6 +279,6 @@ func (s *Server) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Pro
 			done(nil, problem)
 			return
 		}
-		done(&lockstepv1.ReadIndexReply{Index: index, OverdueIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now())}, nil)
+		done(&lockstepv1.ReadIndexReply{Index: index, LagThresholdIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now())}, nil)
 	})
 }

@@ -92,7 +92,7 @@ func (s *Server) probeVoters(late <-chan struct{}) (unreachable []string) {
 	}
 	results := make(chan result, len(voters))
 	for _, node := range voters {
-		request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
+		request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}}
 		s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
 	}
 	unreachable = slices.Clone(voters)
@@ -121,7 +121,7 @@ func (s *Server) await(done <-chan struct{}, timeout time.Duration) {
 func (s *Server) ask(node string, responded func(took time.Duration, ok bool)) {
 	begun := s.clocks.Mono.Now()
 	s.asker.Ask(node, &lockstepv1.PeerRequest{
-		Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}},
+		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
 	}, func(r *lockstepv1.PeerReply) {
 		responded(s.clocks.Mono.Since(begun), r != nil)
 	})
@@ -143,11 +143,11 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 	}
 	if s.diskFree != nil {
 		if free, err := s.diskFree(); err == nil {
-			st.DiskFree = &free
+			st.DiskFreeBytes = &free
 		}
 	}
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
-	st.AuditLost = s.recentAuditLoss()
+	st.AuditRecordsLost = s.recentAuditLoss()
 	st.Problems = s.problems().Proto()
 	st.UnreachableVoters = slices.DeleteFunc(s.otherVoters(), s.peers.IsConnected)
 	h := &s.measurements
@@ -155,7 +155,7 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 	defer h.mu.Unlock()
 	for _, m := range st.GetMembers() {
 		if d := h.roundTrips[m.GetNode()]; d > 0 {
-			st.Distances = append(st.Distances, &lockstepv1.Distance{Node: m.GetNode(), RoundTripNs: int64(d)})
+			st.PeerLatencies = append(st.PeerLatencies, &lockstepv1.PeerLatency{Node: m.GetNode(), RoundTripNs: int64(d)})
 		}
 	}
 }
@@ -196,7 +196,7 @@ func (s *Server) Problems() (all health.Problems) {
 	case table.Removed():
 		all.Add(health.ClusterRemoved, "", "cluster "+s.id.Cluster+" was removed from its federation and only redirects clients",
 			"point its clients to another cluster, then stop its nodes")
-	case !table.Confirmed:
+	case !table.Active:
 		all.Add(health.ClusterInactive, "", "cluster "+s.id.Cluster+" is inactive and is not serving any paths",
 			"if it is new, see `lockstep routes add --help`; if it was wiped, restored or recovered, see `lockstep routes activate --help`")
 	}

@@ -107,7 +107,7 @@ func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult) {
 		}
 		result.State = lockstepv1.HeartbeatResult_STATE_ALIVE
 		result.TtlNs, result.GraceNs = int64(s.TTL), int64(s.Grace)
-		result.GrantsPosition = protoconv.Position(s.GrantsChanged)
+		result.LastGrantChange = protoconv.Position(s.LastGrantChange)
 	})
 }
 

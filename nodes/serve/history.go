@@ -63,11 +63,11 @@ func listHistory(q *request) {
 	}
 	defer q.conn.account.Add(fairshare.Searches, -1)
 	m, wait := proto.CloneOf(q.frame.GetListHistory()), historyTimeout
-	if m.GetWaitNs() > 0 {
-		wait = min(wait, time.Duration(m.GetWaitNs()))
+	if m.GetTimeoutNs() > 0 {
+		wait = min(wait, time.Duration(m.GetTimeoutNs()))
 	}
 	if !q.operator() { // each node searches for half of the wait, which must not exceed MaxChargedWork
-		m.WaitNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedWork))
+		m.TimeoutNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedWork))
 	}
 	query, _ := audit.FromRequest(m) // already validated by checkHistory
 	q.searched = q.server.searchAll(q.ctx, m, query, wait, func(found *lockstepv1.History) {
@@ -112,7 +112,7 @@ func (s *Server) searchAll(
 		}
 		asked[node] = true
 		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			response := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetWorkNs())}
+			response := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetSearchTimeNs())}
 			response.found = audit.FromResponse(r.GetHistory())
 			if r.GetHistory() == nil && response.problem == "" {
 				response.problem = "no response"
@@ -207,11 +207,11 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 		began := s.clocks.Mono.Now()
 		found, err := s.searchLocalLog(ctx, q)
 		if err != nil {
-			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: err.Error()})
+			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: err.Error()})
 			return
 		}
 		response := audit.Respond(&found)
-		response.WorkNs = int64(s.clocks.Mono.Since(began))
+		response.SearchTimeNs = int64(s.clocks.Mono.Since(began))
 		done(response, nil)
 	}()
 }
@@ -219,7 +219,7 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 // formatChange formats a membership change for the audit log.
 func formatChange(c *lockstepv1.ChangeMember) string {
 	change := strings.ToLower(strings.TrimPrefix(c.GetChange().String(), "CHANGE_"))
-	if from := cmp.Or(c.GetOld(), c.GetFromLeader()); from != "" {
+	if from := cmp.Or(c.GetReplacedNode(), c.GetExpectedLeader()); from != "" {
 		change += " " + from + " ->"
 	}
 	change += " " + c.GetNode()

@@ -45,9 +45,9 @@ func (s *Server) knownLag() Lag {
 
 func (s *Server) describeLag(st *lockstepv1.Status) {
 	lag := s.knownLag()
-	st.Lag = lag.Entries
+	st.LagEntries = lag.Entries
 	if !st.GetQuorum() {
-		st.LagNs = int64(lag.Time)
+		st.LagTimeNs = int64(lag.Time)
 	}
 }
 
@@ -111,8 +111,8 @@ type lagState struct {
 func (l *lagState) noteReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.committed = max(l.committed, leader.GetIndex(), leader.GetOverdueIndex())
-	if applied < leader.GetOverdueIndex() {
+	l.committed = max(l.committed, leader.GetIndex(), leader.GetLagThresholdIndex())
+	if applied < leader.GetLagThresholdIndex() {
 		l.isLagging, l.overdueAt, l.entries = true, now, l.committed-applied
 	} else if now.Sub(l.overdueAt) >= diagnosis.MaxLag {
 		l.isLagging = false

@@ -53,7 +53,7 @@ func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
 	var state lagState
 	start := time.Unix(1, 0)
 	isLagging := func(applied uint64, after time.Duration) bool {
-		state.noteReadIndex(&lockstepv1.ReadIndexReply{Index: 9, OverdueIndex: 7}, applied, start.Add(after))
+		state.noteReadIndex(&lockstepv1.ReadIndexReply{Index: 9, LagThresholdIndex: 7}, applied, start.Add(after))
 		_, is := state.lagging()
 		return is
 	}

@@ -37,7 +37,7 @@ func (q *request) newView() *view {
 	filtered, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
 	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
 		Node: q.server.id.Node, Position: protoconv.Position(after(filtered.Index())),
-		Linearizable: q.leadership != nil, AgeNs: int64(q.age), Routes: protoconv.PartialRoutes(filtered, cmp.Or(q.path, "/")),
+		Linearizable: q.leadership != nil, StalenessNs: int64(q.age), Routes: protoconv.PartialRoutes(filtered, cmp.Or(q.path, "/")),
 	}}
 	if q.leadership != nil {
 		v.now = max(v.now, q.leadership.Now())
@@ -47,7 +47,7 @@ func (q *request) newView() *view {
 	}
 	v.info.NowNs = uint64(v.now)
 	for _, m := range clocks.Marks() {
-		v.info.Clocks = append(v.info.Clocks, protoconv.ClockMark(m.From, m.At))
+		v.info.ClockMarks = append(v.info.ClockMarks, protoconv.ClockMark(m.From, m.At))
 	}
 	return v
 }
@@ -74,7 +74,7 @@ func (p *page) reserve(records, bytes int) bool {
 }
 
 func getLock(q *request) {
-	out := &lockstepv1.LockInfo{Info: q.view.info}
+	out := &lockstepv1.LockInfo{ReadInfo: q.view.info}
 	if l, found := q.view.Lock(q.path); found {
 		out.Lock = protoconv.Lock(&l, q.view.now, q.view.IsLease)
 	}
@@ -86,9 +86,9 @@ func listLocks(q *request) {
 		searchLocks(q)
 		return
 	}
-	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{Info: q.view.info}
+	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.view.info}
 	page := newPage(m.GetLimit())
-	for l := range q.view.Locks(q.path, m.GetAfter()) {
+	for l := range q.view.Locks(q.path, m.GetAfterPath()) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
 		for i := range l.Holders {
@@ -112,12 +112,12 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	s := q.searcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
-		out.Ending = s.Ending(info)
-		if info.Lease { // leases have no heartbeats or connection
+		out.NearExpiry = s.Ending(info)
+		if info.IsLease { // leases have no heartbeats or connection
 			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
 			return out
 		}
-		out.HeardNs = int64(s.Leader.Heard(info.ID))
+		out.HeartbeatAgeNs = int64(s.Leader.Heard(info.ID))
 		out.Address, out.RequestsPerSecond = s.Leader.Connection(info.ID, info.Principal)
 		return out
 	}
@@ -125,10 +125,10 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 
 func checkListSessions(f *lockstepv1.ClientFrame) error {
 	m := f.GetListSessions()
-	if only := m.GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
+	if only := m.GetSessionIds(); len(only) > DefaultPage || !slices.IsSorted(only) {
 		return fmt.Errorf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
 	}
-	return checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != 0)
+	return checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfterSession() != 0)
 }
 
 // sessions yields the sessions and leases whose IDs follow the given cursor. If a list of IDs is
@@ -151,10 +151,10 @@ func listSessions(q *request) {
 		searchSessions(q)
 		return
 	}
-	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{Info: q.view.info}
+	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.view.info}
 	page, describe := newPage(m.GetLimit()), q.describe()
-	for s := range q.view.sessions(m.GetOnly(), m.GetAfter()) {
-		if s.Lease && m.GetWithoutLeases() {
+	for s := range q.view.sessions(m.GetSessionIds(), m.GetAfterSession()) {
+		if s.IsLease && m.GetWithoutLeases() {
 			continue
 		}
 		if !page.reserve(1, len(s.Principal)+len(s.Label)+len(s.Host)+len(s.ClientKind)) {
@@ -168,14 +168,14 @@ func listSessions(q *request) {
 }
 
 func listWaiters(q *request) {
-	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{Info: q.view.info}
+	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.view.info}
 	page := newPage(m.GetLimit())
 	for w := range q.view.Waiters(q.path, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
 		bytes := len(w.Path)
-		for i := range w.And {
-			bytes += len(w.And[i].Path)
+		for i := range w.AdditionalLocks {
+			bytes += len(w.AdditionalLocks[i].Path)
 		}
-		if !page.reserve(1+len(w.And), bytes) {
+		if !page.reserve(1+len(w.AdditionalLocks), bytes) {
 			out.More = true
 			break
 		}
@@ -186,33 +186,33 @@ func listWaiters(q *request) {
 
 // listLeftovers lists the records that have outlived their sessions.
 func listLeftovers(q *request) {
-	m, out := q.frame.GetListLeftovers(), &lockstepv1.LeftoverList{Info: q.view.info}
+	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.view.info}
 	page := newPage(m.GetLimit())
-	for l := range q.leftovers(m.GetPrincipal(), m.GetAfter()) {
+	for l := range q.leftovers(m.GetPrincipal(), m.GetAfterOrphan()) {
 		if !page.reserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
 			out.More = true
 			break
 		}
-		out.Leftovers = append(out.Leftovers, l)
+		out.Orphans = append(out.Orphans, l)
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftoverList{LeftoverList: out}})
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_OrphanList{OrphanList: out}})
 }
 
 // leftovers yields the leftovers and then the rate limiters that follow a cursor. An empty principal matches all.
-func (q *request) leftovers(principal string, after *lockstepv1.Leftover) iter.Seq[*lockstepv1.Leftover] {
+func (q *request) leftovers(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
-	return func(yield func(*lockstepv1.Leftover) bool) {
+	return func(yield func(*lockstepv1.OrphanedResource) bool) {
 		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
-		if after.GetKind() != lockstepv1.Leftover_KIND_LIMITER {
+		if after.GetKind() != lockstepv1.OrphanedResource_KIND_LIMITER {
 			lastLimiter = engine.LimiterID{}
-			for l, creator := range q.view.Leftovers(q.path, protoconv.LeftoverAfter(after)) {
-				if matches(creator) && !yield(protoconv.Leftover(l, creator)) {
+			for l, creator := range q.view.Orphans(q.path, protoconv.OrphanCursor(after)) {
+				if matches(creator) && !yield(protoconv.OrphanedResource(l, creator)) {
 					return
 				}
 			}
 		}
 		for id, creator := range q.view.Limiters(q.path, lastLimiter) {
-			if matches(creator) && !yield(protoconv.LeftoverLimiter(id, creator)) {
+			if matches(creator) && !yield(protoconv.OrphanedLimiter(id, creator)) {
 				return
 			}
 		}
@@ -221,7 +221,7 @@ func (q *request) leftovers(principal string, after *lockstepv1.Leftover) iter.S
 
 // listRules lists the rules that apply to a path, or all rules if no path is given. The result is always small.
 func listRules(q *request) {
-	out := &lockstepv1.RuleList{Info: q.view.info}
+	out := &lockstepv1.RuleList{ReadInfo: q.view.info}
 	if q.path != "" {
 		r, at := q.view.RulesOf(q.path)
 		out.Rules = append(out.Rules, protoconv.Rules(at, r))
@@ -234,7 +234,7 @@ func listRules(q *request) {
 }
 
 func listDeadlocks(q *request) {
-	out := &lockstepv1.DeadlockList{Info: q.view.info}
+	out := &lockstepv1.DeadlockList{ReadInfo: q.view.info}
 	broken := q.view.Deadlocks()
 	for i := range broken {
 		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&broken[i]))
@@ -246,14 +246,14 @@ func getACL(q *request) {
 	list, version := q.view.ACL()
 	out := protoconv.ACL(q.visibility().filterACL(list), version)
 	out.Principal, out.Operator = q.Principal(), q.operator()
-	out.Info = q.view.info
+	out.ReadInfo = q.view.info
 	if q.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
 			hash := list.Password(p.GetId()).Hash
 			p.Hash = hash[:]
 		}
 	}
-	if find := q.frame.GetGetAcl().GetFind(); find != nil && out.GetOperator() {
+	if find := q.frame.GetGetAcl().GetFindCredentials(); find != nil && out.GetOperator() {
 		out.Nodes = q.server.collectCredentials(find)
 	}
 	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())

@@ -21,7 +21,7 @@ func changeMember(q *request) {
 			}
 			q.server.note(audit.Record{
 				Address: q.conn.client.Address, Credential: q.conn.client.Serial, Host: change.GetHost(),
-				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClient(), Reason: what, Relay: q.conn.key.node,
+				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, Relay: q.conn.key.node,
 			})
 		}
 		if err != nil {
@@ -52,8 +52,8 @@ func listMembers(q *request) {
 	list := q.server.members.ListMembers()
 	if !q.operator() {
 		for _, m := range list.GetMembers() {
-			if m.GetDisk() != "" {
-				m.Disk = hiddenDisk
+			if m.GetDiskId() != "" {
+				m.DiskId = hiddenDisk
 			}
 		}
 	}
@@ -77,5 +77,5 @@ func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 			Detail: "the members or the leader changed after the request was prepared; check `lockstep members` before you try again",
 		}
 	}
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_MEMBERSHIP, Detail: strings.TrimPrefix(err.Error(), "nodes: ")}
+	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_MEMBERSHIP_REJECTED, Detail: strings.TrimPrefix(err.Error(), "nodes: ")}
 }

@@ -17,7 +17,7 @@ func TestFailedMembershipChangeReportsOutcome(t *testing.T) {
 		raftwire.ErrNotLeader:        lockstepv1.Code_CODE_NO_LEADER,
 		stopped:                      lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 		raftwire.ErrUnknownOutcome:   lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
-		errors.New("no such member"): lockstepv1.Code_CODE_MEMBERSHIP,
+		errors.New("no such member"): lockstepv1.Code_CODE_MEMBERSHIP_REJECTED,
 	} {
 		assert.Equal(t, code, s.membershipProblem(err).GetCode(), err)
 	}

@@ -127,12 +127,12 @@ func outcomeOf(f *lockstepv1.NodeFrame) Outcome {
 }
 
 var problemOutcomes = map[lockstepv1.Code]Outcome{
-	lockstepv1.Code_CODE_INVALID:            OutcomeInvalid,
-	lockstepv1.Code_CODE_NOT_PERMITTED:      OutcomeDenied,
-	lockstepv1.Code_CODE_NOT_BOUND:          OutcomeDenied,
-	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED: OutcomeLimited,
-	lockstepv1.Code_CODE_MEMBERSHIP_CHANGED: OutcomeRejected,
-	lockstepv1.Code_CODE_MEMBERSHIP:         OutcomeRejected,
+	lockstepv1.Code_CODE_INVALID:             OutcomeInvalid,
+	lockstepv1.Code_CODE_NOT_PERMITTED:       OutcomeDenied,
+	lockstepv1.Code_CODE_NOT_BOUND:           OutcomeDenied,
+	lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:  OutcomeLimited,
+	lockstepv1.Code_CODE_MEMBERSHIP_CHANGED:  OutcomeRejected,
+	lockstepv1.Code_CODE_MEMBERSHIP_REJECTED: OutcomeRejected,
 }
 
 var rejectionOutcomes = map[lockstepv1.Reason]Outcome{

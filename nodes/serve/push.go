@@ -132,7 +132,7 @@ func (p *pushes) collect(ev *engine.Event) {
 		p.pending = append(p.pending, r)
 	}
 	r.events.Events = append(r.events.Events, protoconv.Event(ev))
-	if ev.Kind == engine.EventSessionGone {
+	if ev.Kind == engine.EventSessionDeleted {
 		p.forget(ev.Session)
 	}
 }
@@ -159,10 +159,10 @@ func needsPush(ev *engine.Event) bool {
 	case engine.EventGrantEnded:
 		return ev.Reason != engine.EndReleased
 	case engine.EventWaitEnded:
-		return ev.Reason != engine.EndCancelled && !ev.Further
+		return ev.Reason != engine.EndCancelled && !ev.IsAdditionalLock
 	case engine.EventSessionJeopardy, engine.EventSessionAlive,
-		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
-		engine.EventRevoking, engine.EventLeftBehind:
+		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted,
+		engine.EventRevoking, engine.EventOrphaned:
 		return true
 	default:
 		return false

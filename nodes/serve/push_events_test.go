@@ -13,10 +13,10 @@ import (
 func TestEveryEventTypeIsHandled(t *testing.T) {
 	unsent := slices.Concat(
 		[]engine.EventKind{ // the response to the session's request reports these
-			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventValueSet,
+			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventReentryReleased, engine.EventValueSet,
 			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet, engine.EventRoutesSet, engine.EventExtended,
 		},
-		[]engine.EventKind{0, engine.EventLeadershipBegan, engine.EventClosed, engine.EventReopened}, // not session-specific
+		[]engine.EventKind{0, engine.EventLeadershipBegan, engine.EventDelayStarted, engine.EventDelayEnded}, // not session-specific
 	)
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
@@ -26,5 +26,5 @@ func TestEveryEventTypeIsHandled(t *testing.T) {
 
 func TestMultiLockWaitResultIsSentOnce(t *testing.T) {
 	assert.True(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut}))
-	assert.False(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut, Further: true}))
+	assert.False(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut, IsAdditionalLock: true}))
 }

@@ -37,7 +37,7 @@ func (o *tape) TryEnqueueMessage(m proto.Message) error {
 	case events != nil:
 		says = "events"
 		for _, e := range events.GetEvents() {
-			says += fmt.Sprint(" ", e.GetPosition().GetN())
+			says += fmt.Sprint(" ", e.GetPosition().GetOrdinal())
 		}
 	}
 	o.frames = append(o.frames, says)
@@ -71,7 +71,7 @@ func (p pushing) entry(commands []engine.Command, events ...engine.Event) {
 		a.Outcome.Results = append(a.Outcome.Results, &engine.Done{})
 	}
 	for i := range events {
-		events[i].Session, events[i].Position.N = 1, uint32(i+1)
+		events[i].Session, events[i].Position.Ordinal = 1, uint32(i+1)
 	}
 	p.pushes.applied(a)
 }

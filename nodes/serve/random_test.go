@@ -85,10 +85,10 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 
 // look reads the paths that a request refers to.
 func look(v *engine.FilteredView, f *lockstepv1.ClientFrame) {
-	path, after := serve.Path(f), f.GetListLocks().GetAfter()+f.GetListWaiters().GetAfterPath()
+	path, after := serve.Path(f), f.GetListLocks().GetAfterPath()+f.GetListWaiters().GetAfterPath()
 	_ = slices.Collect(v.Locks(path, after))
 	_ = slices.Collect(v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())))
-	_ = slices.Collect(v.Sessions(engine.SessionID(f.GetListSessions().GetAfter())))
+	_ = slices.Collect(v.Sessions(engine.SessionID(f.GetListSessions().GetAfterSession())))
 	v.Lock(path)
 	v.RulesOf(path)
 	v.Explain(path, int(f.GetExplain().GetLimit()))

@@ -140,9 +140,9 @@ func sessionSize(view *engine.View, session engine.SessionID) int {
 	for _, result := range view.SessionResponses(session) {
 		switch r := result.(type) {
 		case *engine.Granted:
-			rows += len(r.And)
+			rows += len(r.AdditionalGrants)
 		case *engine.Cancelled:
-			rows += len(r.And)
+			rows += len(r.AdditionalGrants)
 		}
 	}
 	return rows
@@ -241,13 +241,13 @@ func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	}
 	state := &lockstepv1.SessionState{Session: protoconv.Session(&info), Position: protoconv.Position(after(view.Index()))}
 	for _, g := range view.SessionGrants(session) {
-		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: protoconv.Grant(&g), HoldRemainingNs: remaining(g.Until, now)})
+		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: protoconv.Grant(&g), HoldRemainingNs: remaining(g.ExpiresAt, now)})
 	}
 	for _, w := range view.SessionWaiters(session) {
 		state.Waiters = append(state.Waiters, protoconv.Waiter(&w))
 	}
 	for _, w := range view.SessionEnded(session) {
-		state.Ended = append(state.Ended, protoconv.WaitOutcome(&w))
+		state.WaitOutcomes = append(state.WaitOutcomes, protoconv.WaitOutcome(&w))
 	}
 	for sequence, result := range view.SessionResponses(session) {
 		state.Responses = append(state.Responses, q.responseFrame(session, sequence, result))
@@ -265,9 +265,9 @@ func validate(q *request) {
 			return
 		}
 		response.Held, response.Grant = true, protoconv.Grant(&g)
-		response.HoldRemainingNs = remaining(g.Until, now)
+		response.HoldRemainingNs = remaining(g.ExpiresAt, now)
 	})
-	if !response.GetHeld() && !v.GetForHold() {
+	if !response.GetHeld() && !v.GetForHoldTime() {
 		q.server.failedValidations.Add(1)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}})

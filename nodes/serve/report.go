@@ -58,7 +58,7 @@ func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	}
 	graph := view.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
-	out.Info = &lockstepv1.ReadInfo{Node: s.id.Node, NowNs: uint64(query.Now)}
+	out.ReadInfo = &lockstepv1.ReadInfo{Node: s.id.Node, NowNs: uint64(query.Now)}
 	var blockers []engine.SessionID
 	for _, root := range graph.Roots {
 		for _, holder := range root.Holders {

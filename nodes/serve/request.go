@@ -51,9 +51,9 @@ type request struct {
 	// expected is set if the request was registered in order.inFlight, so that its response can be sent
 	// in log order with the session's events.
 	expected bool
-	// polls is copied from ChangeKeys.Polls, which is not part of the replicated command.
+	// polls is copied from ChangeKeys.IsPolling, which is not part of the replicated command.
 	polls bool
-	// attempted records which keys have KeyChange.Attempt set. That flag is not part of the replicated
+	// attempted records which keys have KeyChange.IsAcquireAttempt set. That flag is not part of the replicated
 	// command either.
 	attempted keyBits
 	// span is only set for traced commands.
@@ -201,11 +201,11 @@ type listing interface {
 
 func (q *request) parseConsistency() error {
 	c := bodyOf(q.frame).Interface().(listing).GetConsistency()
-	if c.GetStaleNs() < -1 {
+	if c.GetMaxStalenessNs() < -1 {
 		return errors.New("invalid staleness: must be non-negative, or -1 for unlimited")
 	}
 	if c != nil {
-		q.stale = c.StaleNs
+		q.stale = c.MaxStalenessNs
 	}
 	return nil
 }

@@ -43,12 +43,12 @@ func setACL(q *request) {
 // checkRevocations ensures that an operator and a quorum keep access, and that newly issued
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
 func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
-	added := &authz.List{Revoked: q.server.ACL().Missing(c.List.Revoked)}
+	added := &authz.List{Revoked: q.server.ACL().Missing(c.ACL.Revoked)}
 	invalid := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
 	for _, r := range added.Revoked {
-		if r.Before > q.server.clocks.Wall().Add(maxClockSkew).Unix() {
+		if r.IssuedBefore > q.server.clocks.Wall().Add(maxClockSkew).Unix() {
 			return invalid("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
 				r.Principal)
 		}
@@ -62,7 +62,7 @@ func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 }
 
 func checkGetACL(f *lockstepv1.ClientFrame) error {
-	find := f.GetGetAcl().GetFind()
+	find := f.GetGetAcl().GetFindCredentials()
 	return cmp.Or(checkText("principal", find.GetPrincipal(), engine.MaxPrincipalBytes),
 		checkText("serial number or password ID", find.GetSerial()+find.GetPassword(), engine.MaxPrincipalBytes))
 }
@@ -107,7 +107,8 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 	add := func(c authz.Credential, connections int, own bool) {
 		if wanted.Resembles(c) {
 			out.Credentials = append(out.Credentials, &lockstepv1.Credential{
-				Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued, Connections: uint32(connections), Own: own,
+				Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued,
+				Connections: uint32(connections), IsNodeCertificate: own,
 			})
 		}
 	}

@@ -54,7 +54,7 @@ func (q *request) checkRemoved() *engine.Rejected {
 			return nil
 		}
 	}
-	return &engine.Rejected{Reason: engine.ReasonRoutes, Detail: engine.RemovedDetail}
+	return &engine.Rejected{Reason: engine.ReasonRouteConflict, Detail: engine.RemovedDetail}
 }
 
 // checkReadRoutes rejects reads of paths that this cluster does not serve. Rules and history can be
@@ -68,8 +68,8 @@ func (q *request) checkReadRoutes() *engine.Rejected {
 
 func getRoutes(q *request) {
 	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.view.Routes())}
-	if d := q.view.Draining(); d.Number != 0 {
-		out.Draining = protoconv.Draining(&d)
+	if d := q.view.Draining(); d.DrainNumber != 0 {
+		out.ActiveDrain = protoconv.Draining(&d)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
 }
@@ -77,7 +77,7 @@ func getRoutes(q *request) {
 func checkGetRange(f *lockstepv1.ClientFrame) error {
 	m := f.GetGetRange()
 	return cmp.Or(
-		protoconv.FromRange(m.GetRange()).Validate(), checkCursor(m.GetAfter()),
+		protoconv.FromRange(m.GetRange()).Validate(), checkCursor(m.GetAfterPath()),
 		checkText("record ID", m.GetAfterId(), 1+engine.MaxRunIDBytes),
 	)
 }
@@ -86,11 +86,13 @@ func getRange(q *request) {
 	m, view := q.frame.GetGetRange(), q.server.replica.View()
 	r, table := protoconv.FromRange(m.GetRange()), view.Routes()
 	if table == nil {
-		q.reject(&engine.Rejected{Reason: engine.ReasonRoutes, Detail: "this cluster is not in a federation; run `lockstep routes init` first"})
+		q.reject(&engine.Rejected{
+			Reason: engine.ReasonRouteConflict, Detail: "this cluster is not in a federation; run `lockstep routes init` first",
+		})
 		return
 	}
 	var out *lockstepv1.RangeState
-	if m.GetList() {
+	if m.GetListRecords() {
 		out = valuesPage(view, r, protoconv.RangeCursor(m))
 	} else {
 		summary := view.Summarize(r)
@@ -99,8 +101,8 @@ func getRange(q *request) {
 			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
 		}
 	}
-	out.Served = !table.Confirmed || slices.ContainsFunc(table.Routes.In(r), table.Owns)
-	out.Drain = uint64(view.Draining().Number)
+	out.Served = !table.Active || slices.ContainsFunc(table.Routes.In(r), table.Owns)
+	out.DrainNumber = uint64(view.Draining().DrainNumber)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 

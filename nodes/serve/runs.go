@@ -79,7 +79,7 @@ func getRun(q *request) {
 		return
 	}
 	out := &lockstepv1.GetRunResponse{
-		Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Floor: q.view.RunFloor(q.path), Info: q.view.info,
+		Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Floor: q.view.RunFloor(q.path), ReadInfo: q.view.info,
 	}
 	if !run.Next.IsZero() {
 		out.NextTime = run.Next.UTC().Format(time.RFC3339)
@@ -106,7 +106,7 @@ func checkListRuns(f *lockstepv1.ClientFrame) error {
 }
 
 func listRuns(q *request) {
-	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{Info: q.view.info}
+	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.view.info}
 	page := newPage(m.GetLimit())
 	prefix := cmp.Or(strings.TrimSuffix(q.path, "/"), "/")
 	for run := range q.view.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {

@@ -35,7 +35,7 @@ func checkScript(f *lockstepv1.ClientFrame) error {
 
 func shareScript(q *request) {
 	m, scripts := q.frame.GetShareScript(), q.server.scripts
-	if m.GetForget() {
+	if m.GetFlush() {
 		scripts.Forget(q.Principal())
 	}
 	if text := m.GetText(); len(text) > 0 {

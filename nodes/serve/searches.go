@@ -93,13 +93,13 @@ func searchLocks(q *request) {
 	}
 	page := newPage(m.GetLimit())
 	page.bytes = searchPageBytes
-	found := s.Locks(q.path, m.GetAfter(), m.GetSearch(), page.items)
-	out := &lockstepv1.LockList{Info: q.view.info, Total: uint64(found.Total), More: found.More}
+	found := s.Locks(q.path, m.GetAfterPath(), m.GetSearch(), page.items)
+	out := &lockstepv1.LockList{ReadInfo: q.view.info, Total: uint64(found.Total), More: found.More}
 	var mentioned []engine.SessionID
 	for _, ref := range found.Items {
 		info, more := ref.Info(maxFoundHolders)
 		lock := protoconv.Lock(&info, q.view.now, q.view.IsLease)
-		lock.MoreHolders = uint32(more)
+		lock.OmittedHolders = uint32(more)
 		q.addDemand(lock)
 		if !page.reserve(2*len(info.Holders), proto.Size(lock)) { // reserve about two records for each holder's session and label
 			out.More = true
@@ -139,8 +139,8 @@ func searchSessions(q *request) {
 	m := q.frame.GetListSessions()
 	page := newPage(m.GetLimit())
 	page.bytes = searchPageBytes
-	found := q.searcher().Sessions(q.view.sessions(m.GetOnly(), 0), m, page.items)
-	out := &lockstepv1.SessionList{Info: q.view.info, Total: uint64(found.Total), More: found.More}
+	found := q.searcher().Sessions(q.view.sessions(m.GetSessionIds(), 0), m, page.items)
+	out := &lockstepv1.SessionList{ReadInfo: q.view.info, Total: uint64(found.Total), More: found.More}
 	sessions, describe := q.view.SessionsAt(found.Items), q.describe()
 	for i := range sessions {
 		if !page.reserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {

@@ -63,7 +63,7 @@ type Cluster interface {
 	// NotReadyReason explains why the node has not joined the cluster. It returns nil if the node has joined.
 	NotReadyReason() error
 	// Members returns the members of the cluster, or the initial members if it has not formed yet.
-	Members() []*lockstepv1.DiskMember
+	Members() []*lockstepv1.HandshakeMember
 }
 
 // Members creates the cluster, and lists and changes its membership on the leader. *nodes.Node implements it.
@@ -278,7 +278,7 @@ func (s *Server) Welcome() *lockstepv1.Welcome {
 	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != nil {
 		leader = nil
 	}
-	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), Load: s.conns.load(), Federation: s.federation()}
+	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), LoadLevel: s.conns.load(), Federation: s.federation()}
 }
 
 // Connections returns the number of direct and relayed client connections that have open streams or

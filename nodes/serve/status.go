@@ -35,7 +35,7 @@ func hideCounts(st *lockstepv1.Status) {
 	}
 	st.Clients, st.Requests = 0, 0
 	st.Backups, st.Capacity = nil, nil
-	st.DiskFree, st.AuditLost = nil, 0
+	st.DiskFreeBytes, st.AuditRecordsLost = nil, 0
 	st.Problems = health.FromProto(st.GetProblems()).
 		Without(health.DiskLow, health.AuditFailing, health.BackupFailing, health.NoBackups).Proto()
 	st.CountsHidden = true
@@ -53,10 +53,10 @@ func (s *Server) Status() *lockstepv1.Status {
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.started, Backups: s.backups.Load(),
-		OverdueIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now()),
+		LagThresholdIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now()),
 	}
 	if err := s.cluster.NotReadyReason(); err != nil {
-		st.Waits = err.Error()
+		st.JoinWaitReason = err.Error()
 	}
 	if s.certificates != nil {
 		st.Certificates = s.certificates()
@@ -77,11 +77,11 @@ func (s *Server) Status() *lockstepv1.Status {
 	clocks := s.replica.Clocks()
 	s.replica.Read(func(e *engine.Engine) {
 		if at := clocks.At(e.Time()); !at.IsZero() {
-			st.LogClockNs = at.UnixNano()
+			st.LogWallTimeNs = at.UnixNano()
 		}
 		c := e.Counts()
 		st.Epoch = e.Epoch()
-		st.Unconfirmed = e.Routes() != nil && !e.Routes().Confirmed
+		st.Inactive = e.Routes() != nil && !e.Routes().Active
 		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values = c.Sessions, c.Leases, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())

@@ -23,16 +23,16 @@ var table = map[protoreflect.Name]*row{
 	"get_session":     {who: ownSession, consistency: linearizable, cost: bySession, response: sessionState},
 
 	// Locks.
-	"acquire":         {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"convert":         {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"extend":          {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"release":         {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"cancel":          {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"set_value":       {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"revocation_seen": {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"validate":        {who: ownSession, path: "path", consistency: linearizable, cost: ordinary, response: validate},
-	"revoke":          {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_rules":       {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
+	"acquire":        {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
+	"convert":        {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
+	"extend":         {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
+	"release":        {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
+	"cancel":         {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
+	"set_value":      {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
+	"ack_revocation": {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
+	"validate":       {who: ownSession, path: "path", consistency: linearizable, cost: ordinary, response: validate},
+	"revoke":         {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
+	"set_rules":      {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
 
 	// Leases. Like releases, extensions may overdraw the quota so that a busy principal does not lose its locks.
 	"acquire_lease": {who: secretAndPermission, consistency: inLog, cost: ordinary, response: runCommand, check: checkLease},
@@ -58,7 +58,7 @@ var table = map[protoreflect.Name]*row{
 	"list_locks":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listWaiters, check: checkListWaiters},
 	"get_wait_graph": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: getWaitGraph},
-	"list_leftovers": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLeftovers, check: checkLeftovers},
+	"list_orphans":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLeftovers, check: checkLeftovers},
 	"list_rules":     {who: readsBelow, path: "path", consistency: asRequested, cost: large, response: listRules},
 	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, response: explain},
 	"list_sessions":  {who: anybody, consistency: asRequested, cost: large, response: listSessions, check: checkListSessions},
@@ -78,16 +78,16 @@ var table = map[protoreflect.Name]*row{
 	"set_acl":       {who: operatorsOnly, consistency: inLog, cost: ordinary, response: setACL},
 
 	// Federation management.
-	"get_routes":     {who: anybody, consistency: asRequested, cost: large, response: getRoutes},
-	"get_range":      {who: operatorsOnly, consistency: linearizable, cost: large, response: getRange, check: checkGetRange},
-	"init_routes":    {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_clusters":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_routes":     {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"spread":         {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"drain":          {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"copy_values":    {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"transfer_range": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: transferRange},
-	"accept_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: acceptRange},
+	"get_routes":       {who: anybody, consistency: asRequested, cost: large, response: getRoutes},
+	"get_range":        {who: operatorsOnly, consistency: linearizable, cost: large, response: getRange, check: checkGetRange},
+	"init_routes":      {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"set_clusters":     {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"set_routes":       {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"spread_namespace": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"drain":            {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"copy_values":      {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"transfer_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: transferRange},
+	"accept_range":     {who: operatorsOnly, consistency: inLog, cost: ordinary, response: acceptRange},
 
 	"activate_cluster": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
 }
@@ -104,8 +104,8 @@ func checkBinding(f *lockstepv1.ClientFrame) error {
 func checkListLocks(f *lockstepv1.ClientFrame) error {
 	m := f.GetListLocks()
 	return cmp.Or(
-		checkCursor(m.GetAfter()), checkText("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
-		checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != ""),
+		checkCursor(m.GetAfterPath()), checkText("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
+		checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfterPath() != ""),
 	)
 }
 
@@ -114,10 +114,10 @@ func checkListWaiters(f *lockstepv1.ClientFrame) error {
 }
 
 func checkLeftovers(f *lockstepv1.ClientFrame) error {
-	m := f.GetListLeftovers()
+	m := f.GetListOrphans()
 	return cmp.Or(
-		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfter().GetPath()),
-		checkKeyHash(m.GetAfter().GetKeyHash()),
+		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfterOrphan().GetPath()),
+		checkKeyHash(m.GetAfterOrphan().GetKeyHash()),
 	)
 }
 
@@ -131,7 +131,7 @@ func checkResetLimiter(f *lockstepv1.ClientFrame) error {
 
 func checkKeyHash(hash string) error {
 	if hash != "" && (len(hash) != engine.HashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
-		return errors.New("invalid key hash: use a value returned by ListLeftovers")
+		return errors.New("invalid key hash: use a value returned by ListOrphans")
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func checkHistory(f *lockstepv1.ClientFrame) error {
 	_, err := audit.FromRequest(m)
 	return cmp.Or(
 		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("cursor node name", m.GetBefore().GetNode(), engine.MaxNodeBytes), err,
+		checkText("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeBytes), err,
 	)
 }
 
@@ -156,9 +156,9 @@ const maxDiskIDBytes = 64
 func checkChange(f *lockstepv1.ClientFrame) error {
 	m := f.GetChangeMember()
 	return cmp.Or(
-		checkText("node name", m.GetNode(), engine.MaxNodeBytes), checkText("old node name", m.GetOld(), engine.MaxNodeBytes),
-		checkText("leader name", m.GetFromLeader(), engine.MaxNodeBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
-		checkText("address", m.GetAddress(), maxAddressBytes), checkText("client description", m.GetClient(), engine.MaxLabelBytes),
-		checkText("disk ID", m.GetDisk(), maxDiskIDBytes),
+		checkText("node name", m.GetNode(), engine.MaxNodeBytes), checkText("old node name", m.GetReplacedNode(), engine.MaxNodeBytes),
+		checkText("leader name", m.GetExpectedLeader(), engine.MaxNodeBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
+		checkText("address", m.GetAddress(), maxAddressBytes), checkText("client description", m.GetClientLabel(), engine.MaxLabelBytes),
+		checkText("disk ID", m.GetExpectedDiskId(), maxDiskIDBytes),
 	)
 }

@@ -121,17 +121,17 @@ func nameSession(m protoreflect.Message, id uint64) bool {
 func TestAcquireConvertsAllFields(t *testing.T) {
 	frame := &lockstepv1.ClientFrame{Id: 3, Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 		Header: &lockstepv1.RequestHeader{
-			Session: 1, Sequence: 3, AcknowledgedThrough: 2,
-			SeenThrough: &lockstepv1.Position{Index: 9, N: 4},
+			Session: 1, Sequence: 3, AckedThrough: 2,
+			EventsSeenThrough: &lockstepv1.Position{Index: 9, Ordinal: 4},
 		},
-		Owner: 5, Path: "/a/b", Mode: lockstepv1.Mode_MODE_SHARED, WaitNs: -1, HoldNs: int64(time.Minute), DelayNs: int64(time.Second),
-		Persistent: true,
-		And:        []*lockstepv1.LockRequest{{Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, Of: 5}},
+		Owner: 5, Path: "/a/b", Mode: lockstepv1.Mode_MODE_SHARED, WaitNs: -1, HoldNs: int64(time.Minute), LockDelayNs: int64(time.Second),
+		Persistent:      true,
+		AdditionalLocks: []*lockstepv1.LockRequest{{Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, TotalPermits: 5}},
 	}}}
 	want := &engine.Acquire{
-		Request: engine.Request{Session: 1, Sequence: 3, AckedThrough: 2, SeenThrough: engine.Position{Index: 9, N: 4}},
-		Owner:   5, Path: "/a/b", Mode: engine.Shared, Wait: engine.WaitForever, Hold: time.Minute, Delay: time.Second,
-		Persistent: true, And: []engine.LockRequest{{Path: "/c", Mode: mode.Permit, Permits: 2, Of: 5}},
+		Request: engine.Request{Session: 1, Sequence: 3, AckedThrough: 2, EventsSeenThrough: engine.Position{Index: 9, Ordinal: 4}},
+		Owner:   5, Path: "/a/b", Mode: engine.Shared, Wait: engine.WaitForever, Hold: time.Minute, LockDelay: time.Second,
+		Persistent: true, AdditionalLocks: []engine.LockRequest{{Path: "/c", Mode: mode.Permit, Permits: 2, TotalPermits: 5}},
 	}
 	assert.Equal(t, want, Command(frame, "someone"))
 }

@@ -33,13 +33,13 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 		}
 	}
 	slices.SortFunc(used, func(a, b engine.Usage) int {
-		return cmp.Or(cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes),
+		return cmp.Or(cmp.Compare(b.MemoryBytes+b.ValueBytes, a.MemoryBytes+a.ValueBytes),
 			cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
 	})
 	for _, u := range used[:min(len(used), MaxUsages)] {
 		usage := protoconv.Usage(u)
 		n := loads[u.Principal]
-		usage.RequestsPerSecond, usage.Busiest = n.all.now(now), n.busiest(now)
+		usage.RequestsPerSecond, usage.BusiestAddress = n.all.now(now), n.busiest(now)
 		all = append(all, usage)
 	}
 	return all

@@ -50,12 +50,12 @@ func (v visibility) filterStatus(st *lockstepv1.Status) {
 // may see which principal a gap belongs to. Otherwise the caller could find that out by trying different names.
 func (v visibility) filterHistory(history *lockstepv1.History, query *audit.Query) {
 	if v.totals {
-		history.Missing = slices.DeleteFunc(history.GetMissing(), func(gap *lockstepv1.HistoryGap) bool {
-			return !query.Concerns(audit.Action(gap.GetOf()), gap.GetPrincipal())
+		history.Gaps = slices.DeleteFunc(history.GetGaps(), func(gap *lockstepv1.HistoryGap) bool {
+			return !query.Concerns(audit.Action(gap.GetAction()), gap.GetPrincipal())
 		})
 	} else {
-		for _, gap := range history.GetMissing() {
-			gap.Principal, gap.Lost = "", 0
+		for _, gap := range history.GetGaps() {
+			gap.Principal, gap.LostRecords = "", 0
 		}
 	}
 	if v.operator {

@@ -20,7 +20,7 @@ func getWaitGraph(q *request) {
 	}
 	graph := q.view.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
-	out.Info = q.view.info
+	out.ReadInfo = q.view.info
 	out.Sessions = q.describeMentioned(q.completeTrees(out.GetRoots(), graph.Roots, nil))
 	q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
 }
@@ -34,12 +34,12 @@ func (q *request) completeTrees(
 		l := &trees[i]
 		out[i].Attempts = q.attemptsAt(cmp.Or(l.Polled, l.Path))
 		for k := range l.Holders {
-			out[i].Holders[k].Lease = q.view.IsLease(l.Holders[k].Session)
+			out[i].Holders[k].IsLease = q.view.IsLease(l.Holders[k].Session)
 			mentioned = append(mentioned, l.Holders[k].Session)
 		}
 		for k := range l.Requests {
 			mentioned = append(mentioned, l.Requests[k].Waiter.Session)
-			mentioned = q.completeTrees(out[i].GetRequests()[k].GetHolds(), l.Requests[k].Holds, mentioned)
+			mentioned = q.completeTrees(out[i].GetRequests()[k].GetHeldLocks(), l.Requests[k].HeldLocks, mentioned)
 		}
 	}
 	return mentioned

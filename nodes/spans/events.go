@@ -32,7 +32,7 @@ func (t *Tracer) Applied(e *engine.Engine, a *replica.Applied) {
 		if ev.Kind == engine.EventGrantEnded {
 			freed = ev
 		}
-		if ev.Further || !spanOf(ev.Source).IsSampled() {
+		if ev.IsAdditionalLock || !spanOf(ev.Source).IsSampled() {
 			continue
 		}
 		switch {
@@ -94,5 +94,5 @@ func (t *Tracer) endWait(ev *engine.Event, outcome string) {
 func (t *Tracer) record(name string, ev *engine.Event, outcome string, more trace.SpanStartOption) {
 	now := t.clocks.Wall()
 	attributes := trace.WithAttributes(keyPath.String(ev.Path), attribute.Stringer("lockstep.mode", ev.Mode), keyOutcome.String(outcome))
-	t.start(spanOf(ev.Source), name, now.Add(-ev.Time.Sub(ev.Since)), attributes, more).End(trace.WithTimestamp(now))
+	t.start(spanOf(ev.Source), name, now.Add(-ev.Time.Sub(ev.StartedAt)), attributes, more).End(trace.WithTimestamp(now))
 }

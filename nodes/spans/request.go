@@ -101,9 +101,9 @@ type locks struct {
 func locksOf(command engine.Command) locks {
 	switch c := command.(type) {
 	case *engine.Acquire:
-		return locks{c.Path, 1 + len(c.And), &c.Source}
+		return locks{c.Path, 1 + len(c.AdditionalLocks), &c.Source}
 	case *engine.AcquireLease:
-		return locks{c.Path, 1 + len(c.And), &c.Source}
+		return locks{c.Path, 1 + len(c.AdditionalLocks), &c.Source}
 	}
 	return locks{}
 }

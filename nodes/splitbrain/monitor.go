@@ -144,10 +144,10 @@ func (m *Monitor) OldCopy(node, disk string) {
 }
 
 // Rival records that a process belongs to another cluster of the same name, and that both clusters have a leader.
-func (m *Monitor) Rival(node string, intro *lockstepv1.Introduction) {
+func (m *Monitor) Rival(node string, intro *lockstepv1.PeerHandshake) {
 	detail := fmt.Sprintf("%s belongs to another cluster with the same name and its own leader (ID %.32q, epoch %d)",
 		node, intro.GetClusterId(), max(1, intro.GetEpoch()))
-	m.note(evidence{Finding: Finding{RivalCluster, node, detail}, process: intro.GetProcess()})
+	m.note(evidence{Finding: Finding{RivalCluster, node, detail}, process: intro.GetProcessId()})
 }
 
 func (m *Monitor) note(e evidence) {

@@ -100,9 +100,9 @@ func matchOf(to, from reflect.Type) *match {
 // kindOf maps a type to its kind by name, such as SetACL to "set-acl".
 func kindOf[K history.CommandKind | history.ResultKind](t reflect.Type) uint8 {
 	for k := K(1); k != 0; k++ {
-		if strings.EqualFold(strings.ReplaceAll(fmt.Sprint(k), "-", ""), cmp.Or(renamed[t.Name()], t.Name())) {
+		if strings.EqualFold(strings.ReplaceAll(fmt.Sprint(k), "-", ""), t.Name()) {
 			return uint8(k)
 		}
 	}
-	panic(fmt.Sprintf("historyconv: a history has no kind for %v: run make generate, or add it to the renamed types", t))
+	panic(fmt.Sprintf("historyconv: a history has no kind for %v: run make generate", t))
 }

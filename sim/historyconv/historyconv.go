@@ -27,16 +27,9 @@ func To[T any](from any) (to T) {
 	return to
 }
 
-// renamed maps engine type and field names to their history equivalents.
+// renamed maps engine field names to their history equivalents.
 var renamed = map[string]string{
-	"BecomeLeader":      "TakeLeadership",
-	"BecameLeader":      "LeadershipTaken",
-	"SetACL.List":       "ACL",
-	"Cancelled.Outcome": "Cancel",
-	"Rejected.Holder":   "Grant",
-	"Range.Prefix":      "Path",
-	"Waiter.ID":         "Waiter",
-	"SessionInfo.ID":    "Session",
-
-	"RateDecision.Remaining": "Available",
+	"Rejected.Holder": "Grant",
+	"Waiter.ID":       "Waiter",
+	"SessionInfo.ID":  "Session",
 }

@@ -34,7 +34,7 @@ func TestProp_ModelMatchesEngine(t *testing.T) {
 	for r := history.ReasonSessionUnknown; r != 0; r++ {
 		require.True(t, unnamed(r) || r >= history.ReasonForbidden || happened[r.String()] > 0, "nothing was rejected for %v", r)
 	}
-	for r := history.ReasonDeadlock; r <= history.ReasonNamespaceRules; r++ {
+	for r := history.ReasonDeadlock; r <= history.ReasonNamespaceOnlyRule; r++ {
 		require.Positive(t, happened[r.String()], "nothing was rejected for %v", r)
 	}
 	require.Positive(t, happened[history.ChangeRulesSet.String()])
@@ -143,8 +143,8 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 				happened["permission "+want.Permission+" at "+want.Path]++
 				happened["lease ended for "+want.EndReason.String()]++
 			}
-			if results[i].Cancel != 0 {
-				happened[results[i].Cancel.String()]++
+			if results[i].Outcome != 0 {
+				happened[results[i].Outcome.String()]++
 			}
 		}
 		for i := range max(len(out.Events), len(changes)) {
@@ -243,8 +243,8 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	require.Equal(t, deadlocks, seenDeadlocks, where)
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
-			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.Leftovers), Rules: int(u.Rules),
-			Memory: u.Memory, Values: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
+			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.OrphanedLocks), Rules: int(u.Rules),
+			Memory: u.MemoryBytes, Values: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}
 	c := e.Counts()

@@ -24,7 +24,9 @@ func TestProp_ConversionsDoNotDeadlock(t *testing.T) {
 		var sequence [sessions + 1]uint64
 		request := func(s engine.SessionID) engine.Request {
 			sequence[s]++
-			return engine.Request{Session: s, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: e.Index()}}
+			return engine.Request{
+				Session: s, Sequence: sequence[s], AckedThrough: sequence[s] - 1, EventsSeenThrough: engine.Position{Index: e.Index()},
+			}
 		}
 		apply := func(c engine.Command) {
 			entry := engine.Entry{Index: e.Index() + 1, Term: 1}
@@ -35,7 +37,7 @@ func TestProp_ConversionsDoNotDeadlock(t *testing.T) {
 		for i := range sessions {
 			apply(&engine.OpenSession{SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute})
 		}
-		apply(&engine.SetRules{Request: request(1), Path: "/", Scheme: engine.Timeout})
+		apply(&engine.SetRules{Request: request(1), Path: "/", DeadlockScheme: engine.Timeout})
 		for range 300 {
 			s := engine.SessionID(1 + rng.IntN(sessions))
 			switch held := e.SessionGrants(s); {

@@ -21,27 +21,28 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	case 11:
 		return &engine.SetRules{
 			Request: r, Path: w.oddPath(), Hierarchy: engine.Switch(w.rng.IntN(4)), Policy: engine.Policy(w.rng.IntN(7)),
-			Scheme: engine.Scheme(w.rng.IntN(7)), Step: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
+			DeadlockScheme: engine.Scheme(w.rng.IntN(7)), AgingStep: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
 		}
 	case 10:
 		requested := []engine.LockRequest{
 			{Path: "/a", Mode: engine.Shared}, {Path: "/b", Mode: engine.Mode(w.rng.IntN(7))}, {Path: "/a", Mode: mode.Permit},
 		}
 		for i := range requested {
-			requested[i].Permits, requested[i].Of = pick(w, 0, 0, w.rng.Uint32N(3)), pick[uint32](w, 0, 0, 2, 1<<30+1)
+			requested[i].Permits, requested[i].TotalPermits = pick(w, 0, 0, w.rng.Uint32N(3)), pick[uint32](w, 0, 0, 2, 1<<30+1)
 		}
 		return &engine.Acquire{
-			Request: r, Owner: 1, Path: "/a", Mode: engine.Mode(w.rng.IntN(8)), Permits: requested[0].Permits, Of: requested[0].Of,
-			And: requested[1:][:w.rng.IntN(3)], Priority: pick[uint32](w, 0, 0, 1000, 1001),
+			Request: r, Owner: 1, Path: "/a", Mode: engine.Mode(w.rng.IntN(8)), Permits: requested[0].Permits,
+			TotalPermits:    requested[0].TotalPermits,
+			AdditionalLocks: requested[1:][:w.rng.IntN(3)], Priority: pick[uint32](w, 0, 0, 1000, 1001),
 		}
 	case 9:
 		return pick[engine.Command](w,
 			&engine.Revoke{Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20))},
-			&engine.RevocationSeen{Request: r, Number: uint64(w.rng.IntN(2))})
+			&engine.AckRevocation{Request: r, RevocationNumber: uint64(w.rng.IntN(2))})
 	case 12, 13:
 		return &engine.SetValue{
 			Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)), Data: strings.Repeat("x", pick(w, 0, 1, 4096, 4097)),
-			Checked: w.chance(2), Version: engine.Version(w.rng.IntN(2)), Ephemeral: w.chance(2),
+			CheckVersion: w.chance(2), IfVersion: engine.Version(w.rng.IntN(2)), Ephemeral: w.chance(2),
 		}
 	case 8:
 		return &engine.Convert{
@@ -61,12 +62,12 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	case 3:
 		return &engine.Acquire{
 			Request: r, Owner: engine.OwnerID(w.rng.IntN(2)), Path: w.oddPath(), Mode: engine.Mode(w.rng.IntN(7)),
-			Wait: engine.Waiting(odd()), Hold: odd(), Delay: odd(),
+			Wait: engine.Waiting(odd()), Hold: odd(), LockDelay: odd(),
 		}
 	case 4:
 		return &engine.Release{Request: r, Owner: engine.OwnerID(w.rng.IntN(3)), Path: w.oddPath(), Token: engine.Token(w.rng.IntN(50))}
 	case 5:
-		return &engine.Cancel{Request: r, Target: pick(w, 0, r.Sequence, r.Sequence+70, 1<<63)}
+		return &engine.Cancel{Request: r, TargetSequence: pick(w, 0, r.Sequence, r.Sequence+70, 1<<63)}
 	case 6:
 		return &engine.Unresponsive{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), Observed: pick(w, 0, -1, 25*time.Hour)}
 	default:

@@ -38,15 +38,16 @@ func (w *world) changeKeys(p *testClient) *engine.ChangeKeys {
 func (w *world) keyChange(path string) engine.KeyChange {
 	state := w.key(path)
 	k := engine.KeyChange{
-		Path: path, Token: engine.Token(state.Token), Until: engine.LogTime(state.Until), Blocked: state.Blocked, Forced: w.chance(4),
+		Path: path, ExpectedToken: engine.Token(state.Token), ExpectedExpiry: engine.LogTime(state.ExpiresAt),
+		ExpectedBlocked: state.Blocked, Forced: w.chance(4),
 		Data: strings.Repeat("v", pick(w, 0, 1, 5, 900)), Hold: pick(w, 0, time.Millisecond, time.Second, 4*time.Second, 12*time.Second),
 	}
 	switch {
-	case k.Blocked || w.chance(8):
-	case k.Token == 0:
+	case k.ExpectedBlocked || w.chance(8):
+	case k.ExpectedToken == 0:
 		k.Action = engine.KeyPut
 	default:
-		k.Action = pick(w, engine.KeyPut, engine.KeyHold, engine.KeyHold, engine.KeyDelete)
+		k.Action = pick(w, engine.KeyPut, engine.KeySetExpiry, engine.KeySetExpiry, engine.KeyDelete)
 	}
 	return k
 }
@@ -63,9 +64,9 @@ func (w *world) corruptKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 		func() { k.Hold = pick(w, -1, 1, engine.MaxKeyHold, engine.MaxKeyHold+1) },
 		func() { k.Data = strings.Repeat("x", pick(w, 4096, 4097)) },
 		func() { k.Action = engine.KeyAction(w.rng.IntN(4)) },
-		func() { k.Blocked = !k.Blocked },
-		func() { k.Token++ },
-		func() { k.Until-- },
+		func() { k.ExpectedBlocked = !k.ExpectedBlocked },
+		func() { k.ExpectedToken++ },
+		func() { k.ExpectedExpiry-- },
 	)()
 }
 

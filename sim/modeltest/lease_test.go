@@ -59,8 +59,8 @@ func (w *world) acquireLease(p *testClient) engine.AcquireLease {
 	c := engine.AcquireLease{
 		SecretHash: secret(fmt.Sprint("p", len(w.callers))), // the first few secrets are also used by sessions
 		Principal:  w.principalOf(p), Label: pick(w, "", "l"), Wait: w.wait(), Priority: w.rng.Uint32N(4),
-		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, Of: all[0].Of, And: all[1:],
-		Hold: pick(w, time.Millisecond, time.Second, 4*time.Second, 4*time.Second, 12*time.Second), Delay: pick(w, 0, 0, time.Second),
+		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, TotalPermits: all[0].TotalPermits, AdditionalLocks: all[1:],
+		Hold: pick(w, time.Millisecond, time.Second, 4*time.Second, 4*time.Second, 12*time.Second), LockDelay: pick(w, 0, 0, time.Second),
 	}
 	if w.chance(20) {
 		c.Hold = 0
@@ -72,7 +72,7 @@ func (w *world) acquireLease(p *testClient) engine.AcquireLease {
 		c.Data = pick(w, "", "a", "ccccc")
 	}
 	if w.chance(5) {
-		c.Checked, c.Version = true, pick(w, 0, w.versions[c.Path])
+		c.CheckVersion, c.IfVersion = true, pick(w, 0, w.versions[c.Path])
 	}
 	return c
 }
@@ -84,10 +84,10 @@ func (w *world) corruptRequest(c *engine.AcquireLease) {
 		func() { c.Principal = strings.Repeat("x", pick(w, 256, 257)) },
 		func() { c.Label = strings.Repeat("x", pick(w, 256, 257)) },
 		func() { c.Path = strings.ToValidUTF8(w.oddPath(), "//") },
-		func() { c.And = []engine.LockRequest{{Path: c.Path, Mode: engine.Shared}} },
+		func() { c.AdditionalLocks = []engine.LockRequest{{Path: c.Path, Mode: engine.Shared}} },
 		func() { c.Hold = pick(w, -1, 1, engine.MaxHold, engine.MaxHold+1) },
 		func() { c.Data = strings.Repeat("x", pick(w, 4096, 4097)) },
-		func() { c.Version++ },
+		func() { c.IfVersion++ },
 	)()
 }
 
@@ -110,8 +110,8 @@ func TestProp_ModelAgreesOnLeases(t *testing.T) {
 	}
 	for prefix, all := range map[string][]string{
 		"acquire-lease ": {
-			"leased", "held", "invalid", "cancelled", "timed-out", "lease-ended", "secret-reused", "version", "revoked", "died", "permits",
-			"forbidden", "quota", "resource-exhausted", "adopted",
+			"leased", "held", "invalid", "cancelled", "timed-out", "lease-ended", "secret-reused", "version-mismatch", "revoked",
+			"wait-die", "permits-mismatch", "forbidden", "quota", "resource-exhausted", "adopted",
 		},
 		"extend-lease ":    {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden", "adopted"},
 		"release-lease ":   {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted", "adopted"},

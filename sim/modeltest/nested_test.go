@@ -26,7 +26,7 @@ func TestProp_ModelAgreesOnNestedDeadlocks(t *testing.T) {
 		for i := range sessions {
 			entry.Commands = append(entry.Commands, &engine.OpenSession{
 				SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute, Principal: fmt.Sprint(i % 2),
-				Outers: []engine.Outer{{Session: engine.SessionID(1 + rng.IntN(4)), Owner: 1}},
+				EnclosingOwners: []engine.EnclosingOwner{{Session: engine.SessionID(1 + rng.IntN(4)), Owner: 1}},
 			})
 		}
 		var sequence [sessions + 1]uint64
@@ -44,7 +44,7 @@ func TestProp_ModelAgreesOnNestedDeadlocks(t *testing.T) {
 			s := engine.SessionID(1 + rng.IntN(sessions))
 			sequence[s]++
 			r := engine.Request{
-				Session: s, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: entry.Index},
+				Session: s, Sequence: sequence[s], AckedThrough: sequence[s] - 1, EventsSeenThrough: engine.Position{Index: entry.Index},
 			}
 			entry.Commands = []engine.Command{
 				&engine.Acquire{Request: r, Owner: 1, Path: fmt.Sprint("/", rng.IntN(5)), Mode: engine.Exclusive, Wait: engine.WaitForever},

@@ -30,33 +30,33 @@ func (w *world) setACL(r engine.Request) engine.Command {
 		c.Version++
 	}
 	if w.chance(5) {
-		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "p*", "q"), Before: 1 + w.rng.Int64N(8)}}
+		c.ACL.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "p*", "q"), IssuedBefore: 1 + w.rng.Int64N(8)}}
 	} else if w.chance(10) {
-		c.List.Revoked = []authz.Revoked{{Principal: "p1", Serial: "af"}}
+		c.ACL.Revoked = []authz.Revoked{{Principal: "p1", Serial: "af"}}
 	}
 	if w.chance(8) {
 		return c // an empty ACL allows everything
 	}
 	names := []string{"*", "p*", "p0", "p1", "p2", "q"}
 	if !w.chance(12) {
-		c.List.Rules = append(c.List.Rules, authz.Rule{Principal: pick(w, "p*", "p0", "*"), Path: "/", Permissions: authz.Admin})
+		c.ACL.Rules = append(c.ACL.Rules, authz.Rule{Principal: pick(w, "p*", "p0", "*"), Path: "/", Permissions: authz.Admin})
 	}
 	if w.chance(2) { // a single operator, so that the others lack permissions
-		c.List.Rules = []authz.Rule{{Principal: "p0", Path: "/", Permissions: authz.Admin}}
+		c.ACL.Rules = []authz.Rule{{Principal: "p0", Path: "/", Permissions: authz.Admin}}
 		if !w.chance(4) { // they can acquire locks but not revoke them
-			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: "*", Path: "/", Permissions: authz.Acquire})
+			c.ACL.Rules = append(c.ACL.Rules, authz.Rule{Principal: "*", Path: "/", Permissions: authz.Acquire})
 		}
 	}
 	for _, path := range append([]string{"/"}, w.paths...) {
 		for _, name := range names[1:] {
 			if path != "/" && w.chance(6) {
-				c.List.Rules = append(c.List.Rules, authz.Rule{Principal: name, Path: path, Permissions: authz.Permissions(1 + w.rng.IntN(31))})
+				c.ACL.Rules = append(c.ACL.Rules, authz.Rule{Principal: name, Path: path, Permissions: authz.Permissions(1 + w.rng.IntN(31))})
 			}
 		}
 	}
 	for _, name := range names {
 		if w.chance(8) {
-			c.List.Quotas = append(c.List.Quotas, authz.Quota{
+			c.ACL.Quotas = append(c.ACL.Quotas, authz.Quota{
 				Principal: name, Sessions: w.rng.Uint32N(3), Locks: w.rng.Uint32N(5), Waiters: w.rng.Uint32N(3), Requests: 9,
 				PriorityBelow: pick[uint32](w, 0, 0, 1, 3),
 			})
@@ -64,15 +64,15 @@ func (w *world) setACL(r engine.Request) engine.Command {
 	}
 	for _, namespace := range []string{"/", "/a", "/b"} {
 		if w.chance(8) {
-			c.List.Quotas = append(c.List.Quotas, authz.Quota{Namespace: namespace, Locks: 1 + w.rng.Uint32N(4)})
+			c.ACL.Quotas = append(c.ACL.Quotas, authz.Quota{Namespace: namespace, Locks: 1 + w.rng.Uint32N(4)})
 		}
 	}
 	if w.records > 0 {
-		for i := range c.List.Quotas {
-			c.List.Quotas[i].Limiters, c.List.Quotas[i].Runs = w.rng.Uint32N(4), w.rng.Uint32N(6)
+		for i := range c.ACL.Quotas {
+			c.ACL.Quotas[i].Limiters, c.ACL.Quotas[i].Runs = w.rng.Uint32N(4), w.rng.Uint32N(6)
 		}
 	}
-	c.List.Sort()
+	c.ACL.Sort()
 	return c
 }
 
@@ -82,24 +82,24 @@ func (w *world) malformedACL(r engine.Request) engine.Command {
 	rule := authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Read}
 	switch w.rng.IntN(8) {
 	case 0:
-		c.List.Rules = []authz.Rule{rule, rule}
+		c.ACL.Rules = []authz.Rule{rule, rule}
 	case 1:
 		// JSON can only represent valid UTF-8.
-		c.List.Rules = []authz.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Permissions: authz.Read}}
+		c.ACL.Rules = []authz.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Permissions: authz.Read}}
 	case 2:
-		c.List.Rules = []authz.Rule{{Principal: "p", Path: "/a"}}
+		c.ACL.Rules = []authz.Rule{{Principal: "p", Path: "/a"}}
 	case 3:
-		c.List.Rules = []authz.Rule{rule, {Principal: "a", Path: "/a", Permissions: authz.Read}}
+		c.ACL.Rules = []authz.Rule{rule, {Principal: "a", Path: "/a", Permissions: authz.Read}}
 	case 4:
-		c.List.Quotas = []authz.Quota{{Principal: pick(w, "", "p", "*"), Namespace: pick(w, "", "/a", "/a/b"), Locks: w.rng.Uint32N(2)}}
+		c.ACL.Quotas = []authz.Quota{{Principal: pick(w, "", "p", "*"), Namespace: pick(w, "", "/a", "/a/b"), Locks: w.rng.Uint32N(2)}}
 	case 5:
-		c.List.Quotas = []authz.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
+		c.ACL.Quotas = []authz.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
 	case 6:
-		c.List.Revoked = []authz.Revoked{{
-			Principal: pick(w, "node/n1", "p", "", "cn:p", "*p"), Serial: pick(w, "", "x", "af", "0a"), Before: w.rng.Int64N(2),
+		c.ACL.Revoked = []authz.Revoked{{
+			Principal: pick(w, "node/n1", "p", "", "cn:p", "*p"), Serial: pick(w, "", "x", "af", "0a"), IssuedBefore: w.rng.Int64N(2),
 		}}
 	default:
-		c.List.Revoked = []authz.Revoked{{Principal: "p", Before: 1}, {Principal: "a", Before: 1}}
+		c.ACL.Revoked = []authz.Revoked{{Principal: "p", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 1}}
 	}
 	return c
 }

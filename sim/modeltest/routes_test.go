@@ -34,32 +34,36 @@ func (w *world) move(r engine.Request) engine.Command {
 		return pick[engine.Command](w,
 			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pick(w, "a", "a", "")})
 	case len(table.Routes) == 0 && w.chance(4):
-		return &engine.ActivateCluster{Request: r, Table: *table, First: true, OldClusterStopped: w.chance(2), Token: w.recentToken()}
+		return &engine.ActivateCluster{Request: r, Table: *table, NewFederation: true, OldClusterStopped: w.chance(2), Token: w.recentToken()}
 	case len(table.Clusters) == 1 || n == 1:
 		return &engine.SetClusters{
-			Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}, Token: pick(w, 0, w.recentToken()),
+			Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}, AboveToken: pick(w, 0, w.recentToken()),
 			ExpectedClusters: pick(w, nil, table.Clusters, table.Clusters[:1]),
 		}
-	case n < 6 || !table.Confirmed && w.chance(2):
-		if table.Confirmed == w.chance(8) {
+	case n < 6 || !table.Active && w.chance(2):
+		if table.Active == w.chance(8) {
 			return &engine.ActivateCluster{Request: r, Table: w.otherTable(*table, name), OldClusterStopped: !w.chance(3), Token: w.recentToken()}
 		}
 		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name)}
 	case slices.ContainsFunc(table.Routes, table.Awaits) && w.chance(2):
 		return w.finishHandoff(r, table)
-	case n == 6 && d.Number != 0:
-		return &engine.Spread{Request: r, Path: d.Range.Prefix}
+	case n == 6 && d.DrainNumber != 0:
+		return &engine.SpreadNamespace{Request: r, Path: d.Range.Prefix}
 	case n < 8:
-		return &engine.Spread{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
+		return &engine.SpreadNamespace{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
 	case n < 12:
-		return w.copyValues(&engine.CopyValues{Request: r, Range: w.someRange(table), Number: w.recentToken()}, table)
-	case n < 13 || n < 17 && d.Number != 0:
-		return &engine.TransferRange{Request: r, Number: pick(w, d.Number, d.Number, d.Number, w.recentToken())}
-	case d.Number == 0 || w.chance(3):
-		d = engine.Draining{Range: w.someRange(table), To: pick(w, table.Clusters...).Name, Number: pick(w, 0, 0, 0, w.recentToken())}
+		return w.copyValues(&engine.CopyValues{Request: r, Range: w.someRange(table), FencingNumber: w.recentToken()}, table)
+	case n < 13 || n < 17 && d.DrainNumber != 0:
+		return &engine.TransferRange{Request: r, DrainNumber: pick(w, d.DrainNumber, d.DrainNumber, d.DrainNumber, w.recentToken())}
+	case d.DrainNumber == 0 || w.chance(3):
+		d = engine.ActiveDrain{
+			Range: w.someRange(table), TargetCluster: pick(w, table.Clusters...).Name, DrainNumber: pick(w, 0, 0, 0, w.recentToken()),
+		}
 	}
 	length := pick(w, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
-	return &engine.Drain{Request: r, Range: d.Range, To: d.To, Number: d.Number, For: length, Writable: w.chance(2)}
+	return &engine.Drain{
+		Request: r, Range: d.Range, TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber, Timeout: length, Writable: w.chance(2),
+	}
 }
 
 // drainStep starts, aborts or commits a drain. If the range has moved away, the next step moves it back.
@@ -70,33 +74,34 @@ func (w *world) drainStep(r engine.Request) engine.Command {
 		return &engine.InitRoutes{Request: r, Federation: "f", Cluster: "a"}
 	case len(table.Clusters) == 1:
 		return &engine.SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{{Name: "b"}}}
-	case !table.Confirmed:
+	case !table.Active:
 		return w.move(r)
 	case len(table.Routes.OwnedBy("b")) > 0:
 		back, gone := *table, table.Routes.OwnedBy("b")[0]
-		back.Routes = table.Routes.With(routes.Route{Range: gone.Range, Cluster: "a", Number: gone.Number + 1})
+		back.Routes = table.Routes.With(routes.Route{Range: gone.Range, Cluster: "a", Version: gone.Version + 1})
 		return &engine.SetRoutes{Request: r, Table: back}
-	case d.Number == 0:
-		return &engine.Drain{Request: r, Range: w.someRange(table), To: "b", For: time.Minute, Writable: w.chance(2)}
+	case d.DrainNumber == 0:
+		return &engine.Drain{Request: r, Range: w.someRange(table), TargetCluster: "b", Timeout: time.Minute, Writable: w.chance(2)}
 	case w.chance(6):
-		return &engine.TransferRange{Request: r, Number: d.Number}
+		return &engine.TransferRange{Request: r, DrainNumber: d.DrainNumber}
 	}
-	return &engine.Drain{Request: r, Range: d.Range, To: d.To, For: pick(w, 0, time.Second), Writable: w.chance(2)}
+	return &engine.Drain{Request: r, Range: d.Range, TargetCluster: d.TargetCluster, Timeout: pick(w, 0, time.Second), Writable: w.chance(2)}
 }
 
 // finishHandoff generates a command that copies data for an incoming range or accepts the range.
 func (w *world) finishHandoff(r engine.Request, table *routes.Table) engine.Command {
 	route := table.Routes[slices.IndexFunc(table.Routes, table.Awaits)]
-	number := engine.Token(route.Number)
+	number := engine.Token(route.Version)
 	if w.chance(8) {
 		route.Range, number = w.someRange(table), pick(w, number, w.recentToken())
 	}
 	if w.chance(3) {
-		return w.copyValues(&engine.CopyValues{Request: r, Range: route.Range, Number: number}, table)
+		return w.copyValues(&engine.CopyValues{Request: r, Range: route.Range, FencingNumber: number}, table)
 	}
-	recopies := w.engine().View().Summarize(route.Range).Recopies
+	recopies := w.engine().View().Summarize(route.Range).CopyRequests
 	return &engine.AcceptRange{
-		Request: r, Range: route.Range, Number: number, Digest: w.rng.Uint64N(2), Recopies: pick(w, recopies, 0), AllowLoss: w.chance(3),
+		Request: r, Range: route.Range, RouteVersion: number, Digest: w.rng.Uint64N(2), CopyRequests: pick(w, recopies, 0),
+		AllowLoss: w.chance(3),
 	}
 }
 
@@ -108,8 +113,8 @@ func (w *world) news(table *routes.Table) routes.Cluster {
 	name := pick(w, "a", "b", "b", "c")
 	c, _ := table.Clusters.Find(name)
 	return routes.Cluster{
-		Name: name, Epoch: c.Epoch + pick[uint64](w, 0, 0, 1), Stage: c.Stage + pick[uint32](w, 0, 0, 0, 0, 1, 2),
-		Addresses: []string{pick(w, "x:1", "y:1")}, Revision: w.rng.Uint32N(3), FormerAddresses: pick(w, nil, []string{"z:1"}),
+		Name: name, Epoch: c.Epoch + pick[uint64](w, 0, 0, 1), StateChanges: c.StateChanges + pick[uint32](w, 0, 0, 0, 0, 1, 2),
+		Addresses: []string{pick(w, "x:1", "y:1")}, AddressRevision: w.rng.Uint32N(3), FormerAddresses: pick(w, nil, []string{"z:1"}),
 	}
 }
 
@@ -121,8 +126,8 @@ func (w *world) someRange(table *routes.Table) routes.Range {
 	case table.Routes.IsSpread(r.Prefix) == w.chance(10):
 		return r
 	default:
-		r.Slots = pick[uint32](w, 1, 16, 128)
-		r.First = routes.Slot(path) / r.Slots * r.Slots
+		r.SlotCount = pick[uint32](w, 1, 16, 128)
+		r.FirstSlot = routes.Slot(path) / r.SlotCount * r.SlotCount
 		return r
 	}
 }
@@ -132,17 +137,17 @@ func (w *world) someRange(table *routes.Table) routes.Range {
 func (w *world) otherTable(table routes.Table, federation string) routes.Table {
 	owner := func() string { return pick(w, "a", pick(w, table.Clusters...).Name) }
 	if len(table.Routes) == 0 || w.chance(6) {
-		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Number: pick(w, 0, uint64(w.recentToken()))}}
+		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pick(w, 0, uint64(w.recentToken()))}}
 	}
 	table.Routes = table.Routes.With(routes.Route{
-		Range: w.someRange(&table), Cluster: owner(), Number: uint64(w.recentToken()), Source: pick(w, "", "b"),
+		Range: w.someRange(&table), Cluster: owner(), Version: uint64(w.recentToken()), SourceCluster: pick(w, "", "b"),
 	})
 	if w.chance(8) {
 		table.Clusters = table.Clusters.Merge(w.news(&table))
 	}
 	table.Federation = federation
-	table.Confirmed = !w.chance(10)
-	table.Counter = uint64(w.recentToken())
+	table.Active = !w.chance(10)
+	table.LastToken = uint64(w.recentToken())
 	return table
 }
 
@@ -165,7 +170,7 @@ func (w *world) copyValues(c *engine.CopyValues, table *routes.Table) engine.Com
 func routesAgree(t *testing.T, where string, e *engine.Engine, m *model.Service) {
 	t.Helper()
 	want := historyconv.To[history.RouteTable](e.Routes())
-	if all, confirmed := m.Routes(); confirmed != want.Confirmed || !all.Equal(model.RoutesOf(want)) {
+	if all, confirmed := m.Routes(); confirmed != want.Active || !all.Equal(model.RoutesOf(want)) {
 		t.Fatalf("%s: the model does not have the table %+v", where, want)
 	}
 }
@@ -180,12 +185,12 @@ func TestProp_ModelAgreesOnRoutes(t *testing.T) {
 		agree(t, 40_000+seed, mix{acls: []int{0, 0, 0, 20}[seed%4], leases: 12, keys: 12, moves: 3}, happened)
 	}
 	for commands, responses := range map[string]string{
-		"acquire acquire-lease change-keys":                                     "moved moving cross-shard spread",
-		"set-value revoke spread":                                               "moved moving",
-		"init-routes set-clusters set-routes spread copy-values transfer-range": "done routes",
-		"activate-cluster accept-range":                                         "done routes",
-		"copy-values":                                                           "resource-exhausted invalid",
-		"drain":                                                                 "drained routes invalid forbidden",
+		"acquire acquire-lease change-keys":                                               "moved moving cross-shard spread-root",
+		"set-value revoke spread-namespace":                                               "moved moving",
+		"init-routes set-clusters set-routes spread-namespace copy-values transfer-range": "done route-conflict",
+		"activate-cluster accept-range":                                                   "done route-conflict",
+		"copy-values":                                                                     "resource-exhausted invalid",
+		"drain":                                                                           "drained route-conflict invalid forbidden",
 	} {
 		for command := range strings.FieldsSeq(commands) {
 			for response := range strings.FieldsSeq(responses) {

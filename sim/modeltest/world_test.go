@@ -149,7 +149,7 @@ func (w *world) command() engine.Command {
 	case n < 12 || p.session == 0:
 		return &engine.OpenSession{
 			SecretHash: secret(p.name), TTL: pick(w, 3*time.Second, 10*time.Second), Grace: pick(w, time.Second, 2*time.Second),
-			Principal: w.principalOf(p), Label: pick(w, "", "l"), Outers: w.outers(),
+			Principal: w.principalOf(p), Label: pick(w, "", "l"), EnclosingOwners: w.outers(),
 		}
 	case n < 19:
 		return &engine.Unresponsive{Term: w.someTerm(), Session: p.session, Observed: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
@@ -169,9 +169,9 @@ func (w *world) command() engine.Command {
 }
 
 // outers picks outer owners for a nested session, mostly from other clients.
-func (w *world) outers() (outers []engine.Outer) {
+func (w *world) outers() (outers []engine.EnclosingOwner) {
 	for range pick(w, 0, 0, 1, 1, 2) {
-		outers = append(outers, engine.Outer{Session: pick(w, w.people...).session, Owner: engine.OwnerID(1 + w.rng.IntN(2))})
+		outers = append(outers, engine.EnclosingOwner{Session: pick(w, w.people...).session, Owner: engine.OwnerID(1 + w.rng.IntN(2))})
 	}
 	return outers
 }
@@ -201,7 +201,7 @@ func (w *world) request(p *testClient) engine.Command {
 	case n < 2:
 		return &engine.EndSession{Request: r}
 	case n < 14:
-		return &engine.Cancel{Request: r, Target: max(1, r.Sequence-uint64(w.rng.IntN(8))+uint64(w.rng.IntN(3)))}
+		return &engine.Cancel{Request: r, TargetSequence: max(1, r.Sequence-uint64(w.rng.IntN(8))+uint64(w.rng.IntN(3)))}
 	case n < 22:
 		return w.setValue(r)
 	case n < 54 && len(w.tokens) > 0:
@@ -229,24 +229,25 @@ func (w *world) request(p *testClient) engine.Command {
 	}
 	c := &engine.Acquire{
 		Request: r, Owner: engine.OwnerID(1 + w.rng.IntN(3)), Wait: w.wait(),
-		Hold:  pick(w, 0, 0, time.Millisecond, time.Second, 4*time.Second),
-		Delay: pick(w, 0, 0, 1, time.Second, 4*time.Second), Persistent: w.chance(12),
+		Hold:      pick(w, 0, 0, time.Millisecond, time.Second, 4*time.Second),
+		LockDelay: pick(w, 0, 0, 1, time.Second, 4*time.Second), Persistent: w.chance(12),
 	}
 	if w.calm && !w.chance(10) {
-		c.Hold, c.Delay = 0, 0
+		c.Hold, c.LockDelay = 0, 0
 	}
 	if w.rules > 0 {
 		c.Priority = w.rng.Uint32N(4)
 	}
 	requested := w.requested()
-	c.Path, c.Mode, c.Permits, c.Of, c.And = requested[0].Path, requested[0].Mode, requested[0].Permits, requested[0].Of, requested[1:]
+	c.Path, c.Mode, c.Permits, c.TotalPermits, c.AdditionalLocks = requested[0].Path, requested[0].Mode,
+		requested[0].Permits, requested[0].TotalPermits, requested[1:]
 	return c
 }
 
 // hoard generates commands that use up limited resources. It starts by making the first client an operator.
 func (w *world) hoard(p *testClient, r engine.Request) engine.Command {
 	if w.acl == 0 {
-		return &engine.SetACL{Request: r, List: authz.List{Rules: []authz.Rule{
+		return &engine.SetACL{Request: r, ACL: authz.List{Rules: []authz.Rule{
 			{Principal: "p0", Path: "/", Permissions: authz.Admin},
 			{Principal: "*", Path: "/a", Permissions: authz.Admin},
 			{Principal: "p1", Path: "/p1", Permissions: authz.Admin},
@@ -262,8 +263,8 @@ func (w *world) hoard(p *testClient, r engine.Request) engine.Command {
 	case 2:
 		return &engine.Acquire{
 			Request: r, Owner: engine.OwnerID(r.Sequence), Path: "/a", Mode: engine.Shared,
-			And:        []engine.LockRequest{{Path: path, Mode: engine.Shared}},
-			Persistent: w.chance(2), Delay: time.Minute,
+			AdditionalLocks: []engine.LockRequest{{Path: path, Mode: engine.Shared}},
+			Persistent:      w.chance(2), LockDelay: time.Minute,
 		}
 	default:
 		return &engine.Acquire{Request: r, Owner: engine.OwnerID(r.Sequence), Path: "/a", Mode: engine.Exclusive, Wait: engine.WaitForever}
@@ -281,9 +282,9 @@ func (w *world) requested() []engine.LockRequest {
 	for _, path := range slices.Compact(paths) {
 		want := engine.LockRequest{Path: path, Mode: w.mode()}
 		if w.pools && w.chance(2) {
-			want.Mode, want.Permits, want.Of = mode.Permit, 1+w.rng.Uint32N(3), 3
+			want.Mode, want.Permits, want.TotalPermits = mode.Permit, 1+w.rng.Uint32N(3), 3
 			if w.chance(20) {
-				want.Of = 4
+				want.TotalPermits = 4
 			}
 		}
 		requested = append(requested, want)
@@ -301,9 +302,9 @@ func (w *world) setRules(r engine.Request) engine.Command {
 	for *c == (engine.SetRules{Request: r, Path: c.Path}) {
 		c.Hierarchy = pick(w, engine.Unchanged, engine.On, engine.On, engine.Off)
 		c.Policy = pick(w, 0, 0, engine.FIFO, engine.Priority, engine.Hybrid, engine.Deadline, engine.Random)
-		c.Scheme = pick(w, 0, 0, engine.Timeout, engine.Detect, engine.Detect, engine.Detect, engine.WaitDie, engine.WoundWait,
+		c.DeadlockScheme = pick(w, 0, 0, engine.Timeout, engine.Detect, engine.Detect, engine.Detect, engine.WaitDie, engine.WoundWait,
 			engine.WoundWait, engine.Ordered)
-		c.Step = pick(w, 0, 0, time.Millisecond, time.Second)
+		c.AgingStep = pick(w, 0, 0, time.Millisecond, time.Second)
 		c.Seed = pick(w, 0, 0, w.rng.Uint64())
 	}
 	return c
@@ -318,7 +319,7 @@ func (w *world) setValue(r engine.Request) engine.Command {
 		c.Ephemeral = c.Data != "" && w.chance(2)
 	}
 	if w.chance(3) {
-		c.Checked, c.Version = true, w.versions[c.Path]
+		c.CheckVersion, c.IfVersion = true, w.versions[c.Path]
 	}
 	return c
 }
@@ -327,7 +328,7 @@ func (w *world) revocation(r engine.Request) engine.Command {
 	switch n := w.rng.IntN(10); {
 	case n < 4 && len(w.tokens) > 0:
 		h := pick(w, w.tokens...)
-		return &engine.Revoke{Request: r, Path: h.path, Token: h.token, Now: w.chance(3)}
+		return &engine.Revoke{Request: r, Path: h.path, Token: h.token, Immediate: w.chance(3)}
 	case n < 9 && len(w.marks) > 0:
 		m := pick(w, w.marks...)
 		for _, q := range w.people {
@@ -335,9 +336,9 @@ func (w *world) revocation(r engine.Request) engine.Command {
 				r = w.header(q)
 			}
 		}
-		return &engine.RevocationSeen{Request: r, Number: m.number}
+		return &engine.AckRevocation{Request: r, RevocationNumber: m.number}
 	default:
-		return &engine.RevocationSeen{Request: r, Number: 1}
+		return &engine.AckRevocation{Request: r, RevocationNumber: 1}
 	}
 }
 
@@ -358,7 +359,7 @@ func (w *world) header(p *testClient) engine.Request {
 		p.sequence++
 	}
 	r := engine.Request{
-		Session: p.session, Sequence: p.sequence, AckedThrough: p.acked, SeenThrough: p.seen,
+		Session: p.session, Sequence: p.sequence, AckedThrough: p.acked, EventsSeenThrough: p.seen,
 	}
 	if w.chance(4) {
 		p.acked += min(uint64(w.rng.IntN(4)), p.sequence-min(p.sequence, p.acked+1))
@@ -415,7 +416,7 @@ func (w *world) recordEvents(events []engine.Event) {
 			w.acl++
 		}
 		if e.Kind == engine.EventRevoking {
-			w.marks = append(w.marks[max(0, len(w.marks)-5):], mark{e.Session, e.Revocation})
+			w.marks = append(w.marks[max(0, len(w.marks)-5):], mark{e.Session, e.RevocationNumber})
 		}
 		if w.chance(6) {
 			for _, p := range w.people {

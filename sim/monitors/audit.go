@@ -13,7 +13,7 @@ var actions = map[history.ChangeKind][]audit.Action{
 	history.ChangeSessionOpened:  {audit.SessionOpened},
 	history.ChangeSessionExpired: {audit.SessionExpired}, history.ChangeSessionEnded: {audit.SessionEnded},
 	history.ChangeGranted: {audit.Granted}, history.ChangeConverted: {audit.Converted},
-	history.ChangeRevoking: {audit.Revoking}, history.ChangeLeftBehind: {audit.LeftLocked},
+	history.ChangeRevoking: {audit.Revoking}, history.ChangeOrphaned: {audit.LeftLocked},
 	history.ChangeValueSet: {audit.ValueSet}, history.ChangeValueCleared: {audit.ValueCleared},
 	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.PermissionsSet}, history.ChangeRoutesSet: {audit.RoutesSet},
 	history.ChangeGrantEnded: {audit.Released, audit.Revoked}, // a voluntary release may follow a revocation
@@ -72,7 +72,7 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 		}
 	}
 	for n, c := range e.Runs {
-		at := history.Position{Index: e.Index, N: uint32(len(e.Changes) + n + 1)}
+		at := history.Position{Index: e.Index, Ordinal: uint32(len(e.Changes) + n + 1)}
 		d := dueRecord{Change: history.Change{Position: at, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, onRun: audit.RunRepeated}
 		if c.Deleted {
 			d.onRun = audit.RunDeleted
@@ -89,7 +89,7 @@ func keyDeleters(e history.Entry) map[uint64]*string {
 	for n := range e.Commands {
 		for _, k := range e.Commands[n].Keys.Items() {
 			if e.Results[n].Changed && (k.Action == history.KeyPut || k.Action == history.KeyDelete) {
-				enders[k.Token] = new(e.Commands[n].Principal)
+				enders[k.ExpectedToken] = new(e.Commands[n].Principal)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (i *Checker) AuditedThrough(node string, index uint64) {
 
 // behind returns the index in due of the first change after a position.
 func (a *audits) behind(index uint64, n uint32) int {
-	at, found := slices.BinarySearchFunc(a.due, history.Position{Index: index, N: n}, func(d dueRecord, p history.Position) int {
+	at, found := slices.BinarySearchFunc(a.due, history.Position{Index: index, Ordinal: n}, func(d dueRecord, p history.Position) int {
 		return d.Position.Compare(p)
 	})
 	if found {
@@ -139,7 +139,7 @@ func (i *Checker) checkComplete(node string, count int) {
 func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	i.checked(history.OracleAuditLog)
 	at := i.audits.behind(r.Index, r.N) - 1
-	if at < 0 || i.audits.due[at].Position != (history.Position{Index: r.Index, N: r.N}) {
+	if at < 0 || i.audits.due[at].Position != (history.Position{Index: r.Index, Ordinal: r.N}) {
 		i.found(history.OracleAuditLog, "RecordsAreTrue",
 			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.N)
 		return
@@ -160,7 +160,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	}
 	principal, known := i.audits.principals[d.Session]
 	if !called || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
-		r.Previous != d.Previous || known && r.Principal != principal {
+		r.Previous != d.PreviousToken || known && r.Principal != principal {
 		i.found(history.OracleAuditLog, "RecordsAreTrue",
 			"%s recorded %+v, but the actual change in epoch %d for %q was: %v", node, *r, d.epoch, principal, d.Change)
 	}

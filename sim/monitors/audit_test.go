@@ -13,7 +13,7 @@ import (
 // audited returns a Checker in which a session acquired and lost a lock, along with the correct audit records.
 func audited() (*Checker, []audit.Record) {
 	i := New()
-	at := func(index uint64) history.Position { return history.Position{Index: index, N: 1} }
+	at := func(index uint64) history.Position { return history.Position{Index: index, Ordinal: 1} }
 	i.Logged(1, history.Entry{
 		Commands: []history.Command{{Kind: history.CommandOpenSession, Principal: "ci"}}, Results: []history.Result{{Session: 7}},
 		Changes: []history.Change{{Position: at(2), Kind: history.ChangeSessionOpened, Session: 7}},
@@ -74,7 +74,7 @@ func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
 		for _, action := range []audit.Action{audit.KeyDropped, audit.Broken} {
 			i := New()
 			i.Logged(0, history.Entry{
-				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{Token: 9, Action: history.KeyDelete})}},
+				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{ExpectedToken: 9, Action: history.KeyDelete})}},
 				Results:  []history.Result{{Changed: true}},
 				Changes:  []history.Change{{Kind: history.ChangeGrantEnded, Token: 9, Reason: history.EndBroken}},
 			})

@@ -84,7 +84,7 @@ type peerIdentities struct {
 // peerHandshake holds a peer's handshake and the local state when it arrived.
 type peerHandshake struct {
 	end    StreamEnd
-	intro  *lockstepv1.Introduction
+	intro  *lockstepv1.PeerHandshake
 	memory diskRecord
 	agreed uint64
 	// known is set if the peer appeared in this node's log.
@@ -137,9 +137,9 @@ func (i *Checker) memoriesStored(n *raftNode, value []byte) {
 }
 
 // checkSentDiskRecord checks the disk record that a node sends to a peer.
-func (i *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
+func (i *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
 	if found, has := n.inherited[peer]; has {
-		says := diskRecord{Disk: m.GetDisk(), Start: m.GetStart(), Term: m.GetTerm(), Index: m.GetIndex()}
+		says := diskRecord{Disk: m.GetDiskId(), Start: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
 		i.require(memoriesLast, says.covers(found), "%s reported %v for %s, but loaded %v from disk", n.name, says, peer, found)
 	}
 }
@@ -152,23 +152,23 @@ func (i *Checker) checkFormation(n *raftNode, founders *memberList) {
 	}
 }
 
-func (i *Checker) checkIntroduction(n *raftNode, recipient string, intro *lockstepv1.Introduction) {
+func (i *Checker) checkIntroduction(n *raftNode, recipient string, intro *lockstepv1.PeerHandshake) {
 	if n.start == 0 {
 		i.checkLogAtStart(n)
 	}
 	i.require(oldCopiesStayOut, !n.condemned, "%s started on a disk that is marked as stale", n.name)
-	n.start = intro.GetStart()
+	n.start = intro.GetStartCount()
 	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
 		n.peerStart = n.start
 	}
-	says := diskRecord{Disk: intro.GetDisk(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
+	says := diskRecord{Disk: intro.GetDiskId(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
 	i.require(identityIsDurable, says == n.identity, "%s identified itself as %v, but its disk has %v", n.name, says, n.identity)
 	i.require(identityIsDurable, n.start > n.earlierStart,
 		"%s reported start count %d, but an earlier process reported %d", n.name, n.start, n.earlierStart)
 	i.checkNamedTerm(n, intro.GetTerm())
 }
 
-func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.Introduction) {
+func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.PeerHandshake) {
 	peer := end.PeerIdentity.Node
 	n.met[end.Conn] = &peerHandshake{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed, known: n.hasMember(peer)}
 	for _, m := range intro.GetMembers() {
@@ -205,7 +205,7 @@ func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
 		return
 	}
 	m.judged = true
-	disk, start, cluster := m.intro.GetDisk(), m.intro.GetStart(), m.intro.GetClusterId()
+	disk, start, cluster := m.intro.GetDiskId(), m.intro.GetStartCount(), m.intro.GetClusterId()
 	i.require(introductionComesFirst, cluster == "" || cluster == n.identity.Cluster,
 		"%s accepted %s, which belongs to another cluster", n.name, peer)
 	listed := max(n.cluster.listed[memberDisk{peer, disk}], n.cluster.listed[memberDisk{peer, ""}])
@@ -215,11 +215,11 @@ func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
 		i.require(unknownNodesNeedAWitness, m.known || n.hasMember(peer) || n.witnessed[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
-	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcess() == m.memory.Process
+	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcessId() == m.memory.Process
 	i.require(rejectedDisksAreMute, current, "%s accepted start count %d from %s, but had recorded another process at %d",
 		n.name, start, peer, m.memory.Start)
 	i.require(rejectedDisksAreMute, n.recorded[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
-	i.checkOwnDisk(n, peer, m.intro.GetMemory())
+	i.checkOwnDisk(n, peer, m.intro.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
 		i.checkReturn(n)
@@ -233,11 +233,11 @@ func (n *raftNode) hasMember(node string) bool {
 }
 
 // checkOwnDisk checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
-func (i *Checker) checkOwnDisk(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
-	if m.GetDisk() == n.identity.Disk {
-		i.require(rejectedDisksAreMute, m.GetStart() <= n.identity.Start && m.GetTerm() <= n.term && m.GetIndex() <= n.end().index,
+func (i *Checker) checkOwnDisk(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+	if m.GetDiskId() == n.identity.Disk {
+		i.require(rejectedDisksAreMute, m.GetStartCount() <= n.identity.Start && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.end().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
-			n.name, peer, m.GetStart(), m.GetTerm(), m.GetIndex())
+			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
 	}
 }
 

@@ -171,7 +171,7 @@ func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
 				watchLog(checker, "n1", raft.NewInmemStore())
 				stream := nodeStream{checker: checker, node: checker.raft.nodes["n1"]}
 				stream.node.identity.Start, stream.end.PeerIdentity.Node = 1, recipient
-				stream.introduction(&lockstepv1.Introduction{Disk: "n1", Start: 1}, true /* own */)
+				stream.introduction(&lockstepv1.PeerHandshake{DiskId: "n1", StartCount: 1}, true /* own */)
 			}
 			findings := checker.Report().Findings
 			if c.isValid {

@@ -37,7 +37,7 @@ func (s *nodeStream) message(payload []byte, fromOpener bool) {
 	case fromOpener && s.hello == nil:
 		s.hello = new(lockstepv1.Hello)
 		_ = proto.Unmarshal(payload, s.hello) // the node rejects a malformed Hello
-		s.introduction(s.hello.GetIntroduction(), s.end.Opener)
+		s.introduction(s.hello.GetHandshake(), s.end.Opener)
 	case !fromOpener && !s.welcomed:
 		s.welcomed = true
 		s.welcome(payload)
@@ -54,13 +54,13 @@ func (s *nodeStream) message(payload []byte, fromOpener bool) {
 	}
 }
 
-func (s *nodeStream) introduction(intro *lockstepv1.Introduction, own bool) {
+func (s *nodeStream) introduction(intro *lockstepv1.PeerHandshake, own bool) {
 	switch {
-	case intro.GetDisk() == "":
+	case intro.GetDiskId() == "":
 	case own:
 		s.checker.checkIntroduction(s.node, s.end.PeerIdentity.Node, intro)
 		s.checker.checkDial(s.node, s.end)
-		s.checker.checkSentDiskRecord(s.node, s.end.PeerIdentity.Node, intro.GetMemory())
+		s.checker.checkSentDiskRecord(s.node, s.end.PeerIdentity.Node, intro.GetReceiverDiskState())
 	default:
 		s.node.readsIntroduction(s.end, intro)
 	}
@@ -71,10 +71,10 @@ func (s *nodeStream) welcome(payload []byte) {
 	if proto.Unmarshal(payload, &welcome) != nil {
 		return
 	}
-	s.introduction(welcome.GetIntroduction(), !s.end.Opener)
-	onlyAsks := s.hello.GetIntroduction() != nil && s.hello.GetIntroduction().GetDisk() == ""
+	s.introduction(welcome.GetHandshake(), !s.end.Opener)
+	onlyAsks := s.hello.GetHandshake() != nil && s.hello.GetHandshake().GetDiskId() == ""
 	switch peer := s.end.PeerIdentity.Node; {
-	case s.hello.GetIntroduction().GetDisk() == "":
+	case s.hello.GetHandshake().GetDiskId() == "":
 	case welcome.GetProblem() == nil:
 		delete(s.node.rejections, peer)
 	case s.end.Opener:
@@ -122,10 +122,10 @@ func (s *nodeStream) peerReply(payload []byte) {
 	n, peer := s.node, s.end.PeerIdentity.Node
 	s.checker.raft.replies++
 	n.responded[peer] = s.checker.raft.replies
-	if abilities := reply.GetAbilities(); abilities != nil {
+	if abilities := reply.GetCapabilities(); abilities != nil {
 		n.versions[peer] = max(n.versions[peer], abilities.GetMaxClusterVersion())
 	}
-	if view := reply.GetView(); view.GetMissesLeader() {
+	if view := reply.GetLeaderProbe(); view.GetLostLeaderContact() {
 		n.leaderIsMissed(ballot{view.GetTerm(), peer})
 	}
 }

@@ -201,7 +201,7 @@ func big(n int) *checker.Result {
 		entry := func(kind history.ChangeKind) {
 			index++
 			c := change
-			c.Kind, c.Position = kind, history.Position{Index: index, N: 1}
+			c.Kind, c.Position = kind, history.Position{Index: index, Ordinal: 1}
 			r.Record(history.Entry{Index: index, Term: 2, Changes: []history.Change{c}})
 		}
 		valid := history.Valid{

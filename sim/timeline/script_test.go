@@ -95,8 +95,8 @@ func until(words []string) []string {
 }
 
 var durations = map[string]bool{
-	"for": true, "ttl": true, "grace": true, "sending": true, "wait": true, "hold": true, "delay": true, "stale": true, "until": true,
-	"observed": true, "tick": true, "time": true,
+	"for": true, "ttl": true, "grace": true, "sending": true, "wait": true, "hold": true, "lock_delay": true, "max_staleness": true,
+	"expires_at": true, "observed": true, "tick": true, "time": true,
 }
 
 func fields(t testing.TB, kind string, words []string) map[string]any {
@@ -120,7 +120,7 @@ func fields(t testing.TB, kind string, words []string) map[string]any {
 			out[key] = value
 		case key == "injected" || key == "nodes" || key == "clients" || key == "mutants":
 			out[key] = strings.Split(value, ",")
-		case key == "after" || key == "position" || key == "since":
+		case key == "after" || key == "position" || key == "granted_position":
 			out[key] = value
 		case value == "true" || value == "false":
 			out[key] = value == "true"

@@ -174,7 +174,7 @@ func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
 		return map[history.PhaseName]float64{history.PhaseHealed: 3, history.PhaseSettled: 3}[e.Name]
 	case history.Change:
 		return map[history.ChangeKind]float64{
-			history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionGone: -1,
+			history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionDeleted: -1,
 		}[e.Kind]
 	case history.Watch:
 		if !strings.Contains(f.Says, e.Watcher) {

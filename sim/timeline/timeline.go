@@ -224,16 +224,16 @@ func (t *timeline) change(c history.Change) {
 		t.begin(waits, title, "waiting", "waits", t.session(t.line.Cluster, c.Session), c)
 	case history.ChangeWaitEnded:
 		t.end(waits, c)
-	case history.ChangeGranted, history.ChangeConverted, history.ChangeLeftBehind:
+	case history.ChangeGranted, history.ChangeConverted, history.ChangeOrphaned:
 		t.end(waits, c)
-		t.end(granted(cmp.Or(c.Previous, c.Token)), c)
+		t.end(granted(cmp.Or(c.PreviousToken, c.Token)), c)
 		holder := t.session(t.line.Cluster, c.Session)
 		t.begin(granted(c.Token), title, "granted by the log", "granted", fmt.Sprintf("%s #%d %v", holder, c.Token, c.Mode), c)
 	case history.ChangeGrantEnded:
 		t.end(granted(c.Token), c)
-	case history.ChangeClosed:
+	case history.ChangeDelayStarted:
 		t.begin(closed, title, "granted by the log", "closed", "lock delay", c)
-	case history.ChangeReopened:
+	case history.ChangeDelayEnded:
 		t.end(closed, c)
 	}
 }

@@ -44,19 +44,19 @@ func (l *impostor) run(ctx context.Context) {
 func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 	const newest = math.MaxUint64 / 2
 	peer := lockstepv1.Hello_KIND_PEER
-	who := l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: new(lockstepv1.Introduction)})
-	disk := who.GetIntroduction().GetDisk()
-	claim := &lockstepv1.Introduction{
-		Disk: "stolen", ClusterId: who.GetClusterId(), Start: 1, Process: 1, Term: newest, LastTerm: newest, LastIndex: newest,
-		Members: []*lockstepv1.DiskMember{
-			{Node: l.id, Disk: "stolen", Voter: true}, // omit the address so that peers do not dial it
-			{Node: target, Address: l.world.address(target), Disk: disk, Voter: true},
+	who := l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: new(lockstepv1.PeerHandshake)})
+	disk := who.GetHandshake().GetDiskId()
+	claim := &lockstepv1.PeerHandshake{
+		DiskId: "stolen", ClusterId: who.GetClusterId(), StartCount: 1, ProcessId: 1, Term: newest, LastTerm: newest, LastIndex: newest,
+		Members: []*lockstepv1.HandshakeMember{
+			{Node: l.id, DiskId: "stolen", Voter: true}, // omit the address so that peers do not dial it
+			{Node: target, Address: l.world.address(target), DiskId: disk, Voter: true},
 		},
 	}
 	if threatens {
-		claim.Memory = &lockstepv1.DiskMemory{Disk: disk, Start: newest, Process: 1, Term: newest, Index: newest}
+		claim.ReceiverDiskState = &lockstepv1.PeerDiskState{DiskId: disk, StartCount: newest, ProcessId: 1, Term: newest, AckedIndex: newest}
 	}
-	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: claim})
+	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: claim})
 	for _, wants := range []struct {
 		as      history.PartsAs
 		purpose transport.Purpose

@@ -51,7 +51,7 @@ func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
 
 // keepBackup saves the current state if a backup is due. The caller holds world.mu.
 func (w *World) keepBackup(n *node, e *engine.Engine, entry history.Entry) {
-	due := entry.Table.Confirmed || w.table.Confirmed && entry.Index%backupEvery == 0
+	due := entry.Table.Active || w.table.Active && entry.Index%backupEvery == 0
 	if due && len(e.Routes().Clusters) == len(w.clusters) {
 		w.backups = append(w.backups, backup{history.Loss{Log: w.losses, Index: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wall()})
 	}

@@ -105,7 +105,7 @@ func activateAndSync(ctx context.Context, o *federation.Operator, opts federatio
 		return err
 	}
 	for _, m := range s.Clusters {
-		if m.Err == nil && !m.Table.Confirmed {
+		if m.Err == nil && !m.Table.Active {
 			err = errors.Join(err, o.Activate(ctx, m.Name, opts))
 		}
 	}
@@ -186,9 +186,9 @@ func (m *mover) end(fate history.ProcessFate, err error) {
 }
 
 func (m *mover) move(ctx context.Context, o *federation.Operator, to string) error {
-	r := routes.Range{Prefix: lockpath.Namespace(m.Path), Slots: uint32(m.Slots)}
-	if r.Slots > 0 {
-		r.First = min(uint32(model.Slot(m.Path))/r.Slots*r.Slots, routes.Slots-r.Slots)
+	r := routes.Range{Prefix: lockpath.Namespace(m.Path), SlotCount: uint32(m.Slots)}
+	if r.SlotCount > 0 {
+		r.FirstSlot = min(uint32(model.Slot(m.Path))/r.SlotCount*r.SlotCount, routes.Slots-r.SlotCount)
 		if err := o.Spread(ctx, r.Prefix); err != nil {
 			return err
 		}

@@ -30,7 +30,7 @@ var (
 
 // copies generates a conversion function for each directive of this form:
 //
-//	//lockstep:copy event(*lockstepv1.Event) Event Name=Node Clock=timeOfDay(ClockNs) Locks=-
+//	//lockstep:copy event(*lockstepv1.Event) Event Name=Node Clock=timeOfDay(WallTimeNs) Locks=-
 //
 // Every destination field must have a source. If the package defines finishEvent(out, in), it is
 // called last. Fields use the package's conversion function for their types if there is one.
@@ -127,7 +127,7 @@ func (p *goPackage) write(c *copier) {
 		if call != nil {
 			source = call[2]
 		}
-		switch value, typ := sourceOf(c.from, cmp.Or(source, keyOf(c.to, f.Name()))); {
+		switch value, typ := sourceOf(c.from, cmp.Or(source, keyOf(f.Name()))); {
 		case typ == nil:
 			p.fail("%s: %v has no source for the field %s", c.name, c.from, f.Name())
 		case call != nil:
@@ -144,12 +144,9 @@ func (p *goPackage) write(c *copier) {
 }
 
 // keyOf normalizes a field name for matching protobuf fields with Go fields. For example, TtlNs
-// matches TTL, Header matches Request, and SinceNs matches SinceTime if the message also has Since.
-func keyOf(in types.Type, field string) string {
-	name, timed := strings.CutSuffix(field, "Ns")
-	if timed && slices.ContainsFunc(fieldsIn(in), func(f *types.Var) bool { return f.Name() == name }) {
-		name += "Time"
-	}
+// matches TTL, and Header matches Request.
+func keyOf(field string) string {
+	name := strings.TrimSuffix(field, "Ns")
 	if name == "Request" {
 		name = "Header"
 	}
@@ -160,7 +157,7 @@ func keyOf(in types.Type, field string) string {
 // type. typ is nil if no field matches.
 func sourceOf(from types.Type, name string) (value string, typ types.Type) {
 	for _, f := range fieldsIn(from) {
-		switch matches := f.Exported() && (f.Name() == name || keyOf(from, f.Name()) == name); {
+		switch matches := f.Exported() && (f.Name() == name || keyOf(f.Name()) == name); {
 		case matches && isMessage(from):
 			getter, _, _ := types.LookupFieldOrMethod(from, true, nil, "Get"+f.Name())
 			return "in." + getter.Name() + "()", getter.Type().(*types.Signature).Results().At(0).Type()

@@ -9,7 +9,7 @@ import (
 // commands defines history.Command, which represents both client requests and server-generated commands.
 var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a client request or a server-generated command",
-	ownKinds: []string{"take_leadership", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
+	ownKinds: []string{"become_leader", "tick", "unresponsive", "alive", "expire_session", "raise_cluster_version", "require_routes"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
@@ -20,7 +20,7 @@ var commands = union{
 		"get_run", "list_runs",
 	},
 	own: []field{
-		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
+		{key: "check_version", typ: "bool", doc: "means that a write requires the current value to have IfVersion"},
 		{key: "hierarchy", typ: "Switch", doc: "specifies how a set-rules command changes hierarchical locking"},
 		{key: "node", typ: "string", doc: "is the node that is becoming the leader"},
 		{key: "cluster", typ: "string", doc: "names the cluster receiving its first routing table. It is only set in log entries"},
@@ -36,7 +36,7 @@ var commands = union{
 var results = union{
 	name: "Result", frame: "NodeFrame", doc: "the response to a command",
 	// "view" is the response to a read. "lost" means that the connection failed before a response arrived.
-	ownKinds: []string{"leadership_taken", "view", "lost"},
+	ownKinds: []string{"became_leader", "view", "lost"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
 	},
@@ -59,7 +59,7 @@ var mappings = []mapping{
 	{message: "Lock", slices: true, own: []field{{key: "permits", typ: "uint32", doc: "is an active semaphore's total permit count"}}},
 	{message: "Value"},
 	{message: "SessionInfo"},
-	{message: "OpenSession.Outer"},
+	{message: "OpenSession.EnclosingOwner"},
 	{message: "ACL"},
 	{message: "AccessRule"},
 	{message: "Quota"},
@@ -113,21 +113,21 @@ var omitted = []string{
 	// Package trafficlog joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// These fields hold node-local state that is not derived from the log.
-	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
-	"Rejection.addresses", "Rejection.federated", "Problem.disk_rejected",
+	"Problem.leader", "SessionInfo.heartbeat_age_ns", "SessionInfo.requests_per_second", "SessionInfo.address",
+	"Event.wall_time_ns", "Rejection.addresses", "Rejection.federated", "Problem.disk_rejected",
 	// The reference model does not compute these fields.
-	"BindSession.without_events", "ChangeKeys.polls",
-	"Revoke.reason", "Revoke.for_move", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",
+	"BindSession.without_events", "ChangeKeys.is_polling",
+	"Revoke.reason", "Revoke.for_move", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_at_ns", "Deadlock.time_ns",
 	// These fields are only used to display leases.
-	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
+	"Grant.is_lease", "Event.is_lease", "SessionInfo.remaining_ns", "ListSessions.session_ids", "ListSessions.without_leases",
 	// These fields are only used for search and diagnostics.
-	"ListLocks.search", "ListSessions.search", "Lock.waiting_since_ns", "Lock.attempts", "SessionInfo.ending",
+	"ListLocks.search", "ListSessions.search", "Lock.waiting_since_ns", "Lock.attempts", "SessionInfo.near_expiry",
 	"OpenSession.host", "AcquireLease.host", "ChangeKeys.host", "SessionInfo.host",
 	"OpenSession.client_kind", "AcquireLease.client_kind", "SessionInfo.client_kind",
 	"Acquire.link", "AcquireLease.link",
 	"Grant.link", "Grant.trace_id", "Event.label", "Deadlock.Link.label",
 	// These fields are only used by GetACL.
-	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage", "ACL.nodes", "GetACL.find",
+	"ACL.version", "ACL.principal", "ACL.operator", "ACL.read_info", "ACL.usage", "ACL.nodes", "GetACL.find_credentials",
 	// Passwords only affect authentication.
 	"ACL.passwords", "SetACL.password", "GetACL.with_hashes",
 }
@@ -140,18 +140,13 @@ var renamed = map[string]string{
 	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
 	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
 
-	"rejection": "rejected", "session_opened": "opened", "session_bound": "bound", "RateDecision.remaining": "available",
+	"rejection": "rejected", "session_opened": "opened", "session_bound": "bound",
 
-	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
-	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",
-	"holder": "grant", "outcome": "cancel", "grants_position": "grants_changed", "Event.node": "name", "Event.principal": "name",
-	"FinishRun.outcome": "outcome", "StartRun.nonce": "nonce_hash", "FinishRun.nonce": "nonce_hash",
-}
+	// These fields share one history field with their counterparts in other messages.
+	"prefix": "path", "Range.prefix": "prefix", "after_session": "after_number", "after_waiter": "after_number",
+	"holder": "grant", "Event.node": "name", "Event.principal": "name",
 
-// spelled overrides the Go names of some history fields.
-var spelled = map[string]string{
-	"acked": "AckedThrough", "seen": "SeenThrough", "since_ns": "SinceTime",
-	"take_leadership": "BecomeLeader", "leadership_taken": "BecameLeader",
+	"StartRun.nonce": "nonce_hash", "FinishRun.nonce": "nonce_hash",
 }
 
 // initialisms lists the name parts that are capitalized in Go.
@@ -159,5 +154,6 @@ var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO", 
 
 // quoted lists the integer fields that are encoded as JSON strings because they may need all 64 bits.
 var quoted = []string{
-	"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce", "adopter", "digest",
+	"token", "floor", "previous_token", "first_token", "converting_token", "last_token", "grant_token", "expected_token", "above_token",
+	"version", "if_version", "seed", "nonce", "adopter", "digest",
 }

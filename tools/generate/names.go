@@ -44,7 +44,7 @@ func nameOf(d protoreflect.Descriptor) string {
 
 // goName converts a history name to a Go identifier, such as "ttl_ns" to TTL.
 func goName(name string) string {
-	return cmp.Or(spelled[name], camel(strings.TrimSuffix(name, "_ns"), initialisms))
+	return camel(strings.TrimSuffix(name, "_ns"), initialisms)
 }
 
 // apiName returns the name of a field in package lockstepv1.

@@ -41,59 +41,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Alone is the recovery stage of a cluster that was recovered from a single disk.
-type Alone int32
+// RecoveryStage is the progress of a cluster that was recovered from a single disk.
+type RecoveryStage int32
 
 const (
-	Alone_ALONE_UNSPECIFIED Alone = 0
+	RecoveryStage_RECOVERY_STAGE_UNSPECIFIED RecoveryStage = 0
 	// The node is checking for competing recoveries of the same cluster and is not serving clients yet.
-	Alone_ALONE_STARTING Alone = 1
+	RecoveryStage_RECOVERY_STAGE_STARTING RecoveryStage = 1
 	// The node has started serving clients.
-	Alone_ALONE_SERVING Alone = 2
+	RecoveryStage_RECOVERY_STAGE_SERVING RecoveryStage = 2
 	// The cluster had several voters and is now down to one. It never defers to a competing cluster.
-	Alone_ALONE_REBUILT Alone = 3
+	RecoveryStage_RECOVERY_STAGE_REBUILT RecoveryStage = 3
 )
 
-// Enum value maps for Alone.
+// Enum value maps for RecoveryStage.
 var (
-	Alone_name = map[int32]string{
-		0: "ALONE_UNSPECIFIED",
-		1: "ALONE_STARTING",
-		2: "ALONE_SERVING",
-		3: "ALONE_REBUILT",
+	RecoveryStage_name = map[int32]string{
+		0: "RECOVERY_STAGE_UNSPECIFIED",
+		1: "RECOVERY_STAGE_STARTING",
+		2: "RECOVERY_STAGE_SERVING",
+		3: "RECOVERY_STAGE_REBUILT",
 	}
-	Alone_value = map[string]int32{
-		"ALONE_UNSPECIFIED": 0,
-		"ALONE_STARTING":    1,
-		"ALONE_SERVING":     2,
-		"ALONE_REBUILT":     3,
+	RecoveryStage_value = map[string]int32{
+		"RECOVERY_STAGE_UNSPECIFIED": 0,
+		"RECOVERY_STAGE_STARTING":    1,
+		"RECOVERY_STAGE_SERVING":     2,
+		"RECOVERY_STAGE_REBUILT":     3,
 	}
 )
 
-func (x Alone) Enum() *Alone {
-	p := new(Alone)
+func (x RecoveryStage) Enum() *RecoveryStage {
+	p := new(RecoveryStage)
 	*p = x
 	return p
 }
 
-func (x Alone) String() string {
+func (x RecoveryStage) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Alone) Descriptor() protoreflect.EnumDescriptor {
+func (RecoveryStage) Descriptor() protoreflect.EnumDescriptor {
 	return file_lockstep_v1_client_proto_enumTypes[0].Descriptor()
 }
 
-func (Alone) Type() protoreflect.EnumType {
+func (RecoveryStage) Type() protoreflect.EnumType {
 	return &file_lockstep_v1_client_proto_enumTypes[0]
 }
 
-func (x Alone) Number() protoreflect.EnumNumber {
+func (x RecoveryStage) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Alone.Descriptor instead.
-func (Alone) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use RecoveryStage.Descriptor instead.
+func (RecoveryStage) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{0}
 }
 
@@ -163,7 +163,7 @@ const (
 	// The lock was already granted. The client must release it.
 	Cancelled_OUTCOME_GRANTED Cancelled_Outcome = 3
 	// The request had already completed. Either it was not granted, or the client has already seen
-	// the grant (according to seen_through) and must release it.
+	// the grant (according to events_seen_through) and must release it.
 	Cancelled_OUTCOME_ENDED Cancelled_Outcome = 4
 	// The request was granted, but all of its grants have since ended.
 	Cancelled_OUTCOME_LOST Cancelled_Outcome = 5
@@ -457,21 +457,21 @@ func (SessionSearch_Order) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
 }
 
-type Leftover_Kind int32
+type OrphanedResource_Kind int32
 
 const (
-	Leftover_KIND_UNSPECIFIED Leftover_Kind = 0
-	Leftover_KIND_LOCK        Leftover_Kind = 1
-	Leftover_KIND_LOCK_DELAY  Leftover_Kind = 2
-	Leftover_KIND_VALUE       Leftover_Kind = 3
-	Leftover_KIND_RULES       Leftover_Kind = 4
+	OrphanedResource_KIND_UNSPECIFIED OrphanedResource_Kind = 0
+	OrphanedResource_KIND_LOCK        OrphanedResource_Kind = 1
+	OrphanedResource_KIND_LOCK_DELAY  OrphanedResource_Kind = 2
+	OrphanedResource_KIND_VALUE       OrphanedResource_Kind = 3
+	OrphanedResource_KIND_RULES       OrphanedResource_Kind = 4
 	// Rate limiters are listed last, and only to clients with the admin permission on their paths.
-	Leftover_KIND_LIMITER Leftover_Kind = 5
+	OrphanedResource_KIND_LIMITER OrphanedResource_Kind = 5
 )
 
-// Enum value maps for Leftover_Kind.
+// Enum value maps for OrphanedResource_Kind.
 var (
-	Leftover_Kind_name = map[int32]string{
+	OrphanedResource_Kind_name = map[int32]string{
 		0: "KIND_UNSPECIFIED",
 		1: "KIND_LOCK",
 		2: "KIND_LOCK_DELAY",
@@ -479,7 +479,7 @@ var (
 		4: "KIND_RULES",
 		5: "KIND_LIMITER",
 	}
-	Leftover_Kind_value = map[string]int32{
+	OrphanedResource_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
 		"KIND_LOCK":        1,
 		"KIND_LOCK_DELAY":  2,
@@ -489,30 +489,30 @@ var (
 	}
 )
 
-func (x Leftover_Kind) Enum() *Leftover_Kind {
-	p := new(Leftover_Kind)
+func (x OrphanedResource_Kind) Enum() *OrphanedResource_Kind {
+	p := new(OrphanedResource_Kind)
 	*p = x
 	return p
 }
 
-func (x Leftover_Kind) String() string {
+func (x OrphanedResource_Kind) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Leftover_Kind) Descriptor() protoreflect.EnumDescriptor {
+func (OrphanedResource_Kind) Descriptor() protoreflect.EnumDescriptor {
 	return file_lockstep_v1_client_proto_enumTypes[7].Descriptor()
 }
 
-func (Leftover_Kind) Type() protoreflect.EnumType {
+func (OrphanedResource_Kind) Type() protoreflect.EnumType {
 	return &file_lockstep_v1_client_proto_enumTypes[7]
 }
 
-func (x Leftover_Kind) Number() protoreflect.EnumNumber {
+func (x OrphanedResource_Kind) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Leftover_Kind.Descriptor instead.
-func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use OrphanedResource_Kind.Descriptor instead.
+func (OrphanedResource_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89, 0}
 }
 
@@ -613,7 +613,7 @@ type Hello struct {
 	RelayedConnection uint64 `protobuf:"varint,6,opt,name=relayed_connection,json=relayedConnection,proto3" json:"relayed_connection,omitempty"`
 	// Describes the sending node. It is set on the first KIND_PEER stream of each connection. That
 	// stream carries nothing else and is closed after the Welcome.
-	Introduction *Introduction `protobuf:"bytes,10,opt,name=introduction,proto3" json:"introduction,omitempty"`
+	Handshake *PeerHandshake `protobuf:"bytes,10,opt,name=handshake,proto3" json:"handshake,omitempty"`
 	// The cluster ID that the client expects, if known. Used only for KIND_CLIENT.
 	ClusterId string `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The address of the client whose stream is being relayed.
@@ -719,9 +719,9 @@ func (x *Hello) GetRelayedConnection() uint64 {
 	return 0
 }
 
-func (x *Hello) GetIntroduction() *Introduction {
+func (x *Hello) GetHandshake() *PeerHandshake {
 	if x != nil {
-		return x.Introduction
+		return x.Handshake
 	}
 	return nil
 }
@@ -754,60 +754,60 @@ func (x *Hello) GetRelayedIssuedS() int64 {
 	return 0
 }
 
-// Introduction describes a node's disk. Nodes exchange introductions when they connect. IDs are
+// PeerHandshake describes a node's disk. Nodes exchange handshakes when they connect. IDs are
 // random and have 32 hexadecimal digits.
-type Introduction struct {
+type PeerHandshake struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The disk's ID. A node with an empty data directory gets a new one.
-	Disk string `protobuf:"bytes,1,opt,name=disk,proto3" json:"disk,omitempty"`
+	DiskId string `protobuf:"bytes,1,opt,name=disk_id,json=diskId,proto3" json:"disk_id,omitempty"`
 	// The cluster that the disk belongs to, or empty if it does not belong to one yet.
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// True if the cluster is bootstrapping and this node has not received the first log entry.
-	Forming bool `protobuf:"varint,3,opt,name=forming,proto3" json:"forming,omitempty"`
-	// start is the number of times a process has started on this disk. process is a random ID for the
-	// current process.
-	Start   uint64 `protobuf:"varint,4,opt,name=start,proto3" json:"start,omitempty"`
-	Process uint64 `protobuf:"varint,5,opt,name=process,proto3" json:"process,omitempty"`
+	Bootstrapping bool `protobuf:"varint,3,opt,name=bootstrapping,proto3" json:"bootstrapping,omitempty"`
+	// start_count is the number of times a process has started on this disk. process_id is a random ID
+	// for the current process.
+	StartCount uint64 `protobuf:"varint,4,opt,name=start_count,json=startCount,proto3" json:"start_count,omitempty"`
+	ProcessId  uint64 `protobuf:"varint,5,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	// The node's Raft term.
 	Term uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	// The members in the node's latest Raft configuration, or the bootstrap members if it has no
 	// configuration yet.
-	Members []*DiskMember `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*HandshakeMember `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	// The term and index of the node's last log entry. When two nodes disagree, the node with the
 	// later entry has the newer configuration.
 	LastTerm  uint64 `protobuf:"varint,8,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	LastIndex uint64 `protobuf:"varint,9,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	// The last state of the receiver's disk that the sender recorded.
-	Memory *DiskMemory `protobuf:"bytes,10,opt,name=memory,proto3" json:"memory,omitempty"`
+	ReceiverDiskState *PeerDiskState `protobuf:"bytes,10,opt,name=receiver_disk_state,json=receiverDiskState,proto3" json:"receiver_disk_state,omitempty"`
 	// The recovery stage. Set if the cluster was recovered from this node's disk and this node is the
 	// only voter.
-	Alone Alone `protobuf:"varint,11,opt,name=alone,proto3,enum=lockstep.v1.Alone" json:"alone,omitempty"`
+	RecoveryStage RecoveryStage `protobuf:"varint,11,opt,name=recovery_stage,json=recoveryStage,proto3,enum=lockstep.v1.RecoveryStage" json:"recovery_stage,omitempty"`
 	// The epoch of the sender's data, or 0 for the initial epoch.
 	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// True if the sender has no leader or cannot confirm that its configuration is committed. The
 	// cluster may have permanently lost quorum, so nodes with empty disks wait before joining.
-	Unsettled bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
-	// Set while the node is asking the leader to change its address from moved_from to moved_to.
-	MovedFrom     string `protobuf:"bytes,15,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`
-	MovedTo       string `protobuf:"bytes,16,opt,name=moved_to,json=movedTo,proto3" json:"moved_to,omitempty"`
+	QuorumUncertain bool `protobuf:"varint,13,opt,name=quorum_uncertain,json=quorumUncertain,proto3" json:"quorum_uncertain,omitempty"`
+	// Set while the node is asking the leader to change its address from old_address to new_address.
+	OldAddress    string `protobuf:"bytes,15,opt,name=old_address,json=oldAddress,proto3" json:"old_address,omitempty"`
+	NewAddress    string `protobuf:"bytes,16,opt,name=new_address,json=newAddress,proto3" json:"new_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Introduction) Reset() {
-	*x = Introduction{}
+func (x *PeerHandshake) Reset() {
+	*x = PeerHandshake{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Introduction) String() string {
+func (x *PeerHandshake) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Introduction) ProtoMessage() {}
+func (*PeerHandshake) ProtoMessage() {}
 
-func (x *Introduction) ProtoReflect() protoreflect.Message {
+func (x *PeerHandshake) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -819,142 +819,142 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
-func (*Introduction) Descriptor() ([]byte, []int) {
+// Deprecated: Use PeerHandshake.ProtoReflect.Descriptor instead.
+func (*PeerHandshake) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *Introduction) GetDisk() string {
+func (x *PeerHandshake) GetDiskId() string {
 	if x != nil {
-		return x.Disk
+		return x.DiskId
 	}
 	return ""
 }
 
-func (x *Introduction) GetClusterId() string {
+func (x *PeerHandshake) GetClusterId() string {
 	if x != nil {
 		return x.ClusterId
 	}
 	return ""
 }
 
-func (x *Introduction) GetForming() bool {
+func (x *PeerHandshake) GetBootstrapping() bool {
 	if x != nil {
-		return x.Forming
+		return x.Bootstrapping
 	}
 	return false
 }
 
-func (x *Introduction) GetStart() uint64 {
+func (x *PeerHandshake) GetStartCount() uint64 {
 	if x != nil {
-		return x.Start
+		return x.StartCount
 	}
 	return 0
 }
 
-func (x *Introduction) GetProcess() uint64 {
+func (x *PeerHandshake) GetProcessId() uint64 {
 	if x != nil {
-		return x.Process
+		return x.ProcessId
 	}
 	return 0
 }
 
-func (x *Introduction) GetTerm() uint64 {
+func (x *PeerHandshake) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *Introduction) GetMembers() []*DiskMember {
+func (x *PeerHandshake) GetMembers() []*HandshakeMember {
 	if x != nil {
 		return x.Members
 	}
 	return nil
 }
 
-func (x *Introduction) GetLastTerm() uint64 {
+func (x *PeerHandshake) GetLastTerm() uint64 {
 	if x != nil {
 		return x.LastTerm
 	}
 	return 0
 }
 
-func (x *Introduction) GetLastIndex() uint64 {
+func (x *PeerHandshake) GetLastIndex() uint64 {
 	if x != nil {
 		return x.LastIndex
 	}
 	return 0
 }
 
-func (x *Introduction) GetMemory() *DiskMemory {
+func (x *PeerHandshake) GetReceiverDiskState() *PeerDiskState {
 	if x != nil {
-		return x.Memory
+		return x.ReceiverDiskState
 	}
 	return nil
 }
 
-func (x *Introduction) GetAlone() Alone {
+func (x *PeerHandshake) GetRecoveryStage() RecoveryStage {
 	if x != nil {
-		return x.Alone
+		return x.RecoveryStage
 	}
-	return Alone_ALONE_UNSPECIFIED
+	return RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
 }
 
-func (x *Introduction) GetEpoch() uint64 {
+func (x *PeerHandshake) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
 	return 0
 }
 
-func (x *Introduction) GetUnsettled() bool {
+func (x *PeerHandshake) GetQuorumUncertain() bool {
 	if x != nil {
-		return x.Unsettled
+		return x.QuorumUncertain
 	}
 	return false
 }
 
-func (x *Introduction) GetMovedFrom() string {
+func (x *PeerHandshake) GetOldAddress() string {
 	if x != nil {
-		return x.MovedFrom
+		return x.OldAddress
 	}
 	return ""
 }
 
-func (x *Introduction) GetMovedTo() string {
+func (x *PeerHandshake) GetNewAddress() string {
 	if x != nil {
-		return x.MovedTo
+		return x.NewAddress
 	}
 	return ""
 }
 
-// DiskMember identifies a cluster member and its disk.
-type DiskMember struct {
+// HandshakeMember identifies a cluster member and its disk.
+type HandshakeMember struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	// The disk's ID, or empty if it is not known yet.
-	Disk          string `protobuf:"bytes,3,opt,name=disk,proto3" json:"disk,omitempty"`
+	DiskId        string `protobuf:"bytes,3,opt,name=disk_id,json=diskId,proto3" json:"disk_id,omitempty"`
 	Voter         bool   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DiskMember) Reset() {
-	*x = DiskMember{}
+func (x *HandshakeMember) Reset() {
+	*x = HandshakeMember{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DiskMember) String() string {
+func (x *HandshakeMember) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DiskMember) ProtoMessage() {}
+func (*HandshakeMember) ProtoMessage() {}
 
-func (x *DiskMember) ProtoReflect() protoreflect.Message {
+func (x *HandshakeMember) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -966,67 +966,67 @@ func (x *DiskMember) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DiskMember.ProtoReflect.Descriptor instead.
-func (*DiskMember) Descriptor() ([]byte, []int) {
+// Deprecated: Use HandshakeMember.ProtoReflect.Descriptor instead.
+func (*HandshakeMember) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *DiskMember) GetNode() string {
+func (x *HandshakeMember) GetNode() string {
 	if x != nil {
 		return x.Node
 	}
 	return ""
 }
 
-func (x *DiskMember) GetAddress() string {
+func (x *HandshakeMember) GetAddress() string {
 	if x != nil {
 		return x.Address
 	}
 	return ""
 }
 
-func (x *DiskMember) GetDisk() string {
+func (x *HandshakeMember) GetDiskId() string {
 	if x != nil {
-		return x.Disk
+		return x.DiskId
 	}
 	return ""
 }
 
-func (x *DiskMember) GetVoter() bool {
+func (x *HandshakeMember) GetVoter() bool {
 	if x != nil {
 		return x.Voter
 	}
 	return false
 }
 
-// DiskMemory is the last recorded state of a peer's disk. The counters never decrease as long as the
+// PeerDiskState is the last recorded state of a peer's disk. The counters never decrease as long as the
 // disk is intact.
-type DiskMemory struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Disk    string                 `protobuf:"bytes,1,opt,name=disk,proto3" json:"disk,omitempty"`
-	Start   uint64                 `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"`
-	Process uint64                 `protobuf:"varint,3,opt,name=process,proto3" json:"process,omitempty"`
-	Term    uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+type PeerDiskState struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	DiskId     string                 `protobuf:"bytes,1,opt,name=disk_id,json=diskId,proto3" json:"disk_id,omitempty"`
+	StartCount uint64                 `protobuf:"varint,2,opt,name=start_count,json=startCount,proto3" json:"start_count,omitempty"`
+	ProcessId  uint64                 `protobuf:"varint,3,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	Term       uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// Index of the last committed log entry that the disk acknowledged.
-	Index         uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
+	AckedIndex    uint64 `protobuf:"varint,5,opt,name=acked_index,json=ackedIndex,proto3" json:"acked_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DiskMemory) Reset() {
-	*x = DiskMemory{}
+func (x *PeerDiskState) Reset() {
+	*x = PeerDiskState{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DiskMemory) String() string {
+func (x *PeerDiskState) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DiskMemory) ProtoMessage() {}
+func (*PeerDiskState) ProtoMessage() {}
 
-func (x *DiskMemory) ProtoReflect() protoreflect.Message {
+func (x *PeerDiskState) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1038,42 +1038,42 @@ func (x *DiskMemory) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DiskMemory.ProtoReflect.Descriptor instead.
-func (*DiskMemory) Descriptor() ([]byte, []int) {
+// Deprecated: Use PeerDiskState.ProtoReflect.Descriptor instead.
+func (*PeerDiskState) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *DiskMemory) GetDisk() string {
+func (x *PeerDiskState) GetDiskId() string {
 	if x != nil {
-		return x.Disk
+		return x.DiskId
 	}
 	return ""
 }
 
-func (x *DiskMemory) GetStart() uint64 {
+func (x *PeerDiskState) GetStartCount() uint64 {
 	if x != nil {
-		return x.Start
+		return x.StartCount
 	}
 	return 0
 }
 
-func (x *DiskMemory) GetProcess() uint64 {
+func (x *PeerDiskState) GetProcessId() uint64 {
 	if x != nil {
-		return x.Process
+		return x.ProcessId
 	}
 	return 0
 }
 
-func (x *DiskMemory) GetTerm() uint64 {
+func (x *PeerDiskState) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *DiskMemory) GetIndex() uint64 {
+func (x *PeerDiskState) GetAckedIndex() uint64 {
 	if x != nil {
-		return x.Index
+		return x.AckedIndex
 	}
 	return 0
 }
@@ -1094,10 +1094,10 @@ type Welcome struct {
 	// The cluster ID, which distinguishes clusters that have the same name. Empty until the node has
 	// joined a cluster.
 	ClusterId string `protobuf:"bytes,8,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Describes the responding node. Set if the Hello included an introduction.
-	Introduction *Introduction `protobuf:"bytes,9,opt,name=introduction,proto3" json:"introduction,omitempty"`
+	// Describes the responding node. Set if the Hello included a handshake.
+	Handshake *PeerHandshake `protobuf:"bytes,9,opt,name=handshake,proto3" json:"handshake,omitempty"`
 	// A logarithmic load indicator. It increases by one each time the number of client connections doubles.
-	Load uint32 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
+	LoadLevel uint32 `protobuf:"varint,10,opt,name=load_level,json=loadLevel,proto3" json:"load_level,omitempty"`
 	// The name of the federation (a group of clusters that shard the paths among them), if any. Use
 	// GetRoutes to fetch the routing table.
 	Federation    string `protobuf:"bytes,11,opt,name=federation,proto3" json:"federation,omitempty"`
@@ -1191,16 +1191,16 @@ func (x *Welcome) GetClusterId() string {
 	return ""
 }
 
-func (x *Welcome) GetIntroduction() *Introduction {
+func (x *Welcome) GetHandshake() *PeerHandshake {
 	if x != nil {
-		return x.Introduction
+		return x.Handshake
 	}
 	return nil
 }
 
-func (x *Welcome) GetLoad() uint32 {
+func (x *Welcome) GetLoadLevel() uint32 {
 	if x != nil {
-		return x.Load
+		return x.LoadLevel
 	}
 	return 0
 }
@@ -1245,7 +1245,7 @@ type ClientFrame struct {
 	//	*ClientFrame_GetWaitGraph
 	//	*ClientFrame_SetValue
 	//	*ClientFrame_Revoke
-	//	*ClientFrame_RevocationSeen
+	//	*ClientFrame_AckRevocation
 	//	*ClientFrame_SendHeartbeats
 	//	*ClientFrame_ListMembers
 	//	*ClientFrame_ChangeMember
@@ -1254,7 +1254,7 @@ type ClientFrame struct {
 	//	*ClientFrame_ListHistory
 	//	*ClientFrame_SetAcl
 	//	*ClientFrame_GetAcl
-	//	*ClientFrame_ListLeftovers
+	//	*ClientFrame_ListOrphans
 	//	*ClientFrame_AcquireLease
 	//	*ClientFrame_ExtendLease
 	//	*ClientFrame_ReleaseLease
@@ -1267,7 +1267,7 @@ type ClientFrame struct {
 	//	*ClientFrame_SetClusters
 	//	*ClientFrame_SetRoutes
 	//	*ClientFrame_ActivateCluster
-	//	*ClientFrame_Spread
+	//	*ClientFrame_SpreadNamespace
 	//	*ClientFrame_Drain
 	//	*ClientFrame_CopyValues
 	//	*ClientFrame_TransferRange
@@ -1533,10 +1533,10 @@ func (x *ClientFrame) GetRevoke() *Revoke {
 	return nil
 }
 
-func (x *ClientFrame) GetRevocationSeen() *RevocationSeen {
+func (x *ClientFrame) GetAckRevocation() *AckRevocation {
 	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_RevocationSeen); ok {
-			return x.RevocationSeen
+		if x, ok := x.Body.(*ClientFrame_AckRevocation); ok {
+			return x.AckRevocation
 		}
 	}
 	return nil
@@ -1614,10 +1614,10 @@ func (x *ClientFrame) GetGetAcl() *GetACL {
 	return nil
 }
 
-func (x *ClientFrame) GetListLeftovers() *ListLeftovers {
+func (x *ClientFrame) GetListOrphans() *ListOrphans {
 	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_ListLeftovers); ok {
-			return x.ListLeftovers
+		if x, ok := x.Body.(*ClientFrame_ListOrphans); ok {
+			return x.ListOrphans
 		}
 	}
 	return nil
@@ -1731,10 +1731,10 @@ func (x *ClientFrame) GetActivateCluster() *ActivateCluster {
 	return nil
 }
 
-func (x *ClientFrame) GetSpread() *Spread {
+func (x *ClientFrame) GetSpreadNamespace() *SpreadNamespace {
 	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_Spread); ok {
-			return x.Spread
+		if x, ok := x.Body.(*ClientFrame_SpreadNamespace); ok {
+			return x.SpreadNamespace
 		}
 	}
 	return nil
@@ -1931,8 +1931,8 @@ type ClientFrame_Revoke struct {
 	Revoke *Revoke `protobuf:"bytes,40,opt,name=revoke,proto3,oneof"`
 }
 
-type ClientFrame_RevocationSeen struct {
-	RevocationSeen *RevocationSeen `protobuf:"bytes,41,opt,name=revocation_seen,json=revocationSeen,proto3,oneof"`
+type ClientFrame_AckRevocation struct {
+	AckRevocation *AckRevocation `protobuf:"bytes,41,opt,name=ack_revocation,json=ackRevocation,proto3,oneof"`
 }
 
 type ClientFrame_SendHeartbeats struct {
@@ -1967,8 +1967,8 @@ type ClientFrame_GetAcl struct {
 	GetAcl *GetACL `protobuf:"bytes,71,opt,name=get_acl,json=getAcl,proto3,oneof"`
 }
 
-type ClientFrame_ListLeftovers struct {
-	ListLeftovers *ListLeftovers `protobuf:"bytes,110,opt,name=list_leftovers,json=listLeftovers,proto3,oneof"`
+type ClientFrame_ListOrphans struct {
+	ListOrphans *ListOrphans `protobuf:"bytes,110,opt,name=list_orphans,json=listOrphans,proto3,oneof"`
 }
 
 type ClientFrame_AcquireLease struct {
@@ -2019,8 +2019,8 @@ type ClientFrame_ActivateCluster struct {
 	ActivateCluster *ActivateCluster `protobuf:"bytes,129,opt,name=activate_cluster,json=activateCluster,proto3,oneof"`
 }
 
-type ClientFrame_Spread struct {
-	Spread *Spread `protobuf:"bytes,135,opt,name=spread,proto3,oneof"`
+type ClientFrame_SpreadNamespace struct {
+	SpreadNamespace *SpreadNamespace `protobuf:"bytes,135,opt,name=spread_namespace,json=spreadNamespace,proto3,oneof"`
 }
 
 type ClientFrame_Drain struct {
@@ -2111,7 +2111,7 @@ func (*ClientFrame_SetValue) isClientFrame_Body() {}
 
 func (*ClientFrame_Revoke) isClientFrame_Body() {}
 
-func (*ClientFrame_RevocationSeen) isClientFrame_Body() {}
+func (*ClientFrame_AckRevocation) isClientFrame_Body() {}
 
 func (*ClientFrame_SendHeartbeats) isClientFrame_Body() {}
 
@@ -2129,7 +2129,7 @@ func (*ClientFrame_SetAcl) isClientFrame_Body() {}
 
 func (*ClientFrame_GetAcl) isClientFrame_Body() {}
 
-func (*ClientFrame_ListLeftovers) isClientFrame_Body() {}
+func (*ClientFrame_ListOrphans) isClientFrame_Body() {}
 
 func (*ClientFrame_AcquireLease) isClientFrame_Body() {}
 
@@ -2155,7 +2155,7 @@ func (*ClientFrame_SetRoutes) isClientFrame_Body() {}
 
 func (*ClientFrame_ActivateCluster) isClientFrame_Body() {}
 
-func (*ClientFrame_Spread) isClientFrame_Body() {}
+func (*ClientFrame_SpreadNamespace) isClientFrame_Body() {}
 
 func (*ClientFrame_Drain) isClientFrame_Body() {}
 
@@ -2223,7 +2223,7 @@ type NodeFrame struct {
 	//	*NodeFrame_Cluster
 	//	*NodeFrame_History
 	//	*NodeFrame_Acl
-	//	*NodeFrame_LeftoverList
+	//	*NodeFrame_OrphanList
 	//	*NodeFrame_Leased
 	//	*NodeFrame_Keys
 	//	*NodeFrame_Script
@@ -2550,10 +2550,10 @@ func (x *NodeFrame) GetAcl() *ACL {
 	return nil
 }
 
-func (x *NodeFrame) GetLeftoverList() *LeftoverList {
+func (x *NodeFrame) GetOrphanList() *OrphanList {
 	if x != nil {
-		if x, ok := x.Body.(*NodeFrame_LeftoverList); ok {
-			return x.LeftoverList
+		if x, ok := x.Body.(*NodeFrame_OrphanList); ok {
+			return x.OrphanList
 		}
 	}
 	return nil
@@ -2777,8 +2777,8 @@ type NodeFrame_Acl struct {
 	Acl *ACL `protobuf:"bytes,70,opt,name=acl,proto3,oneof"`
 }
 
-type NodeFrame_LeftoverList struct {
-	LeftoverList *LeftoverList `protobuf:"bytes,110,opt,name=leftover_list,json=leftoverList,proto3,oneof"`
+type NodeFrame_OrphanList struct {
+	OrphanList *OrphanList `protobuf:"bytes,110,opt,name=orphan_list,json=orphanList,proto3,oneof"`
 }
 
 type NodeFrame_Leased struct {
@@ -2881,7 +2881,7 @@ func (*NodeFrame_History) isNodeFrame_Body() {}
 
 func (*NodeFrame_Acl) isNodeFrame_Body() {}
 
-func (*NodeFrame_LeftoverList) isNodeFrame_Body() {}
+func (*NodeFrame_OrphanList) isNodeFrame_Body() {}
 
 func (*NodeFrame_Leased) isNodeFrame_Body() {}
 
@@ -2913,12 +2913,12 @@ type RequestHeader struct {
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Acknowledges all responses up to this sequence number. The server discards its cached copies and
 	// rejects any later use of these sequence numbers.
-	AcknowledgedThrough uint64 `protobuf:"varint,4,opt,name=acknowledged_through,json=acknowledgedThrough,proto3" json:"acknowledged_through,omitempty"`
+	AckedThrough uint64 `protobuf:"varint,4,opt,name=acked_through,json=ackedThrough,proto3" json:"acked_through,omitempty"`
 	// The position up to which the client has processed the session's events. The server discards the
 	// outcomes of waits that ended at or before this position.
-	SeenThrough   *Position `protobuf:"bytes,5,opt,name=seen_through,json=seenThrough,proto3" json:"seen_through,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	EventsSeenThrough *Position `protobuf:"bytes,5,opt,name=events_seen_through,json=eventsSeenThrough,proto3" json:"events_seen_through,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RequestHeader) Reset() {
@@ -2965,16 +2965,16 @@ func (x *RequestHeader) GetSequence() uint64 {
 	return 0
 }
 
-func (x *RequestHeader) GetAcknowledgedThrough() uint64 {
+func (x *RequestHeader) GetAckedThrough() uint64 {
 	if x != nil {
-		return x.AcknowledgedThrough
+		return x.AckedThrough
 	}
 	return 0
 }
 
-func (x *RequestHeader) GetSeenThrough() *Position {
+func (x *RequestHeader) GetEventsSeenThrough() *Position {
 	if x != nil {
-		return x.SeenThrough
+		return x.EventsSeenThrough
 	}
 	return nil
 }
@@ -2990,7 +2990,7 @@ type OpenSession struct {
 	Label string `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
 	// The owners that this session is nested in. Deadlock detection assumes that they keep their locks
 	// until this session's requests complete. Owners that belong to other principals are ignored.
-	Outers []*OpenSession_Outer `protobuf:"bytes,5,rep,name=outers,proto3" json:"outers,omitempty"`
+	EnclosingOwners []*OpenSession_EnclosingOwner `protobuf:"bytes,5,rep,name=enclosing_owners,json=enclosingOwners,proto3" json:"enclosing_owners,omitempty"`
 	// The name or address of the client's machine, for searches and the audit log. At most 64 bytes.
 	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
 	// A tag that lets cooperating clients identify each other in listings. At most 32 bytes. Lockstep's own
@@ -3058,9 +3058,9 @@ func (x *OpenSession) GetLabel() string {
 	return ""
 }
 
-func (x *OpenSession) GetOuters() []*OpenSession_Outer {
+func (x *OpenSession) GetEnclosingOwners() []*OpenSession_EnclosingOwner {
 	if x != nil {
-		return x.Outers
+		return x.EnclosingOwners
 	}
 	return nil
 }
@@ -3372,17 +3372,17 @@ type Acquire struct {
 	// The maximum time to hold the lock. If 0, the lock is held until it is released or the session ends.
 	HoldNs int64 `protobuf:"varint,6,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// The lock delay, which is how long the lock remains unavailable after the grant expires or is broken.
-	DelayNs int64 `protobuf:"varint,7,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"`
+	LockDelayNs int64 `protobuf:"varint,7,opt,name=lock_delay_ns,json=lockDelayNs,proto3" json:"lock_delay_ns,omitempty"`
 	// The number of permits to acquire and the size of the semaphore. Used only if mode is MODE_PERMIT.
-	Permits uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
-	Of      uint32 `protobuf:"varint,51,opt,name=of,proto3" json:"of,omitempty"`
+	Permits      uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
+	TotalPermits uint32 `protobuf:"varint,51,opt,name=total_permits,json=totalPermits,proto3" json:"total_permits,omitempty"`
 	// The queue priority, from 0 to 1,000. Used by the priority and hybrid policies.
 	Priority uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
 	// If true, the lock remains held after the session ends, until it is revoked or its hold limit expires.
 	Persistent bool `protobuf:"varint,40,opt,name=persistent,proto3" json:"persistent,omitempty"`
 	// Up to 63 additional locks to acquire atomically. Their paths must be unique, in ascending order,
 	// and sort after `path`. The other options apply to every lock.
-	And []*LockRequest `protobuf:"bytes,54,rep,name=and,proto3" json:"and,omitempty"`
+	AdditionalLocks []*LockRequest `protobuf:"bytes,54,rep,name=additional_locks,json=additionalLocks,proto3" json:"additional_locks,omitempty"`
 	// A URL for the caller's job or trace, shown with the grant in listings. It must be an http or
 	// https URL without credentials, and at most 512 bytes of printable ASCII. Retries and reentrant
 	// acquisitions do not change it.
@@ -3463,9 +3463,9 @@ func (x *Acquire) GetHoldNs() int64 {
 	return 0
 }
 
-func (x *Acquire) GetDelayNs() int64 {
+func (x *Acquire) GetLockDelayNs() int64 {
 	if x != nil {
-		return x.DelayNs
+		return x.LockDelayNs
 	}
 	return 0
 }
@@ -3477,9 +3477,9 @@ func (x *Acquire) GetPermits() uint32 {
 	return 0
 }
 
-func (x *Acquire) GetOf() uint32 {
+func (x *Acquire) GetTotalPermits() uint32 {
 	if x != nil {
-		return x.Of
+		return x.TotalPermits
 	}
 	return 0
 }
@@ -3498,9 +3498,9 @@ func (x *Acquire) GetPersistent() bool {
 	return false
 }
 
-func (x *Acquire) GetAnd() []*LockRequest {
+func (x *Acquire) GetAdditionalLocks() []*LockRequest {
 	if x != nil {
-		return x.And
+		return x.AdditionalLocks
 	}
 	return nil
 }
@@ -3517,7 +3517,7 @@ type Granted struct {
 	Grant *Grant                 `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"`
 	// Grants for the additional locks, sorted by path. Tokens are consecutive starting from the first
 	// grant, whether or not the request had to wait.
-	And []*Grant `protobuf:"bytes,50,rep,name=and,proto3" json:"and,omitempty"`
+	AdditionalGrants []*Grant `protobuf:"bytes,50,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
 	// The hold time remaining when the lock was granted, or 0 if there is no limit.
 	HoldRemainingNs int64     `protobuf:"varint,2,opt,name=hold_remaining_ns,json=holdRemainingNs,proto3" json:"hold_remaining_ns,omitempty"`
 	Position        *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
@@ -3562,9 +3562,9 @@ func (x *Granted) GetGrant() *Grant {
 	return nil
 }
 
-func (x *Granted) GetAnd() []*Grant {
+func (x *Granted) GetAdditionalGrants() []*Grant {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -3588,7 +3588,7 @@ type Queued struct {
 	Waiter   uint64                 `protobuf:"varint,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
 	Position *Position              `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// The number of requests that were ahead of this one when it joined the queue.
-	Ahead         uint32 `protobuf:"varint,3,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	WaitersAhead  uint32 `protobuf:"varint,3,opt,name=waiters_ahead,json=waitersAhead,proto3" json:"waiters_ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3637,9 +3637,9 @@ func (x *Queued) GetPosition() *Position {
 	return nil
 }
 
-func (x *Queued) GetAhead() uint32 {
+func (x *Queued) GetWaitersAhead() uint32 {
 	if x != nil {
-		return x.Ahead
+		return x.WaitersAhead
 	}
 	return 0
 }
@@ -3715,10 +3715,10 @@ func (x *Release) GetToken() uint64 {
 type Released struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of acquisitions that the owner must still release.
-	Remaining     uint32    `protobuf:"varint,1,opt,name=remaining,proto3" json:"remaining,omitempty"`
-	Position      *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RemainingHolds uint32    `protobuf:"varint,1,opt,name=remaining_holds,json=remainingHolds,proto3" json:"remaining_holds,omitempty"`
+	Position       *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Released) Reset() {
@@ -3751,9 +3751,9 @@ func (*Released) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{18}
 }
 
-func (x *Released) GetRemaining() uint32 {
+func (x *Released) GetRemainingHolds() uint32 {
 	if x != nil {
-		return x.Remaining
+		return x.RemainingHolds
 	}
 	return 0
 }
@@ -3944,15 +3944,15 @@ type AcquireLease struct {
 	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
 	// The following fields work as in Acquire, except that locks may be listed in any order, and a
 	// lease without hold_ns is held until it is released.
-	Path     string         `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	Mode     Mode           `protobuf:"varint,4,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
-	WaitNs   int64          `protobuf:"varint,5,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
-	HoldNs   int64          `protobuf:"varint,6,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
-	DelayNs  int64          `protobuf:"varint,7,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"`
-	Permits  uint32         `protobuf:"varint,8,opt,name=permits,proto3" json:"permits,omitempty"`
-	Of       uint32         `protobuf:"varint,9,opt,name=of,proto3" json:"of,omitempty"`
-	Priority uint32         `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
-	And      []*LockRequest `protobuf:"bytes,11,rep,name=and,proto3" json:"and,omitempty"`
+	Path            string         `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Mode            Mode           `protobuf:"varint,4,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
+	WaitNs          int64          `protobuf:"varint,5,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	HoldNs          int64          `protobuf:"varint,6,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	LockDelayNs     int64          `protobuf:"varint,7,opt,name=lock_delay_ns,json=lockDelayNs,proto3" json:"lock_delay_ns,omitempty"`
+	Permits         uint32         `protobuf:"varint,8,opt,name=permits,proto3" json:"permits,omitempty"`
+	TotalPermits    uint32         `protobuf:"varint,9,opt,name=total_permits,json=totalPermits,proto3" json:"total_permits,omitempty"`
+	Priority        uint32         `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
+	AdditionalLocks []*LockRequest `protobuf:"bytes,11,rep,name=additional_locks,json=additionalLocks,proto3" json:"additional_locks,omitempty"`
 	// An optional value to store at `path` while the lock is held. Requires exclusive mode.
 	Data []byte `protobuf:"bytes,12,opt,name=data,proto3" json:"data,omitempty"`
 	// If set, the lock is acquired only if the value at `path` has this version. Use 0 to require that
@@ -4039,9 +4039,9 @@ func (x *AcquireLease) GetHoldNs() int64 {
 	return 0
 }
 
-func (x *AcquireLease) GetDelayNs() int64 {
+func (x *AcquireLease) GetLockDelayNs() int64 {
 	if x != nil {
-		return x.DelayNs
+		return x.LockDelayNs
 	}
 	return 0
 }
@@ -4053,9 +4053,9 @@ func (x *AcquireLease) GetPermits() uint32 {
 	return 0
 }
 
-func (x *AcquireLease) GetOf() uint32 {
+func (x *AcquireLease) GetTotalPermits() uint32 {
 	if x != nil {
-		return x.Of
+		return x.TotalPermits
 	}
 	return 0
 }
@@ -4067,9 +4067,9 @@ func (x *AcquireLease) GetPriority() uint32 {
 	return 0
 }
 
-func (x *AcquireLease) GetAnd() []*LockRequest {
+func (x *AcquireLease) GetAdditionalLocks() []*LockRequest {
 	if x != nil {
-		return x.And
+		return x.AdditionalLocks
 	}
 	return nil
 }
@@ -4338,7 +4338,7 @@ type ChangeKeys struct {
 	IsRetry bool `protobuf:"varint,4,opt,name=is_retry,json=isRetry,proto3" json:"is_retry,omitempty"`
 	// Set this when polling for a single key to become free. If the key is changing owners rapidly,
 	// the leader may hold the request for up to 50 ms.
-	Polls bool `protobuf:"varint,5,opt,name=polls,proto3" json:"polls,omitempty"`
+	IsPolling bool `protobuf:"varint,5,opt,name=is_polling,json=isPolling,proto3" json:"is_polling,omitempty"`
 	// The name or address of the client's machine. See OpenSession.host.
 	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4403,9 +4403,9 @@ func (x *ChangeKeys) GetIsRetry() bool {
 	return false
 }
 
-func (x *ChangeKeys) GetPolls() bool {
+func (x *ChangeKeys) GetIsPolling() bool {
 	if x != nil {
-		return x.Polls
+		return x.IsPolling
 	}
 	return false
 }
@@ -4422,22 +4422,22 @@ type KeyChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// The state that the caller expects the key to be in. See KeyState for field descriptions.
-	Token   uint64    `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	UntilNs int64     `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
-	Blocked bool      `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	Action  KeyAction `protobuf:"varint,5,opt,name=action,proto3,enum=lockstep.v1.KeyAction" json:"action,omitempty"`
+	ExpectedToken    uint64    `protobuf:"varint,2,opt,name=expected_token,json=expectedToken,proto3" json:"expected_token,omitempty"`
+	ExpectedExpiryNs int64     `protobuf:"varint,3,opt,name=expected_expiry_ns,json=expectedExpiryNs,proto3" json:"expected_expiry_ns,omitempty"`
+	ExpectedBlocked  bool      `protobuf:"varint,4,opt,name=expected_blocked,json=expectedBlocked,proto3" json:"expected_blocked,omitempty"`
+	Action           KeyAction `protobuf:"varint,5,opt,name=action,proto3,enum=lockstep.v1.KeyAction" json:"action,omitempty"`
 	// The value to store if the action is PUT. The maximum size is 4,096 bytes.
 	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
-	// The TTL to set if the action is PUT or HOLD, up to 100 years. If 0, the key never expires.
+	// The TTL to set if the action is PUT or SET_EXPIRY, up to 100 years. If 0, the key never expires.
 	HoldNs int64 `protobuf:"varint,7,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// Set this on a PUT or DELETE if the caller has not verified that it owns the existing key. The
 	// existing grant then ends with END_REASON_BROKEN.
 	Forced bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
 	// Marks the request as an attempt to acquire a free key. If the key is held, the leader records a
 	// rejection in Attempts.
-	Attempt       bool `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IsAcquireAttempt bool `protobuf:"varint,9,opt,name=is_acquire_attempt,json=isAcquireAttempt,proto3" json:"is_acquire_attempt,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *KeyChange) Reset() {
@@ -4477,23 +4477,23 @@ func (x *KeyChange) GetPath() string {
 	return ""
 }
 
-func (x *KeyChange) GetToken() uint64 {
+func (x *KeyChange) GetExpectedToken() uint64 {
 	if x != nil {
-		return x.Token
+		return x.ExpectedToken
 	}
 	return 0
 }
 
-func (x *KeyChange) GetUntilNs() int64 {
+func (x *KeyChange) GetExpectedExpiryNs() int64 {
 	if x != nil {
-		return x.UntilNs
+		return x.ExpectedExpiryNs
 	}
 	return 0
 }
 
-func (x *KeyChange) GetBlocked() bool {
+func (x *KeyChange) GetExpectedBlocked() bool {
 	if x != nil {
-		return x.Blocked
+		return x.ExpectedBlocked
 	}
 	return false
 }
@@ -4526,9 +4526,9 @@ func (x *KeyChange) GetForced() bool {
 	return false
 }
 
-func (x *KeyChange) GetAttempt() bool {
+func (x *KeyChange) GetIsAcquireAttempt() bool {
 	if x != nil {
-		return x.Attempt
+		return x.IsAcquireAttempt
 	}
 	return false
 }
@@ -4540,7 +4540,7 @@ type Keys struct {
 	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The key states as of `position`, in request order.
 	Keys []*KeyState `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
-	// The current log time, for comparison with until_ns.
+	// The current log time, for comparison with expires_at_ns.
 	TimeNs        int64     `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	Position      *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4611,7 +4611,7 @@ type KeyState struct {
 	// The fencing token, or 0 if the key does not exist. The token changes whenever the value does.
 	Token uint64 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
 	// The log time at which the key expires, or 0 if it has no TTL.
-	UntilNs int64 `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	ExpiresAtNs int64 `protobuf:"varint,2,opt,name=expires_at_ns,json=expiresAtNs,proto3" json:"expires_at_ns,omitempty"`
 	// True if the key does not exist but cannot be created because the lock has holders, waiters or a
 	// lock delay.
 	Blocked bool   `protobuf:"varint,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
@@ -4659,9 +4659,9 @@ func (x *KeyState) GetToken() uint64 {
 	return 0
 }
 
-func (x *KeyState) GetUntilNs() int64 {
+func (x *KeyState) GetExpiresAtNs() int64 {
 	if x != nil {
-		return x.UntilNs
+		return x.ExpiresAtNs
 	}
 	return 0
 }
@@ -4696,7 +4696,7 @@ type ShareScript struct {
 	// The SHA-1 of a script to fetch, as 40 hexadecimal digits. Optional.
 	Sha1 string `protobuf:"bytes,2,opt,name=sha1,proto3" json:"sha1,omitempty"`
 	// If true, the principal's cached scripts are flushed first.
-	Forget        bool `protobuf:"varint,3,opt,name=forget,proto3" json:"forget,omitempty"`
+	Flush         bool `protobuf:"varint,3,opt,name=flush,proto3" json:"flush,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4745,9 +4745,9 @@ func (x *ShareScript) GetSha1() string {
 	return ""
 }
 
-func (x *ShareScript) GetForget() bool {
+func (x *ShareScript) GetFlush() bool {
 	if x != nil {
-		return x.Forget
+		return x.Flush
 	}
 	return false
 }
@@ -4805,15 +4805,15 @@ type Leased struct {
 	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	// The grant for AcquireLease.path, followed by any additional grants sorted by path. Unset while
 	// the lease is waiting.
-	Grant *Grant   `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
-	And   []*Grant `protobuf:"bytes,3,rep,name=and,proto3" json:"and,omitempty"`
+	Grant            *Grant   `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	AdditionalGrants []*Grant `protobuf:"bytes,3,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
 	// The lease's remaining TTL as of time_ns, or 0 if it has no TTL or is still waiting.
 	HoldRemainingNs int64 `protobuf:"varint,4,opt,name=hold_remaining_ns,json=holdRemainingNs,proto3" json:"hold_remaining_ns,omitempty"`
 	// The log time at which the request was applied. This is always after the caller sent it.
 	TimeNs uint64 `protobuf:"varint,5,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	// The waiter ID and the number of requests ahead in the queue. Set only while the lease is waiting.
 	Waiter        uint64    `protobuf:"varint,6,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	Ahead         uint32    `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	WaitersAhead  uint32    `protobuf:"varint,7,opt,name=waiters_ahead,json=waitersAhead,proto3" json:"waiters_ahead,omitempty"`
 	Position      *Position `protobuf:"bytes,8,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4863,9 +4863,9 @@ func (x *Leased) GetGrant() *Grant {
 	return nil
 }
 
-func (x *Leased) GetAnd() []*Grant {
+func (x *Leased) GetAdditionalGrants() []*Grant {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -4891,9 +4891,9 @@ func (x *Leased) GetWaiter() uint64 {
 	return 0
 }
 
-func (x *Leased) GetAhead() uint32 {
+func (x *Leased) GetWaitersAhead() uint32 {
 	if x != nil {
-		return x.Ahead
+		return x.WaitersAhead
 	}
 	return 0
 }
@@ -5058,7 +5058,7 @@ type Revoke struct {
 	Token  uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// End the grant immediately. Its holder may still consider it valid, so only fencing protects the
 	// resource.
-	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	Immediate bool `protobuf:"varint,4,opt,name=immediate,proto3" json:"immediate,omitempty"`
 	// A human-readable reason, which is sent to the holder and recorded in the audit log. At most 256 bytes.
 	Reason string `protobuf:"bytes,85,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The lock is moving to another cluster, where the holder may acquire it again.
@@ -5118,9 +5118,9 @@ func (x *Revoke) GetToken() uint64 {
 	return 0
 }
 
-func (x *Revoke) GetNow() bool {
+func (x *Revoke) GetImmediate() bool {
 	if x != nil {
-		return x.Now
+		return x.Immediate
 	}
 	return false
 }
@@ -5142,10 +5142,10 @@ func (x *Revoke) GetForMove() bool {
 type Revoked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The revocation number that the holder must acknowledge, or 0 if the grant has already ended.
-	Number        uint64    `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Position      *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RevocationNumber uint64    `protobuf:"varint,1,opt,name=revocation_number,json=revocationNumber,proto3" json:"revocation_number,omitempty"`
+	Position         *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Revoked) Reset() {
@@ -5178,9 +5178,9 @@ func (*Revoked) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
-func (x *Revoked) GetNumber() uint64 {
+func (x *Revoked) GetRevocationNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.RevocationNumber
 	}
 	return 0
 }
@@ -5192,30 +5192,30 @@ func (x *Revoked) GetPosition() *Position {
 	return nil
 }
 
-// RevocationSeen acknowledges a revocation and confirms that the client has stopped using the grant.
+// AckRevocation acknowledges a revocation and confirms that the client has stopped using the grant.
 // The response is Done.
-type RevocationSeen struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+type AckRevocation struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Header           *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	RevocationNumber uint64                 `protobuf:"varint,2,opt,name=revocation_number,json=revocationNumber,proto3" json:"revocation_number,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
-func (x *RevocationSeen) Reset() {
-	*x = RevocationSeen{}
+func (x *AckRevocation) Reset() {
+	*x = AckRevocation{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RevocationSeen) String() string {
+func (x *AckRevocation) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RevocationSeen) ProtoMessage() {}
+func (*AckRevocation) ProtoMessage() {}
 
-func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
+func (x *AckRevocation) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5227,21 +5227,21 @@ func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RevocationSeen.ProtoReflect.Descriptor instead.
-func (*RevocationSeen) Descriptor() ([]byte, []int) {
+// Deprecated: Use AckRevocation.ProtoReflect.Descriptor instead.
+func (*AckRevocation) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
-func (x *RevocationSeen) GetHeader() *RequestHeader {
+func (x *AckRevocation) GetHeader() *RequestHeader {
 	if x != nil {
 		return x.Header
 	}
 	return nil
 }
 
-func (x *RevocationSeen) GetNumber() uint64 {
+func (x *AckRevocation) GetRevocationNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.RevocationNumber
 	}
 	return 0
 }
@@ -5251,9 +5251,9 @@ type Cancel struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// Sequence number of the request to cancel.
-	Target        uint64 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TargetSequence uint64 `protobuf:"varint,2,opt,name=target_sequence,json=targetSequence,proto3" json:"target_sequence,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Cancel) Reset() {
@@ -5293,9 +5293,9 @@ func (x *Cancel) GetHeader() *RequestHeader {
 	return nil
 }
 
-func (x *Cancel) GetTarget() uint64 {
+func (x *Cancel) GetTargetSequence() uint64 {
 	if x != nil {
-		return x.Target
+		return x.TargetSequence
 	}
 	return 0
 }
@@ -5303,14 +5303,13 @@ func (x *Cancel) GetTarget() uint64 {
 type Cancelled struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Outcome Cancelled_Outcome      `protobuf:"varint,1,opt,name=outcome,proto3,enum=lockstep.v1.Cancelled_Outcome" json:"outcome,omitempty"`
-	// The grants that are still held, if the outcome is OUTCOME_GRANTED. `and` lists the additional
-	// grants of a multi-lock request.
-	Grant           *Grant    `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
-	And             []*Grant  `protobuf:"bytes,50,rep,name=and,proto3" json:"and,omitempty"`
-	HoldRemainingNs int64     `protobuf:"varint,3,opt,name=hold_remaining_ns,json=holdRemainingNs,proto3" json:"hold_remaining_ns,omitempty"`
-	Position        *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The grants that are still held, if the outcome is OUTCOME_GRANTED.
+	Grant            *Grant    `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	AdditionalGrants []*Grant  `protobuf:"bytes,50,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
+	HoldRemainingNs  int64     `protobuf:"varint,3,opt,name=hold_remaining_ns,json=holdRemainingNs,proto3" json:"hold_remaining_ns,omitempty"`
+	Position         *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Cancelled) Reset() {
@@ -5357,9 +5356,9 @@ func (x *Cancelled) GetGrant() *Grant {
 	return nil
 }
 
-func (x *Cancelled) GetAnd() []*Grant {
+func (x *Cancelled) GetAdditionalGrants() []*Grant {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -5429,9 +5428,9 @@ type SessionState struct {
 	Session *SessionInfo           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Grants  []*HeldGrant           `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	Waiters []*Waiter              `protobuf:"bytes,3,rep,name=waiters,proto3" json:"waiters,omitempty"`
-	// The outcomes of waits that the client has not yet acknowledged with seen_through.
-	Ended    []*WaitOutcome `protobuf:"bytes,4,rep,name=ended,proto3" json:"ended,omitempty"`
-	Position *Position      `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	// The outcomes of waits that the client has not yet acknowledged with events_seen_through.
+	WaitOutcomes []*WaitOutcome `protobuf:"bytes,4,rep,name=wait_outcomes,json=waitOutcomes,proto3" json:"wait_outcomes,omitempty"`
+	Position     *Position      `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
 	// The responses that the client has not yet acknowledged, sorted by sequence number.
 	Responses     []*NodeFrame `protobuf:"bytes,6,rep,name=responses,proto3" json:"responses,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5489,9 +5488,9 @@ func (x *SessionState) GetWaiters() []*Waiter {
 	return nil
 }
 
-func (x *SessionState) GetEnded() []*WaitOutcome {
+func (x *SessionState) GetWaitOutcomes() []*WaitOutcome {
 	if x != nil {
-		return x.Ended
+		return x.WaitOutcomes
 	}
 	return nil
 }
@@ -5572,7 +5571,7 @@ type Validate struct {
 	Token   uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
 	// Set this when the call only fetches the remaining hold time of a lock that was granted after a
 	// wait. A negative result is then not counted as a failed validation.
-	ForHold       bool `protobuf:"varint,5,opt,name=for_hold,json=forHold,proto3" json:"for_hold,omitempty"`
+	ForHoldTime   bool `protobuf:"varint,5,opt,name=for_hold_time,json=forHoldTime,proto3" json:"for_hold_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5635,9 +5634,9 @@ func (x *Validate) GetToken() uint64 {
 	return 0
 }
 
-func (x *Validate) GetForHold() bool {
+func (x *Validate) GetForHoldTime() bool {
 	if x != nil {
-		return x.ForHold
+		return x.ForHoldTime
 	}
 	return false
 }
@@ -5862,9 +5861,9 @@ type HeartbeatResult struct {
 	TtlNs   int64                  `protobuf:"varint,3,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	GraceNs int64                  `protobuf:"varint,4,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	// Log position of the last change to the session's grants.
-	GrantsPosition *Position `protobuf:"bytes,5,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	LastGrantChange *Position `protobuf:"bytes,5,opt,name=last_grant_change,json=lastGrantChange,proto3" json:"last_grant_change,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HeartbeatResult) Reset() {
@@ -5925,9 +5924,9 @@ func (x *HeartbeatResult) GetGraceNs() int64 {
 	return 0
 }
 
-func (x *HeartbeatResult) GetGrantsPosition() *Position {
+func (x *HeartbeatResult) GetLastGrantChange() *Position {
 	if x != nil {
-		return x.GrantsPosition
+		return x.LastGrantChange
 	}
 	return nil
 }
@@ -6079,7 +6078,7 @@ type StartWatch struct {
 	// Watch only the path itself.
 	Exact bool `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"`
 	// Send events after this position. If unset, send events from now on.
-	After *Position `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	AfterPosition *Position `protobuf:"bytes,4,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
 	// If true, the watch starts with a snapshot of the current locks, followed by subsequent events.
 	WithListing   bool `protobuf:"varint,5,opt,name=with_listing,json=withListing,proto3" json:"with_listing,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6137,9 +6136,9 @@ func (x *StartWatch) GetExact() bool {
 	return false
 }
 
-func (x *StartWatch) GetAfter() *Position {
+func (x *StartWatch) GetAfterPosition() *Position {
 	if x != nil {
-		return x.After
+		return x.AfterPosition
 	}
 	return nil
 }
@@ -6152,7 +6151,7 @@ func (x *StartWatch) GetWithListing() bool {
 }
 
 // WatchSet opens an HTTP stream with a fixed set of watches. To change the set, the client closes the
-// stream and opens a new one on any node, passing each watch's last position as `after`. If a watch's
+// stream and opens a new one on any node, passing each watch's last position as after_position. If a watch's
 // initial snapshot was incomplete, the client must request it again. The request is limited to 1 MiB
 // and counts once toward the request quota, regardless of the number of watches.
 //
@@ -6168,7 +6167,7 @@ type WatchSet struct {
 	// interval. A confirmation may be up to a quarter of the interval out of date. It is sent after
 	// each watch's initial snapshot, missed events and current position, so a client that waits for
 	// the first confirmation before reopening the stream always makes progress.
-	ConfirmMs uint32 `protobuf:"varint,2,opt,name=confirm_ms,json=confirmMs,proto3" json:"confirm_ms,omitempty"`
+	ConfirmIntervalMs uint32 `protobuf:"varint,2,opt,name=confirm_interval_ms,json=confirmIntervalMs,proto3" json:"confirm_interval_ms,omitempty"`
 	// A random ID of up to 64 bytes, which the client reuses when it reopens the stream. The node first
 	// ends the principal's previous stream with this ID, so that its watches do not count toward the
 	// quota twice. Optional. Do not share it between clients or with a forked process.
@@ -6214,9 +6213,9 @@ func (x *WatchSet) GetWatches() []*StartWatch {
 	return nil
 }
 
-func (x *WatchSet) GetConfirmMs() uint32 {
+func (x *WatchSet) GetConfirmIntervalMs() uint32 {
 	if x != nil {
-		return x.ConfirmMs
+		return x.ConfirmIntervalMs
 	}
 	return 0
 }
@@ -6535,9 +6534,9 @@ type WatchEvents struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Events []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// The watch has received all events up to this position.
-	Through       *Position `protobuf:"bytes,2,opt,name=through,proto3" json:"through,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ThroughPosition *Position `protobuf:"bytes,2,opt,name=through_position,json=throughPosition,proto3" json:"through_position,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WatchEvents) Reset() {
@@ -6577,9 +6576,9 @@ func (x *WatchEvents) GetEvents() []*Event {
 	return nil
 }
 
-func (x *WatchEvents) GetThrough() *Position {
+func (x *WatchEvents) GetThroughPosition() *Position {
 	if x != nil {
-		return x.Through
+		return x.ThroughPosition
 	}
 	return nil
 }
@@ -6588,8 +6587,8 @@ type WatchEnded struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason WatchEnded_Reason      `protobuf:"varint,1,opt,name=reason,proto3,enum=lockstep.v1.WatchEnded_Reason" json:"reason,omitempty"`
 	// The oldest position after which a watch can resume.
-	Oldest *Position `protobuf:"bytes,2,opt,name=oldest,proto3" json:"oldest,omitempty"`
-	Detail string    `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	OldestPosition *Position `protobuf:"bytes,2,opt,name=oldest_position,json=oldestPosition,proto3" json:"oldest_position,omitempty"`
+	Detail         string    `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	// The name and node addresses of the cluster that now owns the prefix. Set for REASON_MOVED if a
 	// single cluster owns the whole prefix.
 	Cluster       string   `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -6635,9 +6634,9 @@ func (x *WatchEnded) GetReason() WatchEnded_Reason {
 	return WatchEnded_REASON_UNSPECIFIED
 }
 
-func (x *WatchEnded) GetOldest() *Position {
+func (x *WatchEnded) GetOldestPosition() *Position {
 	if x != nil {
-		return x.Oldest
+		return x.OldestPosition
 	}
 	return nil
 }
@@ -6784,7 +6783,7 @@ type LockInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset if the lock is free and has no value.
 	Lock          *Lock     `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	Info          *ReadInfo `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6826,9 +6825,9 @@ func (x *LockInfo) GetLock() *Lock {
 	return nil
 }
 
-func (x *LockInfo) GetInfo() *ReadInfo {
+func (x *LockInfo) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -6841,7 +6840,7 @@ type ListLocks struct {
 	// Maximum number of locks. 0 means 1,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Resume the listing after this path. Applies only when sorting by path.
-	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	AfterPath string `protobuf:"bytes,4,opt,name=after_path,json=afterPath,proto3" json:"after_path,omitempty"`
 	// Optional server-side filtering, sorting and counting.
 	Search        *LockSearch `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6899,9 +6898,9 @@ func (x *ListLocks) GetLimit() uint32 {
 	return 0
 }
 
-func (x *ListLocks) GetAfter() string {
+func (x *ListLocks) GetAfterPath() string {
 	if x != nil {
-		return x.After
+		return x.AfterPath
 	}
 	return ""
 }
@@ -7005,10 +7004,10 @@ func (x *LockSearch) GetSkip() uint32 {
 }
 
 type LockList struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Locks []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
-	Info  *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
-	// True if there are more locks. Use `after` or LockSearch.skip to get the next page.
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Locks    []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
+	ReadInfo *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
+	// True if there are more locks. Use after_path or LockSearch.skip to get the next page.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// These fields are set only for searches. total is the number of matches, and sessions describes
 	// the holders and the oldest waiter of each returned lock.
@@ -7055,9 +7054,9 @@ func (x *LockList) GetLocks() []*Lock {
 	return nil
 }
 
-func (x *LockList) GetInfo() *ReadInfo {
+func (x *LockList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7084,12 +7083,12 @@ func (x *LockList) GetSessions() []*SessionInfo {
 }
 
 type ListSessions struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Consistency *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
-	Limit       uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	After       uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Consistency  *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	Limit        uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	AfterSession uint64                 `protobuf:"varint,3,opt,name=after_session,json=afterSession,proto3" json:"after_session,omitempty"`
 	// Restricts the listing to these session or lease IDs. At most 1,000, in ascending order.
-	Only          []uint64 `protobuf:"varint,4,rep,packed,name=only,proto3" json:"only,omitempty"`
+	SessionIds    []uint64 `protobuf:"varint,4,rep,packed,name=session_ids,json=sessionIds,proto3" json:"session_ids,omitempty"`
 	WithoutLeases bool     `protobuf:"varint,5,opt,name=without_leases,json=withoutLeases,proto3" json:"without_leases,omitempty"`
 	// Optional server-side filtering, sorting and counting.
 	Search        *SessionSearch `protobuf:"bytes,6,opt,name=search,proto3" json:"search,omitempty"`
@@ -7141,16 +7140,16 @@ func (x *ListSessions) GetLimit() uint32 {
 	return 0
 }
 
-func (x *ListSessions) GetAfter() uint64 {
+func (x *ListSessions) GetAfterSession() uint64 {
 	if x != nil {
-		return x.After
+		return x.AfterSession
 	}
 	return 0
 }
 
-func (x *ListSessions) GetOnly() []uint64 {
+func (x *ListSessions) GetSessionIds() []uint64 {
 	if x != nil {
-		return x.Only
+		return x.SessionIds
 	}
 	return nil
 }
@@ -7174,8 +7173,8 @@ type SessionSearch struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	Host   string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
-	// Match only sessions and leases that are about to expire. See SessionInfo.ending.
-	Ending        bool                `protobuf:"varint,3,opt,name=ending,proto3" json:"ending,omitempty"`
+	// Match only sessions and leases that are about to expire. See SessionInfo.near_expiry.
+	NearExpiry    bool                `protobuf:"varint,3,opt,name=near_expiry,json=nearExpiry,proto3" json:"near_expiry,omitempty"`
 	Order         SessionSearch_Order `protobuf:"varint,4,opt,name=order,proto3,enum=lockstep.v1.SessionSearch_Order" json:"order,omitempty"`
 	Skip          uint32              `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7226,9 +7225,9 @@ func (x *SessionSearch) GetHost() string {
 	return ""
 }
 
-func (x *SessionSearch) GetEnding() bool {
+func (x *SessionSearch) GetNearExpiry() bool {
 	if x != nil {
-		return x.Ending
+		return x.NearExpiry
 	}
 	return false
 }
@@ -7250,7 +7249,7 @@ func (x *SessionSearch) GetSkip() uint32 {
 type SessionList struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sessions []*SessionInfo         `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	Info     *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	More     bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// The total number of matches. Set only for searches.
 	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
@@ -7295,9 +7294,9 @@ func (x *SessionList) GetSessions() []*SessionInfo {
 	return nil
 }
 
-func (x *SessionList) GetInfo() *ReadInfo {
+func (x *SessionList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7396,7 +7395,7 @@ func (x *ListWaiters) GetAfterWaiter() uint64 {
 type WaiterList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Waiters       []*Waiter              `protobuf:"bytes,1,rep,name=waiters,proto3" json:"waiters,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7439,9 +7438,9 @@ func (x *WaiterList) GetWaiters() []*Waiter {
 	return nil
 }
 
-func (x *WaiterList) GetInfo() *ReadInfo {
+func (x *WaiterList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7456,14 +7455,14 @@ func (x *WaiterList) GetMore() bool {
 // SetRules updates the rules for a namespace or an individual lock. Use the path "/" to set the
 // defaults for all namespaces. Unset fields are left unchanged. The response is Done.
 type SetRules struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Header    *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Hierarchy *bool                  `protobuf:"varint,3,opt,name=hierarchy,proto3,oneof" json:"hierarchy,omitempty"`
-	Policy    Policy                 `protobuf:"varint,4,opt,name=policy,proto3,enum=lockstep.v1.Policy" json:"policy,omitempty"`
-	Deadlocks DeadlockScheme         `protobuf:"varint,5,opt,name=deadlocks,proto3,enum=lockstep.v1.DeadlockScheme" json:"deadlocks,omitempty"`
-	StepNs    int64                  `protobuf:"varint,6,opt,name=step_ns,json=stepNs,proto3" json:"step_ns,omitempty"`
-	Seed      uint64                 `protobuf:"varint,7,opt,name=seed,proto3" json:"seed,omitempty"`
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Header         *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Path           string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Hierarchy      *bool                  `protobuf:"varint,3,opt,name=hierarchy,proto3,oneof" json:"hierarchy,omitempty"`
+	Policy         Policy                 `protobuf:"varint,4,opt,name=policy,proto3,enum=lockstep.v1.Policy" json:"policy,omitempty"`
+	DeadlockScheme DeadlockScheme         `protobuf:"varint,5,opt,name=deadlock_scheme,json=deadlockScheme,proto3,enum=lockstep.v1.DeadlockScheme" json:"deadlock_scheme,omitempty"`
+	AgingStepNs    int64                  `protobuf:"varint,6,opt,name=aging_step_ns,json=agingStepNs,proto3" json:"aging_step_ns,omitempty"`
+	Seed           uint64                 `protobuf:"varint,7,opt,name=seed,proto3" json:"seed,omitempty"`
 	// Removes the rules for the path and for all locks below it. Cannot be combined with other settings.
 	Remove        bool `protobuf:"varint,110,opt,name=remove,proto3" json:"remove,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7528,16 +7527,16 @@ func (x *SetRules) GetPolicy() Policy {
 	return Policy_POLICY_UNSPECIFIED
 }
 
-func (x *SetRules) GetDeadlocks() DeadlockScheme {
+func (x *SetRules) GetDeadlockScheme() DeadlockScheme {
 	if x != nil {
-		return x.Deadlocks
+		return x.DeadlockScheme
 	}
 	return DeadlockScheme_DEADLOCK_SCHEME_UNSPECIFIED
 }
 
-func (x *SetRules) GetStepNs() int64 {
+func (x *SetRules) GetAgingStepNs() int64 {
 	if x != nil {
-		return x.StepNs
+		return x.AgingStepNs
 	}
 	return 0
 }
@@ -7612,7 +7611,7 @@ func (x *ListRules) GetConsistency() *Consistency {
 type RuleList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rules         []*Rules               `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7654,9 +7653,9 @@ func (x *RuleList) GetRules() []*Rules {
 	return nil
 }
 
-func (x *RuleList) GetInfo() *ReadInfo {
+func (x *RuleList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7709,7 +7708,7 @@ func (x *ListDeadlocks) GetConsistency() *Consistency {
 type DeadlockList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deadlocks     []*Deadlock            `protobuf:"bytes,1,rep,name=deadlocks,proto3" json:"deadlocks,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7751,9 +7750,9 @@ func (x *DeadlockList) GetDeadlocks() []*Deadlock {
 	return nil
 }
 
-func (x *DeadlockList) GetInfo() *ReadInfo {
+func (x *DeadlockList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7838,7 +7837,7 @@ type WaitGraph struct {
 	TotalWaiters uint32 `protobuf:"varint,3,opt,name=total_waiters,json=totalWaiters,proto3" json:"total_waiters,omitempty"`
 	// The sessions referenced by the trees.
 	Sessions      []*SessionInfo `protobuf:"bytes,4,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	Info          *ReadInfo      `protobuf:"bytes,5,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo      `protobuf:"bytes,5,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7901,9 +7900,9 @@ func (x *WaitGraph) GetSessions() []*SessionInfo {
 	return nil
 }
 
-func (x *WaitGraph) GetInfo() *ReadInfo {
+func (x *WaitGraph) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -7917,30 +7916,30 @@ type BlockingLock struct {
 	// grants belong to that request's owner or to an owner that its session is nested in.
 	Holders []*Grant `protobuf:"bytes,2,rep,name=holders,proto3" json:"holders,omitempty"`
 	// The number of grants omitted from `holders`.
-	MoreHolders uint32 `protobuf:"varint,3,opt,name=more_holders,json=moreHolders,proto3" json:"more_holders,omitempty"`
+	OmittedHolders uint32 `protobuf:"varint,3,opt,name=omitted_holders,json=omittedHolders,proto3" json:"omitted_holders,omitempty"`
 	// Set if a lock delay is blocking requests.
 	LockDelay *LockDelay `protobuf:"bytes,4,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	// The first few blocked requests, sorted by how many requests they block in turn, and then by age.
 	Requests []*BlockedRequest `protobuf:"bytes,5,rep,name=requests,proto3" json:"requests,omitempty"`
 	// The number of requests omitted from `requests`.
-	MoreRequests uint32 `protobuf:"varint,6,opt,name=more_requests,json=moreRequests,proto3" json:"more_requests,omitempty"`
+	OmittedRequests uint32 `protobuf:"varint,6,opt,name=omitted_requests,json=omittedRequests,proto3" json:"omitted_requests,omitempty"`
 	// The total number of requests in this subtree, and the log time at which the oldest was queued.
 	Waiters        uint32 `protobuf:"varint,7,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
 	// See Lock.attempts. The attempts may be for an ancestor or descendant that this lock is blocking.
 	Attempts *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// True if the lock is part of a deadlock.
-	Deadlock bool `protobuf:"varint,10,opt,name=deadlock,proto3" json:"deadlock,omitempty"`
+	InDeadlock bool `protobuf:"varint,10,opt,name=in_deadlock,json=inDeadlock,proto3" json:"in_deadlock,omitempty"`
 	// True if the lock already appears earlier in this tree. Its requests are not listed again.
-	Repeated bool `protobuf:"varint,11,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	AlreadyListed bool `protobuf:"varint,11,opt,name=already_listed,json=alreadyListed,proto3" json:"already_listed,omitempty"`
 	// True if this lock, or one below it in the tree, has been held for more than 10 minutes and does
 	// not match the alerts.ignore option. Stuck trees are listed right after deadlocks.
 	Stuck bool `protobuf:"varint,12,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// True if this lock and all locks below it in the tree match the alerts.ignore option, which means
 	// that long waits are normal (in a leader election, for example). These trees are listed last.
-	Expected      bool `protobuf:"varint,13,opt,name=expected,proto3" json:"expected,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LongWaitExpected bool `protobuf:"varint,13,opt,name=long_wait_expected,json=longWaitExpected,proto3" json:"long_wait_expected,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BlockingLock) Reset() {
@@ -7987,9 +7986,9 @@ func (x *BlockingLock) GetHolders() []*Grant {
 	return nil
 }
 
-func (x *BlockingLock) GetMoreHolders() uint32 {
+func (x *BlockingLock) GetOmittedHolders() uint32 {
 	if x != nil {
-		return x.MoreHolders
+		return x.OmittedHolders
 	}
 	return 0
 }
@@ -8008,9 +8007,9 @@ func (x *BlockingLock) GetRequests() []*BlockedRequest {
 	return nil
 }
 
-func (x *BlockingLock) GetMoreRequests() uint32 {
+func (x *BlockingLock) GetOmittedRequests() uint32 {
 	if x != nil {
-		return x.MoreRequests
+		return x.OmittedRequests
 	}
 	return 0
 }
@@ -8036,16 +8035,16 @@ func (x *BlockingLock) GetAttempts() *Attempts {
 	return nil
 }
 
-func (x *BlockingLock) GetDeadlock() bool {
+func (x *BlockingLock) GetInDeadlock() bool {
 	if x != nil {
-		return x.Deadlock
+		return x.InDeadlock
 	}
 	return false
 }
 
-func (x *BlockingLock) GetRepeated() bool {
+func (x *BlockingLock) GetAlreadyListed() bool {
 	if x != nil {
-		return x.Repeated
+		return x.AlreadyListed
 	}
 	return false
 }
@@ -8057,22 +8056,22 @@ func (x *BlockingLock) GetStuck() bool {
 	return false
 }
 
-func (x *BlockingLock) GetExpected() bool {
+func (x *BlockingLock) GetLongWaitExpected() bool {
 	if x != nil {
-		return x.Expected
+		return x.LongWaitExpected
 	}
 	return false
 }
 
 // BlockedRequest describes a waiting request and the contended locks that its owner holds while waiting.
 type BlockedRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Waiter *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	Holds  []*BlockingLock        `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
-	// The number of locks omitted from `holds`.
-	MoreHolds uint32 `protobuf:"varint,3,opt,name=more_holds,json=moreHolds,proto3" json:"more_holds,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Waiter    *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	HeldLocks []*BlockingLock        `protobuf:"bytes,2,rep,name=held_locks,json=heldLocks,proto3" json:"held_locks,omitempty"`
+	// The number of locks omitted from held_locks.
+	OmittedLocks uint32 `protobuf:"varint,3,opt,name=omitted_locks,json=omittedLocks,proto3" json:"omitted_locks,omitempty"`
 	// If nonzero, the request is blocked indirectly because it is queued behind this waiter.
-	Behind        uint64 `protobuf:"varint,4,opt,name=behind,proto3" json:"behind,omitempty"`
+	BehindWaiter  uint64 `protobuf:"varint,4,opt,name=behind_waiter,json=behindWaiter,proto3" json:"behind_waiter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8114,23 +8113,23 @@ func (x *BlockedRequest) GetWaiter() *Waiter {
 	return nil
 }
 
-func (x *BlockedRequest) GetHolds() []*BlockingLock {
+func (x *BlockedRequest) GetHeldLocks() []*BlockingLock {
 	if x != nil {
-		return x.Holds
+		return x.HeldLocks
 	}
 	return nil
 }
 
-func (x *BlockedRequest) GetMoreHolds() uint32 {
+func (x *BlockedRequest) GetOmittedLocks() uint32 {
 	if x != nil {
-		return x.MoreHolds
+		return x.OmittedLocks
 	}
 	return 0
 }
 
-func (x *BlockedRequest) GetBehind() uint64 {
+func (x *BlockedRequest) GetBehindWaiter() uint64 {
 	if x != nil {
-		return x.Behind
+		return x.BehindWaiter
 	}
 	return 0
 }
@@ -8215,7 +8214,7 @@ type Explanation struct {
 	Waiters []*ExplainedWaiter `protobuf:"bytes,3,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	// The sessions referenced by the explanation.
 	Sessions      []*SessionInfo `protobuf:"bytes,4,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	Info          *ReadInfo      `protobuf:"bytes,5,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo      `protobuf:"bytes,5,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	Description   *Description   `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8279,9 +8278,9 @@ func (x *Explanation) GetSessions() []*SessionInfo {
 	return nil
 }
 
-func (x *Explanation) GetInfo() *ReadInfo {
+func (x *Explanation) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -8300,7 +8299,7 @@ type Description struct {
 	// A one-line summary of the lock's holders and waiters.
 	Summary string `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
 	// The order in which requests are served.
-	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
+	QueueOrder string `protobuf:"bytes,2,opt,name=queue_order,json=queueOrder,proto3" json:"queue_order,omitempty"`
 	// The first few grants that would block an exclusive request, including grants on ancestors and descendants.
 	Holders []*Description_Holder `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
 	// One entry per item in Explanation.waiters.
@@ -8347,9 +8346,9 @@ func (x *Description) GetSummary() string {
 	return ""
 }
 
-func (x *Description) GetOrder() string {
+func (x *Description) GetQueueOrder() string {
 	if x != nil {
-		return x.Order
+		return x.QueueOrder
 	}
 	return ""
 }
@@ -8431,14 +8430,14 @@ func (x *Advice) GetEffect() string {
 type ExplainedWaiter struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Waiter   *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	Blockers []*Blockers            `protobuf:"bytes,2,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	Blockers []*Blocker             `protobuf:"bytes,2,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	// True if the list of blockers was truncated.
-	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	HasMoreBlockers bool `protobuf:"varint,3,opt,name=has_more_blockers,json=hasMoreBlockers,proto3" json:"has_more_blockers,omitempty"`
 	// True if some blockers were omitted because the caller cannot read them.
-	Hidden bool `protobuf:"varint,70,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	HasHiddenBlockers bool `protobuf:"varint,70,opt,name=has_hidden_blockers,json=hasHiddenBlockers,proto3" json:"has_hidden_blockers,omitempty"`
 	// True if a requested lock is moving to another cluster. This cluster grants the request only if
 	// the move is aborted.
-	Moving        bool `protobuf:"varint,4,opt,name=moving,proto3" json:"moving,omitempty"`
+	LockIsMoving  bool `protobuf:"varint,4,opt,name=lock_is_moving,json=lockIsMoving,proto3" json:"lock_is_moving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8480,36 +8479,36 @@ func (x *ExplainedWaiter) GetWaiter() *Waiter {
 	return nil
 }
 
-func (x *ExplainedWaiter) GetBlockers() []*Blockers {
+func (x *ExplainedWaiter) GetBlockers() []*Blocker {
 	if x != nil {
 		return x.Blockers
 	}
 	return nil
 }
 
-func (x *ExplainedWaiter) GetMore() bool {
+func (x *ExplainedWaiter) GetHasMoreBlockers() bool {
 	if x != nil {
-		return x.More
+		return x.HasMoreBlockers
 	}
 	return false
 }
 
-func (x *ExplainedWaiter) GetHidden() bool {
+func (x *ExplainedWaiter) GetHasHiddenBlockers() bool {
 	if x != nil {
-		return x.Hidden
+		return x.HasHiddenBlockers
 	}
 	return false
 }
 
-func (x *ExplainedWaiter) GetMoving() bool {
+func (x *ExplainedWaiter) GetLockIsMoving() bool {
 	if x != nil {
-		return x.Moving
+		return x.LockIsMoving
 	}
 	return false
 }
 
-// Blockers describes a holder, lock delay or earlier waiter that is blocking a request.
-type Blockers struct {
+// Blocker describes a holder, lock delay or earlier waiter that is blocking a request.
+type Blocker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lock at which the request is blocked.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -8521,28 +8520,28 @@ type Blockers struct {
 	WaitsFor  string     `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	LockDelay *LockDelay `protobuf:"bytes,6,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	// The first waiter ahead of the request at that lock.
-	Ahead *Waiter `protobuf:"bytes,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	WaiterAhead *Waiter `protobuf:"bytes,7,opt,name=waiter_ahead,json=waiterAhead,proto3" json:"waiter_ahead,omitempty"`
 	// True if it is a session nested in the holder, rather than the holder itself, that is waiting for
 	// that lock.
-	Nested        bool `protobuf:"varint,8,opt,name=nested,proto3" json:"nested,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NestedSessionWaits bool `protobuf:"varint,8,opt,name=nested_session_waits,json=nestedSessionWaits,proto3" json:"nested_session_waits,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
-func (x *Blockers) Reset() {
-	*x = Blockers{}
+func (x *Blocker) Reset() {
+	*x = Blocker{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Blockers) String() string {
+func (x *Blocker) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Blockers) ProtoMessage() {}
+func (*Blocker) ProtoMessage() {}
 
-func (x *Blockers) ProtoReflect() protoreflect.Message {
+func (x *Blocker) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -8554,56 +8553,56 @@ func (x *Blockers) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Blockers.ProtoReflect.Descriptor instead.
-func (*Blockers) Descriptor() ([]byte, []int) {
+// Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
+func (*Blocker) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
-func (x *Blockers) GetPath() string {
+func (x *Blocker) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
 	return ""
 }
 
-func (x *Blockers) GetMode() Mode {
+func (x *Blocker) GetMode() Mode {
 	if x != nil {
 		return x.Mode
 	}
 	return Mode_MODE_UNSPECIFIED
 }
 
-func (x *Blockers) GetHolder() *Grant {
+func (x *Blocker) GetHolder() *Grant {
 	if x != nil {
 		return x.Holder
 	}
 	return nil
 }
 
-func (x *Blockers) GetWaitsFor() string {
+func (x *Blocker) GetWaitsFor() string {
 	if x != nil {
 		return x.WaitsFor
 	}
 	return ""
 }
 
-func (x *Blockers) GetLockDelay() *LockDelay {
+func (x *Blocker) GetLockDelay() *LockDelay {
 	if x != nil {
 		return x.LockDelay
 	}
 	return nil
 }
 
-func (x *Blockers) GetAhead() *Waiter {
+func (x *Blocker) GetWaiterAhead() *Waiter {
 	if x != nil {
-		return x.Ahead
+		return x.WaiterAhead
 	}
 	return nil
 }
 
-func (x *Blockers) GetNested() bool {
+func (x *Blocker) GetNestedSessionWaits() bool {
 	if x != nil {
-		return x.Nested
+		return x.NestedSessionWaits
 	}
 	return false
 }
@@ -8617,9 +8616,9 @@ type GetACL struct {
 	WithHashes bool `protobuf:"varint,2,opt,name=with_hashes,json=withHashes,proto3" json:"with_hashes,omitempty"`
 	// Search all nodes for credentials with this serial number, password ID or principal, and return
 	// them in ACL.nodes. The search ignores case and issue times. Operators only.
-	Find          *RevokedCertificate `protobuf:"bytes,3,opt,name=find,proto3" json:"find,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FindCredentials *RevokedCertificate `protobuf:"bytes,3,opt,name=find_credentials,json=findCredentials,proto3" json:"find_credentials,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetACL) Reset() {
@@ -8666,9 +8665,9 @@ func (x *GetACL) GetWithHashes() bool {
 	return false
 }
 
-func (x *GetACL) GetFind() *RevokedCertificate {
+func (x *GetACL) GetFindCredentials() *RevokedCertificate {
 	if x != nil {
-		return x.Find
+		return x.FindCredentials
 	}
 	return nil
 }
@@ -8686,12 +8685,12 @@ type ACL struct {
 	Principal string `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
 	// True if the caller is an operator, in which case the list is unfiltered.
 	Operator bool      `protobuf:"varint,6,opt,name=operator,proto3" json:"operator,omitempty"`
-	Info     *ReadInfo `protobuf:"bytes,7,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo *ReadInfo `protobuf:"bytes,7,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	// Resource usage by principal, highest first. Non-operators see only their own usage.
 	Usage []*Usage `protobuf:"bytes,110,rep,name=usage,proto3" json:"usage,omitempty"`
 	// The issued passwords. Visible only to operators, and ignored by SetACL.
 	Passwords []*Password `protobuf:"bytes,111,rep,name=passwords,proto3" json:"passwords,omitempty"`
-	// Each member's response to GetACL.find.
+	// Each member's response to GetACL.find_credentials.
 	Nodes         []*NodeCredentials `protobuf:"bytes,112,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8769,9 +8768,9 @@ func (x *ACL) GetOperator() bool {
 	return false
 }
 
-func (x *ACL) GetInfo() *ReadInfo {
+func (x *ACL) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -8802,20 +8801,20 @@ type Usage struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Principal string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	Sessions  uint32                 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	// The number of held, requested and leftover locks. This is the count that the lock quota limits.
+	// The number of held, requested and orphaned locks. This is the count that the lock quota limits.
 	Locks   uint32 `protobuf:"varint,3,opt,name=locks,proto3" json:"locks,omitempty"`
 	Waiters uint32 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	// The number of persistent locks and lock delays that outlived their sessions. Included in `locks`.
-	Leftovers  uint32 `protobuf:"varint,5,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
-	Values     uint32 `protobuf:"varint,6,opt,name=values,proto3" json:"values,omitempty"`
-	ValueBytes uint64 `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
-	Rules      uint32 `protobuf:"varint,8,opt,name=rules,proto3" json:"rules,omitempty"`
+	OrphanedLocks uint32 `protobuf:"varint,5,opt,name=orphaned_locks,json=orphanedLocks,proto3" json:"orphaned_locks,omitempty"`
+	Values        uint32 `protobuf:"varint,6,opt,name=values,proto3" json:"values,omitempty"`
+	ValueBytes    uint64 `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
+	Rules         uint32 `protobuf:"varint,8,opt,name=rules,proto3" json:"rules,omitempty"`
 	// Memory used by locks, waiting requests and unacknowledged responses, in bytes.
-	Memory uint64 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`
+	MemoryBytes uint64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// The recent request rate measured at the leader, including relayed requests.
 	RequestsPerSecond float64 `protobuf:"fixed64,10,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	// The client address that accounts for the largest share of the request rate, if any.
-	Busiest string `protobuf:"bytes,11,opt,name=busiest,proto3" json:"busiest,omitempty"`
+	BusiestAddress string `protobuf:"bytes,11,opt,name=busiest_address,json=busiestAddress,proto3" json:"busiest_address,omitempty"`
 	// The number of active or waiting leases.
 	Leases uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
 	// The number of rate limiters and run records.
@@ -8883,9 +8882,9 @@ func (x *Usage) GetWaiters() uint32 {
 	return 0
 }
 
-func (x *Usage) GetLeftovers() uint32 {
+func (x *Usage) GetOrphanedLocks() uint32 {
 	if x != nil {
-		return x.Leftovers
+		return x.OrphanedLocks
 	}
 	return 0
 }
@@ -8911,9 +8910,9 @@ func (x *Usage) GetRules() uint32 {
 	return 0
 }
 
-func (x *Usage) GetMemory() uint64 {
+func (x *Usage) GetMemoryBytes() uint64 {
 	if x != nil {
-		return x.Memory
+		return x.MemoryBytes
 	}
 	return 0
 }
@@ -8925,9 +8924,9 @@ func (x *Usage) GetRequestsPerSecond() float64 {
 	return 0
 }
 
-func (x *Usage) GetBusiest() string {
+func (x *Usage) GetBusiestAddress() string {
 	if x != nil {
-		return x.Busiest
+		return x.BusiestAddress
 	}
 	return ""
 }
@@ -8953,9 +8952,9 @@ func (x *Usage) GetRuns() uint32 {
 	return 0
 }
 
-// ListLeftovers lists resources that can outlive a session, such as values and persistent locks, and
-// the principal that each is charged to. The response is LeftoverList.
-type ListLeftovers struct {
+// ListOrphans lists resources that can outlive a session, such as values and persistent locks, and
+// the principal that each is charged to. The response is OrphanList.
+type ListOrphans struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// If set, list only the resources charged to this principal.
@@ -8963,25 +8962,25 @@ type ListLeftovers struct {
 	Consistency *Consistency `protobuf:"bytes,3,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	Limit       uint32       `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The last item of the previous page.
-	After         *Leftover `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	AfterOrphan   *OrphanedResource `protobuf:"bytes,5,opt,name=after_orphan,json=afterOrphan,proto3" json:"after_orphan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListLeftovers) Reset() {
-	*x = ListLeftovers{}
+func (x *ListOrphans) Reset() {
+	*x = ListOrphans{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListLeftovers) String() string {
+func (x *ListOrphans) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListLeftovers) ProtoMessage() {}
+func (*ListOrphans) ProtoMessage() {}
 
-func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
+func (x *ListOrphans) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -8993,69 +8992,69 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
-func (*ListLeftovers) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListOrphans.ProtoReflect.Descriptor instead.
+func (*ListOrphans) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
-func (x *ListLeftovers) GetPrefix() string {
+func (x *ListOrphans) GetPrefix() string {
 	if x != nil {
 		return x.Prefix
 	}
 	return ""
 }
 
-func (x *ListLeftovers) GetPrincipal() string {
+func (x *ListOrphans) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
 	return ""
 }
 
-func (x *ListLeftovers) GetConsistency() *Consistency {
+func (x *ListOrphans) GetConsistency() *Consistency {
 	if x != nil {
 		return x.Consistency
 	}
 	return nil
 }
 
-func (x *ListLeftovers) GetLimit() uint32 {
+func (x *ListOrphans) GetLimit() uint32 {
 	if x != nil {
 		return x.Limit
 	}
 	return 0
 }
 
-func (x *ListLeftovers) GetAfter() *Leftover {
+func (x *ListOrphans) GetAfterOrphan() *OrphanedResource {
 	if x != nil {
-		return x.After
+		return x.AfterOrphan
 	}
 	return nil
 }
 
-type LeftoverList struct {
+type OrphanList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leftovers     []*Leftover            `protobuf:"bytes,1,rep,name=leftovers,proto3" json:"leftovers,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	Orphans       []*OrphanedResource    `protobuf:"bytes,1,rep,name=orphans,proto3" json:"orphans,omitempty"`
+	ReadInfo      *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *LeftoverList) Reset() {
-	*x = LeftoverList{}
+func (x *OrphanList) Reset() {
+	*x = OrphanList{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *LeftoverList) String() string {
+func (x *OrphanList) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*LeftoverList) ProtoMessage() {}
+func (*OrphanList) ProtoMessage() {}
 
-func (x *LeftoverList) ProtoReflect() protoreflect.Message {
+func (x *OrphanList) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -9067,36 +9066,36 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
-func (*LeftoverList) Descriptor() ([]byte, []int) {
+// Deprecated: Use OrphanList.ProtoReflect.Descriptor instead.
+func (*OrphanList) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
-func (x *LeftoverList) GetLeftovers() []*Leftover {
+func (x *OrphanList) GetOrphans() []*OrphanedResource {
 	if x != nil {
-		return x.Leftovers
+		return x.Orphans
 	}
 	return nil
 }
 
-func (x *LeftoverList) GetInfo() *ReadInfo {
+func (x *OrphanList) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
 
-func (x *LeftoverList) GetMore() bool {
+func (x *OrphanList) GetMore() bool {
 	if x != nil {
 		return x.More
 	}
 	return false
 }
 
-type Leftover struct {
+type OrphanedResource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Kind  Leftover_Kind          `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.Leftover_Kind" json:"kind,omitempty"`
+	Kind  OrphanedResource_Kind  `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.OrphanedResource_Kind" json:"kind,omitempty"`
 	// The token of the persistent lock, or of the grant that triggered the lock delay.
 	Token     uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
@@ -9107,20 +9106,20 @@ type Leftover struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Leftover) Reset() {
-	*x = Leftover{}
+func (x *OrphanedResource) Reset() {
+	*x = OrphanedResource{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Leftover) String() string {
+func (x *OrphanedResource) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Leftover) ProtoMessage() {}
+func (*OrphanedResource) ProtoMessage() {}
 
-func (x *Leftover) ProtoReflect() protoreflect.Message {
+func (x *OrphanedResource) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -9132,47 +9131,47 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
-func (*Leftover) Descriptor() ([]byte, []int) {
+// Deprecated: Use OrphanedResource.ProtoReflect.Descriptor instead.
+func (*OrphanedResource) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
-func (x *Leftover) GetPath() string {
+func (x *OrphanedResource) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
 	return ""
 }
 
-func (x *Leftover) GetKind() Leftover_Kind {
+func (x *OrphanedResource) GetKind() OrphanedResource_Kind {
 	if x != nil {
 		return x.Kind
 	}
-	return Leftover_KIND_UNSPECIFIED
+	return OrphanedResource_KIND_UNSPECIFIED
 }
 
-func (x *Leftover) GetToken() uint64 {
+func (x *OrphanedResource) GetToken() uint64 {
 	if x != nil {
 		return x.Token
 	}
 	return 0
 }
 
-func (x *Leftover) GetPrincipal() string {
+func (x *OrphanedResource) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
 	return ""
 }
 
-func (x *Leftover) GetKeyHash() string {
+func (x *OrphanedResource) GetKeyHash() string {
 	if x != nil {
 		return x.KeyHash
 	}
 	return ""
 }
 
-func (x *Leftover) GetPeriodMs() uint64 {
+func (x *OrphanedResource) GetPeriodMs() uint64 {
 	if x != nil {
 		return x.PeriodMs
 	}
@@ -9366,15 +9365,15 @@ func (x *Quota) GetRuns() uint32 {
 	return 0
 }
 
-// RevokedCertificate permanently revokes credentials. Exactly one of serial, before and password is set.
+// RevokedCertificate permanently revokes credentials. Exactly one of serial, issued_before and password is set.
 type RevokedCertificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A name or pattern as in AccessRule, if `before` is set. Otherwise it is informational only.
+	// A name or pattern as in AccessRule, if issued_before is set. Otherwise it is informational only.
 	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	// Revokes the certificate with this serial number, given in lowercase hexadecimal without leading zeros.
 	Serial string `protobuf:"bytes,2,opt,name=serial,proto3" json:"serial,omitempty"`
 	// Revokes the certificates and passwords issued before this time, in Unix seconds.
-	Before int64 `protobuf:"varint,3,opt,name=before,proto3" json:"before,omitempty"`
+	IssuedBefore int64 `protobuf:"varint,3,opt,name=issued_before,json=issuedBefore,proto3" json:"issued_before,omitempty"`
 	// Revokes the password with this ID.
 	Password      string `protobuf:"bytes,4,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -9425,9 +9424,9 @@ func (x *RevokedCertificate) GetSerial() string {
 	return ""
 }
 
-func (x *RevokedCertificate) GetBefore() int64 {
+func (x *RevokedCertificate) GetIssuedBefore() int64 {
 	if x != nil {
-		return x.Before
+		return x.IssuedBefore
 	}
 	return 0
 }
@@ -9439,7 +9438,7 @@ func (x *RevokedCertificate) GetPassword() string {
 	return ""
 }
 
-// NodeCredentials is one node's response to GetACL.find.
+// NodeCredentials is one node's response to GetACL.find_credentials.
 type NodeCredentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -9541,9 +9540,9 @@ type Credential struct {
 	// The number of open connections across all protocols.
 	Connections uint32 `protobuf:"varint,5,opt,name=connections,proto3" json:"connections,omitempty"`
 	// True if this is the node's current certificate.
-	Own           bool `protobuf:"varint,6,opt,name=own,proto3" json:"own,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IsNodeCertificate bool `protobuf:"varint,6,opt,name=is_node_certificate,json=isNodeCertificate,proto3" json:"is_node_certificate,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Credential) Reset() {
@@ -9611,9 +9610,9 @@ func (x *Credential) GetConnections() uint32 {
 	return 0
 }
 
-func (x *Credential) GetOwn() bool {
+func (x *Credential) GetIsNodeCertificate() bool {
 	if x != nil {
-		return x.Own
+		return x.IsNodeCertificate
 	}
 	return false
 }
@@ -9810,7 +9809,7 @@ func (x *SetACL) GetPassword() *Password {
 
 // InitCluster creates a cluster from the members that the receiving node's configuration lists. The
 // response is Done, after which the members finish on their own. It fails with CODE_NO_LEADER while a
-// member is unreachable, and with CODE_MEMBERSHIP if one has data or a different member list.
+// member is unreachable, and with CODE_MEMBERSHIP_REJECTED if one has data or a different member list.
 //
 // Never send it automatically, because a node whose volume is not mounted looks empty.
 type InitCluster struct {
@@ -9887,7 +9886,7 @@ func (*ListMembers) Descriptor() ([]byte, []int) {
 }
 
 // ChangeMember changes the cluster membership. The response is MemberList.
-// To retry safely, call ListMembers once, and send the same `version` and `disk` with every attempt.
+// To retry safely, call ListMembers once, and send the same version and expected_disk_id with every attempt.
 type ChangeMember struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Change ChangeMember_Change    `protobuf:"varint,1,opt,name=change,proto3,enum=lockstep.v1.ChangeMember_Change" json:"change,omitempty"`
@@ -9897,18 +9896,18 @@ type ChangeMember struct {
 	// The address at which the other nodes reach the node.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// The member that CHANGE_REPLACE replaces. Leave it empty if the same node is rejoining with a new disk.
-	Old string `protobuf:"bytes,90,opt,name=old,proto3" json:"old,omitempty"`
+	ReplacedNode string `protobuf:"bytes,90,opt,name=replaced_node,json=replacedNode,proto3" json:"replaced_node,omitempty"`
 	// If set, a CHANGE_TRANSFER request is ignored unless this node is the current leader.
-	FromLeader string `protobuf:"bytes,6,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
+	ExpectedLeader string `protobuf:"bytes,6,opt,name=expected_leader,json=expectedLeader,proto3" json:"expected_leader,omitempty"`
 	// If set, the change is only made at this MemberList.version. At any other version, the request
 	// succeeds if the cluster is already in the requested state, and fails with CODE_MEMBERSHIP_CHANGED otherwise.
 	Version *MembershipVersion `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
-	// If set, a disk replacement is ignored unless this is still the member's MemberInfo.disk.
-	Disk string `protobuf:"bytes,9,opt,name=disk,proto3" json:"disk,omitempty"`
+	// If set, a disk replacement is ignored unless this is still the member's MemberInfo.disk_id.
+	ExpectedDiskId string `protobuf:"bytes,9,opt,name=expected_disk_id,json=expectedDiskId,proto3" json:"expected_disk_id,omitempty"`
 	// If true, CHANGE_SET_ADDRESS is applied even if too few other voters are reachable.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// A description of the client for the audit log. It has the same length limit as a session label.
-	Client string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	ClientLabel string `protobuf:"bytes,5,opt,name=client_label,json=clientLabel,proto3" json:"client_label,omitempty"`
 	// The name or address of the client's machine. See OpenSession.host.
 	Host          string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -9966,16 +9965,16 @@ func (x *ChangeMember) GetAddress() string {
 	return ""
 }
 
-func (x *ChangeMember) GetOld() string {
+func (x *ChangeMember) GetReplacedNode() string {
 	if x != nil {
-		return x.Old
+		return x.ReplacedNode
 	}
 	return ""
 }
 
-func (x *ChangeMember) GetFromLeader() string {
+func (x *ChangeMember) GetExpectedLeader() string {
 	if x != nil {
-		return x.FromLeader
+		return x.ExpectedLeader
 	}
 	return ""
 }
@@ -9987,9 +9986,9 @@ func (x *ChangeMember) GetVersion() *MembershipVersion {
 	return nil
 }
 
-func (x *ChangeMember) GetDisk() string {
+func (x *ChangeMember) GetExpectedDiskId() string {
 	if x != nil {
-		return x.Disk
+		return x.ExpectedDiskId
 	}
 	return ""
 }
@@ -10001,9 +10000,9 @@ func (x *ChangeMember) GetForce() bool {
 	return false
 }
 
-func (x *ChangeMember) GetClient() string {
+func (x *ChangeMember) GetClientLabel() string {
 	if x != nil {
-		return x.Client
+		return x.ClientLabel
 	}
 	return ""
 }
@@ -10124,16 +10123,16 @@ func (x *MembershipVersion) GetTerm() uint64 {
 
 // MemberInfo is a member as seen by the leader.
 type MemberInfo struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Member  *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
-	Leading bool                   `protobuf:"varint,2,opt,name=leading,proto3" json:"leading,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	Leader bool                   `protobuf:"varint,2,opt,name=leader,proto3" json:"leader,omitempty"`
 	// True if the member is the leader or is connected to it.
 	Connected bool `protobuf:"varint,3,opt,name=connected,proto3" json:"connected,omitempty"`
 	// True if the member will become a voter once its disk ID is known and it has caught up.
 	Joining bool `protobuf:"varint,4,opt,name=joining,proto3" json:"joining,omitempty"`
 	// The ID of the member's disk, or empty if no node has seen the disk yet. Non-operators get a placeholder
 	// instead of the ID.
-	Disk string `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
+	DiskId string `protobuf:"bytes,5,opt,name=disk_id,json=diskId,proto3" json:"disk_id,omitempty"`
 	// The member that this node is replacing, if any.
 	Replaces      string `protobuf:"bytes,90,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -10177,9 +10176,9 @@ func (x *MemberInfo) GetMember() *Member {
 	return nil
 }
 
-func (x *MemberInfo) GetLeading() bool {
+func (x *MemberInfo) GetLeader() bool {
 	if x != nil {
-		return x.Leading
+		return x.Leader
 	}
 	return false
 }
@@ -10198,9 +10197,9 @@ func (x *MemberInfo) GetJoining() bool {
 	return false
 }
 
-func (x *MemberInfo) GetDisk() string {
+func (x *MemberInfo) GetDiskId() string {
 	if x != nil {
-		return x.Disk
+		return x.DiskId
 	}
 	return ""
 }
@@ -10225,12 +10224,12 @@ type ListHistory struct {
 	Actions []string `protobuf:"bytes,4,rep,name=actions,proto3" json:"actions,omitempty"`
 	// If nonzero, return only records at or after this time, in Unix nanoseconds.
 	SinceNs int64 `protobuf:"varint,5,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"`
-	// The position to resume from. Use History.next from the previous response.
-	Before *HistoryPosition `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
+	// The position to resume from. Use History.next_position from the previous response.
+	BeforePosition *HistoryPosition `protobuf:"bytes,6,opt,name=before_position,json=beforePosition,proto3" json:"before_position,omitempty"`
 	// Maximum number of records, or 0 for the node's default.
 	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	// An optional timeout for searching the other nodes, in nanoseconds. It is capped at the node's own timeout.
-	WaitNs        int64 `protobuf:"varint,8,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	TimeoutNs     int64 `protobuf:"varint,8,opt,name=timeout_ns,json=timeoutNs,proto3" json:"timeout_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10300,9 +10299,9 @@ func (x *ListHistory) GetSinceNs() int64 {
 	return 0
 }
 
-func (x *ListHistory) GetBefore() *HistoryPosition {
+func (x *ListHistory) GetBeforePosition() *HistoryPosition {
 	if x != nil {
-		return x.Before
+		return x.BeforePosition
 	}
 	return nil
 }
@@ -10314,20 +10313,20 @@ func (x *ListHistory) GetLimit() uint32 {
 	return 0
 }
 
-func (x *ListHistory) GetWaitNs() int64 {
+func (x *ListHistory) GetTimeoutNs() int64 {
 	if x != nil {
-		return x.WaitNs
+		return x.TimeoutNs
 	}
 	return 0
 }
 
 // HistoryPosition identifies an audit record. A replicated record has the same position on every node.
 type HistoryPosition struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Index uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	N     uint32                 `protobuf:"varint,3,opt,name=n,proto3" json:"n,omitempty"`
-	// Set for node-local records, such as a rejected connection. In that case, n numbers the local records.
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Epoch   uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Ordinal uint32                 `protobuf:"varint,3,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
+	// Set for node-local records, such as a rejected connection. In that case, ordinal numbers the local records.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10377,9 +10376,9 @@ func (x *HistoryPosition) GetIndex() uint64 {
 	return 0
 }
 
-func (x *HistoryPosition) GetN() uint32 {
+func (x *HistoryPosition) GetOrdinal() uint32 {
 	if x != nil {
-		return x.N
+		return x.Ordinal
 	}
 	return 0
 }
@@ -10395,14 +10394,14 @@ type History struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The records, newest first. Each is a JSON object in the audit log file format.
 	Records [][]byte `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// Set if there may be older records. Pass it as ListHistory.before to get the next page.
-	Next *HistoryPosition `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	// Set if there may be older records. Pass it as ListHistory.before_position to get the next page.
+	NextPosition *HistoryPosition `protobuf:"bytes,2,opt,name=next_position,json=nextPosition,proto3" json:"next_position,omitempty"`
 	// Gaps in the searched range, oldest first.
-	Missing []*HistoryGap `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Gaps []*HistoryGap `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	// The nodes whose logs were searched.
 	Nodes []*HistorySource `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// How long the search took. Used only between nodes.
-	WorkNs        int64 `protobuf:"varint,5,opt,name=work_ns,json=workNs,proto3" json:"work_ns,omitempty"`
+	SearchTimeNs  int64 `protobuf:"varint,5,opt,name=search_time_ns,json=searchTimeNs,proto3" json:"search_time_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10444,16 +10443,16 @@ func (x *History) GetRecords() [][]byte {
 	return nil
 }
 
-func (x *History) GetNext() *HistoryPosition {
+func (x *History) GetNextPosition() *HistoryPosition {
 	if x != nil {
-		return x.Next
+		return x.NextPosition
 	}
 	return nil
 }
 
-func (x *History) GetMissing() []*HistoryGap {
+func (x *History) GetGaps() []*HistoryGap {
 	if x != nil {
-		return x.Missing
+		return x.Gaps
 	}
 	return nil
 }
@@ -10465,9 +10464,9 @@ func (x *History) GetNodes() []*HistorySource {
 	return nil
 }
 
-func (x *History) GetWorkNs() int64 {
+func (x *History) GetSearchTimeNs() int64 {
 	if x != nil {
-		return x.WorkNs
+		return x.SearchTimeNs
 	}
 	return 0
 }
@@ -10528,19 +10527,19 @@ func (x *HistorySource) GetProblem() string {
 // HistoryGap is a log range for which none of the searched nodes has complete records. The first gap
 // covers the time before the audit log starts.
 type HistoryGap struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	After   *HistoryPosition       `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
-	Through *HistoryPosition       `protobuf:"bytes,2,opt,name=through,proto3" json:"through,omitempty"`
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	AfterPosition   *HistoryPosition       `protobuf:"bytes,1,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
+	ThroughPosition *HistoryPosition       `protobuf:"bytes,2,opt,name=through_position,json=throughPosition,proto3" json:"through_position,omitempty"`
 	// Unix time of the first record after the gap, in nanoseconds.
 	UntilNs int64 `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
 	// The action whose records are missing, or "use" for routine lock operations. If empty, all
 	// records are missing and the remaining fields are unset.
-	Of string `protobuf:"bytes,4,opt,name=of,proto3" json:"of,omitempty"`
+	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
 	// The principal whose records are missing. Empty for low-volume principals and for principals
 	// hidden from the caller.
 	Principal string `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
 	// An upper bound on the number of missing records, or 0 if the count is hidden from the caller.
-	Lost uint64 `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"`
+	LostRecords uint64 `protobuf:"varint,6,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
 	// Unix time of the first missing record, in nanoseconds.
 	SinceNs       int64 `protobuf:"varint,7,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -10577,16 +10576,16 @@ func (*HistoryGap) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
-func (x *HistoryGap) GetAfter() *HistoryPosition {
+func (x *HistoryGap) GetAfterPosition() *HistoryPosition {
 	if x != nil {
-		return x.After
+		return x.AfterPosition
 	}
 	return nil
 }
 
-func (x *HistoryGap) GetThrough() *HistoryPosition {
+func (x *HistoryGap) GetThroughPosition() *HistoryPosition {
 	if x != nil {
-		return x.Through
+		return x.ThroughPosition
 	}
 	return nil
 }
@@ -10598,9 +10597,9 @@ func (x *HistoryGap) GetUntilNs() int64 {
 	return 0
 }
 
-func (x *HistoryGap) GetOf() string {
+func (x *HistoryGap) GetAction() string {
 	if x != nil {
-		return x.Of
+		return x.Action
 	}
 	return ""
 }
@@ -10612,9 +10611,9 @@ func (x *HistoryGap) GetPrincipal() string {
 	return ""
 }
 
-func (x *HistoryGap) GetLost() uint64 {
+func (x *HistoryGap) GetLostRecords() uint64 {
 	if x != nil {
-		return x.Lost
+		return x.LostRecords
 	}
 	return 0
 }
@@ -10911,7 +10910,7 @@ type Status struct {
 	// The cluster's random ID. Empty while the node does not belong to a cluster.
 	ClusterId string `protobuf:"bytes,41,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The reason that the node is waiting to join the cluster. Empty once it has joined.
-	Waits string `protobuf:"bytes,42,opt,name=waits,proto3" json:"waits,omitempty"`
+	JoinWaitReason string `protobuf:"bytes,42,opt,name=join_wait_reason,json=joinWaitReason,proto3" json:"join_wait_reason,omitempty"`
 	// True if the caller does not have read permission on "/". The session, lock, waiter, value, client and
 	// request counts are then omitted, as are the last token, the digest and the backup status.
 	CountsHidden bool `protobuf:"varint,70,opt,name=counts_hidden,json=countsHidden,proto3" json:"counts_hidden,omitempty"`
@@ -10923,38 +10922,38 @@ type Status struct {
 	// Unset if the node does not use TLS.
 	Certificates *Certificates `protobuf:"bytes,100,opt,name=certificates,proto3" json:"certificates,omitempty"`
 	// Free space on the data disk, in bytes. Unset if unknown.
-	DiskFree *uint64 `protobuf:"varint,107,opt,name=disk_free,json=diskFree,proto3,oneof" json:"disk_free,omitempty"`
+	DiskFreeBytes *uint64 `protobuf:"varint,107,opt,name=disk_free_bytes,json=diskFreeBytes,proto3,oneof" json:"disk_free_bytes,omitempty"`
 	// The number of dropped audit records. Set only if the node has dropped records recently.
-	AuditLost uint64 `protobuf:"varint,108,opt,name=audit_lost,json=auditLost,proto3" json:"audit_lost,omitempty"`
+	AuditRecordsLost uint64 `protobuf:"varint,108,opt,name=audit_records_lost,json=auditRecordsLost,proto3" json:"audit_records_lost,omitempty"`
 	// The measured round-trip times to the other voters.
-	Distances []*Distance `protobuf:"bytes,109,rep,name=distances,proto3" json:"distances,omitempty"`
+	PeerLatencies []*PeerLatency `protobuf:"bytes,109,rep,name=peer_latencies,json=peerLatencies,proto3" json:"peer_latencies,omitempty"`
 	// The voters that this node is not connected to. In a Cluster, it also includes the voters that did
 	// not respond to a new probe.
 	UnreachableVoters []string `protobuf:"bytes,145,rep,name=unreachable_voters,json=unreachableVoters,proto3" json:"unreachable_voters,omitempty"`
 	// How long the node waits without a leader before it starts an election.
 	HeartbeatTimeoutNs int64 `protobuf:"varint,110,opt,name=heartbeat_timeout_ns,json=heartbeatTimeoutNs,proto3" json:"heartbeat_timeout_ns,omitempty"`
 	// The wall-clock time corresponding to log_time_ns, in Unix nanoseconds, or 0 if unknown.
-	LogClockNs int64 `protobuf:"varint,111,opt,name=log_clock_ns,json=logClockNs,proto3" json:"log_clock_ns,omitempty"`
+	LogWallTimeNs int64 `protobuf:"varint,111,opt,name=log_wall_time_ns,json=logWallTimeNs,proto3" json:"log_wall_time_ns,omitempty"`
 	// The number of active or waiting leases. Omitted if counts_hidden is set.
 	Leases uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
 	// The duration of the disk write in progress, or of a slow write within the last minute.
 	SlowWriteNs int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
 	// The number of committed entries that this node has not applied, including entries it has not
-	// received yet. The count requires contact with the leader, so use lag_ns for a partitioned node.
-	Lag uint64 `protobuf:"varint,114,opt,name=lag,proto3" json:"lag,omitempty"`
+	// received yet. The count requires contact with the leader, so use lag_time_ns for a partitioned node.
+	LagEntries uint64 `protobuf:"varint,114,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
 	// The time since the node last confirmed that it was up to date, or since it started. It is 0
 	// while `quorum` is true.
-	LagNs int64 `protobuf:"varint,119,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
+	LagTimeNs int64 `protobuf:"varint,119,opt,name=lag_time_ns,json=lagTimeNs,proto3" json:"lag_time_ns,omitempty"`
 	// The last log index that this node applied at least 3 seconds ago. A follower that has not reached
 	// the leader's value is lagging.
-	OverdueIndex uint64 `protobuf:"varint,146,opt,name=overdue_index,json=overdueIndex,proto3" json:"overdue_index,omitempty"`
+	LagThresholdIndex uint64 `protobuf:"varint,146,opt,name=lag_threshold_index,json=lagThresholdIndex,proto3" json:"lag_threshold_index,omitempty"`
 	// Empty unless the node has detected a split brain.
 	SplitBrain []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	// The value of the node's `federation` setting.
 	Federation string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
 	// True if the cluster is part of a federation but is inactive. It serves no paths until an
 	// operator activates it.
-	Unconfirmed bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Inactive bool `protobuf:"varint,131,opt,name=inactive,proto3" json:"inactive,omitempty"`
 	// Current usage of each limit that can cause this node to reject requests. Omitted if counts_hidden is set.
 	Capacity []*Capacity `protobuf:"bytes,132,rep,name=capacity,proto3" json:"capacity,omitempty"`
 	// The problems detected by this node. Storage warnings are omitted if counts_hidden is set.
@@ -11154,9 +11153,9 @@ func (x *Status) GetClusterId() string {
 	return ""
 }
 
-func (x *Status) GetWaits() string {
+func (x *Status) GetJoinWaitReason() string {
 	if x != nil {
-		return x.Waits
+		return x.JoinWaitReason
 	}
 	return ""
 }
@@ -11196,23 +11195,23 @@ func (x *Status) GetCertificates() *Certificates {
 	return nil
 }
 
-func (x *Status) GetDiskFree() uint64 {
-	if x != nil && x.DiskFree != nil {
-		return *x.DiskFree
+func (x *Status) GetDiskFreeBytes() uint64 {
+	if x != nil && x.DiskFreeBytes != nil {
+		return *x.DiskFreeBytes
 	}
 	return 0
 }
 
-func (x *Status) GetAuditLost() uint64 {
+func (x *Status) GetAuditRecordsLost() uint64 {
 	if x != nil {
-		return x.AuditLost
+		return x.AuditRecordsLost
 	}
 	return 0
 }
 
-func (x *Status) GetDistances() []*Distance {
+func (x *Status) GetPeerLatencies() []*PeerLatency {
 	if x != nil {
-		return x.Distances
+		return x.PeerLatencies
 	}
 	return nil
 }
@@ -11231,9 +11230,9 @@ func (x *Status) GetHeartbeatTimeoutNs() int64 {
 	return 0
 }
 
-func (x *Status) GetLogClockNs() int64 {
+func (x *Status) GetLogWallTimeNs() int64 {
 	if x != nil {
-		return x.LogClockNs
+		return x.LogWallTimeNs
 	}
 	return 0
 }
@@ -11252,23 +11251,23 @@ func (x *Status) GetSlowWriteNs() int64 {
 	return 0
 }
 
-func (x *Status) GetLag() uint64 {
+func (x *Status) GetLagEntries() uint64 {
 	if x != nil {
-		return x.Lag
+		return x.LagEntries
 	}
 	return 0
 }
 
-func (x *Status) GetLagNs() int64 {
+func (x *Status) GetLagTimeNs() int64 {
 	if x != nil {
-		return x.LagNs
+		return x.LagTimeNs
 	}
 	return 0
 }
 
-func (x *Status) GetOverdueIndex() uint64 {
+func (x *Status) GetLagThresholdIndex() uint64 {
 	if x != nil {
-		return x.OverdueIndex
+		return x.LagThresholdIndex
 	}
 	return 0
 }
@@ -11287,9 +11286,9 @@ func (x *Status) GetFederation() string {
 	return ""
 }
 
-func (x *Status) GetUnconfirmed() bool {
+func (x *Status) GetInactive() bool {
 	if x != nil {
-		return x.Unconfirmed
+		return x.Inactive
 	}
 	return false
 }
@@ -11445,8 +11444,8 @@ func (x *SplitBrain) GetDetail() string {
 	return ""
 }
 
-// Distance is the latency to another node.
-type Distance struct {
+// PeerLatency is the latency to another node.
+type PeerLatency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// The round-trip time.
@@ -11455,20 +11454,20 @@ type Distance struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Distance) Reset() {
-	*x = Distance{}
+func (x *PeerLatency) Reset() {
+	*x = PeerLatency{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Distance) String() string {
+func (x *PeerLatency) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Distance) ProtoMessage() {}
+func (*PeerLatency) ProtoMessage() {}
 
-func (x *Distance) ProtoReflect() protoreflect.Message {
+func (x *PeerLatency) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -11480,19 +11479,19 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Distance.ProtoReflect.Descriptor instead.
-func (*Distance) Descriptor() ([]byte, []int) {
+// Deprecated: Use PeerLatency.ProtoReflect.Descriptor instead.
+func (*PeerLatency) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
-func (x *Distance) GetNode() string {
+func (x *PeerLatency) GetNode() string {
 	if x != nil {
 		return x.Node
 	}
 	return ""
 }
 
-func (x *Distance) GetRoundTripNs() int64 {
+func (x *PeerLatency) GetRoundTripNs() int64 {
 	if x != nil {
 		return x.RoundTripNs
 	}
@@ -11503,7 +11502,7 @@ func (x *Distance) GetRoundTripNs() int64 {
 type Certificates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The node certificate's expiry time, in Unix seconds.
-	NotAfterS int64 `protobuf:"varint,1,opt,name=not_after_s,json=notAfterS,proto3" json:"not_after_s,omitempty"`
+	ValidUntilS int64 `protobuf:"varint,1,opt,name=valid_until_s,json=validUntilS,proto3" json:"valid_until_s,omitempty"`
 	// The ID of the CA that issued the node certificate.
 	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// The CAs that the node trusts.
@@ -11545,9 +11544,9 @@ func (*Certificates) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
-func (x *Certificates) GetNotAfterS() int64 {
+func (x *Certificates) GetValidUntilS() int64 {
 	if x != nil {
-		return x.NotAfterS
+		return x.ValidUntilS
 	}
 	return 0
 }
@@ -11588,7 +11587,7 @@ type CA struct {
 	// The common name in the CA certificate.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The CA's expiry time, in Unix seconds. Certificates that it issued stop working at that time.
-	NotAfterS int64 `protobuf:"varint,3,opt,name=not_after_s,json=notAfterS,proto3" json:"not_after_s,omitempty"`
+	ValidUntilS int64 `protobuf:"varint,3,opt,name=valid_until_s,json=validUntilS,proto3" json:"valid_until_s,omitempty"`
 	// The number of connected clients whose certificates were issued by this CA.
 	Clients       uint64 `protobuf:"varint,4,opt,name=clients,proto3" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -11639,9 +11638,9 @@ func (x *CA) GetName() string {
 	return ""
 }
 
-func (x *CA) GetNotAfterS() int64 {
+func (x *CA) GetValidUntilS() int64 {
 	if x != nil {
-		return x.NotAfterS
+		return x.ValidUntilS
 	}
 	return 0
 }
@@ -11655,9 +11654,9 @@ func (x *CA) GetClients() uint64 {
 
 // ScheduledBackups reports the status of a node's automatic backups.
 type ScheduledBackups struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Directory string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
-	EveryNs   int64                  `protobuf:"varint,2,opt,name=every_ns,json=everyNs,proto3" json:"every_ns,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Directory  string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	IntervalNs int64                  `protobuf:"varint,2,opt,name=interval_ns,json=intervalNs,proto3" json:"interval_ns,omitempty"`
 	// The time (in Unix nanoseconds), file name and size of the last successful backup, if any.
 	LastUnixNs int64  `protobuf:"varint,3,opt,name=last_unix_ns,json=lastUnixNs,proto3" json:"last_unix_ns,omitempty"`
 	LastFile   string `protobuf:"bytes,4,opt,name=last_file,json=lastFile,proto3" json:"last_file,omitempty"`
@@ -11707,9 +11706,9 @@ func (x *ScheduledBackups) GetDirectory() string {
 	return ""
 }
 
-func (x *ScheduledBackups) GetEveryNs() int64 {
+func (x *ScheduledBackups) GetIntervalNs() int64 {
 	if x != nil {
-		return x.EveryNs
+		return x.IntervalNs
 	}
 	return 0
 }
@@ -11755,7 +11754,7 @@ type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Request a bug report instead of a backup. The report is a ZIP file that contains no secrets and
 	// does not require a quorum.
-	Report        bool `protobuf:"varint,1,opt,name=report,proto3" json:"report,omitempty"`
+	BugReport     bool `protobuf:"varint,1,opt,name=bug_report,json=bugReport,proto3" json:"bug_report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11790,9 +11789,9 @@ func (*BackupRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
-func (x *BackupRequest) GetReport() bool {
+func (x *BackupRequest) GetBugReport() bool {
 	if x != nil {
-		return x.Report
+		return x.BugReport
 	}
 	return false
 }
@@ -12834,27 +12833,27 @@ func (x *RevokeResponse) GetRevoked() *Revoked {
 	return nil
 }
 
-type RevocationSeenResponse struct {
+type AckRevocationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RevocationSeenResponse) Reset() {
-	*x = RevocationSeenResponse{}
+func (x *AckRevocationResponse) Reset() {
+	*x = AckRevocationResponse{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RevocationSeenResponse) String() string {
+func (x *AckRevocationResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RevocationSeenResponse) ProtoMessage() {}
+func (*AckRevocationResponse) ProtoMessage() {}
 
-func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
+func (x *AckRevocationResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -12866,12 +12865,12 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
-func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use AckRevocationResponse.ProtoReflect.Descriptor instead.
+func (*AckRevocationResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
-func (x *RevocationSeenResponse) GetDone() *Done {
+func (x *AckRevocationResponse) GetDone() *Done {
 	if x != nil {
 		return x.Done
 	}
@@ -13098,27 +13097,27 @@ func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
 	return nil
 }
 
-type ListLeftoversResponse struct {
+type ListOrphansResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	LeftoverList  *LeftoverList          `protobuf:"bytes,110,opt,name=leftover_list,json=leftoverList,proto3" json:"leftover_list,omitempty"`
+	OrphanList    *OrphanList            `protobuf:"bytes,110,opt,name=orphan_list,json=orphanList,proto3" json:"orphan_list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListLeftoversResponse) Reset() {
-	*x = ListLeftoversResponse{}
+func (x *ListOrphansResponse) Reset() {
+	*x = ListOrphansResponse{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListLeftoversResponse) String() string {
+func (x *ListOrphansResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListLeftoversResponse) ProtoMessage() {}
+func (*ListOrphansResponse) ProtoMessage() {}
 
-func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
+func (x *ListOrphansResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -13130,14 +13129,14 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
-func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListOrphansResponse.ProtoReflect.Descriptor instead.
+func (*ListOrphansResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
-func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
+func (x *ListOrphansResponse) GetOrphanList() *OrphanList {
 	if x != nil {
-		return x.LeftoverList
+		return x.OrphanList
 	}
 	return nil
 }
@@ -13890,27 +13889,27 @@ func (x *SetRoutesResponse) GetDone() *Done {
 	return nil
 }
 
-type SpreadResponse struct {
+type SpreadNamespaceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *SpreadResponse) Reset() {
-	*x = SpreadResponse{}
+func (x *SpreadNamespaceResponse) Reset() {
+	*x = SpreadNamespaceResponse{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *SpreadResponse) String() string {
+func (x *SpreadNamespaceResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*SpreadResponse) ProtoMessage() {}
+func (*SpreadNamespaceResponse) ProtoMessage() {}
 
-func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
+func (x *SpreadNamespaceResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -13922,12 +13921,12 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
-func (*SpreadResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use SpreadNamespaceResponse.ProtoReflect.Descriptor instead.
+func (*SpreadNamespaceResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
-func (x *SpreadResponse) GetDone() *Done {
+func (x *SpreadNamespaceResponse) GetDone() *Done {
 	if x != nil {
 		return x.Done
 	}
@@ -14161,7 +14160,7 @@ type Routes struct {
 	// Unset if the cluster is not part of a federation.
 	Table *RouteTable `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	// The drain in progress, if any. Visible only to operators.
-	Draining      *Draining `protobuf:"bytes,2,opt,name=draining,proto3" json:"draining,omitempty"`
+	ActiveDrain   *ActiveDrain `protobuf:"bytes,2,opt,name=active_drain,json=activeDrain,proto3" json:"active_drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14203,37 +14202,37 @@ func (x *Routes) GetTable() *RouteTable {
 	return nil
 }
 
-func (x *Routes) GetDraining() *Draining {
+func (x *Routes) GetActiveDrain() *ActiveDrain {
 	if x != nil {
-		return x.Draining
+		return x.ActiveDrain
 	}
 	return nil
 }
 
-// Draining describes a range that is rejecting new requests in preparation for a move.
-type Draining struct {
+// ActiveDrain describes a range that is rejecting new requests in preparation for a move.
+type ActiveDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Range         *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
-	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	TargetCluster string                 `protobuf:"bytes,2,opt,name=target_cluster,json=targetCluster,proto3" json:"target_cluster,omitempty"`
+	DrainNumber   uint64                 `protobuf:"varint,3,opt,name=drain_number,json=drainNumber,proto3" json:"drain_number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Draining) Reset() {
-	*x = Draining{}
+func (x *ActiveDrain) Reset() {
+	*x = ActiveDrain{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Draining) String() string {
+func (x *ActiveDrain) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Draining) ProtoMessage() {}
+func (*ActiveDrain) ProtoMessage() {}
 
-func (x *Draining) ProtoReflect() protoreflect.Message {
+func (x *ActiveDrain) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -14245,28 +14244,28 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Draining.ProtoReflect.Descriptor instead.
-func (*Draining) Descriptor() ([]byte, []int) {
+// Deprecated: Use ActiveDrain.ProtoReflect.Descriptor instead.
+func (*ActiveDrain) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
 }
 
-func (x *Draining) GetRange() *Range {
+func (x *ActiveDrain) GetRange() *Range {
 	if x != nil {
 		return x.Range
 	}
 	return nil
 }
 
-func (x *Draining) GetTo() string {
+func (x *ActiveDrain) GetTargetCluster() string {
 	if x != nil {
-		return x.To
+		return x.TargetCluster
 	}
 	return ""
 }
 
-func (x *Draining) GetNumber() uint64 {
+func (x *ActiveDrain) GetDrainNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.DrainNumber
 	}
 	return 0
 }
@@ -14275,10 +14274,10 @@ func (x *Draining) GetNumber() uint64 {
 type GetRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
-	// If `list` is true, the response is a page of values and other records instead of a summary. The
+	// If list_records is true, the response is a page of values and other records instead of a summary. The
 	// page starts after the given path, kind and ID.
-	List          bool       `protobuf:"varint,2,opt,name=list,proto3" json:"list,omitempty"`
-	After         string     `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	ListRecords   bool       `protobuf:"varint,2,opt,name=list_records,json=listRecords,proto3" json:"list_records,omitempty"`
+	AfterPath     string     `protobuf:"bytes,3,opt,name=after_path,json=afterPath,proto3" json:"after_path,omitempty"`
 	AfterKind     RecordKind `protobuf:"varint,4,opt,name=after_kind,json=afterKind,proto3,enum=lockstep.v1.RecordKind" json:"after_kind,omitempty"`
 	AfterId       string     `protobuf:"bytes,5,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -14322,16 +14321,16 @@ func (x *GetRange) GetRange() *Range {
 	return nil
 }
 
-func (x *GetRange) GetList() bool {
+func (x *GetRange) GetListRecords() bool {
 	if x != nil {
-		return x.List
+		return x.ListRecords
 	}
 	return false
 }
 
-func (x *GetRange) GetAfter() string {
+func (x *GetRange) GetAfterPath() string {
 	if x != nil {
-		return x.After
+		return x.AfterPath
 	}
 	return ""
 }
@@ -14355,10 +14354,10 @@ type RangeState struct {
 	// True if the cluster serves any part of the range, or if its routing table is unconfirmed.
 	Served bool `protobuf:"varint,1,opt,name=served,proto3" json:"served,omitempty"`
 	// The current drain number, or 0 if no drain is in progress.
-	Drain uint64 `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`
-	// The following fields summarize the range. busy is the number of locks that are held or under a
+	DrainNumber uint64 `protobuf:"varint,2,opt,name=drain_number,json=drainNumber,proto3" json:"drain_number,omitempty"`
+	// The following fields summarize the range. busy_locks is the number of locks that are held or under a
 	// lock delay, and `locks` lists the first few with some of their holders.
-	Busy       uint64  `protobuf:"varint,3,opt,name=busy,proto3" json:"busy,omitempty"`
+	BusyLocks  uint64  `protobuf:"varint,3,opt,name=busy_locks,json=busyLocks,proto3" json:"busy_locks,omitempty"`
 	Locks      []*Lock `protobuf:"bytes,4,rep,name=locks,proto3" json:"locks,omitempty"`
 	Values     uint64  `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
 	ValueBytes uint64  `protobuf:"varint,6,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
@@ -14376,7 +14375,7 @@ type RangeState struct {
 	FreeLimiters uint64 `protobuf:"varint,14,opt,name=free_limiters,json=freeLimiters,proto3" json:"free_limiters,omitempty"`
 	FreeRuns     uint64 `protobuf:"varint,15,opt,name=free_runs,json=freeRuns,proto3" json:"free_runs,omitempty"`
 	// The number of CopyValues requests that the cluster has applied to ranges that it has not accepted yet.
-	Recopies      uint64 `protobuf:"varint,20,opt,name=recopies,proto3" json:"recopies,omitempty"`
+	CopyRequests  uint64 `protobuf:"varint,20,opt,name=copy_requests,json=copyRequests,proto3" json:"copy_requests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14418,16 +14417,16 @@ func (x *RangeState) GetServed() bool {
 	return false
 }
 
-func (x *RangeState) GetDrain() uint64 {
+func (x *RangeState) GetDrainNumber() uint64 {
 	if x != nil {
-		return x.Drain
+		return x.DrainNumber
 	}
 	return 0
 }
 
-func (x *RangeState) GetBusy() uint64 {
+func (x *RangeState) GetBusyLocks() uint64 {
 	if x != nil {
-		return x.Busy
+		return x.BusyLocks
 	}
 	return 0
 }
@@ -14516,9 +14515,9 @@ func (x *RangeState) GetFreeRuns() uint64 {
 	return 0
 }
 
-func (x *RangeState) GetRecopies() uint64 {
+func (x *RangeState) GetCopyRequests() uint64 {
 	if x != nil {
-		return x.Recopies
+		return x.CopyRequests
 	}
 	return 0
 }
@@ -14586,7 +14585,7 @@ type SetClusters struct {
 	// If not empty, the request is rejected unless the table has exactly these clusters.
 	ExpectedClusters []*FederatedCluster `protobuf:"bytes,4,rep,name=expected_clusters,json=expectedClusters,proto3" json:"expected_clusters,omitempty"`
 	// The cluster will only issue tokens greater than this value.
-	Token         uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
+	AboveToken    uint64 `protobuf:"varint,5,opt,name=above_token,json=aboveToken,proto3" json:"above_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14649,9 +14648,9 @@ func (x *SetClusters) GetExpectedClusters() []*FederatedCluster {
 	return nil
 }
 
-func (x *SetClusters) GetToken() uint64 {
+func (x *SetClusters) GetAboveToken() uint64 {
 	if x != nil {
-		return x.Token
+		return x.AboveToken
 	}
 	return 0
 }
@@ -14710,7 +14709,7 @@ func (x *SetRoutes) GetTable() *RouteTable {
 }
 
 // ActivateCluster allows a new, wiped or restored cluster to serve requests. Unless
-// old_cluster_stopped or first is set, the cluster must be empty and own no ranges.
+// old_cluster_stopped or new_federation is set, the cluster must be empty and own no ranges.
 type ActivateCluster struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -14719,7 +14718,7 @@ type ActivateCluster struct {
 	// Confirms that the previous cluster's nodes and lock holders have permanently stopped.
 	OldClusterStopped bool `protobuf:"varint,3,opt,name=old_cluster_stopped,json=oldClusterStopped,proto3" json:"old_cluster_stopped,omitempty"`
 	// Confirms that no cluster in the federation has ever served requests.
-	First         bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	NewFederation bool `protobuf:"varint,4,opt,name=new_federation,json=newFederation,proto3" json:"new_federation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14775,15 +14774,15 @@ func (x *ActivateCluster) GetOldClusterStopped() bool {
 	return false
 }
 
-func (x *ActivateCluster) GetFirst() bool {
+func (x *ActivateCluster) GetNewFederation() bool {
 	if x != nil {
-		return x.First
+		return x.NewFederation
 	}
 	return false
 }
 
-// Spread divides a namespace into slots.
-type Spread struct {
+// SpreadNamespace divides a namespace into slots.
+type SpreadNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
@@ -14791,20 +14790,20 @@ type Spread struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Spread) Reset() {
-	*x = Spread{}
+func (x *SpreadNamespace) Reset() {
+	*x = SpreadNamespace{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Spread) String() string {
+func (x *SpreadNamespace) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Spread) ProtoMessage() {}
+func (*SpreadNamespace) ProtoMessage() {}
 
-func (x *Spread) ProtoReflect() protoreflect.Message {
+func (x *SpreadNamespace) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -14816,19 +14815,19 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Spread.ProtoReflect.Descriptor instead.
-func (*Spread) Descriptor() ([]byte, []int) {
+// Deprecated: Use SpreadNamespace.ProtoReflect.Descriptor instead.
+func (*SpreadNamespace) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{177}
 }
 
-func (x *Spread) GetHeader() *RequestHeader {
+func (x *SpreadNamespace) GetHeader() *RequestHeader {
 	if x != nil {
 		return x.Header
 	}
 	return nil
 }
 
-func (x *Spread) GetPath() string {
+func (x *SpreadNamespace) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
@@ -14837,14 +14836,14 @@ func (x *Spread) GetPath() string {
 
 // Drain starts, extends or cancels the drain of a range.
 type Drain struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
-	To     string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	// The drain number. Use 0 to start a drain or to join an existing drain with the same range and target.
-	Number uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Range         *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	TargetCluster string                 `protobuf:"bytes,3,opt,name=target_cluster,json=targetCluster,proto3" json:"target_cluster,omitempty"`
+	// Use 0 to start a drain or to join an existing drain with the same range and target.
+	DrainNumber uint64 `protobuf:"varint,4,opt,name=drain_number,json=drainNumber,proto3" json:"drain_number,omitempty"`
 	// The drain timeout, measured from now, up to one minute. Use 0 to cancel the drain.
-	ForNs int64 `protobuf:"varint,5,opt,name=for_ns,json=forNs,proto3" json:"for_ns,omitempty"`
+	TimeoutNs int64 `protobuf:"varint,5,opt,name=timeout_ns,json=timeoutNs,proto3" json:"timeout_ns,omitempty"`
 	// If true, values, rate limiters and run records remain writable while the holders finish. Sending
 	// a Drain with this field unset makes them read-only for the rest of the drain, which is required
 	// before TransferRange.
@@ -14897,23 +14896,23 @@ func (x *Drain) GetRange() *Range {
 	return nil
 }
 
-func (x *Drain) GetTo() string {
+func (x *Drain) GetTargetCluster() string {
 	if x != nil {
-		return x.To
+		return x.TargetCluster
 	}
 	return ""
 }
 
-func (x *Drain) GetNumber() uint64 {
+func (x *Drain) GetDrainNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.DrainNumber
 	}
 	return 0
 }
 
-func (x *Drain) GetForNs() int64 {
+func (x *Drain) GetTimeoutNs() int64 {
 	if x != nil {
-		return x.ForNs
+		return x.TimeoutNs
 	}
 	return 0
 }
@@ -14927,7 +14926,7 @@ func (x *Drain) GetWritable() bool {
 
 type Drained struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	DrainNumber   uint64                 `protobuf:"varint,1,opt,name=drain_number,json=drainNumber,proto3" json:"drain_number,omitempty"`
 	Position      *Position              `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -14963,9 +14962,9 @@ func (*Drained) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{179}
 }
 
-func (x *Drained) GetNumber() uint64 {
+func (x *Drained) GetDrainNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.DrainNumber
 	}
 	return 0
 }
@@ -14984,7 +14983,7 @@ type CopyValues struct {
 	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
 	// A fencing number for the copy. The request is rejected if the cluster has seen a higher number
 	// for any of the paths.
-	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	FencingNumber uint64 `protobuf:"varint,3,opt,name=fencing_number,json=fencingNumber,proto3" json:"fencing_number,omitempty"`
 	// Up to 256 records to write, sorted by kind, path and ID.
 	Values        []*CopiedValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -15035,9 +15034,9 @@ func (x *CopyValues) GetRange() *Range {
 	return nil
 }
 
-func (x *CopyValues) GetNumber() uint64 {
+func (x *CopyValues) GetFencingNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.FencingNumber
 	}
 	return 0
 }
@@ -15054,7 +15053,7 @@ func (x *CopyValues) GetValues() []*CopiedValue {
 type TransferRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	DrainNumber   uint64                 `protobuf:"varint,2,opt,name=drain_number,json=drainNumber,proto3" json:"drain_number,omitempty"`
 	Digest        uint64                 `protobuf:"fixed64,3,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15097,9 +15096,9 @@ func (x *TransferRange) GetHeader() *RequestHeader {
 	return nil
 }
 
-func (x *TransferRange) GetNumber() uint64 {
+func (x *TransferRange) GetDrainNumber() uint64 {
 	if x != nil {
-		return x.Number
+		return x.DrainNumber
 	}
 	return 0
 }
@@ -15116,12 +15115,12 @@ func (x *TransferRange) GetDigest() uint64 {
 type AcceptRange struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// The range and number of the pending route.
-	Range  *Range `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
-	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// The range and version of the pending route.
+	Range        *Range `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	RouteVersion uint64 `protobuf:"varint,3,opt,name=route_version,json=routeVersion,proto3" json:"route_version,omitempty"`
 	// The values that GetRange most recently returned on the target cluster.
-	Digest   uint64 `protobuf:"fixed64,4,opt,name=digest,proto3" json:"digest,omitempty"`
-	Recopies uint64 `protobuf:"varint,5,opt,name=recopies,proto3" json:"recopies,omitempty"`
+	Digest       uint64 `protobuf:"fixed64,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	CopyRequests uint64 `protobuf:"varint,5,opt,name=copy_requests,json=copyRequests,proto3" json:"copy_requests,omitempty"`
 	// Accept the copy even if its digest does not match. Use this only if the source has also lost its copy.
 	AllowLoss     bool `protobuf:"varint,6,opt,name=allow_loss,json=allowLoss,proto3" json:"allow_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -15172,9 +15171,9 @@ func (x *AcceptRange) GetRange() *Range {
 	return nil
 }
 
-func (x *AcceptRange) GetNumber() uint64 {
+func (x *AcceptRange) GetRouteVersion() uint64 {
 	if x != nil {
-		return x.Number
+		return x.RouteVersion
 	}
 	return 0
 }
@@ -15186,9 +15185,9 @@ func (x *AcceptRange) GetDigest() uint64 {
 	return 0
 }
 
-func (x *AcceptRange) GetRecopies() uint64 {
+func (x *AcceptRange) GetCopyRequests() uint64 {
 	if x != nil {
-		return x.Recopies
+		return x.CopyRequests
 	}
 	return 0
 }
@@ -15200,7 +15199,7 @@ func (x *AcceptRange) GetAllowLoss() bool {
 	return false
 }
 
-type OpenSession_Outer struct {
+type OpenSession_EnclosingOwner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Owner         uint64                 `protobuf:"varint,2,opt,name=owner,proto3" json:"owner,omitempty"`
@@ -15208,20 +15207,20 @@ type OpenSession_Outer struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *OpenSession_Outer) Reset() {
-	*x = OpenSession_Outer{}
+func (x *OpenSession_EnclosingOwner) Reset() {
+	*x = OpenSession_EnclosingOwner{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *OpenSession_Outer) String() string {
+func (x *OpenSession_EnclosingOwner) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*OpenSession_Outer) ProtoMessage() {}
+func (*OpenSession_EnclosingOwner) ProtoMessage() {}
 
-func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
+func (x *OpenSession_EnclosingOwner) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -15233,19 +15232,19 @@ func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use OpenSession_Outer.ProtoReflect.Descriptor instead.
-func (*OpenSession_Outer) Descriptor() ([]byte, []int) {
+// Deprecated: Use OpenSession_EnclosingOwner.ProtoReflect.Descriptor instead.
+func (*OpenSession_EnclosingOwner) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{8, 0}
 }
 
-func (x *OpenSession_Outer) GetSession() uint64 {
+func (x *OpenSession_EnclosingOwner) GetSession() uint64 {
 	if x != nil {
 		return x.Session
 	}
 	return 0
 }
 
-func (x *OpenSession_Outer) GetOwner() uint64 {
+func (x *OpenSession_EnclosingOwner) GetOwner() uint64 {
 	if x != nil {
 		return x.Owner
 	}
@@ -15260,7 +15259,7 @@ type Description_Holder struct {
 	Summary string `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	// Describes whether the holder is alive and when the lock will be released without intervention.
 	Outlook string `protobuf:"bytes,3,opt,name=outlook,proto3" json:"outlook,omitempty"`
-	// The effect on the holder of a normal Revoke and of a Revoke with `now`. Empty if that action
+	// The effect on the holder of a normal Revoke and of a Revoke with `immediate`. Empty if that action
 	// would not help.
 	IfRevoked string `protobuf:"bytes,4,opt,name=if_revoked,json=ifRevoked,proto3" json:"if_revoked,omitempty"`
 	IfForced  string `protobuf:"bytes,5,opt,name=if_forced,json=ifForced,proto3" json:"if_forced,omitempty"`
@@ -15478,7 +15477,7 @@ var File_lockstep_v1_client_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
-	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\x1a\x1blockstep/v1/ratelimit.proto\x1a\x15lockstep/v1/run.proto\"\xcc\x04\n" +
+	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\x1a\x1blockstep/v1/ratelimit.proto\x1a\x15lockstep/v1/run.proto\"\xc7\x04\n" +
 	"\x05Hello\x12+\n" +
 	"\x04kind\x18\a \x01(\x0e2\x17.lockstep.v1.Hello.KindR\x04kind\x12\x1b\n" +
 	"\tfrom_node\x18\b \x01(\tR\bfromNode\x12\x17\n" +
@@ -15488,9 +15487,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05agent\x18\x04 \x01(\tR\x05agent\x12+\n" +
 	"\x11relayed_principal\x18\x05 \x01(\tR\x10relayedPrincipal\x12-\n" +
-	"\x12relayed_connection\x18\x06 \x01(\x04R\x11relayedConnection\x12=\n" +
-	"\fintroduction\x18\n" +
-	" \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x1d\n" +
+	"\x12relayed_connection\x18\x06 \x01(\x04R\x11relayedConnection\x128\n" +
+	"\thandshake\x18\n" +
+	" \x01(\v2\x1a.lockstep.v1.PeerHandshakeR\thandshake\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\v \x01(\tR\tclusterId\x12'\n" +
 	"\x0frelayed_address\x18\f \x01(\tR\x0erelayedAddress\x12%\n" +
@@ -15501,40 +15500,44 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vKIND_CLIENT\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_RELAY\x10\x02\x12\r\n" +
-	"\tKIND_PEER\x10\x03\"\xd7\x03\n" +
-	"\fIntroduction\x12\x12\n" +
-	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x1d\n" +
+	"\tKIND_PEER\x10\x03\"\xc7\x04\n" +
+	"\rPeerHandshake\x12\x17\n" +
+	"\adisk_id\x18\x01 \x01(\tR\x06diskId\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aforming\x18\x03 \x01(\bR\aforming\x12\x14\n" +
-	"\x05start\x18\x04 \x01(\x04R\x05start\x12\x18\n" +
-	"\aprocess\x18\x05 \x01(\x04R\aprocess\x12\x12\n" +
-	"\x04term\x18\x06 \x01(\x04R\x04term\x121\n" +
-	"\amembers\x18\a \x03(\v2\x17.lockstep.v1.DiskMemberR\amembers\x12\x1b\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12$\n" +
+	"\rbootstrapping\x18\x03 \x01(\bR\rbootstrapping\x12\x1f\n" +
+	"\vstart_count\x18\x04 \x01(\x04R\n" +
+	"startCount\x12\x1d\n" +
+	"\n" +
+	"process_id\x18\x05 \x01(\x04R\tprocessId\x12\x12\n" +
+	"\x04term\x18\x06 \x01(\x04R\x04term\x126\n" +
+	"\amembers\x18\a \x03(\v2\x1c.lockstep.v1.HandshakeMemberR\amembers\x12\x1b\n" +
 	"\tlast_term\x18\b \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
-	"last_index\x18\t \x01(\x04R\tlastIndex\x12/\n" +
-	"\x06memory\x18\n" +
-	" \x01(\v2\x17.lockstep.v1.DiskMemoryR\x06memory\x12(\n" +
-	"\x05alone\x18\v \x01(\x0e2\x12.lockstep.v1.AloneR\x05alone\x12\x14\n" +
-	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tunsettled\x18\r \x01(\bR\tunsettled\x12\x1d\n" +
-	"\n" +
-	"moved_from\x18\x0f \x01(\tR\tmovedFrom\x12\x19\n" +
-	"\bmoved_to\x18\x10 \x01(\tR\amovedTo\"d\n" +
-	"\n" +
-	"DiskMember\x12\x12\n" +
+	"last_index\x18\t \x01(\x04R\tlastIndex\x12J\n" +
+	"\x13receiver_disk_state\x18\n" +
+	" \x01(\v2\x1a.lockstep.v1.PeerDiskStateR\x11receiverDiskState\x12A\n" +
+	"\x0erecovery_stage\x18\v \x01(\x0e2\x1a.lockstep.v1.RecoveryStageR\rrecoveryStage\x12\x14\n" +
+	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12)\n" +
+	"\x10quorum_uncertain\x18\r \x01(\bR\x0fquorumUncertain\x12\x1f\n" +
+	"\vold_address\x18\x0f \x01(\tR\n" +
+	"oldAddress\x12\x1f\n" +
+	"\vnew_address\x18\x10 \x01(\tR\n" +
+	"newAddress\"n\n" +
+	"\x0fHandshakeMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04disk\x18\x03 \x01(\tR\x04disk\x12\x14\n" +
-	"\x05voter\x18\x04 \x01(\bR\x05voter\"z\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
+	"\adisk_id\x18\x03 \x01(\tR\x06diskId\x12\x14\n" +
+	"\x05voter\x18\x04 \x01(\bR\x05voter\"\x9d\x01\n" +
+	"\rPeerDiskState\x12\x17\n" +
+	"\adisk_id\x18\x01 \x01(\tR\x06diskId\x12\x1f\n" +
+	"\vstart_count\x18\x02 \x01(\x04R\n" +
+	"startCount\x12\x1d\n" +
 	"\n" +
-	"DiskMemory\x12\x12\n" +
-	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x14\n" +
-	"\x05start\x18\x02 \x01(\x04R\x05start\x12\x18\n" +
-	"\aprocess\x18\x03 \x01(\x04R\aprocess\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\x85\x03\n" +
+	"process_id\x18\x03 \x01(\x04R\tprocessId\x12\x12\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x1f\n" +
+	"\vacked_index\x18\x05 \x01(\x04R\n" +
+	"ackedIndex\"\x8b\x03\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -15544,13 +15547,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\amembers\x18\x06 \x03(\v2\x13.lockstep.v1.MemberR\amembers\x12.\n" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
-	"\x04load\x18\n" +
-	" \x01(\rR\x04load\x12\x1e\n" +
+	"cluster_id\x18\b \x01(\tR\tclusterId\x128\n" +
+	"\thandshake\x18\t \x01(\v2\x1a.lockstep.v1.PeerHandshakeR\thandshake\x12\x1d\n" +
+	"\n" +
+	"load_level\x18\n" +
+	" \x01(\rR\tloadLevel\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xb1\x1a\n" +
+	"federation\"\xc4\x1a\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -15581,8 +15585,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aexplain\x185 \x01(\v2\x14.lockstep.v1.ExplainH\x00R\aexplain\x12A\n" +
 	"\x0eget_wait_graph\x186 \x01(\v2\x19.lockstep.v1.GetWaitGraphH\x00R\fgetWaitGraph\x124\n" +
 	"\tset_value\x18\x1e \x01(\v2\x15.lockstep.v1.SetValueH\x00R\bsetValue\x12-\n" +
-	"\x06revoke\x18( \x01(\v2\x13.lockstep.v1.RevokeH\x00R\x06revoke\x12F\n" +
-	"\x0frevocation_seen\x18) \x01(\v2\x1b.lockstep.v1.RevocationSeenH\x00R\x0erevocationSeen\x12F\n" +
+	"\x06revoke\x18( \x01(\v2\x13.lockstep.v1.RevokeH\x00R\x06revoke\x12C\n" +
+	"\x0eack_revocation\x18) \x01(\v2\x1a.lockstep.v1.AckRevocationH\x00R\rackRevocation\x12F\n" +
 	"\x0fsend_heartbeats\x18d \x01(\v2\x1b.lockstep.v1.SendHeartbeatsH\x00R\x0esendHeartbeats\x12=\n" +
 	"\flist_members\x18< \x01(\v2\x18.lockstep.v1.ListMembersH\x00R\vlistMembers\x12@\n" +
 	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12:\n" +
@@ -15591,8 +15595,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\finit_cluster\x18? \x01(\v2\x18.lockstep.v1.InitClusterH\x00R\vinitCluster\x12=\n" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
-	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x12C\n" +
-	"\x0elist_leftovers\x18n \x01(\v2\x1a.lockstep.v1.ListLeftoversH\x00R\rlistLeftovers\x12@\n" +
+	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x12=\n" +
+	"\flist_orphans\x18n \x01(\v2\x18.lockstep.v1.ListOrphansH\x00R\vlistOrphans\x12@\n" +
 	"\racquire_lease\x18x \x01(\v2\x19.lockstep.v1.AcquireLeaseH\x00R\facquireLease\x12=\n" +
 	"\fextend_lease\x18y \x01(\v2\x18.lockstep.v1.ExtendLeaseH\x00R\vextendLease\x12@\n" +
 	"\rrelease_lease\x18z \x01(\v2\x19.lockstep.v1.ReleaseLeaseH\x00R\freleaseLease\x12:\n" +
@@ -15609,8 +15613,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fset_clusters\x18\x85\x01 \x01(\v2\x18.lockstep.v1.SetClustersH\x00R\vsetClusters\x128\n" +
 	"\n" +
 	"set_routes\x18\x86\x01 \x01(\v2\x16.lockstep.v1.SetRoutesH\x00R\tsetRoutes\x12J\n" +
-	"\x10activate_cluster\x18\x81\x01 \x01(\v2\x1c.lockstep.v1.ActivateClusterH\x00R\x0factivateCluster\x12.\n" +
-	"\x06spread\x18\x87\x01 \x01(\v2\x13.lockstep.v1.SpreadH\x00R\x06spread\x12+\n" +
+	"\x10activate_cluster\x18\x81\x01 \x01(\v2\x1c.lockstep.v1.ActivateClusterH\x00R\x0factivateCluster\x12J\n" +
+	"\x10spread_namespace\x18\x87\x01 \x01(\v2\x1c.lockstep.v1.SpreadNamespaceH\x00R\x0fspreadNamespace\x12+\n" +
 	"\x05drain\x18\x88\x01 \x01(\v2\x12.lockstep.v1.DrainH\x00R\x05drain\x12;\n" +
 	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
 	"copyValues\x12D\n" +
@@ -15625,7 +15629,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tlist_runs\x18\x99\x01 \x01(\v2\x15.lockstep.v1.ListRunsH\x00R\blistRuns\x128\n" +
 	"\n" +
 	"delete_run\x18\x9a\x01 \x01(\v2\x16.lockstep.v1.DeleteRunH\x00R\tdeleteRunB\x06\n" +
-	"\x04body\"\xa8\x12\n" +
+	"\x04body\"\xa2\x12\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -15661,8 +15665,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"memberList\x120\n" +
 	"\acluster\x18> \x01(\v2\x14.lockstep.v1.ClusterH\x00R\acluster\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
-	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x12@\n" +
-	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListH\x00R\fleftoverList\x12-\n" +
+	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x12:\n" +
+	"\vorphan_list\x18n \x01(\v2\x17.lockstep.v1.OrphanListH\x00R\n" +
+	"orphanList\x12-\n" +
 	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leased\x12'\n" +
 	"\x04keys\x18| \x01(\v2\x11.lockstep.v1.KeysH\x00R\x04keys\x12-\n" +
 	"\x06script\x18} \x01(\v2\x13.lockstep.v1.ScriptH\x00R\x06script\x12.\n" +
@@ -15676,22 +15681,22 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"runStarted\x12D\n" +
 	"\frun_finished\x18\x98\x01 \x01(\v2\x1e.lockstep.v1.FinishRunResponseH\x00R\vrunFinished\x12;\n" +
 	"\brun_list\x18\x99\x01 \x01(\v2\x1d.lockstep.v1.ListRunsResponseH\x00R\arunListB\x06\n" +
-	"\x04body\"\xb2\x01\n" +
+	"\x04body\"\xb1\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\x121\n" +
-	"\x14acknowledged_through\x18\x04 \x01(\x04R\x13acknowledgedThrough\x128\n" +
-	"\fseen_through\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\vseenThrough\"\x93\x02\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12#\n" +
+	"\racked_through\x18\x04 \x01(\x04R\fackedThrough\x12E\n" +
+	"\x13events_seen_through\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x11eventsSeenThrough\"\xb8\x02\n" +
 	"\vOpenSession\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x03 \x01(\x03R\agraceNs\x12\x14\n" +
-	"\x05label\x18\x04 \x01(\tR\x05label\x126\n" +
-	"\x06outers\x18\x05 \x03(\v2\x1e.lockstep.v1.OpenSession.OuterR\x06outers\x12\x12\n" +
+	"\x05label\x18\x04 \x01(\tR\x05label\x12R\n" +
+	"\x10enclosing_owners\x18\x05 \x03(\v2'.lockstep.v1.OpenSession.EnclosingOwnerR\x0fenclosingOwners\x12\x12\n" +
 	"\x04host\x18\x06 \x01(\tR\x04host\x12\x1f\n" +
 	"\vclient_kind\x18\a \x01(\tR\n" +
-	"clientKind\x1a7\n" +
-	"\x05Outer\x12\x18\n" +
+	"clientKind\x1a@\n" +
+	"\x0eEnclosingOwner\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\"\x8e\x01\n" +
 	"\rSessionOpened\x12\x18\n" +
@@ -15711,39 +15716,39 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"EndSession\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\"9\n" +
 	"\x04Done\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x81\x03\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xb8\x03\n" +
 	"\aAcquire\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x17\n" +
 	"\await_ns\x18\x05 \x01(\x03R\x06waitNs\x12\x17\n" +
-	"\ahold_ns\x18\x06 \x01(\x03R\x06holdNs\x12\x19\n" +
-	"\bdelay_ns\x18\a \x01(\x03R\adelayNs\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\x12\x0e\n" +
-	"\x02of\x183 \x01(\rR\x02of\x12\x1a\n" +
+	"\ahold_ns\x18\x06 \x01(\x03R\x06holdNs\x12\"\n" +
+	"\rlock_delay_ns\x18\a \x01(\x03R\vlockDelayNs\x12\x18\n" +
+	"\apermits\x182 \x01(\rR\apermits\x12#\n" +
+	"\rtotal_permits\x183 \x01(\rR\ftotalPermits\x12\x1a\n" +
 	"\bpriority\x184 \x01(\rR\bpriority\x12\x1e\n" +
 	"\n" +
 	"persistent\x18( \x01(\bR\n" +
-	"persistent\x12*\n" +
-	"\x03and\x186 \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x12\n" +
-	"\x04link\x187 \x01(\tR\x04link\"\xb8\x01\n" +
+	"persistent\x12C\n" +
+	"\x10additional_locks\x186 \x03(\v2\x18.lockstep.v1.LockRequestR\x0fadditionalLocks\x12\x12\n" +
+	"\x04link\x187 \x01(\tR\x04link\"\xd3\x01\n" +
 	"\aGranted\x12(\n" +
-	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
-	"\x03and\x182 \x03(\v2\x12.lockstep.v1.GrantR\x03and\x12*\n" +
+	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12?\n" +
+	"\x11additional_grants\x182 \x03(\v2\x12.lockstep.v1.GrantR\x10additionalGrants\x12*\n" +
 	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\x121\n" +
-	"\bposition\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"i\n" +
+	"\bposition\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"x\n" +
 	"\x06Queued\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x14\n" +
-	"\x05ahead\x18\x03 \x01(\rR\x05ahead\"}\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12#\n" +
+	"\rwaiters_ahead\x18\x03 \x01(\rR\fwaitersAhead\"}\n" +
 	"\aRelease\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05token\"[\n" +
-	"\bReleased\x12\x1c\n" +
-	"\tremaining\x18\x01 \x01(\rR\tremaining\x121\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\"f\n" +
+	"\bReleased\x12'\n" +
+	"\x0fremaining_holds\x18\x01 \x01(\rR\x0eremainingHolds\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xbd\x01\n" +
 	"\aConvert\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
@@ -15757,20 +15762,20 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x17\n" +
-	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xc6\x03\n" +
+	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xfd\x03\n" +
 	"\fAcquireLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x17\n" +
 	"\await_ns\x18\x05 \x01(\x03R\x06waitNs\x12\x17\n" +
-	"\ahold_ns\x18\x06 \x01(\x03R\x06holdNs\x12\x19\n" +
-	"\bdelay_ns\x18\a \x01(\x03R\adelayNs\x12\x18\n" +
-	"\apermits\x18\b \x01(\rR\apermits\x12\x0e\n" +
-	"\x02of\x18\t \x01(\rR\x02of\x12\x1a\n" +
+	"\ahold_ns\x18\x06 \x01(\x03R\x06holdNs\x12\"\n" +
+	"\rlock_delay_ns\x18\a \x01(\x03R\vlockDelayNs\x12\x18\n" +
+	"\apermits\x18\b \x01(\rR\apermits\x12#\n" +
+	"\rtotal_permits\x18\t \x01(\rR\ftotalPermits\x12\x1a\n" +
 	"\bpriority\x18\n" +
-	" \x01(\rR\bpriority\x12*\n" +
-	"\x03and\x18\v \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x12\n" +
+	" \x01(\rR\bpriority\x12C\n" +
+	"\x10additional_locks\x18\v \x03(\v2\x18.lockstep.v1.LockRequestR\x0fadditionalLocks\x12\x12\n" +
 	"\x04data\x18\f \x01(\fR\x04data\x12\"\n" +
 	"\n" +
 	"if_version\x18\r \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12\x12\n" +
@@ -15793,50 +15798,51 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aadopter\x18\x04 \x01(\x04R\aadopter\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\"\xab\x01\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"\xb4\x01\n" +
 	"\n" +
 	"ChangeKeys\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
 	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x19\n" +
-	"\bis_retry\x18\x04 \x01(\bR\aisRetry\x12\x14\n" +
-	"\x05polls\x18\x05 \x01(\bR\x05polls\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xf9\x01\n" +
+	"\bis_retry\x18\x04 \x01(\bR\aisRetry\x12\x1d\n" +
+	"\n" +
+	"is_polling\x18\x05 \x01(\bR\tisPolling\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xc2\x02\n" +
 	"\tKeyChange\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
-	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\x12\x18\n" +
-	"\ablocked\x18\x04 \x01(\bR\ablocked\x12.\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
+	"\x0eexpected_token\x18\x02 \x01(\x04R\rexpectedToken\x12,\n" +
+	"\x12expected_expiry_ns\x18\x03 \x01(\x03R\x10expectedExpiryNs\x12)\n" +
+	"\x10expected_blocked\x18\x04 \x01(\bR\x0fexpectedBlocked\x12.\n" +
 	"\x06action\x18\x05 \x01(\x0e2\x16.lockstep.v1.KeyActionR\x06action\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x17\n" +
 	"\ahold_ns\x18\a \x01(\x03R\x06holdNs\x12\x16\n" +
-	"\x06forced\x18\b \x01(\bR\x06forced\x12\x18\n" +
-	"\aattempt\x18\t \x01(\bR\aattempt\"\x97\x01\n" +
+	"\x06forced\x18\b \x01(\bR\x06forced\x12,\n" +
+	"\x12is_acquire_attempt\x18\t \x01(\bR\x10isAcquireAttempt\"\x97\x01\n" +
 	"\x04Keys\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12)\n" +
 	"\x04keys\x18\x02 \x03(\v2\x15.lockstep.v1.KeyStateR\x04keys\x12\x17\n" +
 	"\atime_ns\x18\x03 \x01(\x03R\x06timeNs\x121\n" +
-	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x83\x01\n" +
+	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x8c\x01\n" +
 	"\bKeyState\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x19\n" +
-	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\x12\x18\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\"\n" +
+	"\rexpires_at_ns\x18\x02 \x01(\x03R\vexpiresAtNs\x12\x18\n" +
 	"\ablocked\x18\x03 \x01(\bR\ablocked\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x18\n" +
-	"\acreated\x18\x05 \x01(\bR\acreated\"M\n" +
+	"\acreated\x18\x05 \x01(\bR\acreated\"K\n" +
 	"\vShareScript\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
-	"\x04sha1\x18\x02 \x01(\tR\x04sha1\x12\x16\n" +
-	"\x06forget\x18\x03 \x01(\bR\x06forget\"\x1c\n" +
+	"\x04sha1\x18\x02 \x01(\tR\x04sha1\x12\x14\n" +
+	"\x05flush\x18\x03 \x01(\bR\x05flush\"\x1c\n" +
 	"\x06Script\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\"\x98\x02\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"\xc2\x02\n" +
 	"\x06Leased\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12(\n" +
-	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
-	"\x03and\x18\x03 \x03(\v2\x12.lockstep.v1.GrantR\x03and\x12*\n" +
+	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12?\n" +
+	"\x11additional_grants\x18\x03 \x03(\v2\x12.lockstep.v1.GrantR\x10additionalGrants\x12*\n" +
 	"\x11hold_remaining_ns\x18\x04 \x01(\x03R\x0fholdRemainingNs\x12\x17\n" +
 	"\atime_ns\x18\x05 \x01(\x04R\x06timeNs\x12\x16\n" +
-	"\x06waiter\x18\x06 \x01(\x04R\x06waiter\x12\x14\n" +
-	"\x05ahead\x18\a \x01(\rR\x05ahead\x121\n" +
+	"\x06waiter\x18\x06 \x01(\x04R\x06waiter\x12#\n" +
+	"\rwaiters_ahead\x18\a \x01(\rR\fwaitersAhead\x121\n" +
 	"\bposition\x18\b \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xcd\x01\n" +
 	"\bSetValue\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
@@ -15849,27 +15855,27 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\v_if_version\"W\n" +
 	"\bValueSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xab\x01\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xb7\x01\n" +
 	"\x06Revoke\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x10\n" +
-	"\x03now\x18\x04 \x01(\bR\x03now\x12\x16\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
+	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x16\n" +
 	"\x06reason\x18U \x01(\tR\x06reason\x12\x19\n" +
-	"\bfor_move\x18\x05 \x01(\bR\aforMove\"T\n" +
-	"\aRevoked\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\\\n" +
-	"\x0eRevocationSeen\x122\n" +
-	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"T\n" +
+	"\bfor_move\x18\x05 \x01(\bR\aforMove\"i\n" +
+	"\aRevoked\x12+\n" +
+	"\x11revocation_number\x18\x01 \x01(\x04R\x10revocationNumber\x121\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"p\n" +
+	"\rAckRevocation\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12+\n" +
+	"\x11revocation_number\x18\x02 \x01(\x04R\x10revocationNumber\"e\n" +
 	"\x06Cancel\x122\n" +
-	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06target\x18\x02 \x01(\x04R\x06target\"\x86\x03\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12'\n" +
+	"\x0ftarget_sequence\x18\x02 \x01(\x04R\x0etargetSequence\"\xa1\x03\n" +
 	"\tCancelled\x128\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x1e.lockstep.v1.Cancelled.OutcomeR\aoutcome\x12(\n" +
-	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
-	"\x03and\x182 \x03(\v2\x12.lockstep.v1.GrantR\x03and\x12*\n" +
+	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12?\n" +
+	"\x11additional_grants\x182 \x03(\v2\x12.lockstep.v1.GrantR\x10additionalGrants\x12*\n" +
 	"\x11hold_remaining_ns\x18\x03 \x01(\x03R\x0fholdRemainingNs\x121\n" +
 	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x8f\x01\n" +
 	"\aOutcome\x12\x17\n" +
@@ -15881,23 +15887,23 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fOUTCOME_LOST\x10\x05\"&\n" +
 	"\n" +
 	"GetSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"\xba\x02\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"\xc9\x02\n" +
 	"\fSessionState\x122\n" +
 	"\asession\x18\x01 \x01(\v2\x18.lockstep.v1.SessionInfoR\asession\x12.\n" +
 	"\x06grants\x18\x02 \x03(\v2\x16.lockstep.v1.HeldGrantR\x06grants\x12-\n" +
-	"\awaiters\x18\x03 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x12.\n" +
-	"\x05ended\x18\x04 \x03(\v2\x18.lockstep.v1.WaitOutcomeR\x05ended\x121\n" +
+	"\awaiters\x18\x03 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x12=\n" +
+	"\rwait_outcomes\x18\x04 \x03(\v2\x18.lockstep.v1.WaitOutcomeR\fwaitOutcomes\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x124\n" +
 	"\tresponses\x18\x06 \x03(\v2\x16.lockstep.v1.NodeFrameR\tresponses\"a\n" +
 	"\tHeldGrant\x12(\n" +
 	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
-	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\"\x7f\n" +
+	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\"\x88\x01\n" +
 	"\bValidate\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x19\n" +
-	"\bfor_hold\x18\x05 \x01(\bR\aforHold\"\xa8\x01\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\"\n" +
+	"\rfor_hold_time\x18\x05 \x01(\bR\vforHoldTime\"\xa8\x01\n" +
 	"\tValidated\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\bR\x04held\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
@@ -15911,13 +15917,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\"`\n" +
 	"\x0eHeartbeatReply\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12\x16\n" +
-	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xc2\x02\n" +
+	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xc5\x02\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
 	"\x06ttl_ns\x18\x03 \x01(\x03R\x05ttlNs\x12\x19\n" +
-	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x12>\n" +
-	"\x0fgrants_position\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\"i\n" +
+	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x12A\n" +
+	"\x11last_grant_change\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0flastGrantChange\"i\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSTATE_ALIVE\x10\x01\x12\x0e\n" +
@@ -15930,18 +15936,17 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stop\x127\n" +
 	"\aconfirm\x18\x04 \x01(\v2\x1b.lockstep.v1.ConfirmWatchesH\x00R\aconfirmB\x06\n" +
 	"\x04body\"\x10\n" +
-	"\x0eConfirmWatches\"\xa0\x01\n" +
+	"\x0eConfirmWatches\"\xb1\x01\n" +
 	"\n" +
 	"StartWatch\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
-	"\x05exact\x18\x03 \x01(\bR\x05exact\x12+\n" +
-	"\x05after\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\x05after\x12!\n" +
-	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\"y\n" +
+	"\x05exact\x18\x03 \x01(\bR\x05exact\x12<\n" +
+	"\x0eafter_position\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\rafterPosition\x12!\n" +
+	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\"\x8a\x01\n" +
 	"\bWatchSet\x121\n" +
-	"\awatches\x18\x01 \x03(\v2\x17.lockstep.v1.StartWatchR\awatches\x12\x1d\n" +
-	"\n" +
-	"confirm_ms\x18\x02 \x01(\rR\tconfirmMs\x12\x1b\n" +
+	"\awatches\x18\x01 \x03(\v2\x17.lockstep.v1.StartWatchR\awatches\x12.\n" +
+	"\x13confirm_interval_ms\x18\x02 \x01(\rR\x11confirmIntervalMs\x12\x1b\n" +
 	"\tstream_id\x18\x03 \x01(\tR\bstreamId\"!\n" +
 	"\tStopWatch\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\"\xf0\x02\n" +
@@ -15960,14 +15965,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"aclVersion\"r\n" +
 	"\fWatchStarted\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12/\n" +
-	"\x06routes\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"j\n" +
+	"\x06routes\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"{\n" +
 	"\vWatchEvents\x12*\n" +
-	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12/\n" +
-	"\athrough\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\athrough\"\xf6\x02\n" +
+	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12@\n" +
+	"\x10through_position\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\x0fthroughPosition\"\x87\x03\n" +
 	"\n" +
 	"WatchEnded\x126\n" +
-	"\x06reason\x18\x01 \x01(\x0e2\x1e.lockstep.v1.WatchEnded.ReasonR\x06reason\x12-\n" +
-	"\x06oldest\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\x06oldest\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x1e.lockstep.v1.WatchEnded.ReasonR\x06reason\x12>\n" +
+	"\x0foldest_position\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\x0eoldestPosition\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x18\n" +
 	"\acluster\x18\x04 \x01(\tR\acluster\x12\x1c\n" +
 	"\taddresses\x18\x05 \x03(\tR\taddresses\"\xb0\x01\n" +
@@ -15986,15 +15991,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\"Y\n" +
 	"\aGetLock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
-	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\\\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"e\n" +
 	"\bLockInfo\x12%\n" +
-	"\x04lock\x18\x01 \x01(\v2\x11.lockstep.v1.LockR\x04lock\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\xbc\x01\n" +
+	"\x04lock\x18\x01 \x01(\v2\x11.lockstep.v1.LockR\x04lock\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\"\xc5\x01\n" +
 	"\tListLocks\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\tR\x05after\x12/\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
+	"\n" +
+	"after_path\x18\x04 \x01(\tR\tafterPath\x12/\n" +
 	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\x81\x02\n" +
 	"\n" +
 	"LockSearch\x12\x12\n" +
@@ -16009,34 +16015,36 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rORDER_WAITERS\x10\x01\x12\r\n" +
 	"\tORDER_AGE\x10\x02\x12\x0e\n" +
 	"\n" +
-	"ORDER_WAIT\x10\x03\"\xbe\x01\n" +
+	"ORDER_WAIT\x10\x03\"\xc7\x01\n" +
 	"\bLockList\x12'\n" +
-	"\x05locks\x18\x01 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
+	"\x05locks\x18\x01 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x04R\x05total\x124\n" +
-	"\bsessions\x18\x05 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\"\xe5\x01\n" +
+	"\bsessions\x18\x05 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\"\x81\x02\n" +
 	"\fListSessions\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
-	"\x04only\x18\x04 \x03(\x04R\x04only\x12%\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12#\n" +
+	"\rafter_session\x18\x03 \x01(\x04R\fafterSession\x12\x1f\n" +
+	"\vsession_ids\x18\x04 \x03(\x04R\n" +
+	"sessionIds\x12%\n" +
 	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\x122\n" +
-	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\xfa\x01\n" +
+	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\x83\x02\n" +
 	"\rSessionSearch\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04host\x18\x02 \x01(\tR\x04host\x12\x16\n" +
-	"\x06ending\x18\x03 \x01(\bR\x06ending\x126\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x1f\n" +
+	"\vnear_expiry\x18\x03 \x01(\bR\n" +
+	"nearExpiry\x126\n" +
 	"\x05order\x18\x04 \x01(\x0e2 .lockstep.v1.SessionSearch.OrderR\x05order\x12\x12\n" +
 	"\x04skip\x18\x05 \x01(\rR\x04skip\"Y\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fORDER_REMAINING\x10\x01\x12\x10\n" +
 	"\fORDER_GRANTS\x10\x02\x12\x12\n" +
-	"\x0eORDER_REQUESTS\x10\x03\"\x98\x01\n" +
+	"\x0eORDER_REQUESTS\x10\x03\"\xa1\x01\n" +
 	"\vSessionList\x124\n" +
-	"\bsessions\x18\x01 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
+	"\bsessions\x18\x01 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x04R\x05total\"\xb9\x01\n" +
 	"\vListWaiters\x12\x16\n" +
@@ -16045,82 +16053,84 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"after_path\x18\x04 \x01(\tR\tafterPath\x12!\n" +
-	"\fafter_waiter\x18\x05 \x01(\x04R\vafterWaiter\"z\n" +
+	"\fafter_waiter\x18\x05 \x01(\x04R\vafterWaiter\"\x83\x01\n" +
 	"\n" +
 	"WaiterList\x12-\n" +
-	"\awaiters\x18\x01 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xb0\x02\n" +
+	"\awaiters\x18\x01 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xc6\x02\n" +
 	"\bSetRules\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12!\n" +
 	"\thierarchy\x18\x03 \x01(\bH\x00R\thierarchy\x88\x01\x01\x12+\n" +
-	"\x06policy\x18\x04 \x01(\x0e2\x13.lockstep.v1.PolicyR\x06policy\x129\n" +
-	"\tdeadlocks\x18\x05 \x01(\x0e2\x1b.lockstep.v1.DeadlockSchemeR\tdeadlocks\x12\x17\n" +
-	"\astep_ns\x18\x06 \x01(\x03R\x06stepNs\x12\x12\n" +
+	"\x06policy\x18\x04 \x01(\x0e2\x13.lockstep.v1.PolicyR\x06policy\x12D\n" +
+	"\x0fdeadlock_scheme\x18\x05 \x01(\x0e2\x1b.lockstep.v1.DeadlockSchemeR\x0edeadlockScheme\x12\"\n" +
+	"\raging_step_ns\x18\x06 \x01(\x03R\vagingStepNs\x12\x12\n" +
 	"\x04seed\x18\a \x01(\x04R\x04seed\x12\x16\n" +
 	"\x06remove\x18n \x01(\bR\x06removeB\f\n" +
 	"\n" +
 	"_hierarchy\"[\n" +
 	"\tListRules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
-	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"_\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"h\n" +
 	"\bRuleList\x12(\n" +
-	"\x05rules\x18\x01 \x03(\v2\x12.lockstep.v1.RulesR\x05rules\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"K\n" +
+	"\x05rules\x18\x01 \x03(\v2\x12.lockstep.v1.RulesR\x05rules\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\"K\n" +
 	"\rListDeadlocks\x12:\n" +
-	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"n\n" +
+	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"w\n" +
 	"\fDeadlockList\x123\n" +
-	"\tdeadlocks\x18\x01 \x03(\v2\x15.lockstep.v1.DeadlockR\tdeadlocks\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"x\n" +
+	"\tdeadlocks\x18\x01 \x03(\v2\x15.lockstep.v1.DeadlockR\tdeadlocks\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\"x\n" +
 	"\fGetWaitGraph\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xe3\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xec\x01\n" +
 	"\tWaitGraph\x12/\n" +
 	"\x05roots\x18\x01 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05roots\x12\x1f\n" +
 	"\vtotal_roots\x18\x02 \x01(\rR\n" +
 	"totalRoots\x12#\n" +
 	"\rtotal_waiters\x18\x03 \x01(\rR\ftotalWaiters\x124\n" +
-	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
-	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\xe9\x03\n" +
+	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x122\n" +
+	"\tread_info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\"\x97\x04\n" +
 	"\fBlockingLock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
-	"\aholders\x18\x02 \x03(\v2\x12.lockstep.v1.GrantR\aholders\x12!\n" +
-	"\fmore_holders\x18\x03 \x01(\rR\vmoreHolders\x125\n" +
+	"\aholders\x18\x02 \x03(\v2\x12.lockstep.v1.GrantR\aholders\x12'\n" +
+	"\x0fomitted_holders\x18\x03 \x01(\rR\x0eomittedHolders\x125\n" +
 	"\n" +
 	"lock_delay\x18\x04 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x127\n" +
-	"\brequests\x18\x05 \x03(\v2\x1b.lockstep.v1.BlockedRequestR\brequests\x12#\n" +
-	"\rmore_requests\x18\x06 \x01(\rR\fmoreRequests\x12\x18\n" +
+	"\brequests\x18\x05 \x03(\v2\x1b.lockstep.v1.BlockedRequestR\brequests\x12)\n" +
+	"\x10omitted_requests\x18\x06 \x01(\rR\x0fomittedRequests\x12\x18\n" +
 	"\awaiters\x18\a \x01(\rR\awaiters\x12(\n" +
 	"\x10waiting_since_ns\x18\b \x01(\x04R\x0ewaitingSinceNs\x121\n" +
-	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12\x1a\n" +
-	"\bdeadlock\x18\n" +
-	" \x01(\bR\bdeadlock\x12\x1a\n" +
-	"\brepeated\x18\v \x01(\bR\brepeated\x12\x14\n" +
-	"\x05stuck\x18\f \x01(\bR\x05stuck\x12\x1a\n" +
-	"\bexpected\x18\r \x01(\bR\bexpected\"\xa5\x01\n" +
+	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12\x1f\n" +
+	"\vin_deadlock\x18\n" +
+	" \x01(\bR\n" +
+	"inDeadlock\x12%\n" +
+	"\x0ealready_listed\x18\v \x01(\bR\ralreadyListed\x12\x14\n" +
+	"\x05stuck\x18\f \x01(\bR\x05stuck\x12,\n" +
+	"\x12long_wait_expected\x18\r \x01(\bR\x10longWaitExpected\"\xc1\x01\n" +
 	"\x0eBlockedRequest\x12+\n" +
-	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x12/\n" +
-	"\x05holds\x18\x02 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05holds\x12\x1d\n" +
+	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x128\n" +
 	"\n" +
-	"more_holds\x18\x03 \x01(\rR\tmoreHolds\x12\x16\n" +
-	"\x06behind\x18\x04 \x01(\x04R\x06behind\"\x8b\x01\n" +
+	"held_locks\x18\x02 \x03(\v2\x19.lockstep.v1.BlockingLockR\theldLocks\x12#\n" +
+	"\romitted_locks\x18\x03 \x01(\rR\fomittedLocks\x12#\n" +
+	"\rbehind_waiter\x18\x04 \x01(\x04R\fbehindWaiter\"\x8b\x01\n" +
 	"\aExplain\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bdescribe\x18\x04 \x01(\bR\bdescribe\"\xb3\x02\n" +
+	"\bdescribe\x18\x04 \x01(\bR\bdescribe\"\xbc\x02\n" +
 	"\vExplanation\x12%\n" +
 	"\x04lock\x18\x01 \x01(\v2\x11.lockstep.v1.LockR\x04lock\x12(\n" +
 	"\x05rules\x18\x02 \x01(\v2\x12.lockstep.v1.RulesR\x05rules\x126\n" +
 	"\awaiters\x18\x03 \x03(\v2\x1c.lockstep.v1.ExplainedWaiterR\awaiters\x124\n" +
-	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
-	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12:\n" +
-	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\x9b\x04\n" +
+	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x122\n" +
+	"\tread_info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12:\n" +
+	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\xa6\x04\n" +
 	"\vDescription\x12\x18\n" +
-	"\asummary\x18\x01 \x01(\tR\asummary\x12\x14\n" +
-	"\x05order\x18\x02 \x01(\tR\x05order\x129\n" +
+	"\asummary\x18\x01 \x01(\tR\asummary\x12\x1f\n" +
+	"\vqueue_order\x18\x02 \x01(\tR\n" +
+	"queueOrder\x129\n" +
 	"\aholders\x18\x03 \x03(\v2\x1f.lockstep.v1.Description.HolderR\aholders\x12<\n" +
 	"\brequests\x18\x04 \x03(\v2 .lockstep.v1.Description.RequestR\brequests\x12+\n" +
 	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xde\x01\n" +
@@ -16140,68 +16150,69 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\areasons\x18\x03 \x03(\tR\areasons\":\n" +
 	"\x06Advice\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x16\n" +
-	"\x06effect\x18\x02 \x01(\tR\x06effect\"\xb5\x01\n" +
+	"\x06effect\x18\x02 \x01(\tR\x06effect\"\xf2\x01\n" +
 	"\x0fExplainedWaiter\x12+\n" +
-	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x121\n" +
-	"\bblockers\x18\x02 \x03(\v2\x15.lockstep.v1.BlockersR\bblockers\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\x12\x16\n" +
-	"\x06hidden\x18F \x01(\bR\x06hidden\x12\x16\n" +
-	"\x06moving\x18\x04 \x01(\bR\x06moving\"\x88\x02\n" +
-	"\bBlockers\x12\x12\n" +
+	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x120\n" +
+	"\bblockers\x18\x02 \x03(\v2\x14.lockstep.v1.BlockerR\bblockers\x12*\n" +
+	"\x11has_more_blockers\x18\x03 \x01(\bR\x0fhasMoreBlockers\x12.\n" +
+	"\x13has_hidden_blockers\x18F \x01(\bR\x11hasHiddenBlockers\x12$\n" +
+	"\x0elock_is_moving\x18\x04 \x01(\bR\flockIsMoving\"\xae\x02\n" +
+	"\aBlocker\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12*\n" +
 	"\x06holder\x18\x03 \x01(\v2\x12.lockstep.v1.GrantR\x06holder\x12\x1b\n" +
 	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\x125\n" +
 	"\n" +
-	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
-	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\x12\x16\n" +
-	"\x06nested\x18\b \x01(\bR\x06nested\"\x9a\x01\n" +
+	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x126\n" +
+	"\fwaiter_ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\vwaiterAhead\x120\n" +
+	"\x14nested_session_waits\x18\b \x01(\bR\x12nestedSessionWaits\"\xb1\x01\n" +
 	"\x06GetACL\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x1f\n" +
 	"\vwith_hashes\x18\x02 \x01(\bR\n" +
-	"withHashes\x123\n" +
-	"\x04find\x18\x03 \x01(\v2\x1f.lockstep.v1.RevokedCertificateR\x04find\"\xad\x03\n" +
+	"withHashes\x12J\n" +
+	"\x10find_credentials\x18\x03 \x01(\v2\x1f.lockstep.v1.RevokedCertificateR\x0ffindCredentials\"\xb6\x03\n" +
 	"\x03ACL\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.lockstep.v1.AccessRuleR\x05rules\x12*\n" +
 	"\x06quotas\x18\x02 \x03(\v2\x12.lockstep.v1.QuotaR\x06quotas\x129\n" +
 	"\arevoked\x18\x03 \x03(\v2\x1f.lockstep.v1.RevokedCertificateR\arevoked\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x1a\n" +
-	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
-	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
+	"\boperator\x18\x06 \x01(\bR\boperator\x122\n" +
+	"\tread_info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12(\n" +
 	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\x123\n" +
 	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\x122\n" +
-	"\x05nodes\x18p \x03(\v2\x1c.lockstep.v1.NodeCredentialsR\x05nodes\"\x88\x03\n" +
+	"\x05nodes\x18p \x03(\v2\x1c.lockstep.v1.NodeCredentialsR\x05nodes\"\xab\x03\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
 	"\x05locks\x18\x03 \x01(\rR\x05locks\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\x12\x1c\n" +
-	"\tleftovers\x18\x05 \x01(\rR\tleftovers\x12\x16\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\x12%\n" +
+	"\x0eorphaned_locks\x18\x05 \x01(\rR\rorphanedLocks\x12\x16\n" +
 	"\x06values\x18\x06 \x01(\rR\x06values\x12\x1f\n" +
 	"\vvalue_bytes\x18\a \x01(\x04R\n" +
 	"valueBytes\x12\x14\n" +
-	"\x05rules\x18\b \x01(\rR\x05rules\x12\x16\n" +
-	"\x06memory\x18\t \x01(\x04R\x06memory\x12.\n" +
+	"\x05rules\x18\b \x01(\rR\x05rules\x12!\n" +
+	"\fmemory_bytes\x18\t \x01(\x04R\vmemoryBytes\x12.\n" +
 	"\x13requests_per_second\x18\n" +
-	" \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
-	"\abusiest\x18\v \x01(\tR\abusiest\x12\x16\n" +
+	" \x01(\x01R\x11requestsPerSecond\x12'\n" +
+	"\x0fbusiest_address\x18\v \x01(\tR\x0ebusiestAddress\x12\x16\n" +
 	"\x06leases\x18\f \x01(\rR\x06leases\x12\x1a\n" +
 	"\blimiters\x18\r \x01(\rR\blimiters\x12\x12\n" +
-	"\x04runs\x18\x0e \x01(\rR\x04runs\"\xc4\x01\n" +
-	"\rListLeftovers\x12\x16\n" +
+	"\x04runs\x18\x0e \x01(\rR\x04runs\"\xd7\x01\n" +
+	"\vListOrphans\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12:\n" +
 	"\vconsistency\x18\x03 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\x12+\n" +
-	"\x05after\x18\x05 \x01(\v2\x15.lockstep.v1.LeftoverR\x05after\"\x82\x01\n" +
-	"\fLeftoverList\x123\n" +
-	"\tleftovers\x18\x01 \x03(\v2\x15.lockstep.v1.LeftoverR\tleftovers\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xae\x02\n" +
-	"\bLeftover\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12.\n" +
-	"\x04kind\x18\x02 \x01(\x0e2\x1a.lockstep.v1.Leftover.KindR\x04kind\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12@\n" +
+	"\fafter_orphan\x18\x05 \x01(\v2\x1d.lockstep.v1.OrphanedResourceR\vafterOrphan\"\x8d\x01\n" +
+	"\n" +
+	"OrphanList\x127\n" +
+	"\aorphans\x18\x01 \x03(\v2\x1d.lockstep.v1.OrphanedResourceR\aorphans\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xbe\x02\n" +
+	"\x10OrphanedResource\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x126\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\".lockstep.v1.OrphanedResource.KindR\x04kind\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\tR\akeyHash\x12\x1b\n" +
@@ -16231,11 +16242,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0epriority_below\x18\b \x01(\rR\rpriorityBelow\x12\x1a\n" +
 	"\blimiters\x18\t \x01(\rR\blimiters\x12\x12\n" +
 	"\x04runs\x18\n" +
-	" \x01(\rR\x04runs\"~\n" +
+	" \x01(\rR\x04runs\"\x8b\x01\n" +
 	"\x12RevokedCertificate\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
-	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x16\n" +
-	"\x06before\x18\x03 \x01(\x03R\x06before\x12\x1a\n" +
+	"\x06serial\x18\x02 \x01(\tR\x06serial\x12#\n" +
+	"\rissued_before\x18\x03 \x01(\x03R\fissuedBefore\x12\x1a\n" +
 	"\bpassword\x18\x04 \x01(\tR\bpassword\"\xd4\x01\n" +
 	"\x0fNodeCredentials\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
@@ -16244,15 +16255,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"aclVersion\x12\x15\n" +
 	"\x06now_ns\x18\x04 \x01(\x03R\x05nowNs\x129\n" +
 	"\vcredentials\x18\x05 \x03(\v2\x17.lockstep.v1.CredentialR\vcredentials\x12\x1c\n" +
-	"\ttruncated\x18\x06 \x01(\bR\ttruncated\"\xaa\x01\n" +
+	"\ttruncated\x18\x06 \x01(\bR\ttruncated\"\xc8\x01\n" +
 	"\n" +
 	"Credential\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x1a\n" +
 	"\bpassword\x18\x03 \x01(\tR\bpassword\x12\x16\n" +
 	"\x06issued\x18\x04 \x01(\x03R\x06issued\x12 \n" +
-	"\vconnections\x18\x05 \x01(\rR\vconnections\x12\x10\n" +
-	"\x03own\x18\x06 \x01(\bR\x03own\"\xc6\x01\n" +
+	"\vconnections\x18\x05 \x01(\rR\vconnections\x12.\n" +
+	"\x13is_node_certificate\x18\x06 \x01(\bR\x11isNodeCertificate\"\xc6\x01\n" +
 	"\bPassword\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x12\n" +
@@ -16269,18 +16280,17 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rallow_lockout\x18\x04 \x01(\bR\fallowLockout\x121\n" +
 	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
 	"\vInitCluster\"\r\n" +
-	"\vListMembers\"\xff\x03\n" +
+	"\vListMembers\"\xbb\x04\n" +
 	"\fChangeMember\x128\n" +
 	"\x06change\x18\x01 \x01(\x0e2 .lockstep.v1.ChangeMember.ChangeR\x06change\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x10\n" +
-	"\x03old\x18Z \x01(\tR\x03old\x12\x1f\n" +
-	"\vfrom_leader\x18\x06 \x01(\tR\n" +
-	"fromLeader\x128\n" +
-	"\aversion\x18\b \x01(\v2\x1e.lockstep.v1.MembershipVersionR\aversion\x12\x12\n" +
-	"\x04disk\x18\t \x01(\tR\x04disk\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\x12\x16\n" +
-	"\x06client\x18\x05 \x01(\tR\x06client\x12\x12\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
+	"\rreplaced_node\x18Z \x01(\tR\freplacedNode\x12'\n" +
+	"\x0fexpected_leader\x18\x06 \x01(\tR\x0eexpectedLeader\x128\n" +
+	"\aversion\x18\b \x01(\v2\x1e.lockstep.v1.MembershipVersionR\aversion\x12(\n" +
+	"\x10expected_disk_id\x18\t \x01(\tR\x0eexpectedDiskId\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\x12!\n" +
+	"\fclient_label\x18\x05 \x01(\tR\vclientLabel\x12\x12\n" +
 	"\x04host\x18\a \x01(\tR\x04host\"\xc3\x01\n" +
 	"\x06Change\x12\x16\n" +
 	"\x12CHANGE_UNSPECIFIED\x10\x00\x12\x0e\n" +
@@ -16299,46 +16309,47 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\v2\x1e.lockstep.v1.MembershipVersionR\aversion\"=\n" +
 	"\x11MembershipVersion\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xbb\x01\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xbe\x01\n" +
 	"\n" +
 	"MemberInfo\x12+\n" +
-	"\x06member\x18\x01 \x01(\v2\x13.lockstep.v1.MemberR\x06member\x12\x18\n" +
-	"\aleading\x18\x02 \x01(\bR\aleading\x12\x1c\n" +
+	"\x06member\x18\x01 \x01(\v2\x13.lockstep.v1.MemberR\x06member\x12\x16\n" +
+	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x1c\n" +
 	"\tconnected\x18\x03 \x01(\bR\tconnected\x12\x18\n" +
-	"\ajoining\x18\x04 \x01(\bR\ajoining\x12\x12\n" +
-	"\x04disk\x18\x05 \x01(\tR\x04disk\x12\x1a\n" +
-	"\breplaces\x18Z \x01(\tR\breplaces\"\xf3\x01\n" +
+	"\ajoining\x18\x04 \x01(\bR\ajoining\x12\x17\n" +
+	"\adisk_id\x18\x05 \x01(\tR\x06diskId\x12\x1a\n" +
+	"\breplaces\x18Z \x01(\tR\breplaces\"\x8a\x02\n" +
 	"\vListHistory\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\x12\x1c\n" +
 	"\tprincipal\x18\x03 \x01(\tR\tprincipal\x12\x18\n" +
 	"\aactions\x18\x04 \x03(\tR\aactions\x12\x19\n" +
-	"\bsince_ns\x18\x05 \x01(\x03R\asinceNs\x124\n" +
-	"\x06before\x18\x06 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x06before\x12\x14\n" +
-	"\x05limit\x18\a \x01(\rR\x05limit\x12\x17\n" +
-	"\await_ns\x18\b \x01(\x03R\x06waitNs\"_\n" +
+	"\bsince_ns\x18\x05 \x01(\x03R\asinceNs\x12E\n" +
+	"\x0fbefore_position\x18\x06 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x0ebeforePosition\x12\x14\n" +
+	"\x05limit\x18\a \x01(\rR\x05limit\x12\x1d\n" +
+	"\n" +
+	"timeout_ns\x18\b \x01(\x03R\ttimeoutNs\"k\n" +
 	"\x0fHistoryPosition\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\x12\f\n" +
-	"\x01n\x18\x03 \x01(\rR\x01n\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"\xd3\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
+	"\aordinal\x18\x03 \x01(\rR\aordinal\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\"\xeb\x01\n" +
 	"\aHistory\x12\x18\n" +
-	"\arecords\x18\x01 \x03(\fR\arecords\x120\n" +
-	"\x04next\x18\x02 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x04next\x121\n" +
-	"\amissing\x18\x03 \x03(\v2\x17.lockstep.v1.HistoryGapR\amissing\x120\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x1a.lockstep.v1.HistorySourceR\x05nodes\x12\x17\n" +
-	"\awork_ns\x18\x05 \x01(\x03R\x06workNs\"=\n" +
+	"\arecords\x18\x01 \x03(\fR\arecords\x12A\n" +
+	"\rnext_position\x18\x02 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\fnextPosition\x12+\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x17.lockstep.v1.HistoryGapR\x04gaps\x120\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x1a.lockstep.v1.HistorySourceR\x05nodes\x12$\n" +
+	"\x0esearch_time_ns\x18\x05 \x01(\x03R\fsearchTimeNs\"=\n" +
 	"\rHistorySource\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xf0\x01\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xa9\x02\n" +
 	"\n" +
-	"HistoryGap\x122\n" +
-	"\x05after\x18\x01 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x05after\x126\n" +
-	"\athrough\x18\x02 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\athrough\x12\x19\n" +
-	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\x12\x0e\n" +
-	"\x02of\x18\x04 \x01(\tR\x02of\x12\x1c\n" +
-	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
-	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
+	"HistoryGap\x12C\n" +
+	"\x0eafter_position\x18\x01 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\rafterPosition\x12G\n" +
+	"\x10through_position\x18\x02 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x0fthroughPosition\x12\x19\n" +
+	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\x12\x16\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action\x12\x1c\n" +
+	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12!\n" +
+	"\flost_records\x18\x06 \x01(\x04R\vlostRecords\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\f\n" +
 	"\n" +
 	"GetCluster\"\xe0\x02\n" +
@@ -16360,7 +16371,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x16\n" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\"\v\n" +
-	"\tGetStatus\"\x9a\f\n" +
+	"\tGetStatus\"\xfe\f\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -16387,36 +16398,34 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tuptime_ns\x18\x15 \x01(\x03R\buptimeNs\x12\x16\n" +
 	"\x06values\x18\x1e \x01(\x04R\x06values\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18) \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05waits\x18* \x01(\tR\x05waits\x12#\n" +
+	"cluster_id\x18) \x01(\tR\tclusterId\x12(\n" +
+	"\x10join_wait_reason\x18* \x01(\tR\x0ejoinWaitReason\x12#\n" +
 	"\rcounts_hidden\x18F \x01(\bR\fcountsHidden\x127\n" +
 	"\abackups\x18P \x01(\v2\x1d.lockstep.v1.ScheduledBackupsR\abackups\x12\x18\n" +
 	"\aclients\x18i \x01(\x04R\aclients\x12\x1a\n" +
 	"\brequests\x18j \x01(\x04R\brequests\x12=\n" +
-	"\fcertificates\x18d \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12 \n" +
-	"\tdisk_free\x18k \x01(\x04H\x00R\bdiskFree\x88\x01\x01\x12\x1d\n" +
-	"\n" +
-	"audit_lost\x18l \x01(\x04R\tauditLost\x123\n" +
-	"\tdistances\x18m \x03(\v2\x15.lockstep.v1.DistanceR\tdistances\x12.\n" +
+	"\fcertificates\x18d \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12+\n" +
+	"\x0fdisk_free_bytes\x18k \x01(\x04H\x00R\rdiskFreeBytes\x88\x01\x01\x12,\n" +
+	"\x12audit_records_lost\x18l \x01(\x04R\x10auditRecordsLost\x12?\n" +
+	"\x0epeer_latencies\x18m \x03(\v2\x18.lockstep.v1.PeerLatencyR\rpeerLatencies\x12.\n" +
 	"\x12unreachable_voters\x18\x91\x01 \x03(\tR\x11unreachableVoters\x120\n" +
-	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12 \n" +
-	"\flog_clock_ns\x18o \x01(\x03R\n" +
-	"logClockNs\x12\x16\n" +
+	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12'\n" +
+	"\x10log_wall_time_ns\x18o \x01(\x03R\rlogWallTimeNs\x12\x16\n" +
 	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
-	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x12\x10\n" +
-	"\x03lag\x18r \x01(\x04R\x03lag\x12\x15\n" +
-	"\x06lag_ns\x18w \x01(\x03R\x05lagNs\x12$\n" +
-	"\roverdue_index\x18\x92\x01 \x01(\x04R\foverdueIndex\x128\n" +
+	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x12\x1f\n" +
+	"\vlag_entries\x18r \x01(\x04R\n" +
+	"lagEntries\x12\x1e\n" +
+	"\vlag_time_ns\x18w \x01(\x03R\tlagTimeNs\x12/\n" +
+	"\x13lag_threshold_index\x18\x92\x01 \x01(\x04R\x11lagThresholdIndex\x128\n" +
 	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
 	"splitBrain\x12\x1f\n" +
 	"\n" +
 	"federation\x18\x82\x01 \x01(\tR\n" +
-	"federation\x12!\n" +
-	"\vunconfirmed\x18\x83\x01 \x01(\bR\vunconfirmed\x122\n" +
+	"federation\x12\x1b\n" +
+	"\binactive\x18\x83\x01 \x01(\bR\binactive\x122\n" +
 	"\bcapacity\x18\x84\x01 \x03(\v2\x15.lockstep.v1.CapacityR\bcapacity\x127\n" +
-	"\bproblems\x18\x8c\x01 \x03(\v2\x1a.lockstep.v1.HealthProblemR\bproblemsB\f\n" +
-	"\n" +
-	"_disk_free\"b\n" +
+	"\bproblems\x18\x8c\x01 \x03(\v2\x1a.lockstep.v1.HealthProblemR\bproblemsB\x12\n" +
+	"\x10_disk_free_bytes\"b\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x14\n" +
@@ -16426,33 +16435,35 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"SplitBrain\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"B\n" +
-	"\bDistance\x12\x12\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"E\n" +
+	"\vPeerLatency\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\"\n" +
-	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\x9c\x01\n" +
-	"\fCertificates\x12\x1e\n" +
-	"\vnot_after_s\x18\x01 \x01(\x03R\tnotAfterS\x12\x16\n" +
+	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\xa0\x01\n" +
+	"\fCertificates\x12\"\n" +
+	"\rvalid_until_s\x18\x01 \x01(\x03R\vvalidUntilS\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12!\n" +
 	"\x03cas\x18\x03 \x03(\v2\x0f.lockstep.v1.CAR\x03cas\x12\x16\n" +
 	"\x06serial\x18\x04 \x01(\tR\x06serial\x12\x19\n" +
-	"\bissued_s\x18\x05 \x01(\x03R\aissuedS\"b\n" +
+	"\bissued_s\x18\x05 \x01(\x03R\aissuedS\"f\n" +
 	"\x02CA\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
-	"\vnot_after_s\x18\x03 \x01(\x03R\tnotAfterS\x12\x18\n" +
-	"\aclients\x18\x04 \x01(\x04R\aclients\"\xdf\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
+	"\rvalid_until_s\x18\x03 \x01(\x03R\vvalidUntilS\x12\x18\n" +
+	"\aclients\x18\x04 \x01(\x04R\aclients\"\xe5\x01\n" +
 	"\x10ScheduledBackups\x12\x1c\n" +
-	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x19\n" +
-	"\bevery_ns\x18\x02 \x01(\x03R\aeveryNs\x12 \n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x1f\n" +
+	"\vinterval_ns\x18\x02 \x01(\x03R\n" +
+	"intervalNs\x12 \n" +
 	"\flast_unix_ns\x18\x03 \x01(\x03R\n" +
 	"lastUnixNs\x12\x1b\n" +
 	"\tlast_file\x18\x04 \x01(\tR\blastFile\x12\x1d\n" +
 	"\n" +
 	"last_bytes\x18\x05 \x01(\x04R\tlastBytes\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x1a\n" +
-	"\bfailures\x18\a \x01(\x04R\bfailures\"'\n" +
-	"\rBackupRequest\x12\x16\n" +
-	"\x06report\x18\x01 \x01(\bR\x06report\"s\n" +
+	"\bfailures\x18\a \x01(\x04R\bfailures\".\n" +
+	"\rBackupRequest\x12\x1d\n" +
+	"\n" +
+	"bug_report\x18\x01 \x01(\bR\tbugReport\"s\n" +
 	"\vBackupFrame\x12\x14\n" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +
@@ -16502,8 +16513,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x10SetValueResponse\x122\n" +
 	"\tvalue_set\x18\x1e \x01(\v2\x15.lockstep.v1.ValueSetR\bvalueSet\"@\n" +
 	"\x0eRevokeResponse\x12.\n" +
-	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedR\arevoked\"?\n" +
-	"\x16RevocationSeenResponse\x12%\n" +
+	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedR\arevoked\">\n" +
+	"\x15AckRevocationResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"9\n" +
 	"\x10SetRulesResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
@@ -16515,9 +16526,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tlock_list\x18\x0e \x01(\v2\x15.lockstep.v1.LockListR\blockList\"O\n" +
 	"\x13ListWaitersResponse\x128\n" +
 	"\vwaiter_list\x18\x10 \x01(\v2\x17.lockstep.v1.WaiterListR\n" +
-	"waiterList\"W\n" +
-	"\x15ListLeftoversResponse\x12>\n" +
-	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListR\fleftoverList\"W\n" +
+	"waiterList\"O\n" +
+	"\x13ListOrphansResponse\x128\n" +
+	"\vorphan_list\x18n \x01(\v2\x17.lockstep.v1.OrphanListR\n" +
+	"orphanList\"W\n" +
 	"\x15ListDeadlocksResponse\x12>\n" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListR\fdeadlockList\"M\n" +
 	"\x14GetWaitGraphResponse\x125\n" +
@@ -16555,8 +16567,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x17ActivateClusterResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\":\n" +
 	"\x11SetRoutesResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"7\n" +
-	"\x0eSpreadResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"@\n" +
+	"\x17SpreadNamespaceResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"@\n" +
 	"\rDrainResponse\x12/\n" +
 	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedR\adrained\";\n" +
@@ -16567,26 +16579,28 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x13AcceptRangeResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
 	"\tGetRoutes\x12:\n" +
-	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"j\n" +
+	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"t\n" +
 	"\x06Routes\x12-\n" +
-	"\x05table\x18\x01 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x121\n" +
-	"\bdraining\x18\x02 \x01(\v2\x15.lockstep.v1.DrainingR\bdraining\"\\\n" +
-	"\bDraining\x12(\n" +
-	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\"\xb1\x01\n" +
+	"\x05table\x18\x01 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x12;\n" +
+	"\factive_drain\x18\x02 \x01(\v2\x18.lockstep.v1.ActiveDrainR\vactiveDrain\"\x81\x01\n" +
+	"\vActiveDrain\x12(\n" +
+	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12%\n" +
+	"\x0etarget_cluster\x18\x02 \x01(\tR\rtargetCluster\x12!\n" +
+	"\fdrain_number\x18\x03 \x01(\x04R\vdrainNumber\"\xc9\x01\n" +
 	"\bGetRange\x12(\n" +
-	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x12\n" +
-	"\x04list\x18\x02 \x01(\bR\x04list\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\tR\x05after\x126\n" +
+	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12!\n" +
+	"\flist_records\x18\x02 \x01(\bR\vlistRecords\x12\x1d\n" +
+	"\n" +
+	"after_path\x18\x03 \x01(\tR\tafterPath\x126\n" +
 	"\n" +
 	"after_kind\x18\x04 \x01(\x0e2\x17.lockstep.v1.RecordKindR\tafterKind\x12\x19\n" +
-	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\xe1\x03\n" +
+	"\bafter_id\x18\x05 \x01(\tR\aafterId\"\x82\x04\n" +
 	"\n" +
 	"RangeState\x12\x16\n" +
-	"\x06served\x18\x01 \x01(\bR\x06served\x12\x14\n" +
-	"\x05drain\x18\x02 \x01(\x04R\x05drain\x12\x12\n" +
-	"\x04busy\x18\x03 \x01(\x04R\x04busy\x12'\n" +
+	"\x06served\x18\x01 \x01(\bR\x06served\x12!\n" +
+	"\fdrain_number\x18\x02 \x01(\x04R\vdrainNumber\x12\x1d\n" +
+	"\n" +
+	"busy_locks\x18\x03 \x01(\x04R\tbusyLocks\x12'\n" +
 	"\x05locks\x18\x04 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12\x16\n" +
 	"\x06values\x18\x05 \x01(\x04R\x06values\x12\x1f\n" +
 	"\vvalue_bytes\x18\x06 \x01(\x04R\n" +
@@ -16601,66 +16615,68 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\blimiters\x18\f \x01(\x04R\blimiters\x12\x12\n" +
 	"\x04runs\x18\r \x01(\x04R\x04runs\x12#\n" +
 	"\rfree_limiters\x18\x0e \x01(\x04R\ffreeLimiters\x12\x1b\n" +
-	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\x12\x1a\n" +
-	"\brecopies\x18\x14 \x01(\x04R\brecopies\"`\n" +
+	"\tfree_runs\x18\x0f \x01(\x04R\bfreeRuns\x12#\n" +
+	"\rcopy_requests\x18\x14 \x01(\x04R\fcopyRequests\"`\n" +
 	"\n" +
 	"InitRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x02 \x01(\tR\n" +
-	"federation\"\xfe\x01\n" +
+	"federation\"\x89\x02\n" +
 	"\vSetClusters\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x02 \x01(\tR\n" +
 	"federation\x129\n" +
 	"\bclusters\x18\x03 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\x12J\n" +
-	"\x11expected_clusters\x18\x04 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\x10expectedClusters\x12\x14\n" +
-	"\x05token\x18\x05 \x01(\x04R\x05token\"n\n" +
+	"\x11expected_clusters\x18\x04 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\x10expectedClusters\x12\x1f\n" +
+	"\vabove_token\x18\x05 \x01(\x04R\n" +
+	"aboveToken\"n\n" +
 	"\tSetRoutes\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12-\n" +
-	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\"\xba\x01\n" +
+	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\"\xcb\x01\n" +
 	"\x0fActivateCluster\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12-\n" +
 	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x12.\n" +
-	"\x13old_cluster_stopped\x18\x03 \x01(\bR\x11oldClusterStopped\x12\x14\n" +
-	"\x05first\x18\x04 \x01(\bR\x05first\"P\n" +
-	"\x06Spread\x122\n" +
+	"\x13old_cluster_stopped\x18\x03 \x01(\bR\x11oldClusterStopped\x12%\n" +
+	"\x0enew_federation\x18\x04 \x01(\bR\rnewFederation\"Y\n" +
+	"\x0fSpreadNamespace\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\"\xc0\x01\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\xea\x01\n" +
 	"\x05Drain\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
-	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
-	"\x02to\x18\x03 \x01(\tR\x02to\x12\x16\n" +
-	"\x06number\x18\x04 \x01(\x04R\x06number\x12\x15\n" +
-	"\x06for_ns\x18\x05 \x01(\x03R\x05forNs\x12\x1a\n" +
-	"\bwritable\x18\x06 \x01(\bR\bwritable\"T\n" +
-	"\aDrained\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
-	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xb4\x01\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12%\n" +
+	"\x0etarget_cluster\x18\x03 \x01(\tR\rtargetCluster\x12!\n" +
+	"\fdrain_number\x18\x04 \x01(\x04R\vdrainNumber\x12\x1d\n" +
+	"\n" +
+	"timeout_ns\x18\x05 \x01(\x03R\ttimeoutNs\x12\x1a\n" +
+	"\bwritable\x18\x06 \x01(\bR\bwritable\"_\n" +
+	"\aDrained\x12!\n" +
+	"\fdrain_number\x18\x01 \x01(\x04R\vdrainNumber\x121\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xc3\x01\n" +
 	"\n" +
 	"CopyValues\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
-	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\x120\n" +
-	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"s\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12%\n" +
+	"\x0efencing_number\x18\x03 \x01(\x04R\rfencingNumber\x120\n" +
+	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"~\n" +
 	"\rTransferRange\x122\n" +
-	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\x06R\x06digest\"\xd6\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12!\n" +
+	"\fdrain_number\x18\x02 \x01(\x04R\vdrainNumber\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\x06R\x06digest\"\xec\x01\n" +
 	"\vAcceptRange\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
-	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06digest\x18\x04 \x01(\x06R\x06digest\x12\x1a\n" +
-	"\brecopies\x18\x05 \x01(\x04R\brecopies\x12\x1d\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12#\n" +
+	"\rroute_version\x18\x03 \x01(\x04R\frouteVersion\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\x06R\x06digest\x12#\n" +
+	"\rcopy_requests\x18\x05 \x01(\x04R\fcopyRequests\x12\x1d\n" +
 	"\n" +
-	"allow_loss\x18\x06 \x01(\bR\tallowLoss*X\n" +
-	"\x05Alone\x12\x15\n" +
-	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
-	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
-	"\rALONE_SERVING\x10\x02\x12\x11\n" +
-	"\rALONE_REBUILT\x10\x032\x9d\x04\n" +
+	"allow_loss\x18\x06 \x01(\bR\tallowLoss*\x84\x01\n" +
+	"\rRecoveryStage\x12\x1e\n" +
+	"\x1aRECOVERY_STAGE_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17RECOVERY_STAGE_STARTING\x10\x01\x12\x1a\n" +
+	"\x16RECOVERY_STAGE_SERVING\x10\x02\x12\x1a\n" +
+	"\x16RECOVERY_STAGE_REBUILT\x10\x032\x9d\x04\n" +
 	"\x0eSessionService\x12I\n" +
 	"\vOpenSession\x12\x18.lockstep.v1.OpenSession\x1a .lockstep.v1.OpenSessionResponse\x12I\n" +
 	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12F\n" +
@@ -16670,7 +16686,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
 	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
-	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xe1\n" +
+	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xd8\n" +
 	"\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
@@ -16680,19 +16696,19 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06Cancel\x12\x13.lockstep.v1.Cancel\x1a\x1b.lockstep.v1.CancelResponse\x12@\n" +
 	"\bValidate\x12\x15.lockstep.v1.Validate\x1a\x1d.lockstep.v1.ValidateResponse\x12@\n" +
 	"\bSetValue\x12\x15.lockstep.v1.SetValue\x1a\x1d.lockstep.v1.SetValueResponse\x12:\n" +
-	"\x06Revoke\x12\x13.lockstep.v1.Revoke\x1a\x1b.lockstep.v1.RevokeResponse\x12R\n" +
-	"\x0eRevocationSeen\x12\x1b.lockstep.v1.RevocationSeen\x1a#.lockstep.v1.RevocationSeenResponse\x12@\n" +
+	"\x06Revoke\x12\x13.lockstep.v1.Revoke\x1a\x1b.lockstep.v1.RevokeResponse\x12O\n" +
+	"\rAckRevocation\x12\x1a.lockstep.v1.AckRevocation\x1a\".lockstep.v1.AckRevocationResponse\x12@\n" +
 	"\bSetRules\x12\x15.lockstep.v1.SetRules\x1a\x1d.lockstep.v1.SetRulesResponse\x12C\n" +
 	"\tListRules\x12\x16.lockstep.v1.ListRules\x1a\x1e.lockstep.v1.ListRulesResponse\x12=\n" +
 	"\aGetLock\x12\x14.lockstep.v1.GetLock\x1a\x1c.lockstep.v1.GetLockResponse\x12C\n" +
 	"\tListLocks\x12\x16.lockstep.v1.ListLocks\x1a\x1e.lockstep.v1.ListLocksResponse\x12I\n" +
-	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12O\n" +
-	"\rListLeftovers\x12\x1a.lockstep.v1.ListLeftovers\x1a\".lockstep.v1.ListLeftoversResponse\x12O\n" +
+	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12I\n" +
+	"\vListOrphans\x12\x18.lockstep.v1.ListOrphans\x1a .lockstep.v1.ListOrphansResponse\x12O\n" +
 	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12L\n" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x129\n" +
-	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\x87\v\n" +
+	"\x05Watch\x12\x15.lockstep.v1.WatchSet\x1a\x17.lockstep.v1.WatchFrame0\x012\xa2\v\n" +
 	"\x0eClusterService\x12;\n" +
 	"\x04Ping\x12\x18.lockstep.v1.PingRequest\x1a\x19.lockstep.v1.PingResponse\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
@@ -16709,8 +16725,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"InitRoutes\x12\x17.lockstep.v1.InitRoutes\x1a\x1f.lockstep.v1.InitRoutesResponse\x12I\n" +
 	"\vSetClusters\x12\x18.lockstep.v1.SetClusters\x1a .lockstep.v1.SetClustersResponse\x12U\n" +
 	"\x0fActivateCluster\x12\x1c.lockstep.v1.ActivateCluster\x1a$.lockstep.v1.ActivateClusterResponse\x12C\n" +
-	"\tSetRoutes\x12\x16.lockstep.v1.SetRoutes\x1a\x1e.lockstep.v1.SetRoutesResponse\x12:\n" +
-	"\x06Spread\x12\x13.lockstep.v1.Spread\x1a\x1b.lockstep.v1.SpreadResponse\x127\n" +
+	"\tSetRoutes\x12\x16.lockstep.v1.SetRoutes\x1a\x1e.lockstep.v1.SetRoutesResponse\x12U\n" +
+	"\x0fSpreadNamespace\x12\x1c.lockstep.v1.SpreadNamespace\x1a$.lockstep.v1.SpreadNamespaceResponse\x127\n" +
 	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
 	"\n" +
 	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12O\n" +
@@ -16733,251 +16749,251 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
 var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 187)
 var file_lockstep_v1_client_proto_goTypes = []any{
-	(Alone)(0),                      // 0: lockstep.v1.Alone
-	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
-	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
-	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
-	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
-	(LockSearch_Order)(0),           // 5: lockstep.v1.LockSearch.Order
-	(SessionSearch_Order)(0),        // 6: lockstep.v1.SessionSearch.Order
-	(Leftover_Kind)(0),              // 7: lockstep.v1.Leftover.Kind
-	(ChangeMember_Change)(0),        // 8: lockstep.v1.ChangeMember.Change
-	(*Hello)(nil),                   // 9: lockstep.v1.Hello
-	(*Introduction)(nil),            // 10: lockstep.v1.Introduction
-	(*DiskMember)(nil),              // 11: lockstep.v1.DiskMember
-	(*DiskMemory)(nil),              // 12: lockstep.v1.DiskMemory
-	(*Welcome)(nil),                 // 13: lockstep.v1.Welcome
-	(*ClientFrame)(nil),             // 14: lockstep.v1.ClientFrame
-	(*NodeFrame)(nil),               // 15: lockstep.v1.NodeFrame
-	(*RequestHeader)(nil),           // 16: lockstep.v1.RequestHeader
-	(*OpenSession)(nil),             // 17: lockstep.v1.OpenSession
-	(*SessionOpened)(nil),           // 18: lockstep.v1.SessionOpened
-	(*BindSession)(nil),             // 19: lockstep.v1.BindSession
-	(*SessionBound)(nil),            // 20: lockstep.v1.SessionBound
-	(*EndSession)(nil),              // 21: lockstep.v1.EndSession
-	(*Done)(nil),                    // 22: lockstep.v1.Done
-	(*Acquire)(nil),                 // 23: lockstep.v1.Acquire
-	(*Granted)(nil),                 // 24: lockstep.v1.Granted
-	(*Queued)(nil),                  // 25: lockstep.v1.Queued
-	(*Release)(nil),                 // 26: lockstep.v1.Release
-	(*Released)(nil),                // 27: lockstep.v1.Released
-	(*Convert)(nil),                 // 28: lockstep.v1.Convert
-	(*Extend)(nil),                  // 29: lockstep.v1.Extend
-	(*AcquireLease)(nil),            // 30: lockstep.v1.AcquireLease
-	(*ExtendLease)(nil),             // 31: lockstep.v1.ExtendLease
-	(*ReleaseLease)(nil),            // 32: lockstep.v1.ReleaseLease
-	(*AwaitLease)(nil),              // 33: lockstep.v1.AwaitLease
-	(*ChangeKeys)(nil),              // 34: lockstep.v1.ChangeKeys
-	(*KeyChange)(nil),               // 35: lockstep.v1.KeyChange
-	(*Keys)(nil),                    // 36: lockstep.v1.Keys
-	(*KeyState)(nil),                // 37: lockstep.v1.KeyState
-	(*ShareScript)(nil),             // 38: lockstep.v1.ShareScript
-	(*Script)(nil),                  // 39: lockstep.v1.Script
-	(*Leased)(nil),                  // 40: lockstep.v1.Leased
-	(*SetValue)(nil),                // 41: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 42: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 43: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 44: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 45: lockstep.v1.RevocationSeen
-	(*Cancel)(nil),                  // 46: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 47: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 48: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 49: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 50: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 51: lockstep.v1.Validate
-	(*Validated)(nil),               // 52: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 53: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 54: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 55: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 56: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 57: lockstep.v1.WatchRequest
-	(*ConfirmWatches)(nil),          // 58: lockstep.v1.ConfirmWatches
-	(*StartWatch)(nil),              // 59: lockstep.v1.StartWatch
-	(*WatchSet)(nil),                // 60: lockstep.v1.WatchSet
-	(*StopWatch)(nil),               // 61: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 62: lockstep.v1.WatchFrame
-	(*WatchConfirmed)(nil),          // 63: lockstep.v1.WatchConfirmed
-	(*WatchStarted)(nil),            // 64: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 65: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 66: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 67: lockstep.v1.SessionEvents
-	(*GetLock)(nil),                 // 68: lockstep.v1.GetLock
-	(*LockInfo)(nil),                // 69: lockstep.v1.LockInfo
-	(*ListLocks)(nil),               // 70: lockstep.v1.ListLocks
-	(*LockSearch)(nil),              // 71: lockstep.v1.LockSearch
-	(*LockList)(nil),                // 72: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 73: lockstep.v1.ListSessions
-	(*SessionSearch)(nil),           // 74: lockstep.v1.SessionSearch
-	(*SessionList)(nil),             // 75: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 76: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 77: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 78: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 79: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 80: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 81: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 82: lockstep.v1.DeadlockList
-	(*GetWaitGraph)(nil),            // 83: lockstep.v1.GetWaitGraph
-	(*WaitGraph)(nil),               // 84: lockstep.v1.WaitGraph
-	(*BlockingLock)(nil),            // 85: lockstep.v1.BlockingLock
-	(*BlockedRequest)(nil),          // 86: lockstep.v1.BlockedRequest
-	(*Explain)(nil),                 // 87: lockstep.v1.Explain
-	(*Explanation)(nil),             // 88: lockstep.v1.Explanation
-	(*Description)(nil),             // 89: lockstep.v1.Description
-	(*Advice)(nil),                  // 90: lockstep.v1.Advice
-	(*ExplainedWaiter)(nil),         // 91: lockstep.v1.ExplainedWaiter
-	(*Blockers)(nil),                // 92: lockstep.v1.Blockers
-	(*GetACL)(nil),                  // 93: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 94: lockstep.v1.ACL
-	(*Usage)(nil),                   // 95: lockstep.v1.Usage
-	(*ListLeftovers)(nil),           // 96: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),            // 97: lockstep.v1.LeftoverList
-	(*Leftover)(nil),                // 98: lockstep.v1.Leftover
-	(*AccessRule)(nil),              // 99: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 100: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 101: lockstep.v1.RevokedCertificate
-	(*NodeCredentials)(nil),         // 102: lockstep.v1.NodeCredentials
-	(*Credential)(nil),              // 103: lockstep.v1.Credential
-	(*Password)(nil),                // 104: lockstep.v1.Password
-	(*SetACL)(nil),                  // 105: lockstep.v1.SetACL
-	(*InitCluster)(nil),             // 106: lockstep.v1.InitCluster
-	(*ListMembers)(nil),             // 107: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 108: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 109: lockstep.v1.MemberList
-	(*MembershipVersion)(nil),       // 110: lockstep.v1.MembershipVersion
-	(*MemberInfo)(nil),              // 111: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 112: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 113: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 114: lockstep.v1.History
-	(*HistorySource)(nil),           // 115: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 116: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),              // 117: lockstep.v1.GetCluster
-	(*Cluster)(nil),                 // 118: lockstep.v1.Cluster
-	(*HealthProblem)(nil),           // 119: lockstep.v1.HealthProblem
-	(*GetStatus)(nil),               // 120: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 121: lockstep.v1.Status
-	(*Capacity)(nil),                // 122: lockstep.v1.Capacity
-	(*SplitBrain)(nil),              // 123: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 124: lockstep.v1.Distance
-	(*Certificates)(nil),            // 125: lockstep.v1.Certificates
-	(*CA)(nil),                      // 126: lockstep.v1.CA
-	(*ScheduledBackups)(nil),        // 127: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 128: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 129: lockstep.v1.BackupFrame
-	(*PingRequest)(nil),             // 130: lockstep.v1.PingRequest
-	(*PingResponse)(nil),            // 131: lockstep.v1.PingResponse
-	(*FollowRequest)(nil),           // 132: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 133: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 134: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 135: lockstep.v1.BindSessionResponse
-	(*EndSessionResponse)(nil),      // 136: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 137: lockstep.v1.SendHeartbeatsResponse
-	(*GetSessionResponse)(nil),      // 138: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 139: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 140: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 141: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 142: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 143: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 144: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 145: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 146: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 147: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 148: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 149: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 150: lockstep.v1.ListRulesResponse
-	(*GetLockResponse)(nil),         // 151: lockstep.v1.GetLockResponse
-	(*ListLocksResponse)(nil),       // 152: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 153: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 154: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 155: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 156: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 157: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 158: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 159: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 160: lockstep.v1.GetClusterResponse
-	(*InitClusterResponse)(nil),     // 161: lockstep.v1.InitClusterResponse
-	(*ListMembersResponse)(nil),     // 162: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 163: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 164: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 165: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 166: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 167: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 168: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 169: lockstep.v1.SetClustersResponse
-	(*ActivateClusterResponse)(nil), // 170: lockstep.v1.ActivateClusterResponse
-	(*SetRoutesResponse)(nil),       // 171: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 172: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 173: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 174: lockstep.v1.CopyValuesResponse
-	(*TransferRangeResponse)(nil),   // 175: lockstep.v1.TransferRangeResponse
-	(*AcceptRangeResponse)(nil),     // 176: lockstep.v1.AcceptRangeResponse
-	(*GetRoutes)(nil),               // 177: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 178: lockstep.v1.Routes
-	(*Draining)(nil),                // 179: lockstep.v1.Draining
-	(*GetRange)(nil),                // 180: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 181: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 182: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 183: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 184: lockstep.v1.SetRoutes
-	(*ActivateCluster)(nil),         // 185: lockstep.v1.ActivateCluster
-	(*Spread)(nil),                  // 186: lockstep.v1.Spread
-	(*Drain)(nil),                   // 187: lockstep.v1.Drain
-	(*Drained)(nil),                 // 188: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 189: lockstep.v1.CopyValues
-	(*TransferRange)(nil),           // 190: lockstep.v1.TransferRange
-	(*AcceptRange)(nil),             // 191: lockstep.v1.AcceptRange
-	(*OpenSession_Outer)(nil),       // 192: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 193: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 194: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 195: lockstep.v1.Cluster.Node
-	(*Member)(nil),                  // 196: lockstep.v1.Member
-	(*Problem)(nil),                 // 197: lockstep.v1.Problem
-	(*TakePermits)(nil),             // 198: lockstep.v1.TakePermits
-	(*ResetLimiter)(nil),            // 199: lockstep.v1.ResetLimiter
-	(*GetRun)(nil),                  // 200: lockstep.v1.GetRun
-	(*StartRun)(nil),                // 201: lockstep.v1.StartRun
-	(*FinishRun)(nil),               // 202: lockstep.v1.FinishRun
-	(*ListRuns)(nil),                // 203: lockstep.v1.ListRuns
-	(*DeleteRun)(nil),               // 204: lockstep.v1.DeleteRun
-	(*Rejection)(nil),               // 205: lockstep.v1.Rejection
-	(*RateDecision)(nil),            // 206: lockstep.v1.RateDecision
-	(*GetRunResponse)(nil),          // 207: lockstep.v1.GetRunResponse
-	(*StartRunResponse)(nil),        // 208: lockstep.v1.StartRunResponse
-	(*FinishRunResponse)(nil),       // 209: lockstep.v1.FinishRunResponse
-	(*ListRunsResponse)(nil),        // 210: lockstep.v1.ListRunsResponse
-	(*Position)(nil),                // 211: lockstep.v1.Position
-	(Mode)(0),                       // 212: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 213: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 214: lockstep.v1.Grant
-	(KeyAction)(0),                  // 215: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 216: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 217: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 218: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 219: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 220: lockstep.v1.Event
-	(*Consistency)(nil),             // 221: lockstep.v1.Consistency
-	(*Lock)(nil),                    // 222: lockstep.v1.Lock
-	(*ReadInfo)(nil),                // 223: lockstep.v1.ReadInfo
-	(Policy)(0),                     // 224: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 225: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 226: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 227: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 228: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 229: lockstep.v1.Attempts
-	(*Range)(nil),                   // 230: lockstep.v1.Range
-	(RecordKind)(0),                 // 231: lockstep.v1.RecordKind
-	(*CopiedValue)(nil),             // 232: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 233: lockstep.v1.FederatedCluster
+	(RecoveryStage)(0),                 // 0: lockstep.v1.RecoveryStage
+	(Hello_Kind)(0),                    // 1: lockstep.v1.Hello.Kind
+	(Cancelled_Outcome)(0),             // 2: lockstep.v1.Cancelled.Outcome
+	(HeartbeatResult_State)(0),         // 3: lockstep.v1.HeartbeatResult.State
+	(WatchEnded_Reason)(0),             // 4: lockstep.v1.WatchEnded.Reason
+	(LockSearch_Order)(0),              // 5: lockstep.v1.LockSearch.Order
+	(SessionSearch_Order)(0),           // 6: lockstep.v1.SessionSearch.Order
+	(OrphanedResource_Kind)(0),         // 7: lockstep.v1.OrphanedResource.Kind
+	(ChangeMember_Change)(0),           // 8: lockstep.v1.ChangeMember.Change
+	(*Hello)(nil),                      // 9: lockstep.v1.Hello
+	(*PeerHandshake)(nil),              // 10: lockstep.v1.PeerHandshake
+	(*HandshakeMember)(nil),            // 11: lockstep.v1.HandshakeMember
+	(*PeerDiskState)(nil),              // 12: lockstep.v1.PeerDiskState
+	(*Welcome)(nil),                    // 13: lockstep.v1.Welcome
+	(*ClientFrame)(nil),                // 14: lockstep.v1.ClientFrame
+	(*NodeFrame)(nil),                  // 15: lockstep.v1.NodeFrame
+	(*RequestHeader)(nil),              // 16: lockstep.v1.RequestHeader
+	(*OpenSession)(nil),                // 17: lockstep.v1.OpenSession
+	(*SessionOpened)(nil),              // 18: lockstep.v1.SessionOpened
+	(*BindSession)(nil),                // 19: lockstep.v1.BindSession
+	(*SessionBound)(nil),               // 20: lockstep.v1.SessionBound
+	(*EndSession)(nil),                 // 21: lockstep.v1.EndSession
+	(*Done)(nil),                       // 22: lockstep.v1.Done
+	(*Acquire)(nil),                    // 23: lockstep.v1.Acquire
+	(*Granted)(nil),                    // 24: lockstep.v1.Granted
+	(*Queued)(nil),                     // 25: lockstep.v1.Queued
+	(*Release)(nil),                    // 26: lockstep.v1.Release
+	(*Released)(nil),                   // 27: lockstep.v1.Released
+	(*Convert)(nil),                    // 28: lockstep.v1.Convert
+	(*Extend)(nil),                     // 29: lockstep.v1.Extend
+	(*AcquireLease)(nil),               // 30: lockstep.v1.AcquireLease
+	(*ExtendLease)(nil),                // 31: lockstep.v1.ExtendLease
+	(*ReleaseLease)(nil),               // 32: lockstep.v1.ReleaseLease
+	(*AwaitLease)(nil),                 // 33: lockstep.v1.AwaitLease
+	(*ChangeKeys)(nil),                 // 34: lockstep.v1.ChangeKeys
+	(*KeyChange)(nil),                  // 35: lockstep.v1.KeyChange
+	(*Keys)(nil),                       // 36: lockstep.v1.Keys
+	(*KeyState)(nil),                   // 37: lockstep.v1.KeyState
+	(*ShareScript)(nil),                // 38: lockstep.v1.ShareScript
+	(*Script)(nil),                     // 39: lockstep.v1.Script
+	(*Leased)(nil),                     // 40: lockstep.v1.Leased
+	(*SetValue)(nil),                   // 41: lockstep.v1.SetValue
+	(*ValueSet)(nil),                   // 42: lockstep.v1.ValueSet
+	(*Revoke)(nil),                     // 43: lockstep.v1.Revoke
+	(*Revoked)(nil),                    // 44: lockstep.v1.Revoked
+	(*AckRevocation)(nil),              // 45: lockstep.v1.AckRevocation
+	(*Cancel)(nil),                     // 46: lockstep.v1.Cancel
+	(*Cancelled)(nil),                  // 47: lockstep.v1.Cancelled
+	(*GetSession)(nil),                 // 48: lockstep.v1.GetSession
+	(*SessionState)(nil),               // 49: lockstep.v1.SessionState
+	(*HeldGrant)(nil),                  // 50: lockstep.v1.HeldGrant
+	(*Validate)(nil),                   // 51: lockstep.v1.Validate
+	(*Validated)(nil),                  // 52: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),             // 53: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),                  // 54: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),             // 55: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),            // 56: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),               // 57: lockstep.v1.WatchRequest
+	(*ConfirmWatches)(nil),             // 58: lockstep.v1.ConfirmWatches
+	(*StartWatch)(nil),                 // 59: lockstep.v1.StartWatch
+	(*WatchSet)(nil),                   // 60: lockstep.v1.WatchSet
+	(*StopWatch)(nil),                  // 61: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),                 // 62: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),             // 63: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),               // 64: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),                // 65: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),                 // 66: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),              // 67: lockstep.v1.SessionEvents
+	(*GetLock)(nil),                    // 68: lockstep.v1.GetLock
+	(*LockInfo)(nil),                   // 69: lockstep.v1.LockInfo
+	(*ListLocks)(nil),                  // 70: lockstep.v1.ListLocks
+	(*LockSearch)(nil),                 // 71: lockstep.v1.LockSearch
+	(*LockList)(nil),                   // 72: lockstep.v1.LockList
+	(*ListSessions)(nil),               // 73: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),              // 74: lockstep.v1.SessionSearch
+	(*SessionList)(nil),                // 75: lockstep.v1.SessionList
+	(*ListWaiters)(nil),                // 76: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),                 // 77: lockstep.v1.WaiterList
+	(*SetRules)(nil),                   // 78: lockstep.v1.SetRules
+	(*ListRules)(nil),                  // 79: lockstep.v1.ListRules
+	(*RuleList)(nil),                   // 80: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),              // 81: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),               // 82: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),               // 83: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),                  // 84: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),               // 85: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),             // 86: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                    // 87: lockstep.v1.Explain
+	(*Explanation)(nil),                // 88: lockstep.v1.Explanation
+	(*Description)(nil),                // 89: lockstep.v1.Description
+	(*Advice)(nil),                     // 90: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),            // 91: lockstep.v1.ExplainedWaiter
+	(*Blocker)(nil),                    // 92: lockstep.v1.Blocker
+	(*GetACL)(nil),                     // 93: lockstep.v1.GetACL
+	(*ACL)(nil),                        // 94: lockstep.v1.ACL
+	(*Usage)(nil),                      // 95: lockstep.v1.Usage
+	(*ListOrphans)(nil),                // 96: lockstep.v1.ListOrphans
+	(*OrphanList)(nil),                 // 97: lockstep.v1.OrphanList
+	(*OrphanedResource)(nil),           // 98: lockstep.v1.OrphanedResource
+	(*AccessRule)(nil),                 // 99: lockstep.v1.AccessRule
+	(*Quota)(nil),                      // 100: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),         // 101: lockstep.v1.RevokedCertificate
+	(*NodeCredentials)(nil),            // 102: lockstep.v1.NodeCredentials
+	(*Credential)(nil),                 // 103: lockstep.v1.Credential
+	(*Password)(nil),                   // 104: lockstep.v1.Password
+	(*SetACL)(nil),                     // 105: lockstep.v1.SetACL
+	(*InitCluster)(nil),                // 106: lockstep.v1.InitCluster
+	(*ListMembers)(nil),                // 107: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),               // 108: lockstep.v1.ChangeMember
+	(*MemberList)(nil),                 // 109: lockstep.v1.MemberList
+	(*MembershipVersion)(nil),          // 110: lockstep.v1.MembershipVersion
+	(*MemberInfo)(nil),                 // 111: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),                // 112: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),            // 113: lockstep.v1.HistoryPosition
+	(*History)(nil),                    // 114: lockstep.v1.History
+	(*HistorySource)(nil),              // 115: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),                 // 116: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),                 // 117: lockstep.v1.GetCluster
+	(*Cluster)(nil),                    // 118: lockstep.v1.Cluster
+	(*HealthProblem)(nil),              // 119: lockstep.v1.HealthProblem
+	(*GetStatus)(nil),                  // 120: lockstep.v1.GetStatus
+	(*Status)(nil),                     // 121: lockstep.v1.Status
+	(*Capacity)(nil),                   // 122: lockstep.v1.Capacity
+	(*SplitBrain)(nil),                 // 123: lockstep.v1.SplitBrain
+	(*PeerLatency)(nil),                // 124: lockstep.v1.PeerLatency
+	(*Certificates)(nil),               // 125: lockstep.v1.Certificates
+	(*CA)(nil),                         // 126: lockstep.v1.CA
+	(*ScheduledBackups)(nil),           // 127: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),              // 128: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),                // 129: lockstep.v1.BackupFrame
+	(*PingRequest)(nil),                // 130: lockstep.v1.PingRequest
+	(*PingResponse)(nil),               // 131: lockstep.v1.PingResponse
+	(*FollowRequest)(nil),              // 132: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),             // 133: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),        // 134: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),        // 135: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),         // 136: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),     // 137: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),         // 138: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),       // 139: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),            // 140: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),            // 141: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),             // 142: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),            // 143: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),             // 144: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),           // 145: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),           // 146: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),             // 147: lockstep.v1.RevokeResponse
+	(*AckRevocationResponse)(nil),      // 148: lockstep.v1.AckRevocationResponse
+	(*SetRulesResponse)(nil),           // 149: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),          // 150: lockstep.v1.ListRulesResponse
+	(*GetLockResponse)(nil),            // 151: lockstep.v1.GetLockResponse
+	(*ListLocksResponse)(nil),          // 152: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),        // 153: lockstep.v1.ListWaitersResponse
+	(*ListOrphansResponse)(nil),        // 154: lockstep.v1.ListOrphansResponse
+	(*ListDeadlocksResponse)(nil),      // 155: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),       // 156: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),            // 157: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),        // 158: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),          // 159: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),         // 160: lockstep.v1.GetClusterResponse
+	(*InitClusterResponse)(nil),        // 161: lockstep.v1.InitClusterResponse
+	(*ListMembersResponse)(nil),        // 162: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),       // 163: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),             // 164: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),             // 165: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),          // 166: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),           // 167: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),         // 168: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),        // 169: lockstep.v1.SetClustersResponse
+	(*ActivateClusterResponse)(nil),    // 170: lockstep.v1.ActivateClusterResponse
+	(*SetRoutesResponse)(nil),          // 171: lockstep.v1.SetRoutesResponse
+	(*SpreadNamespaceResponse)(nil),    // 172: lockstep.v1.SpreadNamespaceResponse
+	(*DrainResponse)(nil),              // 173: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),         // 174: lockstep.v1.CopyValuesResponse
+	(*TransferRangeResponse)(nil),      // 175: lockstep.v1.TransferRangeResponse
+	(*AcceptRangeResponse)(nil),        // 176: lockstep.v1.AcceptRangeResponse
+	(*GetRoutes)(nil),                  // 177: lockstep.v1.GetRoutes
+	(*Routes)(nil),                     // 178: lockstep.v1.Routes
+	(*ActiveDrain)(nil),                // 179: lockstep.v1.ActiveDrain
+	(*GetRange)(nil),                   // 180: lockstep.v1.GetRange
+	(*RangeState)(nil),                 // 181: lockstep.v1.RangeState
+	(*InitRoutes)(nil),                 // 182: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),                // 183: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),                  // 184: lockstep.v1.SetRoutes
+	(*ActivateCluster)(nil),            // 185: lockstep.v1.ActivateCluster
+	(*SpreadNamespace)(nil),            // 186: lockstep.v1.SpreadNamespace
+	(*Drain)(nil),                      // 187: lockstep.v1.Drain
+	(*Drained)(nil),                    // 188: lockstep.v1.Drained
+	(*CopyValues)(nil),                 // 189: lockstep.v1.CopyValues
+	(*TransferRange)(nil),              // 190: lockstep.v1.TransferRange
+	(*AcceptRange)(nil),                // 191: lockstep.v1.AcceptRange
+	(*OpenSession_EnclosingOwner)(nil), // 192: lockstep.v1.OpenSession.EnclosingOwner
+	(*Description_Holder)(nil),         // 193: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),        // 194: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),               // 195: lockstep.v1.Cluster.Node
+	(*Member)(nil),                     // 196: lockstep.v1.Member
+	(*Problem)(nil),                    // 197: lockstep.v1.Problem
+	(*TakePermits)(nil),                // 198: lockstep.v1.TakePermits
+	(*ResetLimiter)(nil),               // 199: lockstep.v1.ResetLimiter
+	(*GetRun)(nil),                     // 200: lockstep.v1.GetRun
+	(*StartRun)(nil),                   // 201: lockstep.v1.StartRun
+	(*FinishRun)(nil),                  // 202: lockstep.v1.FinishRun
+	(*ListRuns)(nil),                   // 203: lockstep.v1.ListRuns
+	(*DeleteRun)(nil),                  // 204: lockstep.v1.DeleteRun
+	(*Rejection)(nil),                  // 205: lockstep.v1.Rejection
+	(*RateDecision)(nil),               // 206: lockstep.v1.RateDecision
+	(*GetRunResponse)(nil),             // 207: lockstep.v1.GetRunResponse
+	(*StartRunResponse)(nil),           // 208: lockstep.v1.StartRunResponse
+	(*FinishRunResponse)(nil),          // 209: lockstep.v1.FinishRunResponse
+	(*ListRunsResponse)(nil),           // 210: lockstep.v1.ListRunsResponse
+	(*Position)(nil),                   // 211: lockstep.v1.Position
+	(Mode)(0),                          // 212: lockstep.v1.Mode
+	(*LockRequest)(nil),                // 213: lockstep.v1.LockRequest
+	(*Grant)(nil),                      // 214: lockstep.v1.Grant
+	(KeyAction)(0),                     // 215: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),                // 216: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                     // 217: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),                // 218: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),                 // 219: lockstep.v1.RouteTable
+	(*Event)(nil),                      // 220: lockstep.v1.Event
+	(*Consistency)(nil),                // 221: lockstep.v1.Consistency
+	(*Lock)(nil),                       // 222: lockstep.v1.Lock
+	(*ReadInfo)(nil),                   // 223: lockstep.v1.ReadInfo
+	(Policy)(0),                        // 224: lockstep.v1.Policy
+	(DeadlockScheme)(0),                // 225: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                      // 226: lockstep.v1.Rules
+	(*Deadlock)(nil),                   // 227: lockstep.v1.Deadlock
+	(*LockDelay)(nil),                  // 228: lockstep.v1.LockDelay
+	(*Attempts)(nil),                   // 229: lockstep.v1.Attempts
+	(*Range)(nil),                      // 230: lockstep.v1.Range
+	(RecordKind)(0),                    // 231: lockstep.v1.RecordKind
+	(*CopiedValue)(nil),                // 232: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),           // 233: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
-	10,  // 1: lockstep.v1.Hello.introduction:type_name -> lockstep.v1.Introduction
-	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
-	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
-	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
+	10,  // 1: lockstep.v1.Hello.handshake:type_name -> lockstep.v1.PeerHandshake
+	11,  // 2: lockstep.v1.PeerHandshake.members:type_name -> lockstep.v1.HandshakeMember
+	12,  // 3: lockstep.v1.PeerHandshake.receiver_disk_state:type_name -> lockstep.v1.PeerDiskState
+	0,   // 4: lockstep.v1.PeerHandshake.recovery_stage:type_name -> lockstep.v1.RecoveryStage
 	196, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
 	196, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
 	197, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
-	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
+	10,  // 8: lockstep.v1.Welcome.handshake:type_name -> lockstep.v1.PeerHandshake
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
 	21,  // 11: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
@@ -17000,7 +17016,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	83,  // 28: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
 	41,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
 	43,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	45,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	45,  // 31: lockstep.v1.ClientFrame.ack_revocation:type_name -> lockstep.v1.AckRevocation
 	53,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
 	107, // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
 	108, // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
@@ -17009,7 +17025,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	112, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
 	105, // 38: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	93,  // 39: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	96,  // 40: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	96,  // 40: lockstep.v1.ClientFrame.list_orphans:type_name -> lockstep.v1.ListOrphans
 	30,  // 41: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	31,  // 42: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	32,  // 43: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
@@ -17022,7 +17038,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	183, // 50: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
 	184, // 51: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
 	185, // 52: lockstep.v1.ClientFrame.activate_cluster:type_name -> lockstep.v1.ActivateCluster
-	186, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	186, // 53: lockstep.v1.ClientFrame.spread_namespace:type_name -> lockstep.v1.SpreadNamespace
 	187, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
 	189, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
 	190, // 56: lockstep.v1.ClientFrame.transfer_range:type_name -> lockstep.v1.TransferRange
@@ -17062,7 +17078,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	118, // 90: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
 	114, // 91: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	94,  // 92: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	97,  // 93: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	97,  // 93: lockstep.v1.NodeFrame.orphan_list:type_name -> lockstep.v1.OrphanList
 	40,  // 94: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	36,  // 95: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	39,  // 96: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
@@ -17074,17 +17090,17 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	208, // 102: lockstep.v1.NodeFrame.run_started:type_name -> lockstep.v1.StartRunResponse
 	209, // 103: lockstep.v1.NodeFrame.run_finished:type_name -> lockstep.v1.FinishRunResponse
 	210, // 104: lockstep.v1.NodeFrame.run_list:type_name -> lockstep.v1.ListRunsResponse
-	211, // 105: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	192, // 106: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	211, // 105: lockstep.v1.RequestHeader.events_seen_through:type_name -> lockstep.v1.Position
+	192, // 106: lockstep.v1.OpenSession.enclosing_owners:type_name -> lockstep.v1.OpenSession.EnclosingOwner
 	211, // 107: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
 	211, // 108: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
 	16,  // 109: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
 	211, // 110: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	16,  // 111: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
 	212, // 112: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	213, // 113: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	213, // 113: lockstep.v1.Acquire.additional_locks:type_name -> lockstep.v1.LockRequest
 	214, // 114: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	214, // 115: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	214, // 115: lockstep.v1.Granted.additional_grants:type_name -> lockstep.v1.Grant
 	211, // 116: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
 	211, // 117: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	16,  // 118: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
@@ -17093,28 +17109,28 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	212, // 121: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	16,  // 122: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
 	212, // 123: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	213, // 124: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	213, // 124: lockstep.v1.AcquireLease.additional_locks:type_name -> lockstep.v1.LockRequest
 	35,  // 125: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
 	215, // 126: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	37,  // 127: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
 	211, // 128: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
 	214, // 129: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	214, // 130: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	214, // 130: lockstep.v1.Leased.additional_grants:type_name -> lockstep.v1.Grant
 	211, // 131: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	16,  // 132: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
 	211, // 133: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	16,  // 134: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
 	211, // 135: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 136: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 136: lockstep.v1.AckRevocation.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 137: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 138: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
 	214, // 139: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	214, // 140: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	214, // 140: lockstep.v1.Cancelled.additional_grants:type_name -> lockstep.v1.Grant
 	211, // 141: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
 	216, // 142: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	50,  // 143: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
 	217, // 144: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	218, // 145: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	218, // 145: lockstep.v1.SessionState.wait_outcomes:type_name -> lockstep.v1.WaitOutcome
 	211, // 146: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	15,  // 147: lockstep.v1.SessionState.responses:type_name -> lockstep.v1.NodeFrame
 	214, // 148: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
@@ -17123,11 +17139,11 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	54,  // 151: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	56,  // 152: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 153: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	211, // 154: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	211, // 154: lockstep.v1.HeartbeatResult.last_grant_change:type_name -> lockstep.v1.Position
 	59,  // 155: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 156: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
 	58,  // 157: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	211, // 158: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	211, // 158: lockstep.v1.StartWatch.after_position:type_name -> lockstep.v1.Position
 	59,  // 159: lockstep.v1.WatchSet.watches:type_name -> lockstep.v1.StartWatch
 	64,  // 160: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	72,  // 161: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
@@ -17138,76 +17154,76 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	211, // 166: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
 	219, // 167: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
 	220, // 168: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	211, // 169: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	211, // 169: lockstep.v1.WatchEvents.through_position:type_name -> lockstep.v1.Position
 	4,   // 170: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	211, // 171: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	211, // 171: lockstep.v1.WatchEnded.oldest_position:type_name -> lockstep.v1.Position
 	220, // 172: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
 	221, // 173: lockstep.v1.GetLock.consistency:type_name -> lockstep.v1.Consistency
 	222, // 174: lockstep.v1.LockInfo.lock:type_name -> lockstep.v1.Lock
-	223, // 175: lockstep.v1.LockInfo.info:type_name -> lockstep.v1.ReadInfo
+	223, // 175: lockstep.v1.LockInfo.read_info:type_name -> lockstep.v1.ReadInfo
 	221, // 176: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
 	71,  // 177: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
 	5,   // 178: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
 	222, // 179: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	223, // 180: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 180: lockstep.v1.LockList.read_info:type_name -> lockstep.v1.ReadInfo
 	216, // 181: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
 	221, // 182: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
 	74,  // 183: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
 	6,   // 184: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
 	216, // 185: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 186: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 186: lockstep.v1.SessionList.read_info:type_name -> lockstep.v1.ReadInfo
 	221, // 187: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
 	217, // 188: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	223, // 189: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 189: lockstep.v1.WaiterList.read_info:type_name -> lockstep.v1.ReadInfo
 	16,  // 190: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
 	224, // 191: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	225, // 192: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	225, // 192: lockstep.v1.SetRules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
 	221, // 193: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
 	226, // 194: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	223, // 195: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 195: lockstep.v1.RuleList.read_info:type_name -> lockstep.v1.ReadInfo
 	221, // 196: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
 	227, // 197: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	223, // 198: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	223, // 198: lockstep.v1.DeadlockList.read_info:type_name -> lockstep.v1.ReadInfo
 	221, // 199: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
 	85,  // 200: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
 	216, // 201: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 202: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	223, // 202: lockstep.v1.WaitGraph.read_info:type_name -> lockstep.v1.ReadInfo
 	214, // 203: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
 	228, // 204: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
 	86,  // 205: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
 	229, // 206: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
 	217, // 207: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	85,  // 208: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	85,  // 208: lockstep.v1.BlockedRequest.held_locks:type_name -> lockstep.v1.BlockingLock
 	221, // 209: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
 	222, // 210: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
 	226, // 211: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	91,  // 212: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
 	216, // 213: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	223, // 214: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	223, // 214: lockstep.v1.Explanation.read_info:type_name -> lockstep.v1.ReadInfo
 	89,  // 215: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
 	193, // 216: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
 	194, // 217: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
 	90,  // 218: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
 	217, // 219: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blockers
-	212, // 221: lockstep.v1.Blockers.mode:type_name -> lockstep.v1.Mode
-	214, // 222: lockstep.v1.Blockers.holder:type_name -> lockstep.v1.Grant
-	228, // 223: lockstep.v1.Blockers.lock_delay:type_name -> lockstep.v1.LockDelay
-	217, // 224: lockstep.v1.Blockers.ahead:type_name -> lockstep.v1.Waiter
+	92,  // 220: lockstep.v1.ExplainedWaiter.blockers:type_name -> lockstep.v1.Blocker
+	212, // 221: lockstep.v1.Blocker.mode:type_name -> lockstep.v1.Mode
+	214, // 222: lockstep.v1.Blocker.holder:type_name -> lockstep.v1.Grant
+	228, // 223: lockstep.v1.Blocker.lock_delay:type_name -> lockstep.v1.LockDelay
+	217, // 224: lockstep.v1.Blocker.waiter_ahead:type_name -> lockstep.v1.Waiter
 	221, // 225: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	101, // 226: lockstep.v1.GetACL.find:type_name -> lockstep.v1.RevokedCertificate
+	101, // 226: lockstep.v1.GetACL.find_credentials:type_name -> lockstep.v1.RevokedCertificate
 	99,  // 227: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	100, // 228: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
 	101, // 229: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	223, // 230: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	223, // 230: lockstep.v1.ACL.read_info:type_name -> lockstep.v1.ReadInfo
 	95,  // 231: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
 	104, // 232: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
 	102, // 233: lockstep.v1.ACL.nodes:type_name -> lockstep.v1.NodeCredentials
-	221, // 234: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	98,  // 235: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	98,  // 236: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	223, // 237: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 238: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	221, // 234: lockstep.v1.ListOrphans.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 235: lockstep.v1.ListOrphans.after_orphan:type_name -> lockstep.v1.OrphanedResource
+	98,  // 236: lockstep.v1.OrphanList.orphans:type_name -> lockstep.v1.OrphanedResource
+	223, // 237: lockstep.v1.OrphanList.read_info:type_name -> lockstep.v1.ReadInfo
+	7,   // 238: lockstep.v1.OrphanedResource.kind:type_name -> lockstep.v1.OrphanedResource.Kind
 	103, // 239: lockstep.v1.NodeCredentials.credentials:type_name -> lockstep.v1.Credential
 	16,  // 240: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
 	94,  // 241: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
@@ -17217,12 +17233,12 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	111, // 245: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
 	110, // 246: lockstep.v1.MemberList.version:type_name -> lockstep.v1.MembershipVersion
 	196, // 247: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 248: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 249: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 250: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	113, // 248: lockstep.v1.ListHistory.before_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 249: lockstep.v1.History.next_position:type_name -> lockstep.v1.HistoryPosition
+	116, // 250: lockstep.v1.History.gaps:type_name -> lockstep.v1.HistoryGap
 	115, // 251: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 252: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 253: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	113, // 252: lockstep.v1.HistoryGap.after_position:type_name -> lockstep.v1.HistoryPosition
+	113, // 253: lockstep.v1.HistoryGap.through_position:type_name -> lockstep.v1.HistoryPosition
 	195, // 254: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
 	119, // 255: lockstep.v1.Cluster.problems:type_name -> lockstep.v1.HealthProblem
 	196, // 256: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
@@ -17230,7 +17246,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	211, // 258: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
 	127, // 259: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
 	125, // 260: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	124, // 261: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	124, // 261: lockstep.v1.Status.peer_latencies:type_name -> lockstep.v1.PeerLatency
 	123, // 262: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
 	122, // 263: lockstep.v1.Status.capacity:type_name -> lockstep.v1.Capacity
 	119, // 264: lockstep.v1.Status.problems:type_name -> lockstep.v1.HealthProblem
@@ -17255,13 +17271,13 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	52,  // 283: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
 	42,  // 284: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
 	44,  // 285: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	22,  // 286: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 286: lockstep.v1.AckRevocationResponse.done:type_name -> lockstep.v1.Done
 	22,  // 287: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
 	80,  // 288: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
 	69,  // 289: lockstep.v1.GetLockResponse.lock_info:type_name -> lockstep.v1.LockInfo
 	72,  // 290: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
 	77,  // 291: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	97,  // 292: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	97,  // 292: lockstep.v1.ListOrphansResponse.orphan_list:type_name -> lockstep.v1.OrphanList
 	82,  // 293: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
 	84,  // 294: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
 	88,  // 295: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
@@ -17279,15 +17295,15 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 307: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
 	22,  // 308: lockstep.v1.ActivateClusterResponse.done:type_name -> lockstep.v1.Done
 	22,  // 309: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	22,  // 310: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	22,  // 310: lockstep.v1.SpreadNamespaceResponse.done:type_name -> lockstep.v1.Done
 	188, // 311: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
 	22,  // 312: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
 	22,  // 313: lockstep.v1.TransferRangeResponse.done:type_name -> lockstep.v1.Done
 	22,  // 314: lockstep.v1.AcceptRangeResponse.done:type_name -> lockstep.v1.Done
 	221, // 315: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
 	219, // 316: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	179, // 317: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	230, // 318: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	179, // 317: lockstep.v1.Routes.active_drain:type_name -> lockstep.v1.ActiveDrain
+	230, // 318: lockstep.v1.ActiveDrain.range:type_name -> lockstep.v1.Range
 	230, // 319: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
 	231, // 320: lockstep.v1.GetRange.after_kind:type_name -> lockstep.v1.RecordKind
 	222, // 321: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
@@ -17300,7 +17316,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	219, // 328: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
 	16,  // 329: lockstep.v1.ActivateCluster.header:type_name -> lockstep.v1.RequestHeader
 	219, // 330: lockstep.v1.ActivateCluster.table:type_name -> lockstep.v1.RouteTable
-	16,  // 331: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 331: lockstep.v1.SpreadNamespace.header:type_name -> lockstep.v1.RequestHeader
 	16,  // 332: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
 	230, // 333: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
 	211, // 334: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
@@ -17328,13 +17344,13 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	51,  // 356: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
 	41,  // 357: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
 	43,  // 358: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	45,  // 359: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	45,  // 359: lockstep.v1.LockService.AckRevocation:input_type -> lockstep.v1.AckRevocation
 	78,  // 360: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
 	79,  // 361: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
 	68,  // 362: lockstep.v1.LockService.GetLock:input_type -> lockstep.v1.GetLock
 	70,  // 363: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
 	76,  // 364: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	96,  // 365: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	96,  // 365: lockstep.v1.LockService.ListOrphans:input_type -> lockstep.v1.ListOrphans
 	81,  // 366: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
 	83,  // 367: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
 	87,  // 368: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
@@ -17354,7 +17370,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	183, // 382: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
 	185, // 383: lockstep.v1.ClusterService.ActivateCluster:input_type -> lockstep.v1.ActivateCluster
 	184, // 384: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	186, // 385: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	186, // 385: lockstep.v1.ClusterService.SpreadNamespace:input_type -> lockstep.v1.SpreadNamespace
 	187, // 386: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
 	189, // 387: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
 	190, // 388: lockstep.v1.ClusterService.TransferRange:input_type -> lockstep.v1.TransferRange
@@ -17375,13 +17391,13 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	145, // 403: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
 	146, // 404: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
 	147, // 405: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	148, // 406: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 406: lockstep.v1.LockService.AckRevocation:output_type -> lockstep.v1.AckRevocationResponse
 	149, // 407: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
 	150, // 408: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
 	151, // 409: lockstep.v1.LockService.GetLock:output_type -> lockstep.v1.GetLockResponse
 	152, // 410: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
 	153, // 411: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	154, // 412: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	154, // 412: lockstep.v1.LockService.ListOrphans:output_type -> lockstep.v1.ListOrphansResponse
 	155, // 413: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
 	156, // 414: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
 	157, // 415: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
@@ -17401,7 +17417,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	169, // 429: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
 	170, // 430: lockstep.v1.ClusterService.ActivateCluster:output_type -> lockstep.v1.ActivateClusterResponse
 	171, // 431: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	172, // 432: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	172, // 432: lockstep.v1.ClusterService.SpreadNamespace:output_type -> lockstep.v1.SpreadNamespaceResponse
 	173, // 433: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
 	174, // 434: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
 	175, // 435: lockstep.v1.ClusterService.TransferRange:output_type -> lockstep.v1.TransferRangeResponse
@@ -17445,7 +17461,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_GetWaitGraph)(nil),
 		(*ClientFrame_SetValue)(nil),
 		(*ClientFrame_Revoke)(nil),
-		(*ClientFrame_RevocationSeen)(nil),
+		(*ClientFrame_AckRevocation)(nil),
 		(*ClientFrame_SendHeartbeats)(nil),
 		(*ClientFrame_ListMembers)(nil),
 		(*ClientFrame_ChangeMember)(nil),
@@ -17454,7 +17470,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ListHistory)(nil),
 		(*ClientFrame_SetAcl)(nil),
 		(*ClientFrame_GetAcl)(nil),
-		(*ClientFrame_ListLeftovers)(nil),
+		(*ClientFrame_ListOrphans)(nil),
 		(*ClientFrame_AcquireLease)(nil),
 		(*ClientFrame_ExtendLease)(nil),
 		(*ClientFrame_ReleaseLease)(nil),
@@ -17467,7 +17483,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_SetClusters)(nil),
 		(*ClientFrame_SetRoutes)(nil),
 		(*ClientFrame_ActivateCluster)(nil),
-		(*ClientFrame_Spread)(nil),
+		(*ClientFrame_SpreadNamespace)(nil),
 		(*ClientFrame_Drain)(nil),
 		(*ClientFrame_CopyValues)(nil),
 		(*ClientFrame_TransferRange)(nil),
@@ -17509,7 +17525,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Cluster)(nil),
 		(*NodeFrame_History)(nil),
 		(*NodeFrame_Acl)(nil),
-		(*NodeFrame_LeftoverList)(nil),
+		(*NodeFrame_OrphanList)(nil),
 		(*NodeFrame_Leased)(nil),
 		(*NodeFrame_Keys)(nil),
 		(*NodeFrame_Script)(nil),

@@ -73,7 +73,7 @@ func TestLockFramesAvoidReflection(t *testing.T) {
 }
 
 func TestUnusualFramesUseFallback(t *testing.T) {
-	for _, acquire := range []*Acquire{nil, {Path: "\xff"}, {And: []*LockRequest{{}}}} {
+	for _, acquire := range []*Acquire{nil, {Path: "\xff"}, {AdditionalLocks: []*LockRequest{{}}}} {
 		_, ok := AppendFrequent(nil, &ClientFrame{Body: &ClientFrame_Acquire{acquire}})
 		require.False(t, ok, "%v", acquire)
 	}

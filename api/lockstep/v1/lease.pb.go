@@ -37,13 +37,13 @@ type LeaseServiceAcquireRequest struct {
 	// A random string of 16 to 256 bytes. Use a new secret for each acquisition. If empty, the node
 	// derives one from the Idempotency-Key header or generates one.
 	Secret string `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The default is MODE_EXCLUSIVE, or MODE_PERMIT if `of` is set.
+	// The default is MODE_EXCLUSIVE, or MODE_PERMIT if total_permits is set.
 	Mode Mode `protobuf:"varint,6,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
 	// The number of permits to acquire (default 1) and the size of the semaphore. Used only for semaphores.
-	Permits uint32 `protobuf:"varint,7,opt,name=permits,proto3" json:"permits,omitempty"`
-	Of      uint32 `protobuf:"varint,8,opt,name=of,proto3" json:"of,omitempty"`
+	Permits      uint32 `protobuf:"varint,7,opt,name=permits,proto3" json:"permits,omitempty"`
+	TotalPermits uint32 `protobuf:"varint,8,opt,name=total_permits,json=totalPermits,proto3" json:"total_permits,omitempty"`
 	// Up to 63 additional locks to acquire atomically. They can be in any order and use the same defaults.
-	And []*LockRequest `protobuf:"bytes,9,rep,name=and,proto3" json:"and,omitempty"`
+	AdditionalLocks []*LockRequest `protobuf:"bytes,9,rep,name=additional_locks,json=additionalLocks,proto3" json:"additional_locks,omitempty"`
 	// A value of up to 4,096 bytes to store at `path` while the lease is held. Requires exclusive mode.
 	Value string `protobuf:"bytes,10,opt,name=value,proto3" json:"value,omitempty"`
 	// If set, the lock is acquired only if the value at `path` has this version. Use 0 to require that
@@ -52,7 +52,7 @@ type LeaseServiceAcquireRequest struct {
 	// The queue priority, from 0 to 1,000. Used by the priority and hybrid policies.
 	Priority uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
 	// How long the locks remain unavailable after the lease expires, in milliseconds.
-	DelayMs uint32 `protobuf:"varint,13,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	LockDelayMs uint32 `protobuf:"varint,13,opt,name=lock_delay_ms,json=lockDelayMs,proto3" json:"lock_delay_ms,omitempty"`
 	// A free-form description shown in listings, such as the host and application name. Defaults to
 	// the caller's User-Agent and address.
 	Label string `protobuf:"bytes,14,opt,name=label,proto3" json:"label,omitempty"`
@@ -150,16 +150,16 @@ func (x *LeaseServiceAcquireRequest) GetPermits() uint32 {
 	return 0
 }
 
-func (x *LeaseServiceAcquireRequest) GetOf() uint32 {
+func (x *LeaseServiceAcquireRequest) GetTotalPermits() uint32 {
 	if x != nil {
-		return x.Of
+		return x.TotalPermits
 	}
 	return 0
 }
 
-func (x *LeaseServiceAcquireRequest) GetAnd() []*LockRequest {
+func (x *LeaseServiceAcquireRequest) GetAdditionalLocks() []*LockRequest {
 	if x != nil {
-		return x.And
+		return x.AdditionalLocks
 	}
 	return nil
 }
@@ -185,9 +185,9 @@ func (x *LeaseServiceAcquireRequest) GetPriority() uint32 {
 	return 0
 }
 
-func (x *LeaseServiceAcquireRequest) GetDelayMs() uint32 {
+func (x *LeaseServiceAcquireRequest) GetLockDelayMs() uint32 {
 	if x != nil {
-		return x.DelayMs
+		return x.LockDelayMs
 	}
 	return 0
 }
@@ -234,7 +234,7 @@ type LeaseServiceAcquireResponse struct {
 	// How long this request has waited, in milliseconds of log time.
 	WaitedMs *uint32 `protobuf:"varint,6,opt,name=waited_ms,json=waitedMs,proto3,oneof" json:"waited_ms,omitempty"`
 	// The additional locks, sorted by path.
-	And []*LeasedLock `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
+	AdditionalGrants []*LeasedLock `protobuf:"bytes,7,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
 	// The lease ID shown in listings.
 	Lease uint64 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
 	// True if `poll` was set and the request is still waiting. No locks are held, and only secret and
@@ -316,9 +316,9 @@ func (x *LeaseServiceAcquireResponse) GetWaitedMs() uint32 {
 	return 0
 }
 
-func (x *LeaseServiceAcquireResponse) GetAnd() []*LeasedLock {
+func (x *LeaseServiceAcquireResponse) GetAdditionalGrants() []*LeasedLock {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -462,15 +462,15 @@ func (x *LeaseServiceAdoptRequest) GetAdopter() string {
 
 // See LeaseServiceAcquireResponse for field descriptions.
 type LeaseServiceAdoptResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Floor         *uint64                `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
-	ValidForMs    *uint32                `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
-	And           []*LeasedLock          `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
-	Lease         uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Path             string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token            uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Floor            *uint64                `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
+	ValidForMs       *uint32                `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
+	AdditionalGrants []*LeasedLock          `protobuf:"bytes,7,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
+	Lease            uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *LeaseServiceAdoptResponse) Reset() {
@@ -531,9 +531,9 @@ func (x *LeaseServiceAdoptResponse) GetValidForMs() uint32 {
 	return 0
 }
 
-func (x *LeaseServiceAdoptResponse) GetAnd() []*LeasedLock {
+func (x *LeaseServiceAdoptResponse) GetAdditionalGrants() []*LeasedLock {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -627,15 +627,15 @@ func (x *LeaseServiceExtendRequest) GetAdopter() string {
 
 // See LeaseServiceAcquireResponse for field descriptions.
 type LeaseServiceExtendResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Floor         *uint64                `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
-	ValidForMs    *uint32                `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
-	And           []*LeasedLock          `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
-	Lease         uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Path             string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token            uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Floor            *uint64                `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
+	ValidForMs       *uint32                `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
+	AdditionalGrants []*LeasedLock          `protobuf:"bytes,7,rep,name=additional_grants,json=additionalGrants,proto3" json:"additional_grants,omitempty"`
+	Lease            uint64                 `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *LeaseServiceExtendResponse) Reset() {
@@ -696,9 +696,9 @@ func (x *LeaseServiceExtendResponse) GetValidForMs() uint32 {
 	return 0
 }
 
-func (x *LeaseServiceExtendResponse) GetAnd() []*LeasedLock {
+func (x *LeaseServiceExtendResponse) GetAdditionalGrants() []*LeasedLock {
 	if x != nil {
-		return x.And
+		return x.AdditionalGrants
 	}
 	return nil
 }
@@ -820,7 +820,7 @@ var File_lockstep_v1_lease_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xfe\x03\n" +
+	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xb5\x04\n" +
 	"\x1aLeaseServiceAcquireRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12%\n" +
@@ -828,21 +828,21 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\await_ms\x18\x04 \x01(\x05R\x06waitMs\x12\x16\n" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12%\n" +
 	"\x04mode\x18\x06 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x18\n" +
-	"\apermits\x18\a \x01(\rR\apermits\x12\x0e\n" +
-	"\x02of\x18\b \x01(\rR\x02of\x12*\n" +
-	"\x03and\x18\t \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x14\n" +
+	"\apermits\x18\a \x01(\rR\apermits\x12#\n" +
+	"\rtotal_permits\x18\b \x01(\rR\ftotalPermits\x12C\n" +
+	"\x10additional_locks\x18\t \x03(\v2\x18.lockstep.v1.LockRequestR\x0fadditionalLocks\x12\x14\n" +
 	"\x05value\x18\n" +
 	" \x01(\tR\x05value\x12\"\n" +
 	"\n" +
 	"if_version\x18\v \x01(\x04H\x01R\tifVersion\x88\x01\x01\x12\x1a\n" +
-	"\bpriority\x18\f \x01(\rR\bpriority\x12\x19\n" +
-	"\bdelay_ms\x18\r \x01(\rR\adelayMs\x12\x14\n" +
+	"\bpriority\x18\f \x01(\rR\bpriority\x12\"\n" +
+	"\rlock_delay_ms\x18\r \x01(\rR\vlockDelayMs\x12\x14\n" +
 	"\x05label\x18\x0e \x01(\tR\x05label\x12\x12\n" +
 	"\x04link\x18\x0f \x01(\tR\x04link\x12\x12\n" +
 	"\x04host\x18\x10 \x01(\tR\x04host\x12\x12\n" +
 	"\x04poll\x18\x11 \x01(\bR\x04pollB\t\n" +
 	"\a_ttl_msB\r\n" +
-	"\v_if_version\"\xc5\x02\n" +
+	"\v_if_version\"\xe0\x02\n" +
 	"\x1bLeaseServiceAcquireResponse\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -850,8 +850,8 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\x05floor\x18\x04 \x01(\x04H\x00R\x05floor\x88\x01\x01\x12%\n" +
 	"\fvalid_for_ms\x18\x05 \x01(\rH\x01R\n" +
 	"validForMs\x88\x01\x01\x12 \n" +
-	"\twaited_ms\x18\x06 \x01(\rH\x02R\bwaitedMs\x88\x01\x01\x12)\n" +
-	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
+	"\twaited_ms\x18\x06 \x01(\rH\x02R\bwaitedMs\x88\x01\x01\x12D\n" +
+	"\x11additional_grants\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x10additionalGrants\x12\x14\n" +
 	"\x05lease\x18\b \x01(\x04R\x05lease\x12\x16\n" +
 	"\x06queued\x18\t \x01(\bR\x06queuedB\b\n" +
 	"\x06_floorB\x0f\n" +
@@ -868,14 +868,14 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12\x18\n" +
 	"\aadopter\x18\x05 \x01(\tR\aadopterB\t\n" +
-	"\a_ttl_ms\"\xe3\x01\n" +
+	"\a_ttl_ms\"\xfe\x01\n" +
 	"\x19LeaseServiceAdoptResponse\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x19\n" +
 	"\x05floor\x18\x04 \x01(\x04H\x00R\x05floor\x88\x01\x01\x12%\n" +
 	"\fvalid_for_ms\x18\x05 \x01(\rH\x01R\n" +
-	"validForMs\x88\x01\x01\x12)\n" +
-	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
+	"validForMs\x88\x01\x01\x12D\n" +
+	"\x11additional_grants\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x10additionalGrants\x12\x14\n" +
 	"\x05lease\x18\b \x01(\x04R\x05leaseB\b\n" +
 	"\x06_floorB\x0f\n" +
 	"\r_valid_for_ms\"\x9e\x01\n" +
@@ -885,14 +885,14 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x18\n" +
 	"\aadopter\x18\x05 \x01(\tR\aadopterB\t\n" +
-	"\a_ttl_ms\"\xe4\x01\n" +
+	"\a_ttl_ms\"\xff\x01\n" +
 	"\x1aLeaseServiceExtendResponse\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x19\n" +
 	"\x05floor\x18\x04 \x01(\x04H\x00R\x05floor\x88\x01\x01\x12%\n" +
 	"\fvalid_for_ms\x18\x05 \x01(\rH\x01R\n" +
-	"validForMs\x88\x01\x01\x12)\n" +
-	"\x03and\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x03and\x12\x14\n" +
+	"validForMs\x88\x01\x01\x12D\n" +
+	"\x11additional_grants\x18\a \x03(\v2\x17.lockstep.v1.LeasedLockR\x10additionalGrants\x12\x14\n" +
 	"\x05lease\x18\b \x01(\x04R\x05leaseB\b\n" +
 	"\x06_floorB\x0f\n" +
 	"\r_valid_for_ms\"x\n" +
@@ -936,10 +936,10 @@ var file_lockstep_v1_lease_proto_goTypes = []any{
 }
 var file_lockstep_v1_lease_proto_depIdxs = []int32{
 	9,  // 0: lockstep.v1.LeaseServiceAcquireRequest.mode:type_name -> lockstep.v1.Mode
-	10, // 1: lockstep.v1.LeaseServiceAcquireRequest.and:type_name -> lockstep.v1.LockRequest
-	2,  // 2: lockstep.v1.LeaseServiceAcquireResponse.and:type_name -> lockstep.v1.LeasedLock
-	2,  // 3: lockstep.v1.LeaseServiceAdoptResponse.and:type_name -> lockstep.v1.LeasedLock
-	2,  // 4: lockstep.v1.LeaseServiceExtendResponse.and:type_name -> lockstep.v1.LeasedLock
+	10, // 1: lockstep.v1.LeaseServiceAcquireRequest.additional_locks:type_name -> lockstep.v1.LockRequest
+	2,  // 2: lockstep.v1.LeaseServiceAcquireResponse.additional_grants:type_name -> lockstep.v1.LeasedLock
+	2,  // 3: lockstep.v1.LeaseServiceAdoptResponse.additional_grants:type_name -> lockstep.v1.LeasedLock
+	2,  // 4: lockstep.v1.LeaseServiceExtendResponse.additional_grants:type_name -> lockstep.v1.LeasedLock
 	0,  // 5: lockstep.v1.LeaseService.Acquire:input_type -> lockstep.v1.LeaseServiceAcquireRequest
 	3,  // 6: lockstep.v1.LeaseService.Adopt:input_type -> lockstep.v1.LeaseServiceAdoptRequest
 	5,  // 7: lockstep.v1.LeaseService.Extend:input_type -> lockstep.v1.LeaseServiceExtendRequest

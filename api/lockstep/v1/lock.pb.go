@@ -99,7 +99,7 @@ const (
 	// holder of a parent lock.
 	LockState_LOCK_STATE_QUEUED LockState = 3
 	// The lock has no holders but is unavailable because of a lock delay.
-	LockState_LOCK_STATE_CLOSED LockState = 4
+	LockState_LOCK_STATE_DELAYED LockState = 4
 )
 
 // Enum value maps for LockState.
@@ -109,14 +109,14 @@ var (
 		1: "LOCK_STATE_FREE",
 		2: "LOCK_STATE_HELD",
 		3: "LOCK_STATE_QUEUED",
-		4: "LOCK_STATE_CLOSED",
+		4: "LOCK_STATE_DELAYED",
 	}
 	LockState_value = map[string]int32{
 		"LOCK_STATE_UNSPECIFIED": 0,
 		"LOCK_STATE_FREE":        1,
 		"LOCK_STATE_HELD":        2,
 		"LOCK_STATE_QUEUED":      3,
-		"LOCK_STATE_CLOSED":      4,
+		"LOCK_STATE_DELAYED":     4,
 	}
 )
 
@@ -312,29 +312,29 @@ const (
 	// A session was closed, and the server is releasing its grants. Sets Session.
 	EventKind_EVENT_KIND_SESSION_ENDED EventKind = 8
 	// A session was deleted after all of its grants were released. Sets Session.
-	EventKind_EVENT_KIND_SESSION_GONE EventKind = 9
-	// A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and Until (the wait
+	EventKind_EVENT_KIND_SESSION_DELETED EventKind = 9
+	// A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and ExpiresAt (the wait
 	// deadline). Conversions also set Token.
 	EventKind_EVENT_KIND_QUEUED EventKind = 10
-	// A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, Count and Until (the expiry
-	// time). Waiter and Sequence are also set if the request waited.
+	// A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, HoldCount and ExpiresAt.
+	// Waiter and Sequence are also set if the request waited.
 	EventKind_EVENT_KIND_GRANTED EventKind = 11
-	// An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and Count.
+	// An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and HoldCount.
 	EventKind_EVENT_KIND_REENTERED EventKind = 12
 	// An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
-	// Mode, Token and Count (the number of remaining acquisitions).
-	EventKind_EVENT_KIND_LEFT_ONCE EventKind = 13
+	// Mode, Token and HoldCount (the number of remaining acquisitions).
+	EventKind_EVENT_KIND_REENTRY_RELEASED EventKind = 13
 	// A grant has ended. Sets Path, Session, Owner, Mode, Token and Reason.
 	EventKind_EVENT_KIND_GRANT_ENDED EventKind = 14
 	// A request left the queue without being granted. Sets Path, Session, Owner, Mode, Waiter,
 	// Sequence and Reason. Conversions also set Token.
 	EventKind_EVENT_KIND_WAIT_ENDED EventKind = 15
-	// A lock delay has started. Sets Path, Mode, Until and Token, which identifies the grant that ended.
-	EventKind_EVENT_KIND_CLOSED EventKind = 16
+	// A lock delay has started. Sets Path, Mode, ExpiresAt and Token, which identifies the grant that ended.
+	EventKind_EVENT_KIND_DELAY_STARTED EventKind = 16
 	// A lock delay has ended. Sets Path, Mode and Token.
-	EventKind_EVENT_KIND_REOPENED EventKind = 17
-	// A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, Previous (the old
-	// token), Floor, Count and Until. Waiter and Sequence are also set if the request waited.
+	EventKind_EVENT_KIND_DELAY_ENDED EventKind = 17
+	// A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, PreviousToken,
+	// Floor, HoldCount and ExpiresAt. Waiter and Sequence are also set if the request waited.
 	EventKind_EVENT_KIND_CONVERTED EventKind = 18
 	// A value was written. Sets Path, Session (the writer), Token (0 for an unfenced write) and Value.
 	EventKind_EVENT_KIND_VALUE_SET EventKind = 19
@@ -345,13 +345,13 @@ const (
 	EventKind_EVENT_KIND_RULES_SET EventKind = 25
 	// The access control list has changed. Sets Path ("/"), Session and Principal. See admin.Client.SetACL.
 	EventKind_EVENT_KIND_ACL_SET EventKind = 26
-	// A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, Revocation and Reason.
+	// A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, RevocationNumber and Reason.
 	EventKind_EVENT_KIND_REVOKING EventKind = 21
 	// A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
 	// Owner, Mode, Token and Reason.
-	EventKind_EVENT_KIND_LEFT_BEHIND EventKind = 22
+	EventKind_EVENT_KIND_ORPHANED EventKind = 22
 	// A grant was extended. For a key, the expiry may also have been shortened or removed. Sets Path,
-	// Session, Owner, Mode, Token and Until (the new expiry time).
+	// Session, Owner, Mode, Token and ExpiresAt.
 	EventKind_EVENT_KIND_EXTENDED EventKind = 27
 	// The cluster's routing table has changed. Sets Path ("/" or a namespace), Session and Principal.
 	EventKind_EVENT_KIND_ROUTES_SET EventKind = 28
@@ -367,22 +367,22 @@ var (
 		6:  "EVENT_KIND_SESSION_ALIVE",
 		7:  "EVENT_KIND_SESSION_EXPIRED",
 		8:  "EVENT_KIND_SESSION_ENDED",
-		9:  "EVENT_KIND_SESSION_GONE",
+		9:  "EVENT_KIND_SESSION_DELETED",
 		10: "EVENT_KIND_QUEUED",
 		11: "EVENT_KIND_GRANTED",
 		12: "EVENT_KIND_REENTERED",
-		13: "EVENT_KIND_LEFT_ONCE",
+		13: "EVENT_KIND_REENTRY_RELEASED",
 		14: "EVENT_KIND_GRANT_ENDED",
 		15: "EVENT_KIND_WAIT_ENDED",
-		16: "EVENT_KIND_CLOSED",
-		17: "EVENT_KIND_REOPENED",
+		16: "EVENT_KIND_DELAY_STARTED",
+		17: "EVENT_KIND_DELAY_ENDED",
 		18: "EVENT_KIND_CONVERTED",
 		19: "EVENT_KIND_VALUE_SET",
 		20: "EVENT_KIND_VALUE_CLEARED",
 		25: "EVENT_KIND_RULES_SET",
 		26: "EVENT_KIND_ACL_SET",
 		21: "EVENT_KIND_REVOKING",
-		22: "EVENT_KIND_LEFT_BEHIND",
+		22: "EVENT_KIND_ORPHANED",
 		27: "EVENT_KIND_EXTENDED",
 		28: "EVENT_KIND_ROUTES_SET",
 	}
@@ -394,22 +394,22 @@ var (
 		"EVENT_KIND_SESSION_ALIVE":    6,
 		"EVENT_KIND_SESSION_EXPIRED":  7,
 		"EVENT_KIND_SESSION_ENDED":    8,
-		"EVENT_KIND_SESSION_GONE":     9,
+		"EVENT_KIND_SESSION_DELETED":  9,
 		"EVENT_KIND_QUEUED":           10,
 		"EVENT_KIND_GRANTED":          11,
 		"EVENT_KIND_REENTERED":        12,
-		"EVENT_KIND_LEFT_ONCE":        13,
+		"EVENT_KIND_REENTRY_RELEASED": 13,
 		"EVENT_KIND_GRANT_ENDED":      14,
 		"EVENT_KIND_WAIT_ENDED":       15,
-		"EVENT_KIND_CLOSED":           16,
-		"EVENT_KIND_REOPENED":         17,
+		"EVENT_KIND_DELAY_STARTED":    16,
+		"EVENT_KIND_DELAY_ENDED":      17,
 		"EVENT_KIND_CONVERTED":        18,
 		"EVENT_KIND_VALUE_SET":        19,
 		"EVENT_KIND_VALUE_CLEARED":    20,
 		"EVENT_KIND_RULES_SET":        25,
 		"EVENT_KIND_ACL_SET":          26,
 		"EVENT_KIND_REVOKING":         21,
-		"EVENT_KIND_LEFT_BEHIND":      22,
+		"EVENT_KIND_ORPHANED":         22,
 		"EVENT_KIND_EXTENDED":         27,
 		"EVENT_KIND_ROUTES_SET":       28,
 	}
@@ -571,7 +571,7 @@ const (
 	// The client has acknowledged the response to this sequence number. It is never executed again.
 	Reason_REASON_SEQUENCE_ACKNOWLEDGED Reason = 5
 	// The sequence number is too far ahead of the acknowledged ones.
-	Reason_REASON_SEQUENCE_WINDOW Reason = 6
+	Reason_REASON_SEQUENCE_TOO_HIGH Reason = 6
 	// The sequence number was used for a different request.
 	Reason_REASON_SEQUENCE_REUSED Reason = 7
 	// A Cancel for this request arrived first.
@@ -581,7 +581,7 @@ const (
 	// The token does not belong to a grant of this owner.
 	Reason_REASON_NOT_HOLDER Reason = 10
 	// The owner already holds the lock in another mode. Convert that grant.
-	Reason_REASON_CONVERSION Reason = 11
+	Reason_REASON_CONVERSION_REQUIRED Reason = 11
 	// The owner is already waiting for a lock.
 	Reason_REASON_ALREADY_WAITING Reason = 12
 	// A limit was reached. Retry later.
@@ -596,18 +596,18 @@ const (
 	Reason_REASON_DEADLOCK Reason = 24
 	// An older owner blocks the request, and the namespace's rules do not let a younger owner wait
 	// for an older one.
-	Reason_REASON_DIED Reason = 25
+	Reason_REASON_WAIT_DIE Reason = 25
 	// The namespace requires locks to be acquired in path order, and the owner holds a lock that
 	// comes after this one.
-	Reason_REASON_ORDER Reason = 26
+	Reason_REASON_LOCK_ORDER Reason = 26
 	// The path is in use as a different kind of lock, or as a semaphore of a different size.
-	Reason_REASON_PERMITS Reason = 27
+	Reason_REASON_PERMITS_MISMATCH Reason = 27
 	// The hierarchy setting cannot be changed while the namespace has holders or waiters.
 	Reason_REASON_NAMESPACE_IN_USE Reason = 28
 	// This rule cannot be set for a single lock.
-	Reason_REASON_NAMESPACE_RULES Reason = 29
+	Reason_REASON_NAMESPACE_ONLY_RULE Reason = 29
 	// The value does not have the expected version.
-	Reason_REASON_VERSION Reason = 18
+	Reason_REASON_VERSION_MISMATCH Reason = 18
 	// The grant that fences the write is not exclusive.
 	Reason_REASON_NOT_EXCLUSIVE Reason = 19
 	// The grant is being revoked and can only be released.
@@ -637,9 +637,9 @@ const (
 	// The requested locks belong to different clusters or slots.
 	Reason_REASON_CROSS_SHARD Reason = 39
 	// The path is the root of a spread namespace, which cannot be locked or store a value.
-	Reason_REASON_SPREAD Reason = 40
+	Reason_REASON_SPREAD_ROOT Reason = 40
 	// The routing change is not allowed in the current state. See Rejection.detail for the cause.
-	Reason_REASON_ROUTES Reason = 41
+	Reason_REASON_ROUTE_CONFLICT Reason = 41
 	// Another caller has adopted the lease. Only the adopter can extend or release it.
 	Reason_REASON_ADOPTED Reason = 42
 	// A run with this ID has already started, so the job must not run. See Rejection.run.
@@ -660,24 +660,24 @@ var (
 		2:  "REASON_SESSION_EXPIRED",
 		4:  "REASON_WRONG_CREDENTIAL",
 		5:  "REASON_SEQUENCE_ACKNOWLEDGED",
-		6:  "REASON_SEQUENCE_WINDOW",
+		6:  "REASON_SEQUENCE_TOO_HIGH",
 		7:  "REASON_SEQUENCE_REUSED",
 		8:  "REASON_CANCELLED",
 		9:  "REASON_HELD",
 		10: "REASON_NOT_HOLDER",
-		11: "REASON_CONVERSION",
+		11: "REASON_CONVERSION_REQUIRED",
 		12: "REASON_ALREADY_WAITING",
 		13: "REASON_RESOURCE_EXHAUSTED",
 		14: "REASON_INVALID",
 		16: "REASON_STALE_TERM",
 		17: "REASON_UPGRADE_CONFLICT",
 		24: "REASON_DEADLOCK",
-		25: "REASON_DIED",
-		26: "REASON_ORDER",
-		27: "REASON_PERMITS",
+		25: "REASON_WAIT_DIE",
+		26: "REASON_LOCK_ORDER",
+		27: "REASON_PERMITS_MISMATCH",
 		28: "REASON_NAMESPACE_IN_USE",
-		29: "REASON_NAMESPACE_RULES",
-		18: "REASON_VERSION",
+		29: "REASON_NAMESPACE_ONLY_RULE",
+		18: "REASON_VERSION_MISMATCH",
 		19: "REASON_NOT_EXCLUSIVE",
 		20: "REASON_REVOKED",
 		21: "REASON_NO_GRANT",
@@ -691,8 +691,8 @@ var (
 		37: "REASON_MOVED",
 		38: "REASON_MOVING",
 		39: "REASON_CROSS_SHARD",
-		40: "REASON_SPREAD",
-		41: "REASON_ROUTES",
+		40: "REASON_SPREAD_ROOT",
+		41: "REASON_ROUTE_CONFLICT",
 		42: "REASON_ADOPTED",
 		43: "REASON_ALREADY_RUN",
 		44: "REASON_RUN_TOO_OLD",
@@ -705,24 +705,24 @@ var (
 		"REASON_SESSION_EXPIRED":       2,
 		"REASON_WRONG_CREDENTIAL":      4,
 		"REASON_SEQUENCE_ACKNOWLEDGED": 5,
-		"REASON_SEQUENCE_WINDOW":       6,
+		"REASON_SEQUENCE_TOO_HIGH":     6,
 		"REASON_SEQUENCE_REUSED":       7,
 		"REASON_CANCELLED":             8,
 		"REASON_HELD":                  9,
 		"REASON_NOT_HOLDER":            10,
-		"REASON_CONVERSION":            11,
+		"REASON_CONVERSION_REQUIRED":   11,
 		"REASON_ALREADY_WAITING":       12,
 		"REASON_RESOURCE_EXHAUSTED":    13,
 		"REASON_INVALID":               14,
 		"REASON_STALE_TERM":            16,
 		"REASON_UPGRADE_CONFLICT":      17,
 		"REASON_DEADLOCK":              24,
-		"REASON_DIED":                  25,
-		"REASON_ORDER":                 26,
-		"REASON_PERMITS":               27,
+		"REASON_WAIT_DIE":              25,
+		"REASON_LOCK_ORDER":            26,
+		"REASON_PERMITS_MISMATCH":      27,
 		"REASON_NAMESPACE_IN_USE":      28,
-		"REASON_NAMESPACE_RULES":       29,
-		"REASON_VERSION":               18,
+		"REASON_NAMESPACE_ONLY_RULE":   29,
+		"REASON_VERSION_MISMATCH":      18,
 		"REASON_NOT_EXCLUSIVE":         19,
 		"REASON_REVOKED":               20,
 		"REASON_NO_GRANT":              21,
@@ -736,8 +736,8 @@ var (
 		"REASON_MOVED":                 37,
 		"REASON_MOVING":                38,
 		"REASON_CROSS_SHARD":           39,
-		"REASON_SPREAD":                40,
-		"REASON_ROUTES":                41,
+		"REASON_SPREAD_ROOT":           40,
+		"REASON_ROUTE_CONFLICT":        41,
 		"REASON_ADOPTED":               42,
 		"REASON_ALREADY_RUN":           43,
 		"REASON_RUN_TOO_OLD":           44,
@@ -781,7 +781,7 @@ const (
 	// Creates or replaces the key and issues a new token.
 	KeyAction_KEY_ACTION_PUT KeyAction = 1
 	// Sets a new expiry time, which may be earlier than the current one.
-	KeyAction_KEY_ACTION_HOLD KeyAction = 2
+	KeyAction_KEY_ACTION_SET_EXPIRY KeyAction = 2
 	// Deletes the key.
 	KeyAction_KEY_ACTION_DELETE KeyAction = 3
 )
@@ -791,13 +791,13 @@ var (
 	KeyAction_name = map[int32]string{
 		0: "KEY_ACTION_UNSPECIFIED",
 		1: "KEY_ACTION_PUT",
-		2: "KEY_ACTION_HOLD",
+		2: "KEY_ACTION_SET_EXPIRY",
 		3: "KEY_ACTION_DELETE",
 	}
 	KeyAction_value = map[string]int32{
 		"KEY_ACTION_UNSPECIFIED": 0,
 		"KEY_ACTION_PUT":         1,
-		"KEY_ACTION_HOLD":        2,
+		"KEY_ACTION_SET_EXPIRY":  2,
 		"KEY_ACTION_DELETE":      3,
 	}
 )
@@ -850,7 +850,7 @@ const (
 	// The client's session was opened in a different epoch. Open a new session.
 	Code_CODE_WRONG_EPOCH Code = 8
 	// The protocol versions are not compatible.
-	Code_CODE_VERSION Code = 9
+	Code_CODE_INCOMPATIBLE_VERSION Code = 9
 	// This node cannot prove that its state is as fresh as requested.
 	Code_CODE_TOO_STALE Code = 10
 	// The certificate does not permit the request.
@@ -858,9 +858,9 @@ const (
 	// The node is stopping. Retry on another node.
 	Code_CODE_STOPPING Code = 12
 	// The node has not joined a cluster. See Problem.detail for the cause.
-	Code_CODE_NO_MEMBER Code = 13
+	Code_CODE_NOT_JOINED Code = 13
 	// Not executed: the membership change is not allowed.
-	Code_CODE_MEMBERSHIP Code = 14
+	Code_CODE_MEMBERSHIP_REJECTED Code = 14
 	// Not executed: ChangeMember.version is out of date. An earlier attempt may have been executed.
 	Code_CODE_MEMBERSHIP_CHANGED Code = 15
 )
@@ -877,31 +877,31 @@ var (
 		6:  "CODE_NOT_BOUND",
 		7:  "CODE_WRONG_CLUSTER",
 		8:  "CODE_WRONG_EPOCH",
-		9:  "CODE_VERSION",
+		9:  "CODE_INCOMPATIBLE_VERSION",
 		10: "CODE_TOO_STALE",
 		11: "CODE_NOT_PERMITTED",
 		12: "CODE_STOPPING",
-		13: "CODE_NO_MEMBER",
-		14: "CODE_MEMBERSHIP",
+		13: "CODE_NOT_JOINED",
+		14: "CODE_MEMBERSHIP_REJECTED",
 		15: "CODE_MEMBERSHIP_CHANGED",
 	}
 	Code_value = map[string]int32{
-		"CODE_UNSPECIFIED":        0,
-		"CODE_NO_LEADER":          1,
-		"CODE_NO_QUORUM":          2,
-		"CODE_UNKNOWN_OUTCOME":    3,
-		"CODE_RESOURCE_EXHAUSTED": 4,
-		"CODE_INVALID":            5,
-		"CODE_NOT_BOUND":          6,
-		"CODE_WRONG_CLUSTER":      7,
-		"CODE_WRONG_EPOCH":        8,
-		"CODE_VERSION":            9,
-		"CODE_TOO_STALE":          10,
-		"CODE_NOT_PERMITTED":      11,
-		"CODE_STOPPING":           12,
-		"CODE_NO_MEMBER":          13,
-		"CODE_MEMBERSHIP":         14,
-		"CODE_MEMBERSHIP_CHANGED": 15,
+		"CODE_UNSPECIFIED":          0,
+		"CODE_NO_LEADER":            1,
+		"CODE_NO_QUORUM":            2,
+		"CODE_UNKNOWN_OUTCOME":      3,
+		"CODE_RESOURCE_EXHAUSTED":   4,
+		"CODE_INVALID":              5,
+		"CODE_NOT_BOUND":            6,
+		"CODE_WRONG_CLUSTER":        7,
+		"CODE_WRONG_EPOCH":          8,
+		"CODE_INCOMPATIBLE_VERSION": 9,
+		"CODE_TOO_STALE":            10,
+		"CODE_NOT_PERMITTED":        11,
+		"CODE_STOPPING":             12,
+		"CODE_NOT_JOINED":           13,
+		"CODE_MEMBERSHIP_REJECTED":  14,
+		"CODE_MEMBERSHIP_CHANGED":   15,
 	}
 )
 
@@ -1053,7 +1053,7 @@ func (RunState) EnumDescriptor() ([]byte, []int) {
 type Position struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	N             uint32                 `protobuf:"varint,2,opt,name=n,proto3" json:"n,omitempty"`
+	Ordinal       uint32                 `protobuf:"varint,2,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1095,9 +1095,9 @@ func (x *Position) GetIndex() uint64 {
 	return 0
 }
 
-func (x *Position) GetN() uint32 {
+func (x *Position) GetOrdinal() uint32 {
 	if x != nil {
-		return x.N
+		return x.Ordinal
 	}
 	return 0
 }
@@ -1115,25 +1115,25 @@ type Grant struct {
 	// with a token at or below the floor.
 	Floor uint64 `protobuf:"varint,6,opt,name=floor,proto3" json:"floor,omitempty"`
 	// Number of acquisitions that the owner must still release.
-	Count uint32 `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`
+	HoldCount uint32 `protobuf:"varint,7,opt,name=hold_count,json=holdCount,proto3" json:"hold_count,omitempty"`
 	// The log position at which the lock was granted.
-	Since *Position `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
+	GrantedPosition *Position `protobuf:"bytes,8,opt,name=granted_position,json=grantedPosition,proto3" json:"granted_position,omitempty"`
 	// The request's waiter ID if it was queued, or 0 if the lock was granted immediately.
 	Waiter uint64 `protobuf:"varint,9,opt,name=waiter,proto3" json:"waiter,omitempty"`
 	// The log time at which the grant expires, or 0 if it has no hold limit.
-	UntilNs uint64 `protobuf:"varint,10,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	ExpiresAtNs uint64 `protobuf:"varint,10,opt,name=expires_at_ns,json=expiresAtNs,proto3" json:"expires_at_ns,omitempty"`
 	// The log time at which the lock was granted.
-	SinceNs uint64 `protobuf:"varint,11,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"`
+	GrantedAtNs uint64 `protobuf:"varint,11,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
 	// The grant's token before its first conversion, or 0 if it was never converted.
-	First uint64 `protobuf:"varint,12,opt,name=first,proto3" json:"first,omitempty"`
+	FirstToken uint64 `protobuf:"varint,12,opt,name=first_token,json=firstToken,proto3" json:"first_token,omitempty"`
 	// The number of permits held, if mode is MODE_PERMIT.
 	Permits uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
 	// The number that identifies the pending revocation, or 0 if the grant is not being revoked.
-	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
+	RevocationNumber uint64 `protobuf:"varint,40,opt,name=revocation_number,json=revocationNumber,proto3" json:"revocation_number,omitempty"`
 	// True if the grant outlives its session. After the session has ended, session and owner are 0.
 	Persistent bool `protobuf:"varint,41,opt,name=persistent,proto3" json:"persistent,omitempty"`
 	// True if `session` is a lease ID. Set only in Lock.holders and BlockingLock.holders.
-	Lease bool `protobuf:"varint,42,opt,name=lease,proto3" json:"lease,omitempty"`
+	IsLease bool `protobuf:"varint,42,opt,name=is_lease,json=isLease,proto3" json:"is_lease,omitempty"`
 	// The job or trace URL supplied by the holder, if any. Set only in listings and explanations.
 	Link string `protobuf:"bytes,43,opt,name=link,proto3" json:"link,omitempty"`
 	// The trace ID of the acquire request, as 32 hexadecimal digits, if any. Set only in listings and
@@ -1215,16 +1215,16 @@ func (x *Grant) GetFloor() uint64 {
 	return 0
 }
 
-func (x *Grant) GetCount() uint32 {
+func (x *Grant) GetHoldCount() uint32 {
 	if x != nil {
-		return x.Count
+		return x.HoldCount
 	}
 	return 0
 }
 
-func (x *Grant) GetSince() *Position {
+func (x *Grant) GetGrantedPosition() *Position {
 	if x != nil {
-		return x.Since
+		return x.GrantedPosition
 	}
 	return nil
 }
@@ -1236,23 +1236,23 @@ func (x *Grant) GetWaiter() uint64 {
 	return 0
 }
 
-func (x *Grant) GetUntilNs() uint64 {
+func (x *Grant) GetExpiresAtNs() uint64 {
 	if x != nil {
-		return x.UntilNs
+		return x.ExpiresAtNs
 	}
 	return 0
 }
 
-func (x *Grant) GetSinceNs() uint64 {
+func (x *Grant) GetGrantedAtNs() uint64 {
 	if x != nil {
-		return x.SinceNs
+		return x.GrantedAtNs
 	}
 	return 0
 }
 
-func (x *Grant) GetFirst() uint64 {
+func (x *Grant) GetFirstToken() uint64 {
 	if x != nil {
-		return x.First
+		return x.FirstToken
 	}
 	return 0
 }
@@ -1264,9 +1264,9 @@ func (x *Grant) GetPermits() uint32 {
 	return 0
 }
 
-func (x *Grant) GetRevocation() uint64 {
+func (x *Grant) GetRevocationNumber() uint64 {
 	if x != nil {
-		return x.Revocation
+		return x.RevocationNumber
 	}
 	return 0
 }
@@ -1278,9 +1278,9 @@ func (x *Grant) GetPersistent() bool {
 	return false
 }
 
-func (x *Grant) GetLease() bool {
+func (x *Grant) GetIsLease() bool {
 	if x != nil {
-		return x.Lease
+		return x.IsLease
 	}
 	return false
 }
@@ -1306,7 +1306,7 @@ type LockRequest struct {
 	Mode  Mode                   `protobuf:"varint,2,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
 	// The number of permits to acquire and the size of the semaphore. Used only if mode is MODE_PERMIT.
 	Permits       uint32 `protobuf:"varint,3,opt,name=permits,proto3" json:"permits,omitempty"`
-	Of            uint32 `protobuf:"varint,4,opt,name=of,proto3" json:"of,omitempty"`
+	TotalPermits  uint32 `protobuf:"varint,4,opt,name=total_permits,json=totalPermits,proto3" json:"total_permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1362,9 +1362,9 @@ func (x *LockRequest) GetPermits() uint32 {
 	return 0
 }
 
-func (x *LockRequest) GetOf() uint32 {
+func (x *LockRequest) GetTotalPermits() uint32 {
 	if x != nil {
-		return x.Of
+		return x.TotalPermits
 	}
 	return 0
 }
@@ -1377,26 +1377,26 @@ type Waiter struct {
 	Owner   uint64                 `protobuf:"varint,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	Mode    Mode                   `protobuf:"varint,5,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
 	// The log position at which the request was queued.
-	Since *Position `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
+	QueuedPosition *Position `protobuf:"bytes,6,opt,name=queued_position,json=queuedPosition,proto3" json:"queued_position,omitempty"`
 	// Log time at which the wait times out, or 0 if it never does.
 	DeadlineNs uint64 `protobuf:"varint,7,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`
 	// The number of requests ahead of this one in the queue.
-	Ahead uint32 `protobuf:"varint,8,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	WaitersAhead uint32 `protobuf:"varint,8,opt,name=waiters_ahead,json=waitersAhead,proto3" json:"waiters_ahead,omitempty"`
 	// The log time at which the request was queued.
-	SinceNs uint64 `protobuf:"varint,9,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"`
+	QueuedAtNs uint64 `protobuf:"varint,9,opt,name=queued_at_ns,json=queuedAtNs,proto3" json:"queued_at_ns,omitempty"`
 	// Sequence number of the Acquire.
 	Sequence uint64 `protobuf:"varint,10,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Token of the grant to convert, or 0 if the request is for a new grant.
-	Converts uint64 `protobuf:"varint,11,opt,name=converts,proto3" json:"converts,omitempty"`
+	ConvertingToken uint64 `protobuf:"varint,11,opt,name=converting_token,json=convertingToken,proto3" json:"converting_token,omitempty"`
 	// The number of permits requested and the size of the semaphore. Set only if mode is MODE_PERMIT.
-	Permits  uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
-	Of       uint32 `protobuf:"varint,51,opt,name=of,proto3" json:"of,omitempty"`
-	Priority uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
+	Permits      uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
+	TotalPermits uint32 `protobuf:"varint,51,opt,name=total_permits,json=totalPermits,proto3" json:"total_permits,omitempty"`
+	Priority     uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The other locks in a multi-lock request, sorted by path. They are granted atomically. The
 	// request is listed under each lock with the same waiter ID.
-	And           []*LockRequest `protobuf:"bytes,53,rep,name=and,proto3" json:"and,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AdditionalLocks []*LockRequest `protobuf:"bytes,53,rep,name=additional_locks,json=additionalLocks,proto3" json:"additional_locks,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Waiter) Reset() {
@@ -1464,9 +1464,9 @@ func (x *Waiter) GetMode() Mode {
 	return Mode_MODE_UNSPECIFIED
 }
 
-func (x *Waiter) GetSince() *Position {
+func (x *Waiter) GetQueuedPosition() *Position {
 	if x != nil {
-		return x.Since
+		return x.QueuedPosition
 	}
 	return nil
 }
@@ -1478,16 +1478,16 @@ func (x *Waiter) GetDeadlineNs() uint64 {
 	return 0
 }
 
-func (x *Waiter) GetAhead() uint32 {
+func (x *Waiter) GetWaitersAhead() uint32 {
 	if x != nil {
-		return x.Ahead
+		return x.WaitersAhead
 	}
 	return 0
 }
 
-func (x *Waiter) GetSinceNs() uint64 {
+func (x *Waiter) GetQueuedAtNs() uint64 {
 	if x != nil {
-		return x.SinceNs
+		return x.QueuedAtNs
 	}
 	return 0
 }
@@ -1499,9 +1499,9 @@ func (x *Waiter) GetSequence() uint64 {
 	return 0
 }
 
-func (x *Waiter) GetConverts() uint64 {
+func (x *Waiter) GetConvertingToken() uint64 {
 	if x != nil {
-		return x.Converts
+		return x.ConvertingToken
 	}
 	return 0
 }
@@ -1513,9 +1513,9 @@ func (x *Waiter) GetPermits() uint32 {
 	return 0
 }
 
-func (x *Waiter) GetOf() uint32 {
+func (x *Waiter) GetTotalPermits() uint32 {
 	if x != nil {
-		return x.Of
+		return x.TotalPermits
 	}
 	return 0
 }
@@ -1527,9 +1527,9 @@ func (x *Waiter) GetPriority() uint32 {
 	return 0
 }
 
-func (x *Waiter) GetAnd() []*LockRequest {
+func (x *Waiter) GetAdditionalLocks() []*LockRequest {
 	if x != nil {
-		return x.And
+		return x.AdditionalLocks
 	}
 	return nil
 }
@@ -1541,7 +1541,7 @@ type LockDelay struct {
 	// Token of the grant that ended.
 	Token uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	// Log time at which the delay ends.
-	UntilNs uint64 `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	ExpiresAtNs uint64 `protobuf:"varint,3,opt,name=expires_at_ns,json=expiresAtNs,proto3" json:"expires_at_ns,omitempty"`
 	// For semaphores, the number of permits withheld during the delay.
 	Permits       uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1592,9 +1592,9 @@ func (x *LockDelay) GetToken() uint64 {
 	return 0
 }
 
-func (x *LockDelay) GetUntilNs() uint64 {
+func (x *LockDelay) GetExpiresAtNs() uint64 {
 	if x != nil {
-		return x.UntilNs
+		return x.ExpiresAtNs
 	}
 	return 0
 }
@@ -1627,9 +1627,9 @@ type Lock struct {
 	// The oldest waiter's session ID, or 0. Set only in searches and explanations.
 	WaitingSession uint64 `protobuf:"varint,10,opt,name=waiting_session,json=waitingSession,proto3" json:"waiting_session,omitempty"`
 	// The number of holders omitted. Searches return only the 100 oldest.
-	MoreHolders   uint32 `protobuf:"varint,11,opt,name=more_holders,json=moreHolders,proto3" json:"more_holders,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OmittedHolders uint32 `protobuf:"varint,11,opt,name=omitted_holders,json=omittedHolders,proto3" json:"omitted_holders,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Lock) Reset() {
@@ -1739,9 +1739,9 @@ func (x *Lock) GetWaitingSession() uint64 {
 	return 0
 }
 
-func (x *Lock) GetMoreHolders() uint32 {
+func (x *Lock) GetOmittedHolders() uint32 {
 	if x != nil {
-		return x.MoreHolders
+		return x.OmittedHolders
 	}
 	return 0
 }
@@ -1818,7 +1818,7 @@ type Value struct {
 	// The version, which increases with every write in the cluster and is never reused.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// For an ephemeral value, the token of the grant that it is tied to. Otherwise 0.
-	Grant         uint64 `protobuf:"varint,3,opt,name=grant,proto3" json:"grant,omitempty"`
+	GrantToken    uint64 `protobuf:"varint,3,opt,name=grant_token,json=grantToken,proto3" json:"grant_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1867,44 +1867,44 @@ func (x *Value) GetVersion() uint64 {
 	return 0
 }
 
-func (x *Value) GetGrant() uint64 {
+func (x *Value) GetGrantToken() uint64 {
 	if x != nil {
-		return x.Grant
+		return x.GrantToken
 	}
 	return 0
 }
 
 type SessionInfo struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Session   uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	State     SessionStateKind       `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.SessionStateKind" json:"state,omitempty"`
-	Principal string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
-	Label     string                 `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
-	TtlNs     int64                  `protobuf:"varint,6,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
-	GraceNs   int64                  `protobuf:"varint,7,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	Grants    uint32                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"`
-	Waiters   uint32                 `protobuf:"varint,9,opt,name=waiters,proto3" json:"waiters,omitempty"`
-	Opened    *Position              `protobuf:"bytes,10,opt,name=opened,proto3" json:"opened,omitempty"`
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Session        uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	State          SessionStateKind       `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.SessionStateKind" json:"state,omitempty"`
+	Principal      string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Label          string                 `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
+	TtlNs          int64                  `protobuf:"varint,6,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
+	GraceNs        int64                  `protobuf:"varint,7,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
+	Grants         uint32                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"`
+	Waiters        uint32                 `protobuf:"varint,9,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	OpenedPosition *Position              `protobuf:"bytes,10,opt,name=opened_position,json=openedPosition,proto3" json:"opened_position,omitempty"`
 	// How long the session has been unresponsive, as recorded in the log.
-	UnresponsiveNs int64     `protobuf:"varint,11,opt,name=unresponsive_ns,json=unresponsiveNs,proto3" json:"unresponsive_ns,omitempty"`
-	GrantsPosition *Position `protobuf:"bytes,12,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
+	UnresponsiveNs  int64     `protobuf:"varint,11,opt,name=unresponsive_ns,json=unresponsiveNs,proto3" json:"unresponsive_ns,omitempty"`
+	LastGrantChange *Position `protobuf:"bytes,12,opt,name=last_grant_change,json=lastGrantChange,proto3" json:"last_grant_change,omitempty"`
 	// True if the client has closed the session and its grants are being released.
-	Ended    bool   `protobuf:"varint,13,opt,name=ended,proto3" json:"ended,omitempty"`
-	OpenedNs uint64 `protobuf:"varint,14,opt,name=opened_ns,json=openedNs,proto3" json:"opened_ns,omitempty"`
+	Ended      bool   `protobuf:"varint,13,opt,name=ended,proto3" json:"ended,omitempty"`
+	OpenedAtNs uint64 `protobuf:"varint,14,opt,name=opened_at_ns,json=openedAtNs,proto3" json:"opened_at_ns,omitempty"`
 	// The time since the last heartbeat, or 0 if unknown. This field and the next two are available
 	// only from the leader.
-	HeardNs int64 `protobuf:"varint,16,opt,name=heard_ns,json=heardNs,proto3" json:"heard_ns,omitempty"`
+	HeartbeatAgeNs int64 `protobuf:"varint,16,opt,name=heartbeat_age_ns,json=heartbeatAgeNs,proto3" json:"heartbeat_age_ns,omitempty"`
 	// The session's recent request rate and source address.
 	RequestsPerSecond float64 `protobuf:"fixed64,17,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	Address           string  `protobuf:"bytes,18,opt,name=address,proto3" json:"address,omitempty"`
 	// True if this is a lease rather than a session. ttl_ns is then the TTL that it was acquired or
 	// adopted with, or 0 if the lease never expires.
-	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
+	IsLease bool `protobuf:"varint,19,opt,name=is_lease,json=isLease,proto3" json:"is_lease,omitempty"`
 	// The time until the lease expires, or 0 if it has no TTL or is still waiting.
 	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
 	// True if expiry is near. A session is near expiry when it has missed heartbeats, and a lease when
 	// it has at most a quarter of its TTL and at most one minute left.
-	Ending bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
+	NearExpiry bool `protobuf:"varint,21,opt,name=near_expiry,json=nearExpiry,proto3" json:"near_expiry,omitempty"`
 	// The hostname and client kind that the client supplied. See OpenSession.
 	Host          string `protobuf:"bytes,22,opt,name=host,proto3" json:"host,omitempty"`
 	ClientKind    string `protobuf:"bytes,23,opt,name=client_kind,json=clientKind,proto3" json:"client_kind,omitempty"`
@@ -1998,9 +1998,9 @@ func (x *SessionInfo) GetWaiters() uint32 {
 	return 0
 }
 
-func (x *SessionInfo) GetOpened() *Position {
+func (x *SessionInfo) GetOpenedPosition() *Position {
 	if x != nil {
-		return x.Opened
+		return x.OpenedPosition
 	}
 	return nil
 }
@@ -2012,9 +2012,9 @@ func (x *SessionInfo) GetUnresponsiveNs() int64 {
 	return 0
 }
 
-func (x *SessionInfo) GetGrantsPosition() *Position {
+func (x *SessionInfo) GetLastGrantChange() *Position {
 	if x != nil {
-		return x.GrantsPosition
+		return x.LastGrantChange
 	}
 	return nil
 }
@@ -2026,16 +2026,16 @@ func (x *SessionInfo) GetEnded() bool {
 	return false
 }
 
-func (x *SessionInfo) GetOpenedNs() uint64 {
+func (x *SessionInfo) GetOpenedAtNs() uint64 {
 	if x != nil {
-		return x.OpenedNs
+		return x.OpenedAtNs
 	}
 	return 0
 }
 
-func (x *SessionInfo) GetHeardNs() int64 {
+func (x *SessionInfo) GetHeartbeatAgeNs() int64 {
 	if x != nil {
-		return x.HeardNs
+		return x.HeartbeatAgeNs
 	}
 	return 0
 }
@@ -2054,9 +2054,9 @@ func (x *SessionInfo) GetAddress() string {
 	return ""
 }
 
-func (x *SessionInfo) GetLease() bool {
+func (x *SessionInfo) GetIsLease() bool {
 	if x != nil {
-		return x.Lease
+		return x.IsLease
 	}
 	return false
 }
@@ -2068,9 +2068,9 @@ func (x *SessionInfo) GetRemainingNs() int64 {
 	return 0
 }
 
-func (x *SessionInfo) GetEnding() bool {
+func (x *SessionInfo) GetNearExpiry() bool {
 	if x != nil {
-		return x.Ending
+		return x.NearExpiry
 	}
 	return false
 }
@@ -2098,8 +2098,8 @@ type WaitOutcome struct {
 	Token    uint64    `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Reason   EndReason `protobuf:"varint,4,opt,name=reason,proto3,enum=lockstep.v1.EndReason" json:"reason,omitempty"`
 	Position *Position `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
-	// See Event.age.
-	Age           uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
+	// See Event.owner_age.
+	OwnerAge      uint64 `protobuf:"varint,50,opt,name=owner_age,json=ownerAge,proto3" json:"owner_age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2169,9 +2169,9 @@ func (x *WaitOutcome) GetPosition() *Position {
 	return nil
 }
 
-func (x *WaitOutcome) GetAge() uint64 {
+func (x *WaitOutcome) GetOwnerAge() uint64 {
 	if x != nil {
-		return x.Age
+		return x.OwnerAge
 	}
 	return 0
 }
@@ -2183,18 +2183,18 @@ type Event struct {
 	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
 	Kind     EventKind              `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.EventKind" json:"kind,omitempty"`
 	// Log time of the entry.
-	TimeNs  uint64 `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	Path    string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
-	Session uint64 `protobuf:"varint,5,opt,name=session,proto3" json:"session,omitempty"`
-	Owner   uint64 `protobuf:"varint,7,opt,name=owner,proto3" json:"owner,omitempty"`
-	Mode    Mode   `protobuf:"varint,8,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
-	Token   uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
-	Floor   uint64 `protobuf:"varint,10,opt,name=floor,proto3" json:"floor,omitempty"`
-	Count   uint32 `protobuf:"varint,11,opt,name=count,proto3" json:"count,omitempty"`
-	Waiter  uint64 `protobuf:"varint,12,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	TimeNs    uint64 `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
+	Path      string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	Session   uint64 `protobuf:"varint,5,opt,name=session,proto3" json:"session,omitempty"`
+	Owner     uint64 `protobuf:"varint,7,opt,name=owner,proto3" json:"owner,omitempty"`
+	Mode      Mode   `protobuf:"varint,8,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
+	Token     uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
+	Floor     uint64 `protobuf:"varint,10,opt,name=floor,proto3" json:"floor,omitempty"`
+	HoldCount uint32 `protobuf:"varint,11,opt,name=hold_count,json=holdCount,proto3" json:"hold_count,omitempty"`
+	Waiter    uint64 `protobuf:"varint,12,opt,name=waiter,proto3" json:"waiter,omitempty"`
 	// Log time at which a hold, a wait or a lock delay ends.
-	UntilNs uint64    `protobuf:"varint,13,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
-	Reason  EndReason `protobuf:"varint,14,opt,name=reason,proto3,enum=lockstep.v1.EndReason" json:"reason,omitempty"`
+	ExpiresAtNs uint64    `protobuf:"varint,13,opt,name=expires_at_ns,json=expiresAtNs,proto3" json:"expires_at_ns,omitempty"`
+	Reason      EndReason `protobuf:"varint,14,opt,name=reason,proto3,enum=lockstep.v1.EndReason" json:"reason,omitempty"`
 	// The new leader and its term. Set on LEADERSHIP_BEGAN.
 	Node string `protobuf:"bytes,15,opt,name=node,proto3" json:"node,omitempty"`
 	Term uint64 `protobuf:"varint,16,opt,name=term,proto3" json:"term,omitempty"`
@@ -2202,23 +2202,23 @@ type Event struct {
 	Sequence  uint64 `protobuf:"varint,17,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Principal string `protobuf:"bytes,18,opt,name=principal,proto3" json:"principal,omitempty"`
 	// The grant's previous token. Set on CONVERTED.
-	Previous uint64 `protobuf:"varint,19,opt,name=previous,proto3" json:"previous,omitempty"`
+	PreviousToken uint64 `protobuf:"varint,19,opt,name=previous_token,json=previousToken,proto3" json:"previous_token,omitempty"`
 	// The number of permits, if mode is MODE_PERMIT.
 	Permits uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
 	// The new value. Set on VALUE_SET.
 	Value *Value `protobuf:"bytes,30,opt,name=value,proto3" json:"value,omitempty"`
 	// The revocation number that the holder must acknowledge. Set on REVOKING.
-	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
+	RevocationNumber uint64 `protobuf:"varint,40,opt,name=revocation_number,json=revocationNumber,proto3" json:"revocation_number,omitempty"`
 	// The owner's age, which is used to choose deadlock victims. Set on WAIT_ENDED and REVOKING if the reason is
 	// END_REASON_WOUNDED or END_REASON_DEADLOCK. The owner keeps this age until its next grant.
-	Age uint64 `protobuf:"varint,52,opt,name=age,proto3" json:"age,omitempty"`
+	OwnerAge uint64 `protobuf:"varint,52,opt,name=owner_age,json=ownerAge,proto3" json:"owner_age,omitempty"`
 	// The operator who revoked the grant. Set on REVOKING, and on GRANT_ENDED if the revocation took
 	// effect immediately.
 	Revoker *Revoker `protobuf:"bytes,85,opt,name=revoker,proto3" json:"revoker,omitempty"`
 	// The leader's wall-clock time when it proposed the entry, in Unix nanoseconds, or 0 if unknown.
-	ClockNs int64 `protobuf:"varint,90,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
+	WallTimeNs int64 `protobuf:"varint,90,opt,name=wall_time_ns,json=wallTimeNs,proto3" json:"wall_time_ns,omitempty"`
 	// True if `session` is a lease ID.
-	Lease bool `protobuf:"varint,91,opt,name=lease,proto3" json:"lease,omitempty"`
+	IsLease bool `protobuf:"varint,91,opt,name=is_lease,json=isLease,proto3" json:"is_lease,omitempty"`
 	// The session label. Set only on wait, grant and session events delivered to watches.
 	Label         string `protobuf:"bytes,92,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2318,9 +2318,9 @@ func (x *Event) GetFloor() uint64 {
 	return 0
 }
 
-func (x *Event) GetCount() uint32 {
+func (x *Event) GetHoldCount() uint32 {
 	if x != nil {
-		return x.Count
+		return x.HoldCount
 	}
 	return 0
 }
@@ -2332,9 +2332,9 @@ func (x *Event) GetWaiter() uint64 {
 	return 0
 }
 
-func (x *Event) GetUntilNs() uint64 {
+func (x *Event) GetExpiresAtNs() uint64 {
 	if x != nil {
-		return x.UntilNs
+		return x.ExpiresAtNs
 	}
 	return 0
 }
@@ -2374,9 +2374,9 @@ func (x *Event) GetPrincipal() string {
 	return ""
 }
 
-func (x *Event) GetPrevious() uint64 {
+func (x *Event) GetPreviousToken() uint64 {
 	if x != nil {
-		return x.Previous
+		return x.PreviousToken
 	}
 	return 0
 }
@@ -2395,16 +2395,16 @@ func (x *Event) GetValue() *Value {
 	return nil
 }
 
-func (x *Event) GetRevocation() uint64 {
+func (x *Event) GetRevocationNumber() uint64 {
 	if x != nil {
-		return x.Revocation
+		return x.RevocationNumber
 	}
 	return 0
 }
 
-func (x *Event) GetAge() uint64 {
+func (x *Event) GetOwnerAge() uint64 {
 	if x != nil {
-		return x.Age
+		return x.OwnerAge
 	}
 	return 0
 }
@@ -2416,16 +2416,16 @@ func (x *Event) GetRevoker() *Revoker {
 	return nil
 }
 
-func (x *Event) GetClockNs() int64 {
+func (x *Event) GetWallTimeNs() int64 {
 	if x != nil {
-		return x.ClockNs
+		return x.WallTimeNs
 	}
 	return 0
 }
 
-func (x *Event) GetLease() bool {
+func (x *Event) GetIsLease() bool {
 	if x != nil {
-		return x.Lease
+		return x.IsLease
 	}
 	return false
 }
@@ -2522,8 +2522,8 @@ type Rejection struct {
 	RetryAfterNs int64     `protobuf:"varint,5,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
 	Position     *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
 	// The owner's age, which is used to choose deadlock victims. Set for REASON_DEADLOCK and
-	// REASON_DIED. The owner keeps this age until its next grant.
-	Age uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
+	// REASON_WAIT_DIE. The owner keeps this age until its next grant.
+	OwnerAge uint64 `protobuf:"varint,50,opt,name=owner_age,json=ownerAge,proto3" json:"owner_age,omitempty"`
 	// The node addresses of the cluster that owns the path. Set for REASON_MOVED.
 	Addresses []string `protobuf:"bytes,51,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// True if the cluster is part of a federation, in which case an unknown lease may exist in another cluster.
@@ -2540,7 +2540,7 @@ type Rejection struct {
 	// The cluster that owns the path. Set for REASON_MOVED.
 	Cluster string `protobuf:"bytes,11,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// True if the cluster is inactive and must be activated by an operator. Set only for REASON_MOVING.
-	Unconfirmed bool `protobuf:"varint,12,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Inactive bool `protobuf:"varint,12,opt,name=inactive,proto3" json:"inactive,omitempty"`
 	// The existing run record. Set for REASON_ALREADY_RUN.
 	Run           *Run `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2619,9 +2619,9 @@ func (x *Rejection) GetPosition() *Position {
 	return nil
 }
 
-func (x *Rejection) GetAge() uint64 {
+func (x *Rejection) GetOwnerAge() uint64 {
 	if x != nil {
-		return x.Age
+		return x.OwnerAge
 	}
 	return 0
 }
@@ -2675,9 +2675,9 @@ func (x *Rejection) GetCluster() string {
 	return ""
 }
 
-func (x *Rejection) GetUnconfirmed() bool {
+func (x *Rejection) GetInactive() bool {
 	if x != nil {
-		return x.Unconfirmed
+		return x.Inactive
 	}
 	return false
 }
@@ -2693,14 +2693,14 @@ func (x *Rejection) GetRun() *Run {
 type Rules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The path that the rules were set on, or empty for the built-in defaults.
-	Path          string         `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Hierarchy     bool           `protobuf:"varint,2,opt,name=hierarchy,proto3" json:"hierarchy,omitempty"`
-	Policy        Policy         `protobuf:"varint,3,opt,name=policy,proto3,enum=lockstep.v1.Policy" json:"policy,omitempty"`
-	Deadlocks     DeadlockScheme `protobuf:"varint,4,opt,name=deadlocks,proto3,enum=lockstep.v1.DeadlockScheme" json:"deadlocks,omitempty"`
-	StepNs        int64          `protobuf:"varint,5,opt,name=step_ns,json=stepNs,proto3" json:"step_ns,omitempty"`
-	Seed          uint64         `protobuf:"varint,6,opt,name=seed,proto3" json:"seed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Path           string         `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Hierarchy      bool           `protobuf:"varint,2,opt,name=hierarchy,proto3" json:"hierarchy,omitempty"`
+	Policy         Policy         `protobuf:"varint,3,opt,name=policy,proto3,enum=lockstep.v1.Policy" json:"policy,omitempty"`
+	DeadlockScheme DeadlockScheme `protobuf:"varint,4,opt,name=deadlock_scheme,json=deadlockScheme,proto3,enum=lockstep.v1.DeadlockScheme" json:"deadlock_scheme,omitempty"`
+	AgingStepNs    int64          `protobuf:"varint,5,opt,name=aging_step_ns,json=agingStepNs,proto3" json:"aging_step_ns,omitempty"`
+	Seed           uint64         `protobuf:"varint,6,opt,name=seed,proto3" json:"seed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Rules) Reset() {
@@ -2754,16 +2754,16 @@ func (x *Rules) GetPolicy() Policy {
 	return Policy_POLICY_UNSPECIFIED
 }
 
-func (x *Rules) GetDeadlocks() DeadlockScheme {
+func (x *Rules) GetDeadlockScheme() DeadlockScheme {
 	if x != nil {
-		return x.Deadlocks
+		return x.DeadlockScheme
 	}
 	return DeadlockScheme_DEADLOCK_SCHEME_UNSPECIFIED
 }
 
-func (x *Rules) GetStepNs() int64 {
+func (x *Rules) GetAgingStepNs() int64 {
 	if x != nil {
-		return x.StepNs
+		return x.AgingStepNs
 	}
 	return 0
 }
@@ -2783,7 +2783,7 @@ type Deadlock struct {
 	TimeNs   uint64                 `protobuf:"varint,2,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	Links    []*Deadlock_Link       `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`
 	// Length of the cycle. It may be greater than the number of links listed.
-	Length        uint32 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
+	CycleLength   uint32 `protobuf:"varint,4,opt,name=cycle_length,json=cycleLength,proto3" json:"cycle_length,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2839,9 +2839,9 @@ func (x *Deadlock) GetLinks() []*Deadlock_Link {
 	return nil
 }
 
-func (x *Deadlock) GetLength() uint32 {
+func (x *Deadlock) GetCycleLength() uint32 {
 	if x != nil {
-		return x.Length
+		return x.CycleLength
 	}
 	return 0
 }
@@ -2851,9 +2851,9 @@ type Consistency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Allows a local read if the node can confirm that its state is no staler than this. Use -1 to
 	// accept any staleness.
-	StaleNs       *int64 `protobuf:"varint,1,opt,name=stale_ns,json=staleNs,proto3,oneof" json:"stale_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxStalenessNs *int64 `protobuf:"varint,1,opt,name=max_staleness_ns,json=maxStalenessNs,proto3,oneof" json:"max_staleness_ns,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Consistency) Reset() {
@@ -2886,9 +2886,9 @@ func (*Consistency) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
-func (x *Consistency) GetStaleNs() int64 {
-	if x != nil && x.StaleNs != nil {
-		return *x.StaleNs
+func (x *Consistency) GetMaxStalenessNs() int64 {
+	if x != nil && x.MaxStalenessNs != nil {
+		return *x.MaxStalenessNs
 	}
 	return 0
 }
@@ -2900,9 +2900,9 @@ type ReadInfo struct {
 	Position     *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	Linearizable bool      `protobuf:"varint,3,opt,name=linearizable,proto3" json:"linearizable,omitempty"`
 	// An upper bound on how out of date the response is, or -1 if unknown. Set only for stale reads.
-	AgeNs int64 `protobuf:"varint,4,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`
+	StalenessNs int64 `protobuf:"varint,4,opt,name=staleness_ns,json=stalenessNs,proto3" json:"staleness_ns,omitempty"`
 	// Reference points for converting log times to wall-clock times, oldest first.
-	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
+	ClockMarks []*ClockMark `protobuf:"bytes,5,rep,name=clock_marks,json=clockMarks,proto3" json:"clock_marks,omitempty"`
 	// Log time of the read.
 	NowNs uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
 	// The routing table at the time of the read. When it is set, the response excludes data owned by
@@ -2964,16 +2964,16 @@ func (x *ReadInfo) GetLinearizable() bool {
 	return false
 }
 
-func (x *ReadInfo) GetAgeNs() int64 {
+func (x *ReadInfo) GetStalenessNs() int64 {
 	if x != nil {
-		return x.AgeNs
+		return x.StalenessNs
 	}
 	return 0
 }
 
-func (x *ReadInfo) GetClocks() []*ClockMark {
+func (x *ReadInfo) GetClockMarks() []*ClockMark {
 	if x != nil {
-		return x.Clocks
+		return x.ClockMarks
 	}
 	return nil
 }
@@ -2998,7 +2998,7 @@ type ClockMark struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	LogTimeNs uint64                 `protobuf:"varint,1,opt,name=log_time_ns,json=logTimeNs,proto3" json:"log_time_ns,omitempty"`
 	// Unix time in nanoseconds.
-	ClockNs       int64 `protobuf:"varint,2,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
+	WallTimeNs    int64 `protobuf:"varint,2,opt,name=wall_time_ns,json=wallTimeNs,proto3" json:"wall_time_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3040,9 +3040,9 @@ func (x *ClockMark) GetLogTimeNs() uint64 {
 	return 0
 }
 
-func (x *ClockMark) GetClockNs() int64 {
+func (x *ClockMark) GetWallTimeNs() int64 {
 	if x != nil {
-		return x.ClockNs
+		return x.WallTimeNs
 	}
 	return 0
 }
@@ -3195,8 +3195,8 @@ type Range struct {
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// The first slot and the number of slots in the range. Used only for spread namespaces, which have
 	// 256 slots. See docs/internals/protocol.md for how paths map to slots.
-	First         uint32 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
-	Slots         uint32 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	FirstSlot     uint32 `protobuf:"varint,2,opt,name=first_slot,json=firstSlot,proto3" json:"first_slot,omitempty"`
+	SlotCount     uint32 `protobuf:"varint,3,opt,name=slot_count,json=slotCount,proto3" json:"slot_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3238,16 +3238,16 @@ func (x *Range) GetPrefix() string {
 	return ""
 }
 
-func (x *Range) GetFirst() uint32 {
+func (x *Range) GetFirstSlot() uint32 {
 	if x != nil {
-		return x.First
+		return x.FirstSlot
 	}
 	return 0
 }
 
-func (x *Range) GetSlots() uint32 {
+func (x *Range) GetSlotCount() uint32 {
 	if x != nil {
-		return x.Slots
+		return x.SlotCount
 	}
 	return 0
 }
@@ -3259,17 +3259,17 @@ type Route struct {
 	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// The route's version, which increases each time the range changes owner. It is greater than every
 	// token and value version that previous owners issued for the range.
-	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The previous owner. Set while the route is pending, which means that the source has stopped
 	// serving the range and the new owner has not accepted it yet.
-	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	SourceCluster string `protobuf:"bytes,4,opt,name=source_cluster,json=sourceCluster,proto3" json:"source_cluster,omitempty"`
 	// The digest of a pending range's values and run records. Visible only to operators.
 	Digest uint64 `protobuf:"fixed64,5,opt,name=digest,proto3" json:"digest,omitempty"`
-	// The value of `number` when the owner accepted the range, or 0 if the range was never moved.
-	// Unlike `number`, it does not change when the cluster is activated.
-	Arrival       uint64 `protobuf:"varint,6,opt,name=arrival,proto3" json:"arrival,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The value of `version` when the owner accepted the range, or 0 if the range was never moved.
+	// Unlike `version`, it does not change when the cluster is activated.
+	AcceptedVersion uint64 `protobuf:"varint,6,opt,name=accepted_version,json=acceptedVersion,proto3" json:"accepted_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Route) Reset() {
@@ -3316,16 +3316,16 @@ func (x *Route) GetCluster() string {
 	return ""
 }
 
-func (x *Route) GetNumber() uint64 {
+func (x *Route) GetVersion() uint64 {
 	if x != nil {
-		return x.Number
+		return x.Version
 	}
 	return 0
 }
 
-func (x *Route) GetSource() string {
+func (x *Route) GetSourceCluster() string {
 	if x != nil {
-		return x.Source
+		return x.SourceCluster
 	}
 	return ""
 }
@@ -3337,9 +3337,9 @@ func (x *Route) GetDigest() uint64 {
 	return 0
 }
 
-func (x *Route) GetArrival() uint64 {
+func (x *Route) GetAcceptedVersion() uint64 {
 	if x != nil {
-		return x.Arrival
+		return x.AcceptedVersion
 	}
 	return 0
 }
@@ -3350,12 +3350,12 @@ type FederatedCluster struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Increases when the cluster is restored or recreated.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The number of state transitions. stage modulo 3 is the current state: 0 active, 1 leaving or 2 removed.
-	Stage uint32 `protobuf:"varint,3,opt,name=stage,proto3" json:"stage,omitempty"`
-	// The node addresses, as host:port. revision is incremented when they change.
-	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	Revision  uint32   `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Addresses of the clusters that this one replaced, newest first. Changes also increment revision.
+	// The number of state transitions. This count modulo 3 is the current state: 0 active, 1 leaving or 2 removed.
+	StateChanges uint32 `protobuf:"varint,3,opt,name=state_changes,json=stateChanges,proto3" json:"state_changes,omitempty"`
+	// The node addresses, as host:port. address_revision is incremented when they change.
+	Addresses       []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	AddressRevision uint32   `protobuf:"varint,5,opt,name=address_revision,json=addressRevision,proto3" json:"address_revision,omitempty"`
+	// Addresses of the clusters that this one replaced, newest first. Changes also increment address_revision.
 	FormerAddresses []string `protobuf:"bytes,6,rep,name=former_addresses,json=formerAddresses,proto3" json:"former_addresses,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3405,9 +3405,9 @@ func (x *FederatedCluster) GetEpoch() uint64 {
 	return 0
 }
 
-func (x *FederatedCluster) GetStage() uint32 {
+func (x *FederatedCluster) GetStateChanges() uint32 {
 	if x != nil {
-		return x.Stage
+		return x.StateChanges
 	}
 	return 0
 }
@@ -3419,9 +3419,9 @@ func (x *FederatedCluster) GetAddresses() []string {
 	return nil
 }
 
-func (x *FederatedCluster) GetRevision() uint32 {
+func (x *FederatedCluster) GetAddressRevision() uint32 {
 	if x != nil {
-		return x.Revision
+		return x.AddressRevision
 	}
 	return 0
 }
@@ -3442,9 +3442,9 @@ type RouteTable struct {
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// False if the cluster is new, wiped or restored and has not been activated. An inactive cluster
 	// serves no paths.
-	Confirmed bool `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	Active bool `protobuf:"varint,3,opt,name=active,proto3" json:"active,omitempty"`
 	// The cluster's last token. Visible only to operators.
-	Counter uint64 `protobuf:"varint,4,opt,name=counter,proto3" json:"counter,omitempty"`
+	LastToken uint64 `protobuf:"varint,4,opt,name=last_token,json=lastToken,proto3" json:"last_token,omitempty"`
 	// Sorted by name.
 	Clusters []*FederatedCluster `protobuf:"bytes,5,rep,name=clusters,proto3" json:"clusters,omitempty"`
 	// Sorted by prefix and slot. Namespaces that the caller cannot read are omitted.
@@ -3497,16 +3497,16 @@ func (x *RouteTable) GetCluster() string {
 	return ""
 }
 
-func (x *RouteTable) GetConfirmed() bool {
+func (x *RouteTable) GetActive() bool {
 	if x != nil {
-		return x.Confirmed
+		return x.Active
 	}
 	return false
 }
 
-func (x *RouteTable) GetCounter() uint64 {
+func (x *RouteTable) GetLastToken() uint64 {
 	if x != nil {
-		return x.Counter
+		return x.LastToken
 	}
 	return 0
 }
@@ -3942,62 +3942,63 @@ var File_lockstep_v1_lock_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/lock.proto\x12\vlockstep.v1\".\n" +
+	"\x16lockstep/v1/lock.proto\x12\vlockstep.v1\":\n" +
 	"\bPosition\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\x12\f\n" +
-	"\x01n\x18\x02 \x01(\rR\x01n\"\xe4\x03\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
+	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xb1\x04\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\x04R\x05owner\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05floor\x18\x06 \x01(\x04R\x05floor\x12\x14\n" +
-	"\x05count\x18\a \x01(\rR\x05count\x12+\n" +
-	"\x05since\x18\b \x01(\v2\x15.lockstep.v1.PositionR\x05since\x12\x16\n" +
-	"\x06waiter\x18\t \x01(\x04R\x06waiter\x12\x19\n" +
-	"\buntil_ns\x18\n" +
-	" \x01(\x04R\auntilNs\x12\x19\n" +
-	"\bsince_ns\x18\v \x01(\x04R\asinceNs\x12\x14\n" +
-	"\x05first\x18\f \x01(\x04R\x05first\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\x12\x1e\n" +
+	"\x05floor\x18\x06 \x01(\x04R\x05floor\x12\x1d\n" +
 	"\n" +
-	"revocation\x18( \x01(\x04R\n" +
-	"revocation\x12\x1e\n" +
+	"hold_count\x18\a \x01(\rR\tholdCount\x12@\n" +
+	"\x10granted_position\x18\b \x01(\v2\x15.lockstep.v1.PositionR\x0fgrantedPosition\x12\x16\n" +
+	"\x06waiter\x18\t \x01(\x04R\x06waiter\x12\"\n" +
+	"\rexpires_at_ns\x18\n" +
+	" \x01(\x04R\vexpiresAtNs\x12\"\n" +
+	"\rgranted_at_ns\x18\v \x01(\x04R\vgrantedAtNs\x12\x1f\n" +
+	"\vfirst_token\x18\f \x01(\x04R\n" +
+	"firstToken\x12\x18\n" +
+	"\apermits\x182 \x01(\rR\apermits\x12+\n" +
+	"\x11revocation_number\x18( \x01(\x04R\x10revocationNumber\x12\x1e\n" +
 	"\n" +
 	"persistent\x18) \x01(\bR\n" +
-	"persistent\x12\x14\n" +
-	"\x05lease\x18* \x01(\bR\x05lease\x12\x12\n" +
+	"persistent\x12\x19\n" +
+	"\bis_lease\x18* \x01(\bR\aisLease\x12\x12\n" +
 	"\x04link\x18+ \x01(\tR\x04link\x12\x19\n" +
-	"\btrace_id\x18, \x01(\tR\atraceId\"r\n" +
+	"\btrace_id\x18, \x01(\tR\atraceId\"\x87\x01\n" +
 	"\vLockRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x18\n" +
-	"\apermits\x18\x03 \x01(\rR\apermits\x12\x0e\n" +
-	"\x02of\x18\x04 \x01(\rR\x02of\"\xb4\x03\n" +
+	"\apermits\x18\x03 \x01(\rR\apermits\x12#\n" +
+	"\rtotal_permits\x18\x04 \x01(\rR\ftotalPermits\"\x9a\x04\n" +
 	"\x06Waiter\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\x04R\x05owner\x12%\n" +
-	"\x04mode\x18\x05 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12+\n" +
-	"\x05since\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\x05since\x12\x1f\n" +
+	"\x04mode\x18\x05 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12>\n" +
+	"\x0fqueued_position\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\x0equeuedPosition\x12\x1f\n" +
 	"\vdeadline_ns\x18\a \x01(\x04R\n" +
-	"deadlineNs\x12\x14\n" +
-	"\x05ahead\x18\b \x01(\rR\x05ahead\x12\x19\n" +
-	"\bsince_ns\x18\t \x01(\x04R\asinceNs\x12\x1a\n" +
+	"deadlineNs\x12#\n" +
+	"\rwaiters_ahead\x18\b \x01(\rR\fwaitersAhead\x12 \n" +
+	"\fqueued_at_ns\x18\t \x01(\x04R\n" +
+	"queuedAtNs\x12\x1a\n" +
 	"\bsequence\x18\n" +
-	" \x01(\x04R\bsequence\x12\x1a\n" +
-	"\bconverts\x18\v \x01(\x04R\bconverts\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\x12\x0e\n" +
-	"\x02of\x183 \x01(\rR\x02of\x12\x1a\n" +
-	"\bpriority\x184 \x01(\rR\bpriority\x12*\n" +
-	"\x03and\x185 \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\"}\n" +
+	" \x01(\x04R\bsequence\x12)\n" +
+	"\x10converting_token\x18\v \x01(\x04R\x0fconvertingToken\x12\x18\n" +
+	"\apermits\x182 \x01(\rR\apermits\x12#\n" +
+	"\rtotal_permits\x183 \x01(\rR\ftotalPermits\x12\x1a\n" +
+	"\bpriority\x184 \x01(\rR\bpriority\x12C\n" +
+	"\x10additional_locks\x185 \x03(\v2\x18.lockstep.v1.LockRequestR\x0fadditionalLocks\"\x86\x01\n" +
 	"\tLockDelay\x12%\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
-	"\buntil_ns\x18\x03 \x01(\x04R\auntilNs\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\"\xd2\x03\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\"\n" +
+	"\rexpires_at_ns\x18\x03 \x01(\x04R\vexpiresAtNs\x12\x18\n" +
+	"\apermits\x182 \x01(\rR\apermits\"\xd8\x03\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.lockstep.v1.LockStateR\x05state\x12,\n" +
@@ -4012,16 +4013,17 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x10waiting_since_ns\x18\b \x01(\x04R\x0ewaitingSinceNs\x121\n" +
 	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12'\n" +
 	"\x0fwaiting_session\x18\n" +
-	" \x01(\x04R\x0ewaitingSession\x12!\n" +
-	"\fmore_holders\x18\v \x01(\rR\vmoreHolders\"l\n" +
+	" \x01(\x04R\x0ewaitingSession\x12'\n" +
+	"\x0fomitted_holders\x18\v \x01(\rR\x0eomittedHolders\"l\n" +
 	"\bAttempts\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x1a\n" +
 	"\brejected\x18\x02 \x01(\x04R\brejected\x12*\n" +
-	"\x11rejected_since_ns\x18\x03 \x01(\x04R\x0frejectedSinceNs\"K\n" +
+	"\x11rejected_since_ns\x18\x03 \x01(\x04R\x0frejectedSinceNs\"V\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xaa\x05\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
+	"\vgrant_token\x18\x03 \x01(\x04R\n" +
+	"grantToken\"\xe0\x05\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x123\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1d.lockstep.v1.SessionStateKindR\x05state\x12\x1c\n" +
@@ -4030,29 +4032,31 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06ttl_ns\x18\x06 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\a \x01(\x03R\agraceNs\x12\x16\n" +
 	"\x06grants\x18\b \x01(\rR\x06grants\x12\x18\n" +
-	"\awaiters\x18\t \x01(\rR\awaiters\x12-\n" +
-	"\x06opened\x18\n" +
-	" \x01(\v2\x15.lockstep.v1.PositionR\x06opened\x12'\n" +
-	"\x0funresponsive_ns\x18\v \x01(\x03R\x0eunresponsiveNs\x12>\n" +
-	"\x0fgrants_position\x18\f \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x12\x14\n" +
-	"\x05ended\x18\r \x01(\bR\x05ended\x12\x1b\n" +
-	"\topened_ns\x18\x0e \x01(\x04R\bopenedNs\x12\x19\n" +
-	"\bheard_ns\x18\x10 \x01(\x03R\aheardNs\x12.\n" +
+	"\awaiters\x18\t \x01(\rR\awaiters\x12>\n" +
+	"\x0fopened_position\x18\n" +
+	" \x01(\v2\x15.lockstep.v1.PositionR\x0eopenedPosition\x12'\n" +
+	"\x0funresponsive_ns\x18\v \x01(\x03R\x0eunresponsiveNs\x12A\n" +
+	"\x11last_grant_change\x18\f \x01(\v2\x15.lockstep.v1.PositionR\x0flastGrantChange\x12\x14\n" +
+	"\x05ended\x18\r \x01(\bR\x05ended\x12 \n" +
+	"\fopened_at_ns\x18\x0e \x01(\x04R\n" +
+	"openedAtNs\x12(\n" +
+	"\x10heartbeat_age_ns\x18\x10 \x01(\x03R\x0eheartbeatAgeNs\x12.\n" +
 	"\x13requests_per_second\x18\x11 \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
-	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05lease\x18\x13 \x01(\bR\x05lease\x12!\n" +
-	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\x12\x16\n" +
-	"\x06ending\x18\x15 \x01(\bR\x06ending\x12\x12\n" +
+	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x19\n" +
+	"\bis_lease\x18\x13 \x01(\bR\aisLease\x12!\n" +
+	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\x12\x1f\n" +
+	"\vnear_expiry\x18\x15 \x01(\bR\n" +
+	"nearExpiry\x12\x12\n" +
 	"\x04host\x18\x16 \x01(\tR\x04host\x12\x1f\n" +
 	"\vclient_kind\x18\x17 \x01(\tR\n" +
-	"clientKind\"\xcc\x01\n" +
+	"clientKind\"\xd7\x01\n" +
 	"\vWaitOutcome\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x121\n" +
-	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\xfa\x05\n" +
+	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x1b\n" +
+	"\towner_age\x182 \x01(\x04R\bownerAge\"\xbb\x06\n" +
 	"\x05Event\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.EventKindR\x04kind\x12\x17\n" +
@@ -4063,39 +4067,39 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04mode\x18\b \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\t \x01(\x04R\x05token\x12\x14\n" +
 	"\x05floor\x18\n" +
-	" \x01(\x04R\x05floor\x12\x14\n" +
-	"\x05count\x18\v \x01(\rR\x05count\x12\x16\n" +
-	"\x06waiter\x18\f \x01(\x04R\x06waiter\x12\x19\n" +
-	"\buntil_ns\x18\r \x01(\x04R\auntilNs\x12.\n" +
+	" \x01(\x04R\x05floor\x12\x1d\n" +
+	"\n" +
+	"hold_count\x18\v \x01(\rR\tholdCount\x12\x16\n" +
+	"\x06waiter\x18\f \x01(\x04R\x06waiter\x12\"\n" +
+	"\rexpires_at_ns\x18\r \x01(\x04R\vexpiresAtNs\x12.\n" +
 	"\x06reason\x18\x0e \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x12\x12\n" +
 	"\x04node\x18\x0f \x01(\tR\x04node\x12\x12\n" +
 	"\x04term\x18\x10 \x01(\x04R\x04term\x12\x1a\n" +
 	"\bsequence\x18\x11 \x01(\x04R\bsequence\x12\x1c\n" +
-	"\tprincipal\x18\x12 \x01(\tR\tprincipal\x12\x1a\n" +
-	"\bprevious\x18\x13 \x01(\x04R\bprevious\x12\x18\n" +
+	"\tprincipal\x18\x12 \x01(\tR\tprincipal\x12%\n" +
+	"\x0eprevious_token\x18\x13 \x01(\x04R\rpreviousToken\x12\x18\n" +
 	"\apermits\x182 \x01(\rR\apermits\x12(\n" +
-	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\x12\x1e\n" +
-	"\n" +
-	"revocation\x18( \x01(\x04R\n" +
-	"revocation\x12\x10\n" +
-	"\x03age\x184 \x01(\x04R\x03age\x12.\n" +
-	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
-	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +
-	"\x05lease\x18[ \x01(\bR\x05lease\x12\x14\n" +
+	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\x12+\n" +
+	"\x11revocation_number\x18( \x01(\x04R\x10revocationNumber\x12\x1b\n" +
+	"\towner_age\x184 \x01(\x04R\bownerAge\x12.\n" +
+	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12 \n" +
+	"\fwall_time_ns\x18Z \x01(\x03R\n" +
+	"wallTimeNs\x12\x19\n" +
+	"\bis_lease\x18[ \x01(\bR\aisLease\x12\x14\n" +
 	"\x05label\x18\\ \x01(\tR\x05label\"p\n" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x19\n" +
-	"\bfor_move\x18\x04 \x01(\bR\aforMove\"\x9a\x04\n" +
+	"\bfor_move\x18\x04 \x01(\bR\aforMove\"\x9f\x04\n" +
 	"\tRejection\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
 	"\x06holder\x18\x03 \x01(\v2\x12.lockstep.v1.GrantR\x06holder\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\tR\x05limit\x12$\n" +
 	"\x0eretry_after_ns\x18\x05 \x01(\x03R\fretryAfterNs\x121\n" +
-	"\bposition\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\x12\x1c\n" +
+	"\bposition\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x1b\n" +
+	"\towner_age\x182 \x01(\x04R\bownerAge\x12\x1c\n" +
 	"\taddresses\x183 \x03(\tR\taddresses\x12\x1c\n" +
 	"\tfederated\x184 \x01(\bR\tfederated\x12\x14\n" +
 	"\x05quota\x18\a \x01(\rR\x05quota\x12\x1e\n" +
@@ -4106,42 +4110,44 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\n" +
 	"end_reason\x18\n" +
 	" \x01(\x0e2\x16.lockstep.v1.EndReasonR\tendReason\x12\x18\n" +
-	"\acluster\x18\v \x01(\tR\acluster\x12 \n" +
-	"\vunconfirmed\x18\f \x01(\bR\vunconfirmed\x12\"\n" +
-	"\x03run\x18\r \x01(\v2\x10.lockstep.v1.RunR\x03run\"\xce\x01\n" +
+	"\acluster\x18\v \x01(\tR\acluster\x12\x1a\n" +
+	"\binactive\x18\f \x01(\bR\binactive\x12\"\n" +
+	"\x03run\x18\r \x01(\v2\x10.lockstep.v1.RunR\x03run\"\xe4\x01\n" +
 	"\x05Rules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\thierarchy\x18\x02 \x01(\bR\thierarchy\x12+\n" +
-	"\x06policy\x18\x03 \x01(\x0e2\x13.lockstep.v1.PolicyR\x06policy\x129\n" +
-	"\tdeadlocks\x18\x04 \x01(\x0e2\x1b.lockstep.v1.DeadlockSchemeR\tdeadlocks\x12\x17\n" +
-	"\astep_ns\x18\x05 \x01(\x03R\x06stepNs\x12\x12\n" +
-	"\x04seed\x18\x06 \x01(\x04R\x04seed\"\xc0\x02\n" +
+	"\x06policy\x18\x03 \x01(\x0e2\x13.lockstep.v1.PolicyR\x06policy\x12D\n" +
+	"\x0fdeadlock_scheme\x18\x04 \x01(\x0e2\x1b.lockstep.v1.DeadlockSchemeR\x0edeadlockScheme\x12\"\n" +
+	"\raging_step_ns\x18\x05 \x01(\x03R\vagingStepNs\x12\x12\n" +
+	"\x04seed\x18\x06 \x01(\x04R\x04seed\"\xcb\x02\n" +
 	"\bDeadlock\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x04R\x06timeNs\x120\n" +
-	"\x05links\x18\x03 \x03(\v2\x1a.lockstep.v1.Deadlock.LinkR\x05links\x12\x16\n" +
-	"\x06length\x18\x04 \x01(\rR\x06length\x1a\x9d\x01\n" +
+	"\x05links\x18\x03 \x03(\v2\x1a.lockstep.v1.Deadlock.LinkR\x05links\x12!\n" +
+	"\fcycle_length\x18\x04 \x01(\rR\vcycleLength\x1a\x9d\x01\n" +
 	"\x04Link\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05label\x18\x06 \x01(\tR\x05label\":\n" +
-	"\vConsistency\x12\x1e\n" +
-	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
-	"\t_stale_ns\"\x84\x02\n" +
+	"\x05label\x18\x06 \x01(\tR\x05label\"Q\n" +
+	"\vConsistency\x12-\n" +
+	"\x10max_staleness_ns\x18\x01 \x01(\x03H\x00R\x0emaxStalenessNs\x88\x01\x01B\x13\n" +
+	"\x11_max_staleness_ns\"\x99\x02\n" +
 	"\bReadInfo\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\"\n" +
-	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12\x15\n" +
-	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12.\n" +
-	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\x12\x15\n" +
+	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12!\n" +
+	"\fstaleness_ns\x18\x04 \x01(\x03R\vstalenessNs\x127\n" +
+	"\vclock_marks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\n" +
+	"clockMarks\x12\x15\n" +
 	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\x12/\n" +
-	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"F\n" +
+	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"M\n" +
 	"\tClockMark\x12\x1e\n" +
-	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
-	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"L\n" +
+	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12 \n" +
+	"\fwall_time_ns\x18\x02 \x01(\x03R\n" +
+	"wallTimeNs\"L\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -4151,33 +4157,36 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12+\n" +
 	"\x06leader\x18\x03 \x01(\v2\x13.lockstep.v1.MemberR\x06leader\x12$\n" +
 	"\x0eretry_after_ns\x18\x04 \x01(\x03R\fretryAfterNs\x12#\n" +
-	"\rdisk_rejected\x18\x05 \x01(\bR\fdiskRejected\"K\n" +
+	"\rdisk_rejected\x18\x05 \x01(\bR\fdiskRejected\"]\n" +
 	"\x05Range\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
-	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\rR\x05slots\"\xad\x01\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1d\n" +
+	"\n" +
+	"first_slot\x18\x02 \x01(\rR\tfirstSlot\x12\x1d\n" +
+	"\n" +
+	"slot_count\x18\x03 \x01(\rR\tslotCount\"\xcf\x01\n" +
 	"\x05Route\x12(\n" +
 	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x18\n" +
-	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x16\n" +
-	"\x06source\x18\x04 \x01(\tR\x06source\x12\x16\n" +
-	"\x06digest\x18\x05 \x01(\x06R\x06digest\x12\x18\n" +
-	"\aarrival\x18\x06 \x01(\x04R\aarrival\"\xb7\x01\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12%\n" +
+	"\x0esource_cluster\x18\x04 \x01(\tR\rsourceCluster\x12\x16\n" +
+	"\x06digest\x18\x05 \x01(\x06R\x06digest\x12)\n" +
+	"\x10accepted_version\x18\x06 \x01(\x04R\x0facceptedVersion\"\xd5\x01\n" +
 	"\x10FederatedCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
-	"\x05stage\x18\x03 \x01(\rR\x05stage\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
-	"\brevision\x18\x05 \x01(\rR\brevision\x12)\n" +
-	"\x10former_addresses\x18\x06 \x03(\tR\x0fformerAddresses\"\xe5\x01\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12#\n" +
+	"\rstate_changes\x18\x03 \x01(\rR\fstateChanges\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12)\n" +
+	"\x10address_revision\x18\x05 \x01(\rR\x0faddressRevision\x12)\n" +
+	"\x10former_addresses\x18\x06 \x03(\tR\x0fformerAddresses\"\xe4\x01\n" +
 	"\n" +
 	"RouteTable\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
 	"federation\x12\x18\n" +
-	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1c\n" +
-	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\x12\x18\n" +
-	"\acounter\x18\x04 \x01(\x04R\acounter\x129\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
+	"\x06active\x18\x03 \x01(\bR\x06active\x12\x1d\n" +
+	"\n" +
+	"last_token\x18\x04 \x01(\x04R\tlastToken\x129\n" +
 	"\bclusters\x18\x05 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\x12*\n" +
 	"\x06routes\x18\x06 \x03(\v2\x12.lockstep.v1.RouteR\x06routes\"\xd4\x02\n" +
 	"\vCopiedValue\x12\x12\n" +
@@ -4220,13 +4229,13 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\vMODE_SHARED\x10\x03\x12 \n" +
 	"\x1cMODE_SHARED_INTENT_EXCLUSIVE\x10\x04\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x05\x12\x0f\n" +
-	"\vMODE_PERMIT\x10\x06*\x7f\n" +
+	"\vMODE_PERMIT\x10\x06*\x80\x01\n" +
 	"\tLockState\x12\x1a\n" +
 	"\x16LOCK_STATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLOCK_STATE_FREE\x10\x01\x12\x13\n" +
 	"\x0fLOCK_STATE_HELD\x10\x02\x12\x15\n" +
-	"\x11LOCK_STATE_QUEUED\x10\x03\x12\x15\n" +
-	"\x11LOCK_STATE_CLOSED\x10\x04*\x95\x01\n" +
+	"\x11LOCK_STATE_QUEUED\x10\x03\x12\x16\n" +
+	"\x12LOCK_STATE_DELAYED\x10\x04*\x95\x01\n" +
 	"\x10SessionStateKind\x12\"\n" +
 	"\x1eSESSION_STATE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18SESSION_STATE_KIND_ALIVE\x10\x01\x12\x1f\n" +
@@ -4248,7 +4257,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12\x18\n" +
 	"\x14END_REASON_FORBIDDEN\x10\f\x12\x18\n" +
 	"\x14END_REASON_ABANDONED\x10\r\x12\x14\n" +
-	"\x10END_REASON_MOVED\x10\x0e*\xb8\x05\n" +
+	"\x10END_REASON_MOVED\x10\x0e*\xc9\x05\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +
@@ -4256,24 +4265,24 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x1bEVENT_KIND_SESSION_JEOPARDY\x10\x05\x12\x1c\n" +
 	"\x18EVENT_KIND_SESSION_ALIVE\x10\x06\x12\x1e\n" +
 	"\x1aEVENT_KIND_SESSION_EXPIRED\x10\a\x12\x1c\n" +
-	"\x18EVENT_KIND_SESSION_ENDED\x10\b\x12\x1b\n" +
-	"\x17EVENT_KIND_SESSION_GONE\x10\t\x12\x15\n" +
+	"\x18EVENT_KIND_SESSION_ENDED\x10\b\x12\x1e\n" +
+	"\x1aEVENT_KIND_SESSION_DELETED\x10\t\x12\x15\n" +
 	"\x11EVENT_KIND_QUEUED\x10\n" +
 	"\x12\x16\n" +
 	"\x12EVENT_KIND_GRANTED\x10\v\x12\x18\n" +
-	"\x14EVENT_KIND_REENTERED\x10\f\x12\x18\n" +
-	"\x14EVENT_KIND_LEFT_ONCE\x10\r\x12\x1a\n" +
+	"\x14EVENT_KIND_REENTERED\x10\f\x12\x1f\n" +
+	"\x1bEVENT_KIND_REENTRY_RELEASED\x10\r\x12\x1a\n" +
 	"\x16EVENT_KIND_GRANT_ENDED\x10\x0e\x12\x19\n" +
-	"\x15EVENT_KIND_WAIT_ENDED\x10\x0f\x12\x15\n" +
-	"\x11EVENT_KIND_CLOSED\x10\x10\x12\x17\n" +
-	"\x13EVENT_KIND_REOPENED\x10\x11\x12\x18\n" +
+	"\x15EVENT_KIND_WAIT_ENDED\x10\x0f\x12\x1c\n" +
+	"\x18EVENT_KIND_DELAY_STARTED\x10\x10\x12\x1a\n" +
+	"\x16EVENT_KIND_DELAY_ENDED\x10\x11\x12\x18\n" +
 	"\x14EVENT_KIND_CONVERTED\x10\x12\x12\x18\n" +
 	"\x14EVENT_KIND_VALUE_SET\x10\x13\x12\x1c\n" +
 	"\x18EVENT_KIND_VALUE_CLEARED\x10\x14\x12\x18\n" +
 	"\x14EVENT_KIND_RULES_SET\x10\x19\x12\x16\n" +
 	"\x12EVENT_KIND_ACL_SET\x10\x1a\x12\x17\n" +
-	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x1a\n" +
-	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x17\n" +
+	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x17\n" +
+	"\x13EVENT_KIND_ORPHANED\x10\x16\x12\x17\n" +
 	"\x13EVENT_KIND_EXTENDED\x10\x1b\x12\x19\n" +
 	"\x15EVENT_KIND_ROUTES_SET\x10\x1c*\x81\x01\n" +
 	"\x06Policy\x12\x16\n" +
@@ -4289,32 +4298,32 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xf7\a\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xae\b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
 	"\x16REASON_SESSION_EXPIRED\x10\x02\x12\x1b\n" +
 	"\x17REASON_WRONG_CREDENTIAL\x10\x04\x12 \n" +
-	"\x1cREASON_SEQUENCE_ACKNOWLEDGED\x10\x05\x12\x1a\n" +
-	"\x16REASON_SEQUENCE_WINDOW\x10\x06\x12\x1a\n" +
+	"\x1cREASON_SEQUENCE_ACKNOWLEDGED\x10\x05\x12\x1c\n" +
+	"\x18REASON_SEQUENCE_TOO_HIGH\x10\x06\x12\x1a\n" +
 	"\x16REASON_SEQUENCE_REUSED\x10\a\x12\x14\n" +
 	"\x10REASON_CANCELLED\x10\b\x12\x0f\n" +
 	"\vREASON_HELD\x10\t\x12\x15\n" +
 	"\x11REASON_NOT_HOLDER\x10\n" +
-	"\x12\x15\n" +
-	"\x11REASON_CONVERSION\x10\v\x12\x1a\n" +
+	"\x12\x1e\n" +
+	"\x1aREASON_CONVERSION_REQUIRED\x10\v\x12\x1a\n" +
 	"\x16REASON_ALREADY_WAITING\x10\f\x12\x1d\n" +
 	"\x19REASON_RESOURCE_EXHAUSTED\x10\r\x12\x12\n" +
 	"\x0eREASON_INVALID\x10\x0e\x12\x15\n" +
 	"\x11REASON_STALE_TERM\x10\x10\x12\x1b\n" +
 	"\x17REASON_UPGRADE_CONFLICT\x10\x11\x12\x13\n" +
-	"\x0fREASON_DEADLOCK\x10\x18\x12\x0f\n" +
-	"\vREASON_DIED\x10\x19\x12\x10\n" +
-	"\fREASON_ORDER\x10\x1a\x12\x12\n" +
-	"\x0eREASON_PERMITS\x10\x1b\x12\x1b\n" +
-	"\x17REASON_NAMESPACE_IN_USE\x10\x1c\x12\x1a\n" +
-	"\x16REASON_NAMESPACE_RULES\x10\x1d\x12\x12\n" +
-	"\x0eREASON_VERSION\x10\x12\x12\x18\n" +
+	"\x0fREASON_DEADLOCK\x10\x18\x12\x13\n" +
+	"\x0fREASON_WAIT_DIE\x10\x19\x12\x15\n" +
+	"\x11REASON_LOCK_ORDER\x10\x1a\x12\x1b\n" +
+	"\x17REASON_PERMITS_MISMATCH\x10\x1b\x12\x1b\n" +
+	"\x17REASON_NAMESPACE_IN_USE\x10\x1c\x12\x1e\n" +
+	"\x1aREASON_NAMESPACE_ONLY_RULE\x10\x1d\x12\x1b\n" +
+	"\x17REASON_VERSION_MISMATCH\x10\x12\x12\x18\n" +
 	"\x14REASON_NOT_EXCLUSIVE\x10\x13\x12\x12\n" +
 	"\x0eREASON_REVOKED\x10\x14\x12\x13\n" +
 	"\x0fREASON_NO_GRANT\x10\x15\x12\x14\n" +
@@ -4327,19 +4336,19 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x14REASON_SECRET_REUSED\x10$\x12\x10\n" +
 	"\fREASON_MOVED\x10%\x12\x11\n" +
 	"\rREASON_MOVING\x10&\x12\x16\n" +
-	"\x12REASON_CROSS_SHARD\x10'\x12\x11\n" +
-	"\rREASON_SPREAD\x10(\x12\x11\n" +
-	"\rREASON_ROUTES\x10)\x12\x12\n" +
+	"\x12REASON_CROSS_SHARD\x10'\x12\x16\n" +
+	"\x12REASON_SPREAD_ROOT\x10(\x12\x19\n" +
+	"\x15REASON_ROUTE_CONFLICT\x10)\x12\x12\n" +
 	"\x0eREASON_ADOPTED\x10*\x12\x16\n" +
 	"\x12REASON_ALREADY_RUN\x10+\x12\x16\n" +
 	"\x12REASON_RUN_TOO_OLD\x10,\x12\x15\n" +
 	"\x11REASON_RUN_ACTIVE\x10-\x12\x16\n" +
-	"\x12REASON_RUN_UNKNOWN\x10.*g\n" +
+	"\x12REASON_RUN_UNKNOWN\x10.*m\n" +
 	"\tKeyAction\x12\x1a\n" +
 	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
-	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +
-	"\x0fKEY_ACTION_HOLD\x10\x02\x12\x15\n" +
-	"\x11KEY_ACTION_DELETE\x10\x03*\xe6\x02\n" +
+	"\x0eKEY_ACTION_PUT\x10\x01\x12\x19\n" +
+	"\x15KEY_ACTION_SET_EXPIRY\x10\x02\x12\x15\n" +
+	"\x11KEY_ACTION_DELETE\x10\x03*\xfd\x02\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCODE_NO_LEADER\x10\x01\x12\x12\n" +
@@ -4349,14 +4358,14 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\fCODE_INVALID\x10\x05\x12\x12\n" +
 	"\x0eCODE_NOT_BOUND\x10\x06\x12\x16\n" +
 	"\x12CODE_WRONG_CLUSTER\x10\a\x12\x14\n" +
-	"\x10CODE_WRONG_EPOCH\x10\b\x12\x10\n" +
-	"\fCODE_VERSION\x10\t\x12\x12\n" +
+	"\x10CODE_WRONG_EPOCH\x10\b\x12\x1d\n" +
+	"\x19CODE_INCOMPATIBLE_VERSION\x10\t\x12\x12\n" +
 	"\x0eCODE_TOO_STALE\x10\n" +
 	"\x12\x16\n" +
 	"\x12CODE_NOT_PERMITTED\x10\v\x12\x11\n" +
-	"\rCODE_STOPPING\x10\f\x12\x12\n" +
-	"\x0eCODE_NO_MEMBER\x10\r\x12\x13\n" +
-	"\x0fCODE_MEMBERSHIP\x10\x0e\x12\x1b\n" +
+	"\rCODE_STOPPING\x10\f\x12\x13\n" +
+	"\x0fCODE_NOT_JOINED\x10\r\x12\x1c\n" +
+	"\x18CODE_MEMBERSHIP_REJECTED\x10\x0e\x12\x1b\n" +
 	"\x17CODE_MEMBERSHIP_CHANGED\x10\x0f*n\n" +
 	"\n" +
 	"RecordKind\x12\x1b\n" +
@@ -4429,11 +4438,11 @@ var file_lockstep_v1_lock_proto_goTypes = []any{
 }
 var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	0,  // 0: lockstep.v1.Grant.mode:type_name -> lockstep.v1.Mode
-	12, // 1: lockstep.v1.Grant.since:type_name -> lockstep.v1.Position
+	12, // 1: lockstep.v1.Grant.granted_position:type_name -> lockstep.v1.Position
 	0,  // 2: lockstep.v1.LockRequest.mode:type_name -> lockstep.v1.Mode
 	0,  // 3: lockstep.v1.Waiter.mode:type_name -> lockstep.v1.Mode
-	12, // 4: lockstep.v1.Waiter.since:type_name -> lockstep.v1.Position
-	14, // 5: lockstep.v1.Waiter.and:type_name -> lockstep.v1.LockRequest
+	12, // 4: lockstep.v1.Waiter.queued_position:type_name -> lockstep.v1.Position
+	14, // 5: lockstep.v1.Waiter.additional_locks:type_name -> lockstep.v1.LockRequest
 	0,  // 6: lockstep.v1.LockDelay.mode:type_name -> lockstep.v1.Mode
 	1,  // 7: lockstep.v1.Lock.state:type_name -> lockstep.v1.LockState
 	13, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
@@ -4441,8 +4450,8 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	19, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
 	18, // 11: lockstep.v1.Lock.attempts:type_name -> lockstep.v1.Attempts
 	2,  // 12: lockstep.v1.SessionInfo.state:type_name -> lockstep.v1.SessionStateKind
-	12, // 13: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
-	12, // 14: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
+	12, // 13: lockstep.v1.SessionInfo.opened_position:type_name -> lockstep.v1.Position
+	12, // 14: lockstep.v1.SessionInfo.last_grant_change:type_name -> lockstep.v1.Position
 	3,  // 15: lockstep.v1.WaitOutcome.reason:type_name -> lockstep.v1.EndReason
 	12, // 16: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
 	12, // 17: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
@@ -4457,11 +4466,11 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	3,  // 26: lockstep.v1.Rejection.end_reason:type_name -> lockstep.v1.EndReason
 	38, // 27: lockstep.v1.Rejection.run:type_name -> lockstep.v1.Run
 	5,  // 28: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
-	6,  // 29: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	6,  // 29: lockstep.v1.Rules.deadlock_scheme:type_name -> lockstep.v1.DeadlockScheme
 	12, // 30: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
 	39, // 31: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
 	12, // 32: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	29, // 33: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	29, // 33: lockstep.v1.ReadInfo.clock_marks:type_name -> lockstep.v1.ClockMark
 	35, // 34: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
 	9,  // 35: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
 	30, // 36: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member

@@ -6,10 +6,10 @@ const MaxMembershipConflicts = 10
 
 // SetPreconditions makes the change conditional on a member list, so that it is safe to retry.
 func (x *ChangeMember) SetPreconditions(list *MemberList) {
-	x.Version, x.Disk = list.GetVersion(), ""
+	x.Version, x.ExpectedDiskId = list.GetVersion(), ""
 	for _, m := range list.GetMembers() {
 		if m.GetMember().GetNode() == x.GetNode() {
-			x.Disk = m.GetDisk()
+			x.ExpectedDiskId = m.GetDiskId()
 		}
 	}
 }

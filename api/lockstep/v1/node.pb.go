@@ -30,13 +30,13 @@ type PeerRequest struct {
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
-	//	*PeerRequest_Confirm
+	//	*PeerRequest_QuorumCheck
 	//	*PeerRequest_ReadIndex
-	//	*PeerRequest_View
+	//	*PeerRequest_LeaderProbe
 	//	*PeerRequest_Status
 	//	*PeerRequest_FindCredentials
 	//	*PeerRequest_History
-	//	*PeerRequest_Abilities
+	//	*PeerRequest_Capabilities
 	Body          isPeerRequest_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -86,10 +86,10 @@ func (x *PeerRequest) GetBody() isPeerRequest_Body {
 	return nil
 }
 
-func (x *PeerRequest) GetConfirm() *ConfirmRequest {
+func (x *PeerRequest) GetQuorumCheck() *QuorumCheckRequest {
 	if x != nil {
-		if x, ok := x.Body.(*PeerRequest_Confirm); ok {
-			return x.Confirm
+		if x, ok := x.Body.(*PeerRequest_QuorumCheck); ok {
+			return x.QuorumCheck
 		}
 	}
 	return nil
@@ -104,10 +104,10 @@ func (x *PeerRequest) GetReadIndex() *ReadIndexRequest {
 	return nil
 }
 
-func (x *PeerRequest) GetView() *ViewRequest {
+func (x *PeerRequest) GetLeaderProbe() *LeaderProbeRequest {
 	if x != nil {
-		if x, ok := x.Body.(*PeerRequest_View); ok {
-			return x.View
+		if x, ok := x.Body.(*PeerRequest_LeaderProbe); ok {
+			return x.LeaderProbe
 		}
 	}
 	return nil
@@ -140,10 +140,10 @@ func (x *PeerRequest) GetHistory() *ListHistory {
 	return nil
 }
 
-func (x *PeerRequest) GetAbilities() *AbilitiesRequest {
+func (x *PeerRequest) GetCapabilities() *CapabilitiesRequest {
 	if x != nil {
-		if x, ok := x.Body.(*PeerRequest_Abilities); ok {
-			return x.Abilities
+		if x, ok := x.Body.(*PeerRequest_Capabilities); ok {
+			return x.Capabilities
 		}
 	}
 	return nil
@@ -153,16 +153,16 @@ type isPeerRequest_Body interface {
 	isPeerRequest_Body()
 }
 
-type PeerRequest_Confirm struct {
-	Confirm *ConfirmRequest `protobuf:"bytes,2,opt,name=confirm,proto3,oneof"`
+type PeerRequest_QuorumCheck struct {
+	QuorumCheck *QuorumCheckRequest `protobuf:"bytes,2,opt,name=quorum_check,json=quorumCheck,proto3,oneof"`
 }
 
 type PeerRequest_ReadIndex struct {
 	ReadIndex *ReadIndexRequest `protobuf:"bytes,3,opt,name=read_index,json=readIndex,proto3,oneof"`
 }
 
-type PeerRequest_View struct {
-	View *ViewRequest `protobuf:"bytes,4,opt,name=view,proto3,oneof"`
+type PeerRequest_LeaderProbe struct {
+	LeaderProbe *LeaderProbeRequest `protobuf:"bytes,4,opt,name=leader_probe,json=leaderProbe,proto3,oneof"`
 }
 
 type PeerRequest_Status struct {
@@ -177,15 +177,15 @@ type PeerRequest_History struct {
 	History *ListHistory `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
 
-type PeerRequest_Abilities struct {
-	Abilities *AbilitiesRequest `protobuf:"bytes,70,opt,name=abilities,proto3,oneof"`
+type PeerRequest_Capabilities struct {
+	Capabilities *CapabilitiesRequest `protobuf:"bytes,70,opt,name=capabilities,proto3,oneof"`
 }
 
-func (*PeerRequest_Confirm) isPeerRequest_Body() {}
+func (*PeerRequest_QuorumCheck) isPeerRequest_Body() {}
 
 func (*PeerRequest_ReadIndex) isPeerRequest_Body() {}
 
-func (*PeerRequest_View) isPeerRequest_Body() {}
+func (*PeerRequest_LeaderProbe) isPeerRequest_Body() {}
 
 func (*PeerRequest_Status) isPeerRequest_Body() {}
 
@@ -193,21 +193,21 @@ func (*PeerRequest_FindCredentials) isPeerRequest_Body() {}
 
 func (*PeerRequest_History) isPeerRequest_Body() {}
 
-func (*PeerRequest_Abilities) isPeerRequest_Body() {}
+func (*PeerRequest_Capabilities) isPeerRequest_Body() {}
 
 type PeerReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
-	//	*PeerReply_Confirm
+	//	*PeerReply_QuorumCheck
 	//	*PeerReply_ReadIndex
 	//	*PeerReply_Problem
-	//	*PeerReply_View
+	//	*PeerReply_LeaderProbe
 	//	*PeerReply_Status
 	//	*PeerReply_Credentials
 	//	*PeerReply_History
-	//	*PeerReply_Abilities
+	//	*PeerReply_Capabilities
 	Body          isPeerReply_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -257,10 +257,10 @@ func (x *PeerReply) GetBody() isPeerReply_Body {
 	return nil
 }
 
-func (x *PeerReply) GetConfirm() *ConfirmReply {
+func (x *PeerReply) GetQuorumCheck() *QuorumCheckReply {
 	if x != nil {
-		if x, ok := x.Body.(*PeerReply_Confirm); ok {
-			return x.Confirm
+		if x, ok := x.Body.(*PeerReply_QuorumCheck); ok {
+			return x.QuorumCheck
 		}
 	}
 	return nil
@@ -284,10 +284,10 @@ func (x *PeerReply) GetProblem() *Problem {
 	return nil
 }
 
-func (x *PeerReply) GetView() *ViewReply {
+func (x *PeerReply) GetLeaderProbe() *LeaderProbeReply {
 	if x != nil {
-		if x, ok := x.Body.(*PeerReply_View); ok {
-			return x.View
+		if x, ok := x.Body.(*PeerReply_LeaderProbe); ok {
+			return x.LeaderProbe
 		}
 	}
 	return nil
@@ -320,10 +320,10 @@ func (x *PeerReply) GetHistory() *History {
 	return nil
 }
 
-func (x *PeerReply) GetAbilities() *AbilitiesReply {
+func (x *PeerReply) GetCapabilities() *CapabilitiesReply {
 	if x != nil {
-		if x, ok := x.Body.(*PeerReply_Abilities); ok {
-			return x.Abilities
+		if x, ok := x.Body.(*PeerReply_Capabilities); ok {
+			return x.Capabilities
 		}
 	}
 	return nil
@@ -333,8 +333,8 @@ type isPeerReply_Body interface {
 	isPeerReply_Body()
 }
 
-type PeerReply_Confirm struct {
-	Confirm *ConfirmReply `protobuf:"bytes,2,opt,name=confirm,proto3,oneof"`
+type PeerReply_QuorumCheck struct {
+	QuorumCheck *QuorumCheckReply `protobuf:"bytes,2,opt,name=quorum_check,json=quorumCheck,proto3,oneof"`
 }
 
 type PeerReply_ReadIndex struct {
@@ -345,8 +345,8 @@ type PeerReply_Problem struct {
 	Problem *Problem `protobuf:"bytes,4,opt,name=problem,proto3,oneof"`
 }
 
-type PeerReply_View struct {
-	View *ViewReply `protobuf:"bytes,5,opt,name=view,proto3,oneof"`
+type PeerReply_LeaderProbe struct {
+	LeaderProbe *LeaderProbeReply `protobuf:"bytes,5,opt,name=leader_probe,json=leaderProbe,proto3,oneof"`
 }
 
 type PeerReply_Status struct {
@@ -361,17 +361,17 @@ type PeerReply_History struct {
 	History *History `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
 
-type PeerReply_Abilities struct {
-	Abilities *AbilitiesReply `protobuf:"bytes,70,opt,name=abilities,proto3,oneof"`
+type PeerReply_Capabilities struct {
+	Capabilities *CapabilitiesReply `protobuf:"bytes,70,opt,name=capabilities,proto3,oneof"`
 }
 
-func (*PeerReply_Confirm) isPeerReply_Body() {}
+func (*PeerReply_QuorumCheck) isPeerReply_Body() {}
 
 func (*PeerReply_ReadIndex) isPeerReply_Body() {}
 
 func (*PeerReply_Problem) isPeerReply_Body() {}
 
-func (*PeerReply_View) isPeerReply_Body() {}
+func (*PeerReply_LeaderProbe) isPeerReply_Body() {}
 
 func (*PeerReply_Status) isPeerReply_Body() {}
 
@@ -379,10 +379,10 @@ func (*PeerReply_Credentials) isPeerReply_Body() {}
 
 func (*PeerReply_History) isPeerReply_Body() {}
 
-func (*PeerReply_Abilities) isPeerReply_Body() {}
+func (*PeerReply_Capabilities) isPeerReply_Body() {}
 
-// ConfirmRequest asks a voter for its current term, as part of a quorum check.
-type ConfirmRequest struct {
+// QuorumCheckRequest asks a voter for its current term, as part of a quorum check.
+type QuorumCheckRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Nonce         uint64                 `protobuf:"varint,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
@@ -390,20 +390,20 @@ type ConfirmRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ConfirmRequest) Reset() {
-	*x = ConfirmRequest{}
+func (x *QuorumCheckRequest) Reset() {
+	*x = QuorumCheckRequest{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ConfirmRequest) String() string {
+func (x *QuorumCheckRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ConfirmRequest) ProtoMessage() {}
+func (*QuorumCheckRequest) ProtoMessage() {}
 
-func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
+func (x *QuorumCheckRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -415,26 +415,26 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
-func (*ConfirmRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use QuorumCheckRequest.ProtoReflect.Descriptor instead.
+func (*QuorumCheckRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *ConfirmRequest) GetTerm() uint64 {
+func (x *QuorumCheckRequest) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *ConfirmRequest) GetNonce() uint64 {
+func (x *QuorumCheckRequest) GetNonce() uint64 {
 	if x != nil {
 		return x.Nonce
 	}
 	return 0
 }
 
-type ConfirmReply struct {
+type QuorumCheckReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The responding node's current term, read after the request arrived.
 	Term          uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -443,20 +443,20 @@ type ConfirmReply struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ConfirmReply) Reset() {
-	*x = ConfirmReply{}
+func (x *QuorumCheckReply) Reset() {
+	*x = QuorumCheckReply{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ConfirmReply) String() string {
+func (x *QuorumCheckReply) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ConfirmReply) ProtoMessage() {}
+func (*QuorumCheckReply) ProtoMessage() {}
 
-func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
+func (x *QuorumCheckReply) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -468,19 +468,19 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
-func (*ConfirmReply) Descriptor() ([]byte, []int) {
+// Deprecated: Use QuorumCheckReply.ProtoReflect.Descriptor instead.
+func (*QuorumCheckReply) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *ConfirmReply) GetTerm() uint64 {
+func (x *QuorumCheckReply) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *ConfirmReply) GetNonce() uint64 {
+func (x *QuorumCheckReply) GetNonce() uint64 {
 	if x != nil {
 		return x.Nonce
 	}
@@ -528,10 +528,10 @@ func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
 type ReadIndexReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// The leader's Status.overdue_index.
-	OverdueIndex  uint64 `protobuf:"varint,2,opt,name=overdue_index,json=overdueIndex,proto3" json:"overdue_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The leader's Status.lag_threshold_index.
+	LagThresholdIndex uint64 `protobuf:"varint,2,opt,name=lag_threshold_index,json=lagThresholdIndex,proto3" json:"lag_threshold_index,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReadIndexReply) Reset() {
@@ -571,35 +571,35 @@ func (x *ReadIndexReply) GetIndex() uint64 {
 	return 0
 }
 
-func (x *ReadIndexReply) GetOverdueIndex() uint64 {
+func (x *ReadIndexReply) GetLagThresholdIndex() uint64 {
 	if x != nil {
-		return x.OverdueIndex
+		return x.LagThresholdIndex
 	}
 	return 0
 }
 
-// AbilitiesRequest queries a node's capabilities. The leader sends it to every member before raising
+// CapabilitiesRequest queries a node's capabilities. The leader sends it to every member before raising
 // the cluster version. Members also exchange it every few seconds to compare state digests.
-type AbilitiesRequest struct {
+type CapabilitiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *AbilitiesRequest) Reset() {
-	*x = AbilitiesRequest{}
+func (x *CapabilitiesRequest) Reset() {
+	*x = CapabilitiesRequest{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AbilitiesRequest) String() string {
+func (x *CapabilitiesRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AbilitiesRequest) ProtoMessage() {}
+func (*CapabilitiesRequest) ProtoMessage() {}
 
-func (x *AbilitiesRequest) ProtoReflect() protoreflect.Message {
+func (x *CapabilitiesRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -611,12 +611,12 @@ func (x *AbilitiesRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AbilitiesRequest.ProtoReflect.Descriptor instead.
-func (*AbilitiesRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use CapabilitiesRequest.ProtoReflect.Descriptor instead.
+func (*CapabilitiesRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
-type AbilitiesReply struct {
+type CapabilitiesReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The highest cluster version that the node supports.
 	MaxClusterVersion uint32 `protobuf:"varint,1,opt,name=max_cluster_version,json=maxClusterVersion,proto3" json:"max_cluster_version,omitempty"`
@@ -626,25 +626,25 @@ type AbilitiesReply struct {
 	Digests *Digests `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`
 	// True if a local problem prevents the node from serving requests or writing to disk, regardless
 	// of which node is the leader.
-	Failing       bool `protobuf:"varint,4,opt,name=failing,proto3" json:"failing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HasLocalFailure bool `protobuf:"varint,4,opt,name=has_local_failure,json=hasLocalFailure,proto3" json:"has_local_failure,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
-func (x *AbilitiesReply) Reset() {
-	*x = AbilitiesReply{}
+func (x *CapabilitiesReply) Reset() {
+	*x = CapabilitiesReply{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *AbilitiesReply) String() string {
+func (x *CapabilitiesReply) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*AbilitiesReply) ProtoMessage() {}
+func (*CapabilitiesReply) ProtoMessage() {}
 
-func (x *AbilitiesReply) ProtoReflect() protoreflect.Message {
+func (x *CapabilitiesReply) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -656,35 +656,35 @@ func (x *AbilitiesReply) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use AbilitiesReply.ProtoReflect.Descriptor instead.
-func (*AbilitiesReply) Descriptor() ([]byte, []int) {
+// Deprecated: Use CapabilitiesReply.ProtoReflect.Descriptor instead.
+func (*CapabilitiesReply) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
-func (x *AbilitiesReply) GetMaxClusterVersion() uint32 {
+func (x *CapabilitiesReply) GetMaxClusterVersion() uint32 {
 	if x != nil {
 		return x.MaxClusterVersion
 	}
 	return 0
 }
 
-func (x *AbilitiesReply) GetCertificates() *Certificates {
+func (x *CapabilitiesReply) GetCertificates() *Certificates {
 	if x != nil {
 		return x.Certificates
 	}
 	return nil
 }
 
-func (x *AbilitiesReply) GetDigests() *Digests {
+func (x *CapabilitiesReply) GetDigests() *Digests {
 	if x != nil {
 		return x.Digests
 	}
 	return nil
 }
 
-func (x *AbilitiesReply) GetFailing() bool {
+func (x *CapabilitiesReply) GetHasLocalFailure() bool {
 	if x != nil {
-		return x.Failing
+		return x.HasLocalFailure
 	}
 	return false
 }
@@ -796,27 +796,27 @@ func (x *Digest) GetSum() uint64 {
 	return 0
 }
 
-// ViewRequest asks a node whether it can reach the leader. Followers use it to detect leader failure early.
-type ViewRequest struct {
+// LeaderProbeRequest asks a node whether it can reach the leader. Followers use it to detect leader failure early.
+type LeaderProbeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ViewRequest) Reset() {
-	*x = ViewRequest{}
+func (x *LeaderProbeRequest) Reset() {
+	*x = LeaderProbeRequest{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ViewRequest) String() string {
+func (x *LeaderProbeRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ViewRequest) ProtoMessage() {}
+func (*LeaderProbeRequest) ProtoMessage() {}
 
-func (x *ViewRequest) ProtoReflect() protoreflect.Message {
+func (x *LeaderProbeRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -828,19 +828,19 @@ func (x *ViewRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ViewRequest.ProtoReflect.Descriptor instead.
-func (*ViewRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use LeaderProbeRequest.ProtoReflect.Descriptor instead.
+func (*LeaderProbeRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
-type ViewReply struct {
+type LeaderProbeReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The responding node's current term.
 	Term uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	// True if the responding node is the leader for that term.
-	Leads bool `protobuf:"varint,2,opt,name=leads,proto3" json:"leads,omitempty"`
+	IsLeader bool `protobuf:"varint,2,opt,name=is_leader,json=isLeader,proto3" json:"is_leader,omitempty"`
 	// True if the responding node has lost contact with the leader of that term.
-	MissesLeader bool `protobuf:"varint,3,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
+	LostLeaderContact bool `protobuf:"varint,3,opt,name=lost_leader_contact,json=lostLeaderContact,proto3" json:"lost_leader_contact,omitempty"`
 	// The last entry of the responding node's log.
 	LastTerm  uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	LastIndex uint64 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
@@ -850,20 +850,20 @@ type ViewReply struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ViewReply) Reset() {
-	*x = ViewReply{}
+func (x *LeaderProbeReply) Reset() {
+	*x = LeaderProbeReply{}
 	mi := &file_lockstep_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ViewReply) String() string {
+func (x *LeaderProbeReply) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ViewReply) ProtoMessage() {}
+func (*LeaderProbeReply) ProtoMessage() {}
 
-func (x *ViewReply) ProtoReflect() protoreflect.Message {
+func (x *LeaderProbeReply) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -875,47 +875,47 @@ func (x *ViewReply) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ViewReply.ProtoReflect.Descriptor instead.
-func (*ViewReply) Descriptor() ([]byte, []int) {
+// Deprecated: Use LeaderProbeReply.ProtoReflect.Descriptor instead.
+func (*LeaderProbeReply) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *ViewReply) GetTerm() uint64 {
+func (x *LeaderProbeReply) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *ViewReply) GetLeads() bool {
+func (x *LeaderProbeReply) GetIsLeader() bool {
 	if x != nil {
-		return x.Leads
+		return x.IsLeader
 	}
 	return false
 }
 
-func (x *ViewReply) GetMissesLeader() bool {
+func (x *LeaderProbeReply) GetLostLeaderContact() bool {
 	if x != nil {
-		return x.MissesLeader
+		return x.LostLeaderContact
 	}
 	return false
 }
 
-func (x *ViewReply) GetLastTerm() uint64 {
+func (x *LeaderProbeReply) GetLastTerm() uint64 {
 	if x != nil {
 		return x.LastTerm
 	}
 	return 0
 }
 
-func (x *ViewReply) GetLastIndex() uint64 {
+func (x *LeaderProbeReply) GetLastIndex() uint64 {
 	if x != nil {
 		return x.LastIndex
 	}
 	return 0
 }
 
-func (x *ViewReply) GetSlowWriteNs() int64 {
+func (x *LeaderProbeReply) GetSlowWriteNs() int64 {
 	if x != nil {
 		return x.SlowWriteNs
 	}
@@ -926,57 +926,57 @@ var File_lockstep_v1_node_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xc3\x03\n" +
+	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xef\x03\n" +
 	"\vPeerRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
-	"\aconfirm\x18\x02 \x01(\v2\x1b.lockstep.v1.ConfirmRequestH\x00R\aconfirm\x12>\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12D\n" +
+	"\fquorum_check\x18\x02 \x01(\v2\x1f.lockstep.v1.QuorumCheckRequestH\x00R\vquorumCheck\x12>\n" +
 	"\n" +
-	"read_index\x18\x03 \x01(\v2\x1d.lockstep.v1.ReadIndexRequestH\x00R\treadIndex\x12.\n" +
-	"\x04view\x18\x04 \x01(\v2\x18.lockstep.v1.ViewRequestH\x00R\x04view\x120\n" +
+	"read_index\x18\x03 \x01(\v2\x1d.lockstep.v1.ReadIndexRequestH\x00R\treadIndex\x12D\n" +
+	"\fleader_probe\x18\x04 \x01(\v2\x1f.lockstep.v1.LeaderProbeRequestH\x00R\vleaderProbe\x120\n" +
 	"\x06status\x18\x06 \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\x06status\x12L\n" +
 	"\x10find_credentials\x18G \x01(\v2\x1f.lockstep.v1.RevokedCertificateH\x00R\x0ffindCredentials\x124\n" +
-	"\ahistory\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\ahistory\x12=\n" +
-	"\tabilities\x18F \x01(\v2\x1d.lockstep.v1.AbilitiesRequestH\x00R\tabilitiesB\x06\n" +
-	"\x04body\"\xd8\x03\n" +
+	"\ahistory\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\ahistory\x12F\n" +
+	"\fcapabilities\x18F \x01(\v2 .lockstep.v1.CapabilitiesRequestH\x00R\fcapabilitiesB\x06\n" +
+	"\x04body\"\x84\x04\n" +
 	"\tPeerReply\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
-	"\aconfirm\x18\x02 \x01(\v2\x19.lockstep.v1.ConfirmReplyH\x00R\aconfirm\x12<\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12B\n" +
+	"\fquorum_check\x18\x02 \x01(\v2\x1d.lockstep.v1.QuorumCheckReplyH\x00R\vquorumCheck\x12<\n" +
 	"\n" +
 	"read_index\x18\x03 \x01(\v2\x1b.lockstep.v1.ReadIndexReplyH\x00R\treadIndex\x120\n" +
-	"\aproblem\x18\x04 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x12,\n" +
-	"\x04view\x18\x05 \x01(\v2\x16.lockstep.v1.ViewReplyH\x00R\x04view\x12-\n" +
+	"\aproblem\x18\x04 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x12B\n" +
+	"\fleader_probe\x18\x05 \x01(\v2\x1d.lockstep.v1.LeaderProbeReplyH\x00R\vleaderProbe\x12-\n" +
 	"\x06status\x18\x06 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x12@\n" +
 	"\vcredentials\x18G \x01(\v2\x1c.lockstep.v1.NodeCredentialsH\x00R\vcredentials\x120\n" +
-	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12;\n" +
-	"\tabilities\x18F \x01(\v2\x1b.lockstep.v1.AbilitiesReplyH\x00R\tabilitiesB\x06\n" +
-	"\x04body\":\n" +
-	"\x0eConfirmRequest\x12\x12\n" +
+	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12D\n" +
+	"\fcapabilities\x18F \x01(\v2\x1e.lockstep.v1.CapabilitiesReplyH\x00R\fcapabilitiesB\x06\n" +
+	"\x04body\">\n" +
+	"\x12QuorumCheckRequest\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"8\n" +
-	"\fConfirmReply\x12\x12\n" +
+	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"<\n" +
+	"\x10QuorumCheckReply\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"\x12\n" +
-	"\x10ReadIndexRequest\"K\n" +
+	"\x10ReadIndexRequest\"V\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\x12#\n" +
-	"\roverdue_index\x18\x02 \x01(\x04R\foverdueIndex\"\x12\n" +
-	"\x10AbilitiesRequest\"\xc9\x01\n" +
-	"\x0eAbilitiesReply\x12.\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12.\n" +
+	"\x13lag_threshold_index\x18\x02 \x01(\x04R\x11lagThresholdIndex\"\x15\n" +
+	"\x13CapabilitiesRequest\"\xde\x01\n" +
+	"\x11CapabilitiesReply\x12.\n" +
 	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +
 	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12.\n" +
-	"\adigests\x18\x03 \x01(\v2\x14.lockstep.v1.DigestsR\adigests\x12\x18\n" +
-	"\afailing\x18\x04 \x01(\bR\afailing\"P\n" +
+	"\adigests\x18\x03 \x01(\v2\x14.lockstep.v1.DigestsR\adigests\x12*\n" +
+	"\x11has_local_failure\x18\x04 \x01(\bR\x0fhasLocalFailure\"P\n" +
 	"\aDigests\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\adigests\x18\x02 \x03(\v2\x13.lockstep.v1.DigestR\adigests\"0\n" +
 	"\x06Digest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\x06R\x03sum\"\r\n" +
-	"\vViewRequest\"\xba\x01\n" +
-	"\tViewReply\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05leads\x18\x02 \x01(\bR\x05leads\x12#\n" +
-	"\rmisses_leader\x18\x03 \x01(\bR\fmissesLeader\x12\x1b\n" +
+	"\x03sum\x18\x02 \x01(\x06R\x03sum\"\x14\n" +
+	"\x12LeaderProbeRequest\"\xd3\x01\n" +
+	"\x10LeaderProbeReply\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1b\n" +
+	"\tis_leader\x18\x02 \x01(\bR\bisLeader\x12.\n" +
+	"\x13lost_leader_contact\x18\x03 \x01(\bR\x11lostLeaderContact\x12\x1b\n" +
 	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x05 \x01(\x04R\tlastIndex\x12\"\n" +
@@ -996,45 +996,45 @@ func file_lockstep_v1_node_proto_rawDescGZIP() []byte {
 
 var file_lockstep_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_lockstep_v1_node_proto_goTypes = []any{
-	(*PeerRequest)(nil),        // 0: lockstep.v1.PeerRequest
-	(*PeerReply)(nil),          // 1: lockstep.v1.PeerReply
-	(*ConfirmRequest)(nil),     // 2: lockstep.v1.ConfirmRequest
-	(*ConfirmReply)(nil),       // 3: lockstep.v1.ConfirmReply
-	(*ReadIndexRequest)(nil),   // 4: lockstep.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),     // 5: lockstep.v1.ReadIndexReply
-	(*AbilitiesRequest)(nil),   // 6: lockstep.v1.AbilitiesRequest
-	(*AbilitiesReply)(nil),     // 7: lockstep.v1.AbilitiesReply
-	(*Digests)(nil),            // 8: lockstep.v1.Digests
-	(*Digest)(nil),             // 9: lockstep.v1.Digest
-	(*ViewRequest)(nil),        // 10: lockstep.v1.ViewRequest
-	(*ViewReply)(nil),          // 11: lockstep.v1.ViewReply
-	(*GetStatus)(nil),          // 12: lockstep.v1.GetStatus
-	(*RevokedCertificate)(nil), // 13: lockstep.v1.RevokedCertificate
-	(*ListHistory)(nil),        // 14: lockstep.v1.ListHistory
-	(*Problem)(nil),            // 15: lockstep.v1.Problem
-	(*Status)(nil),             // 16: lockstep.v1.Status
-	(*NodeCredentials)(nil),    // 17: lockstep.v1.NodeCredentials
-	(*History)(nil),            // 18: lockstep.v1.History
-	(*Certificates)(nil),       // 19: lockstep.v1.Certificates
+	(*PeerRequest)(nil),         // 0: lockstep.v1.PeerRequest
+	(*PeerReply)(nil),           // 1: lockstep.v1.PeerReply
+	(*QuorumCheckRequest)(nil),  // 2: lockstep.v1.QuorumCheckRequest
+	(*QuorumCheckReply)(nil),    // 3: lockstep.v1.QuorumCheckReply
+	(*ReadIndexRequest)(nil),    // 4: lockstep.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),      // 5: lockstep.v1.ReadIndexReply
+	(*CapabilitiesRequest)(nil), // 6: lockstep.v1.CapabilitiesRequest
+	(*CapabilitiesReply)(nil),   // 7: lockstep.v1.CapabilitiesReply
+	(*Digests)(nil),             // 8: lockstep.v1.Digests
+	(*Digest)(nil),              // 9: lockstep.v1.Digest
+	(*LeaderProbeRequest)(nil),  // 10: lockstep.v1.LeaderProbeRequest
+	(*LeaderProbeReply)(nil),    // 11: lockstep.v1.LeaderProbeReply
+	(*GetStatus)(nil),           // 12: lockstep.v1.GetStatus
+	(*RevokedCertificate)(nil),  // 13: lockstep.v1.RevokedCertificate
+	(*ListHistory)(nil),         // 14: lockstep.v1.ListHistory
+	(*Problem)(nil),             // 15: lockstep.v1.Problem
+	(*Status)(nil),              // 16: lockstep.v1.Status
+	(*NodeCredentials)(nil),     // 17: lockstep.v1.NodeCredentials
+	(*History)(nil),             // 18: lockstep.v1.History
+	(*Certificates)(nil),        // 19: lockstep.v1.Certificates
 }
 var file_lockstep_v1_node_proto_depIdxs = []int32{
-	2,  // 0: lockstep.v1.PeerRequest.confirm:type_name -> lockstep.v1.ConfirmRequest
+	2,  // 0: lockstep.v1.PeerRequest.quorum_check:type_name -> lockstep.v1.QuorumCheckRequest
 	4,  // 1: lockstep.v1.PeerRequest.read_index:type_name -> lockstep.v1.ReadIndexRequest
-	10, // 2: lockstep.v1.PeerRequest.view:type_name -> lockstep.v1.ViewRequest
+	10, // 2: lockstep.v1.PeerRequest.leader_probe:type_name -> lockstep.v1.LeaderProbeRequest
 	12, // 3: lockstep.v1.PeerRequest.status:type_name -> lockstep.v1.GetStatus
 	13, // 4: lockstep.v1.PeerRequest.find_credentials:type_name -> lockstep.v1.RevokedCertificate
 	14, // 5: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
-	6,  // 6: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
-	3,  // 7: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
+	6,  // 6: lockstep.v1.PeerRequest.capabilities:type_name -> lockstep.v1.CapabilitiesRequest
+	3,  // 7: lockstep.v1.PeerReply.quorum_check:type_name -> lockstep.v1.QuorumCheckReply
 	5,  // 8: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
 	15, // 9: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
-	11, // 10: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
+	11, // 10: lockstep.v1.PeerReply.leader_probe:type_name -> lockstep.v1.LeaderProbeReply
 	16, // 11: lockstep.v1.PeerReply.status:type_name -> lockstep.v1.Status
 	17, // 12: lockstep.v1.PeerReply.credentials:type_name -> lockstep.v1.NodeCredentials
 	18, // 13: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
-	7,  // 14: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
-	19, // 15: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
-	8,  // 16: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
+	7,  // 14: lockstep.v1.PeerReply.capabilities:type_name -> lockstep.v1.CapabilitiesReply
+	19, // 15: lockstep.v1.CapabilitiesReply.certificates:type_name -> lockstep.v1.Certificates
+	8,  // 16: lockstep.v1.CapabilitiesReply.digests:type_name -> lockstep.v1.Digests
 	9,  // 17: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
 	18, // [18:18] is the sub-list for method output_type
 	18, // [18:18] is the sub-list for method input_type
@@ -1051,23 +1051,23 @@ func file_lockstep_v1_node_proto_init() {
 	file_lockstep_v1_client_proto_init()
 	file_lockstep_v1_lock_proto_init()
 	file_lockstep_v1_node_proto_msgTypes[0].OneofWrappers = []any{
-		(*PeerRequest_Confirm)(nil),
+		(*PeerRequest_QuorumCheck)(nil),
 		(*PeerRequest_ReadIndex)(nil),
-		(*PeerRequest_View)(nil),
+		(*PeerRequest_LeaderProbe)(nil),
 		(*PeerRequest_Status)(nil),
 		(*PeerRequest_FindCredentials)(nil),
 		(*PeerRequest_History)(nil),
-		(*PeerRequest_Abilities)(nil),
+		(*PeerRequest_Capabilities)(nil),
 	}
 	file_lockstep_v1_node_proto_msgTypes[1].OneofWrappers = []any{
-		(*PeerReply_Confirm)(nil),
+		(*PeerReply_QuorumCheck)(nil),
 		(*PeerReply_ReadIndex)(nil),
 		(*PeerReply_Problem)(nil),
-		(*PeerReply_View)(nil),
+		(*PeerReply_LeaderProbe)(nil),
 		(*PeerReply_Status)(nil),
 		(*PeerReply_Credentials)(nil),
 		(*PeerReply_History)(nil),
-		(*PeerReply_Abilities)(nil),
+		(*PeerReply_Capabilities)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -39,7 +39,7 @@ type RateLimitServiceTakeRequest struct {
 	Cost *uint64 `protobuf:"varint,6,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
 	// Up to 7 additional limits in the same cluster. Permits are consumed only if every limit allows
 	// the request.
-	And []*RateLimitServiceTakeRequest_Limit `protobuf:"bytes,7,rep,name=and,proto3" json:"and,omitempty"`
+	AdditionalLimits []*RateLimitServiceTakeRequest_Limit `protobuf:"bytes,7,rep,name=additional_limits,json=additionalLimits,proto3" json:"additional_limits,omitempty"`
 	// The maximum time to wait, in milliseconds. Use 0 to return immediately or -1 to wait
 	// indefinitely. The request is denied immediately if the expected wait is longer.
 	WaitMs int32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
@@ -130,9 +130,9 @@ func (x *RateLimitServiceTakeRequest) GetCost() uint64 {
 	return 0
 }
 
-func (x *RateLimitServiceTakeRequest) GetAnd() []*RateLimitServiceTakeRequest_Limit {
+func (x *RateLimitServiceTakeRequest) GetAdditionalLimits() []*RateLimitServiceTakeRequest_Limit {
 	if x != nil {
-		return x.And
+		return x.AdditionalLimits
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ type ResetLimiter struct {
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// The key, if it is not valid UTF-8. The node appends it to `key`.
 	BinaryKey []byte `protobuf:"bytes,4,opt,name=binary_key,json=binaryKey,proto3" json:"binary_key,omitempty"`
-	// The hash of the key, as returned by ListLeftovers. It cannot be combined with a key.
+	// The hash of the key, as returned by ListOrphans. It cannot be combined with a key.
 	KeyHash string `protobuf:"bytes,5,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
 	// The limiter's period, which is required.
 	PeriodMs      uint64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
@@ -708,15 +708,15 @@ var File_lockstep_v1_ratelimit_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_ratelimit_proto_rawDesc = "" +
 	"\n" +
-	"\x1blockstep/v1/ratelimit.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xa1\x04\n" +
+	"\x1blockstep/v1/ratelimit.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xbc\x04\n" +
 	"\x1bRateLimitServiceTakeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
 	"\x04rate\x18\x03 \x01(\x04R\x04rate\x12\x1b\n" +
 	"\tperiod_ms\x18\x04 \x01(\x04R\bperiodMs\x12\x19\n" +
 	"\x05burst\x18\x05 \x01(\x04H\x00R\x05burst\x88\x01\x01\x12\x17\n" +
-	"\x04cost\x18\x06 \x01(\x04H\x01R\x04cost\x88\x01\x01\x12@\n" +
-	"\x03and\x18\a \x03(\v2..lockstep.v1.RateLimitServiceTakeRequest.LimitR\x03and\x12\x17\n" +
+	"\x04cost\x18\x06 \x01(\x04H\x01R\x04cost\x88\x01\x01\x12[\n" +
+	"\x11additional_limits\x18\a \x03(\v2..lockstep.v1.RateLimitServiceTakeRequest.LimitR\x10additionalLimits\x12\x17\n" +
 	"\await_ms\x18\b \x01(\x05R\x06waitMs\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\t \x01(\tR\trequestId\x12\x12\n" +
@@ -804,7 +804,7 @@ var file_lockstep_v1_ratelimit_proto_goTypes = []any{
 	(*Position)(nil),                          // 8: lockstep.v1.Position
 }
 var file_lockstep_v1_ratelimit_proto_depIdxs = []int32{
-	7, // 0: lockstep.v1.RateLimitServiceTakeRequest.and:type_name -> lockstep.v1.RateLimitServiceTakeRequest.Limit
+	7, // 0: lockstep.v1.RateLimitServiceTakeRequest.additional_limits:type_name -> lockstep.v1.RateLimitServiceTakeRequest.Limit
 	5, // 1: lockstep.v1.TakePermits.limits:type_name -> lockstep.v1.RateLimit
 	8, // 2: lockstep.v1.RateDecision.position:type_name -> lockstep.v1.Position
 	0, // 3: lockstep.v1.RateLimitService.Take:input_type -> lockstep.v1.RateLimitServiceTakeRequest

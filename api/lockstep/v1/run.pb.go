@@ -121,8 +121,8 @@ type GetRunResponse struct {
 	// The next scheduled time after `id`, in RFC 3339 format. Set only if a schedule was given.
 	NextTime string `protobuf:"bytes,2,opt,name=next_time,json=nextTime,proto3" json:"next_time,omitempty"`
 	// Unset if the ID has no record.
-	Run  *Run      `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`
-	Info *ReadInfo `protobuf:"bytes,4,opt,name=info,proto3" json:"info,omitempty"`
+	Run      *Run      `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`
+	ReadInfo *ReadInfo `protobuf:"bytes,4,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	// The job's floor: the latest scheduled time that was evicted from its history, in RFC 3339 format.
 	// Times up to the floor are rejected with "run_too_old" unless they have a record. Empty if there is none.
 	Floor string `protobuf:"bytes,5,opt,name=floor,proto3" json:"floor,omitempty"`
@@ -184,9 +184,9 @@ func (x *GetRunResponse) GetRun() *Run {
 	return nil
 }
 
-func (x *GetRunResponse) GetInfo() *ReadInfo {
+func (x *GetRunResponse) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -612,7 +612,7 @@ func (x *ListRuns) GetConsistency() *Consistency {
 type ListRunsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Runs          []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	ReadInfo      *ReadInfo              `protobuf:"bytes,2,opt,name=read_info,json=readInfo,proto3" json:"read_info,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -655,9 +655,9 @@ func (x *ListRunsResponse) GetRuns() []*Run {
 	return nil
 }
 
-func (x *ListRunsResponse) GetInfo() *ReadInfo {
+func (x *ListRunsResponse) GetReadInfo() *ReadInfo {
 	if x != nil {
-		return x.Info
+		return x.ReadInfo
 	}
 	return nil
 }
@@ -802,12 +802,12 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\ttime_zone\x18\x04 \x01(\tR\btimeZone\x12\x1d\n" +
 	"\n" +
 	"start_time\x18\x05 \x01(\tR\tstartTime\x12:\n" +
-	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xc5\x01\n" +
+	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xce\x01\n" +
 	"\x0eGetRunResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tnext_time\x18\x02 \x01(\tR\bnextTime\x12\"\n" +
-	"\x03run\x18\x03 \x01(\v2\x10.lockstep.v1.RunR\x03run\x12)\n" +
-	"\x04info\x18\x04 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x14\n" +
+	"\x03run\x18\x03 \x01(\v2\x10.lockstep.v1.RunR\x03run\x122\n" +
+	"\tread_info\x18\x04 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x14\n" +
 	"\x05floor\x18\x05 \x01(\tR\x05floor\x12!\n" +
 	"\fskip_warning\x18\x06 \x01(\tR\vskipWarning\"\x95\x02\n" +
 	"\bStartRun\x12\x12\n" +
@@ -843,10 +843,10 @@ const file_lockstep_v1_run_proto_rawDesc = "" +
 	"\n" +
 	"after_path\x18\x04 \x01(\tR\tafterPath\x12\x19\n" +
 	"\bafter_id\x18\x05 \x01(\tR\aafterId\x12:\n" +
-	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"w\n" +
+	"\vconsistency\x18\x06 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\x80\x01\n" +
 	"\x10ListRunsResponse\x12$\n" +
-	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
+	"\x04runs\x18\x01 \x03(\v2\x10.lockstep.v1.RunR\x04runs\x122\n" +
+	"\tread_info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\breadInfo\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\"|\n" +
 	"\tDeleteRun\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
@@ -897,7 +897,7 @@ var file_lockstep_v1_run_proto_goTypes = []any{
 var file_lockstep_v1_run_proto_depIdxs = []int32{
 	10, // 0: lockstep.v1.GetRun.consistency:type_name -> lockstep.v1.Consistency
 	11, // 1: lockstep.v1.GetRunResponse.run:type_name -> lockstep.v1.Run
-	12, // 2: lockstep.v1.GetRunResponse.info:type_name -> lockstep.v1.ReadInfo
+	12, // 2: lockstep.v1.GetRunResponse.read_info:type_name -> lockstep.v1.ReadInfo
 	11, // 3: lockstep.v1.StartRunResponse.run:type_name -> lockstep.v1.Run
 	13, // 4: lockstep.v1.StartRunResponse.position:type_name -> lockstep.v1.Position
 	14, // 5: lockstep.v1.FinishRun.outcome:type_name -> lockstep.v1.RunState
@@ -905,7 +905,7 @@ var file_lockstep_v1_run_proto_depIdxs = []int32{
 	13, // 7: lockstep.v1.FinishRunResponse.position:type_name -> lockstep.v1.Position
 	10, // 8: lockstep.v1.ListRuns.consistency:type_name -> lockstep.v1.Consistency
 	11, // 9: lockstep.v1.ListRunsResponse.runs:type_name -> lockstep.v1.Run
-	12, // 10: lockstep.v1.ListRunsResponse.info:type_name -> lockstep.v1.ReadInfo
+	12, // 10: lockstep.v1.ListRunsResponse.read_info:type_name -> lockstep.v1.ReadInfo
 	0,  // 11: lockstep.v1.RunService.GetRun:input_type -> lockstep.v1.GetRun
 	2,  // 12: lockstep.v1.RunService.StartRun:input_type -> lockstep.v1.StartRun
 	4,  // 13: lockstep.v1.RunService.FinishRun:input_type -> lockstep.v1.FinishRun

@@ -94,10 +94,10 @@ func (x *RequestHeader) encode(e *encoder) {
 	}
 	e.number(8, uint64(x.Session))
 	e.number(24, uint64(x.Sequence))
-	e.number(32, uint64(x.AcknowledgedThrough))
-	if x.SeenThrough != nil {
+	e.number(32, uint64(x.AckedThrough))
+	if x.EventsSeenThrough != nil {
 		begin := e.begin(42)
-		x.SeenThrough.encode(e)
+		x.EventsSeenThrough.encode(e)
 		e.end(begin)
 	}
 }
@@ -110,11 +110,11 @@ func (x *RequestHeader) decode(d *decoder) {
 		case 24:
 			x.Sequence = uint64(d.number())
 		case 32:
-			x.AcknowledgedThrough = uint64(d.number())
+			x.AckedThrough = uint64(d.number())
 		case 42:
-			rest := d.enter(x.SeenThrough != nil)
-			x.SeenThrough = new(Position)
-			x.SeenThrough.decode(d)
+			rest := d.enter(x.EventsSeenThrough != nil)
+			x.EventsSeenThrough = new(Position)
+			x.EventsSeenThrough.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -137,12 +137,12 @@ func (x *Acquire) encode(e *encoder) {
 	e.number(32, uint64(x.Mode))
 	e.number(40, uint64(x.WaitNs))
 	e.number(48, uint64(x.HoldNs))
-	e.number(56, uint64(x.DelayNs))
+	e.number(56, uint64(x.LockDelayNs))
 	e.number(320, protowire.EncodeBool(x.Persistent))
 	e.number(400, uint64(x.Permits))
-	e.number(408, uint64(x.Of))
+	e.number(408, uint64(x.TotalPermits))
 	e.number(416, uint64(x.Priority))
-	e.gaveUp = e.gaveUp || x.And != nil
+	e.gaveUp = e.gaveUp || x.AdditionalLocks != nil
 	e.text(442, x.Link)
 }
 
@@ -165,13 +165,13 @@ func (x *Acquire) decode(d *decoder) {
 		case 48:
 			x.HoldNs = int64(d.number())
 		case 56:
-			x.DelayNs = int64(d.number())
+			x.LockDelayNs = int64(d.number())
 		case 320:
 			x.Persistent = d.number() != 0
 		case 400:
 			x.Permits = uint32(d.number())
 		case 408:
-			x.Of = uint32(d.number())
+			x.TotalPermits = uint32(d.number())
 		case 416:
 			x.Priority = uint32(d.number())
 		case 442:
@@ -307,7 +307,7 @@ func (x *Granted) encode(e *encoder) {
 		x.Position.encode(e)
 		e.end(begin)
 	}
-	e.gaveUp = e.gaveUp || x.And != nil
+	e.gaveUp = e.gaveUp || x.AdditionalGrants != nil
 }
 
 func (x *Granted) decode(d *decoder) {
@@ -342,7 +342,7 @@ func (x *Queued) encode(e *encoder) {
 		x.Position.encode(e)
 		e.end(begin)
 	}
-	e.number(24, uint64(x.Ahead))
+	e.number(24, uint64(x.WaitersAhead))
 }
 
 func (x *Queued) decode(d *decoder) {
@@ -356,7 +356,7 @@ func (x *Queued) decode(d *decoder) {
 			x.Position.decode(d)
 			d.leave(rest)
 		case 24:
-			x.Ahead = uint32(d.number())
+			x.WaitersAhead = uint32(d.number())
 		default:
 			d.giveUp()
 		}
@@ -368,7 +368,7 @@ func (x *Released) encode(e *encoder) {
 		e.gaveUp = true
 		return
 	}
-	e.number(8, uint64(x.Remaining))
+	e.number(8, uint64(x.RemainingHolds))
 	if x.Position != nil {
 		begin := e.begin(18)
 		x.Position.encode(e)
@@ -380,7 +380,7 @@ func (x *Released) decode(d *decoder) {
 	for len(d.rest) > 0 {
 		switch d.number() {
 		case 8:
-			x.Remaining = uint32(d.number())
+			x.RemainingHolds = uint32(d.number())
 		case 18:
 			rest := d.enter(x.Position != nil)
 			x.Position = new(Position)
@@ -403,19 +403,19 @@ func (x *Grant) encode(e *encoder) {
 	e.number(32, uint64(x.Mode))
 	e.number(40, uint64(x.Token))
 	e.number(48, uint64(x.Floor))
-	e.number(56, uint64(x.Count))
-	if x.Since != nil {
+	e.number(56, uint64(x.HoldCount))
+	if x.GrantedPosition != nil {
 		begin := e.begin(66)
-		x.Since.encode(e)
+		x.GrantedPosition.encode(e)
 		e.end(begin)
 	}
 	e.number(72, uint64(x.Waiter))
-	e.number(80, uint64(x.UntilNs))
-	e.number(88, uint64(x.SinceNs))
-	e.number(96, uint64(x.First))
-	e.number(320, uint64(x.Revocation))
+	e.number(80, uint64(x.ExpiresAtNs))
+	e.number(88, uint64(x.GrantedAtNs))
+	e.number(96, uint64(x.FirstToken))
+	e.number(320, uint64(x.RevocationNumber))
 	e.number(328, protowire.EncodeBool(x.Persistent))
-	e.number(336, protowire.EncodeBool(x.Lease))
+	e.number(336, protowire.EncodeBool(x.IsLease))
 	e.text(346, x.Link)
 	e.text(354, x.TraceId)
 	e.number(400, uint64(x.Permits))
@@ -437,26 +437,26 @@ func (x *Grant) decode(d *decoder) {
 		case 48:
 			x.Floor = uint64(d.number())
 		case 56:
-			x.Count = uint32(d.number())
+			x.HoldCount = uint32(d.number())
 		case 66:
-			rest := d.enter(x.Since != nil)
-			x.Since = new(Position)
-			x.Since.decode(d)
+			rest := d.enter(x.GrantedPosition != nil)
+			x.GrantedPosition = new(Position)
+			x.GrantedPosition.decode(d)
 			d.leave(rest)
 		case 72:
 			x.Waiter = uint64(d.number())
 		case 80:
-			x.UntilNs = uint64(d.number())
+			x.ExpiresAtNs = uint64(d.number())
 		case 88:
-			x.SinceNs = uint64(d.number())
+			x.GrantedAtNs = uint64(d.number())
 		case 96:
-			x.First = uint64(d.number())
+			x.FirstToken = uint64(d.number())
 		case 320:
-			x.Revocation = uint64(d.number())
+			x.RevocationNumber = uint64(d.number())
 		case 328:
 			x.Persistent = d.number() != 0
 		case 336:
-			x.Lease = d.number() != 0
+			x.IsLease = d.number() != 0
 		case 346:
 			x.Link = d.text()
 		case 354:
@@ -475,7 +475,7 @@ func (x *Position) encode(e *encoder) {
 		return
 	}
 	e.number(8, uint64(x.Index))
-	e.number(16, uint64(x.N))
+	e.number(16, uint64(x.Ordinal))
 }
 
 func (x *Position) decode(d *decoder) {
@@ -484,7 +484,7 @@ func (x *Position) decode(d *decoder) {
 		case 8:
 			x.Index = uint64(d.number())
 		case 16:
-			x.N = uint32(d.number())
+			x.Ordinal = uint32(d.number())
 		default:
 			d.giveUp()
 		}
@@ -502,11 +502,11 @@ func (x *AcquireLease) encode(e *encoder) {
 	e.number(32, uint64(x.Mode))
 	e.number(40, uint64(x.WaitNs))
 	e.number(48, uint64(x.HoldNs))
-	e.number(56, uint64(x.DelayNs))
+	e.number(56, uint64(x.LockDelayNs))
 	e.number(64, uint64(x.Permits))
-	e.number(72, uint64(x.Of))
+	e.number(72, uint64(x.TotalPermits))
 	e.number(80, uint64(x.Priority))
-	e.gaveUp = e.gaveUp || x.And != nil
+	e.gaveUp = e.gaveUp || x.AdditionalLocks != nil
 	e.data(98, x.Data)
 	e.gaveUp = e.gaveUp || x.IfVersion != nil
 	e.text(114, x.Link)
@@ -530,11 +530,11 @@ func (x *AcquireLease) decode(d *decoder) {
 		case 48:
 			x.HoldNs = int64(d.number())
 		case 56:
-			x.DelayNs = int64(d.number())
+			x.LockDelayNs = int64(d.number())
 		case 64:
 			x.Permits = uint32(d.number())
 		case 72:
-			x.Of = uint32(d.number())
+			x.TotalPermits = uint32(d.number())
 		case 80:
 			x.Priority = uint32(d.number())
 		case 98:
@@ -592,7 +592,7 @@ func (x *ChangeKeys) encode(e *encoder) {
 		e.end(begin)
 	}
 	e.number(32, protowire.EncodeBool(x.IsRetry))
-	e.number(40, protowire.EncodeBool(x.Polls))
+	e.number(40, protowire.EncodeBool(x.IsPolling))
 	e.text(50, x.Host)
 }
 
@@ -611,7 +611,7 @@ func (x *ChangeKeys) decode(d *decoder) {
 		case 32:
 			x.IsRetry = d.number() != 0
 		case 40:
-			x.Polls = d.number() != 0
+			x.IsPolling = d.number() != 0
 		case 50:
 			x.Host = d.text()
 		default:
@@ -626,14 +626,14 @@ func (x *KeyChange) encode(e *encoder) {
 		return
 	}
 	e.text(10, x.Path)
-	e.number(16, uint64(x.Token))
-	e.number(24, uint64(x.UntilNs))
-	e.number(32, protowire.EncodeBool(x.Blocked))
+	e.number(16, uint64(x.ExpectedToken))
+	e.number(24, uint64(x.ExpectedExpiryNs))
+	e.number(32, protowire.EncodeBool(x.ExpectedBlocked))
 	e.number(40, uint64(x.Action))
 	e.data(50, x.Data)
 	e.number(56, uint64(x.HoldNs))
 	e.number(64, protowire.EncodeBool(x.Forced))
-	e.number(72, protowire.EncodeBool(x.Attempt))
+	e.number(72, protowire.EncodeBool(x.IsAcquireAttempt))
 }
 
 func (x *KeyChange) decode(d *decoder) {
@@ -642,11 +642,11 @@ func (x *KeyChange) decode(d *decoder) {
 		case 10:
 			x.Path = d.text()
 		case 16:
-			x.Token = uint64(d.number())
+			x.ExpectedToken = uint64(d.number())
 		case 24:
-			x.UntilNs = int64(d.number())
+			x.ExpectedExpiryNs = int64(d.number())
 		case 32:
-			x.Blocked = d.number() != 0
+			x.ExpectedBlocked = d.number() != 0
 		case 40:
 			x.Action = KeyAction(d.number())
 		case 50:
@@ -656,7 +656,7 @@ func (x *KeyChange) decode(d *decoder) {
 		case 64:
 			x.Forced = d.number() != 0
 		case 72:
-			x.Attempt = d.number() != 0
+			x.IsAcquireAttempt = d.number() != 0
 		default:
 			d.giveUp()
 		}
@@ -711,7 +711,7 @@ func (x *KeyState) encode(e *encoder) {
 		return
 	}
 	e.number(8, uint64(x.Token))
-	e.number(16, uint64(x.UntilNs))
+	e.number(16, uint64(x.ExpiresAtNs))
 	e.number(24, protowire.EncodeBool(x.Blocked))
 	e.data(34, x.Data)
 	e.number(40, protowire.EncodeBool(x.Created))
@@ -723,7 +723,7 @@ func (x *KeyState) decode(d *decoder) {
 		case 8:
 			x.Token = uint64(d.number())
 		case 16:
-			x.UntilNs = int64(d.number())
+			x.ExpiresAtNs = int64(d.number())
 		case 24:
 			x.Blocked = d.number() != 0
 		case 34:
@@ -893,8 +893,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "set_value"
 	case *ClientFrame_Revoke:
 		return "revoke"
-	case *ClientFrame_RevocationSeen:
-		return "revocation_seen"
+	case *ClientFrame_AckRevocation:
+		return "ack_revocation"
 	case *ClientFrame_SendHeartbeats:
 		return "send_heartbeats"
 	case *ClientFrame_ListMembers:
@@ -911,8 +911,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "set_acl"
 	case *ClientFrame_GetAcl:
 		return "get_acl"
-	case *ClientFrame_ListLeftovers:
-		return "list_leftovers"
+	case *ClientFrame_ListOrphans:
+		return "list_orphans"
 	case *ClientFrame_AcquireLease:
 		return "acquire_lease"
 	case *ClientFrame_ExtendLease:
@@ -937,8 +937,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "set_routes"
 	case *ClientFrame_ActivateCluster:
 		return "activate_cluster"
-	case *ClientFrame_Spread:
-		return "spread"
+	case *ClientFrame_SpreadNamespace:
+		return "spread_namespace"
 	case *ClientFrame_Drain:
 		return "drain"
 	case *ClientFrame_CopyValues:

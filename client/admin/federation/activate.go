@@ -61,7 +61,7 @@ func (o *Operator) Activate(ctx context.Context, name string, opts ActivateOptio
 	if err := cmp.Or(s.failures(), v.checkUnique(c), o.checkConflicts(ctx, s, v)); err != nil {
 		return err
 	}
-	if !c.table.Confirmed {
+	if !c.table.Active {
 		if err := o.checkAssertions(c, v, opts); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (o *Operator) finishActivation(ctx context.Context, name string, opts Activ
 		return err
 	}
 	for _, r := range o.clusters[name].table.Routes {
-		involved := r.Pending() && (r.Cluster == name || r.Source == name)
+		involved := r.Pending() && (r.Cluster == name || r.SourceCluster == name)
 		if involved && isLostCopy(o.finishHandoff(ctx, r, false /* allowLoss */)) {
 			opts.reportMissing(r)
 			if err := o.finishHandoff(ctx, r, true /* allowLoss */); err != nil {
@@ -204,7 +204,7 @@ func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) 
 		return err
 	}
 	merged := merge(all)
-	merged.Cluster, merged.Confirmed = c.name, false
+	merged.Cluster, merged.Active = c.name, false
 	if !opts.First {
 		heir := slices.MaxFunc(all, func(a, b *cluster) int { return a.recency() - b.recency() })
 		merged.Routes = reassignOrphans(merged, heir.name)
@@ -213,7 +213,7 @@ func (o *Operator) admit(ctx context.Context, c *cluster, opts ActivateOptions) 
 	if err := c.reportMissingData(ctx, merged.Routes, opts); err != nil {
 		return err
 	}
-	return c.wrap(c.admin.ActivateCluster(ctx, merged, admin.Assertions{OldClusterStopped: opts.OldClusterStopped, First: opts.First}))
+	return c.wrap(c.admin.ActivateCluster(ctx, merged, admin.Assertions{OldClusterStopped: opts.OldClusterStopped, NewFederation: opts.First}))
 }
 
 // reportMissingData reports the ranges that an inactive cluster accepted after its backup was taken.
@@ -230,7 +230,9 @@ func (c *cluster) reportMissingData(ctx context.Context, merged routes.Routes, o
 		}
 	}
 	for _, r := range merged.OwnedBy(c.name) {
-		differs := func(old routes.Route) bool { return old.Cluster != c.name || old.Pending() || old.Arrival != r.Arrival }
+		differs := func(old routes.Route) bool {
+			return old.Cluster != c.name || old.Pending() || old.AcceptedVersion != r.AcceptedVersion
+		}
 		if !r.Pending() && (len(saved) == 0 || slices.ContainsFunc(saved.In(r.Range), differs)) {
 			opts.reportMissing(r)
 		}
@@ -252,7 +254,7 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 			active = append(active, c)
 		} else {
 			inactive = append(inactive, c)
-			update.AboveToken = max(update.AboveToken, c.table.Counter)
+			update.AboveToken = max(update.AboveToken, c.table.LastToken)
 		}
 	}
 	for _, c := range inactive {
@@ -282,11 +284,11 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 // checkCounterKnown returns an error if c has never served, but its token counter has been raised above
 // those of all active clusters. Copying it could use up the federation's tokens.
 func (c *cluster) checkCounterKnown(active []*cluster) error {
-	if len(active) == 0 || c.recency() > 0 || c.table.Counter <= max(c.table.Self().Epoch, merge(active).Counter) {
+	if len(active) == 0 || c.recency() > 0 || c.table.LastToken <= max(c.table.Self().Epoch, merge(active).LastToken) {
 		return nil
 	}
 	return reject("cluster %s has no routes, but its token counter was raised to %d, possibly with a revoked operator key: recreate it",
-		c.name, c.table.Counter)
+		c.name, c.table.LastToken)
 }
 
 // reassignOrphans assigns ranges with no surviving owner to heir. This only happens if every cluster
@@ -298,7 +300,7 @@ func reassignOrphans(merged *routes.Table, heir string) routes.Routes {
 	}
 	for i, r := range all {
 		if !slices.Contains(names, r.Cluster) {
-			all[i] = routes.Route{Range: r.Range, Cluster: heir, Number: r.Number + 1, Arrival: r.Number + 1}
+			all[i] = routes.Route{Range: r.Range, Cluster: heir, Version: r.Version + 1, AcceptedVersion: r.Version + 1}
 		}
 	}
 	return all

@@ -99,7 +99,7 @@ func TestOldClusterReappears(t *testing.T) {
 		}
 		require.ErrorContains(t, b.sync("a"), "is now inactive")
 		require.Empty(t, b.conflicts("a"))
-		require.False(t, b.table("b").Confirmed)
+		require.False(t, b.table("b").Active)
 		require.ErrorContains(t, b.activateAt("b", "b"), "was replaced")
 		b.hold("x", "/orders/1")
 	})
@@ -136,7 +136,7 @@ func TestOnlyOneOfTwoCopiesIsActivated(t *testing.T) {
 		opts.Copied = func(federation.Difference) { require.NoError(t, b.activateAt("a", "b", "x1:1")) } // after all checks
 		require.ErrorContains(t, b.Operator.Activate(t.Context(), "b", opts), "removed or replaced")
 		require.ErrorContains(t, b.activateAt("a", "b", "y1:1"), "is running at x1:1")
-		require.False(t, b.table("y").Confirmed)
+		require.False(t, b.table("y").Active)
 	})
 }
 
@@ -148,7 +148,7 @@ func TestSeveralLostClustersAreActivatedOneByOne(t *testing.T) {
 		b.startElsewhere("c", "y")
 		require.ErrorContains(t, b.activateAt("a", "b", "x1:1"), "--address")
 		require.NoError(t, b.activateAt("a", "b", "x1:1", "y1:1"))
-		require.False(t, b.table("y").Confirmed)
+		require.False(t, b.table("y").Active)
 		require.NoError(t, b.activateAt("a", "c"))
 		require.NoError(t, b.sync("y"))
 	})
@@ -210,7 +210,7 @@ func TestInterruptedAddIsRepeatedOrActivated(t *testing.T) {
 		announce := func(name string) {
 			addresses := b.StartCluster(t, name).Addresses()
 			entry := b.table(name).Self()
-			entry.Addresses, entry.Revision = addresses, 1
+			entry.Addresses, entry.AddressRevision = addresses, 1
 			update := admin.ClusterUpdate{Federation: nodestest.Name, Clusters: routes.Clusters{entry}}
 			require.NoError(t, admin.New(b.at("b")).SetClusters(t.Context(), update))
 		}
@@ -248,12 +248,12 @@ func TestRemovedClusterOnlyRedirects(t *testing.T) {
 			require.NoError(t, b.NewOperator(t, "b").Remove(ctx, "b", "", federation.MoveOptions{}))
 		}
 		a, table := admin.New(b.at("b")), b.table("b")
-		table.Routes[0].Cluster, table.Routes[0].Number = "b", table.Counter+1
+		table.Routes[0].Cluster, table.Routes[0].Version = "b", table.LastToken+1
 		_, aclErr := a.Access(ctx)
 		backupErr := a.Backup(ctx, io.Discard)
 		for i, err := range []error{
 			aclErr, backupErr, b.add("b"), a.SetRoutes(ctx, table), a.SetACL(ctx, admin.ACL{}, 0, true),
-			a.SetClusters(ctx, admin.ClusterUpdate{Federation: nodestest.Name, Clusters: routes.Clusters{{Name: "b", Stage: 3}}}),
+			a.SetClusters(ctx, admin.ClusterUpdate{Federation: nodestest.Name, Clusters: routes.Clusters{{Name: "b", StateChanges: 3}}}),
 		} {
 			require.ErrorContains(t, err, "removed", i)
 		}

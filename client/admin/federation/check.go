@@ -18,7 +18,7 @@ func (m *move) check(ctx context.Context) error {
 	switch {
 	case entry.State() != routes.Active:
 		return reject("cluster %s is %v and cannot accept ranges: choose another cluster", m.To, entry.State())
-	case m.Range.Slots != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
+	case m.Range.SlotCount != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
 		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.ShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
 	source, err := m.inspect(ctx, m.source)

@@ -22,13 +22,13 @@ func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error 
 	}
 	owner := o.clusters[r.Cluster]
 	// The routes must match, or the range could cover different paths on each cluster.
-	if !owner.table.ServesRange(r.Range) || owner.drain.To == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
+	if !owner.table.ServesRange(r.Range) || owner.drain.TargetCluster == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
 		return nil // another move is in progress
 	}
 	// Use the owner's token counter to fence the deletes. Any later move uses a higher value, so a
 	// delayed delete cannot remove the data copied by that move.
-	err = c.deleteValues(ctx, r.Range, owner.table.Counter, func(admin.RecordKey) bool { return true }, func() error { return nil })
-	if errors.Is(err, client.ReasonRoutes) {
+	err = c.deleteValues(ctx, r.Range, owner.table.LastToken, func(admin.RecordKey) bool { return true }, func() error { return nil })
+	if errors.Is(err, client.ReasonRouteConflict) {
 		return nil // a newer move will replace the values
 	}
 	return err

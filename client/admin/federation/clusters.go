@@ -31,7 +31,7 @@ func (o *Operator) Init(ctx context.Context, federation string) error {
 		}
 	case table.Federation != federation:
 		return reject("cluster %s already belongs to federation %s", c.name, table.Federation)
-	case !table.Confirmed:
+	case !table.Active:
 		return reject("cluster %s is inactive, and init only works on a standalone cluster: see `lockstep routes activate --help`", c.name)
 	}
 	return o.Sync(ctx, SyncOptions{})
@@ -110,12 +110,12 @@ func (o *Operator) join(ctx context.Context, s *Status, c *cluster, opts SyncOpt
 	if err != nil {
 		return c.wrap(err)
 	}
-	if len(c.table.Routes) > 0 || state.Busy > 0 || state.Records() > 0 {
+	if len(c.table.Routes) > 0 || state.BusyLocks > 0 || state.Records() > 0 {
 		return reject("cluster %s has routes, locks, values, rate limiters or run records that would be lost: add an empty cluster", c.name)
 	}
 	o.known = o.known.Merge(routes.Cluster{Name: c.name})
 	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
-		o.known = o.known.Merge(routes.Cluster{Name: c.name, Stage: entry.Stage + 1})
+		o.known = o.known.Merge(routes.Cluster{Name: c.name, StateChanges: entry.StateChanges + 1})
 	}
 	return o.admit(ctx, c, ActivateOptions{Copied: opts.Copied})
 }
@@ -213,7 +213,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 	if err := mergeRevocations(ctx, all, nil /* copied */); err != nil {
 		return err
 	}
-	entry.Stage++
+	entry.StateChanges++
 	// The cluster records its removal first. Otherwise an interruption could leave it able to serve,
 	// but excluded from revocations.
 	c := o.clusters[name]

@@ -24,7 +24,7 @@ func (b *fixture) routes() routes.Routes {
 func (b *fixture) shares() map[string]uint32 {
 	shares := map[string]uint32{}
 	for _, r := range b.routes().Below("/orders") {
-		shares[r.Cluster] += r.Slots
+		shares[r.Cluster] += r.SlotCount
 	}
 	return shares
 }
@@ -36,9 +36,9 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 		}
 		var moved uint32
 		opts := federation.MoveOptions{DryRun: true, Progress: func(s federation.Step) {
-			require.LessOrEqual(t, s.Range.Slots, uint32(16))
+			require.LessOrEqual(t, s.Range.SlotCount, uint32(16))
 			if s.Phase == federation.PhaseChecked {
-				moved += s.Range.Slots
+				moved += s.Range.SlotCount
 			}
 		}}
 		require.NoError(t, b.Operator.Spread(t.Context(), "/orders"))
@@ -84,7 +84,7 @@ func TestAddDoesNotAdviseDeactivatingAStandaloneCluster(t *testing.T) {
 		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", Nodes: 1, Beside: b.Clusters["a"].Cluster})
 		standalone.Leader()
 		_, err := b.Operator.Add(t.Context(), standalone.Addresses(), federation.SyncOptions{})
-		require.ErrorIs(t, err, client.ReasonRoutes)
+		require.ErrorIs(t, err, client.ReasonRouteConflict)
 		require.ErrorContains(t, err, "billing is standalone and cannot be added")
 		require.NotContains(t, err.Error(), "restart")
 	})
@@ -95,7 +95,7 @@ func TestNoMoveToRemovedCluster(t *testing.T) {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			b.set("a", "/orders/1", "kept")
 			err := b.moveWith("b", phase, func() { require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{})) })
-			require.ErrorIs(t, err, client.ReasonRoutes, phase)
+			require.ErrorIs(t, err, client.ReasonRouteConflict, phase)
 			require.Equal(t, "kept", b.get("a", "/orders/1"), phase)
 		})
 	}
@@ -121,7 +121,7 @@ func TestRestoredClusterWaitsForAllClusters(t *testing.T) {
 		require.NoError(t, b.activate("a", "a"))
 		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
 		require.GreaterOrEqual(t, b.hold("a", "/users/1").Floor(), lost.Token())
-		require.Zero(t, b.state("a", orders).Busy)
+		require.Zero(t, b.state("a", orders).BusyLocks)
 		b.Move(t, "/orders", "a")
 		require.Equal(t, "new", b.get("a", "/orders/1"))
 	})

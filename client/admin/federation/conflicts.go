@@ -176,7 +176,7 @@ func overlaps(a, b *routes.Table) (all []doubleClaim) {
 // mayHide reports whether the ACL may have hidden a namespace's routes. A zero counter indicates that
 // the table was filtered for a non-operator.
 func mayHide(t *routes.Table, namespace string) bool {
-	return t.Counter == 0 && t.Routes.Find(namespace).Prefix != namespace
+	return t.LastToken == 0 && t.Routes.Find(namespace).Prefix != namespace
 }
 
 // deactivatePredecessors deactivates replaced clusters that have come back online. It returns an error

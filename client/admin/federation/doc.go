@@ -7,5 +7,5 @@
 // running. See docs/operate/sharding.md for the procedures and tla/Move.tla for the safety model.
 //
 // All calls require operator access on every cluster. Errors from package admin are wrapped in a
-// [ClusterError]. An invalid change fails with [client.ErrInvalid] and [client.ReasonRoutes].
+// [ClusterError]. An invalid change fails with [client.ErrInvalid] and [client.ReasonRouteConflict].
 package federation

@@ -38,8 +38,8 @@ type BusyError struct{ Step }
 func (e *BusyError) Error() string {
 	first := e.State.Locks[0]
 	subject, remedy := first.Path+" is", "try again later, allow a longer pause, or let the move revoke the locks"
-	if e.State.Busy > 1 {
-		subject = fmt.Sprintf("%s and %d more are", first.Path, e.State.Busy-1)
+	if e.State.BusyLocks > 1 {
+		subject = fmt.Sprintf("%s and %d more are", first.Path, e.State.BusyLocks-1)
 	}
 	if path, found := needsManualRelease(e.State.Locks); found {
 		remedy = "the lock " + path + " never expires, so release it first"
@@ -51,7 +51,7 @@ func (e *BusyError) Error() string {
 func (*BusyError) Unwrap() error { return client.ErrHeld }
 
 // lasts reports whether a grant remains held indefinitely if its holder dies.
-func lasts(g client.GrantInfo) bool { return (g.Persistent || g.Lease) && g.Until == 0 }
+func lasts(g client.GrantInfo) bool { return (g.Persistent || g.IsLease) && g.ExpiresAt == 0 }
 
 func needsManualRelease(locks []client.LockInfo) (path string, found bool) {
 	for _, l := range locks {
@@ -65,5 +65,5 @@ func needsManualRelease(locks []client.LockInfo) (path string, found bool) {
 }
 
 func reject(format string, args ...any) error {
-	return &client.Error{Err: client.ErrInvalid, Reason: client.ReasonRoutes, Detail: fmt.Sprintf(format, args...)}
+	return &client.Error{Err: client.ErrInvalid, Reason: client.ReasonRouteConflict, Detail: fmt.Sprintf(format, args...)}
 }

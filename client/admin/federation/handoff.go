@@ -21,7 +21,7 @@ type LostCopyError struct{ routes.Route }
 
 func (e *LostCopyError) Error() string {
 	return fmt.Sprintf("%v was moving from cluster %s to %s, and both have lost its data: restore a newer backup of either, "+
-		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.Source, e.Cluster, prose.ShellArg(e.Cluster, "CLUSTER"))
+		"or run `lockstep routes activate %s` to serve what is left", e.Range, e.SourceCluster, e.Cluster, prose.ShellArg(e.Cluster, "CLUSTER"))
 }
 
 // Unwrap returns [client.ErrInvalid].
@@ -46,7 +46,7 @@ func (o *Operator) finishHandoffs(ctx context.Context, prefix string, names ...s
 				continue
 			}
 			err := o.finishHandoff(ctx, r, false /* allowLoss */)
-			if source := o.clusters[r.Source]; prefix == "" && source != nil && source.table != nil && !source.isActive() {
+			if source := o.clusters[r.SourceCluster]; prefix == "" && source != nil && source.table != nil && !source.isActive() {
 				err = nil // activating the source will complete the handoff
 			}
 			results = append(results, err)
@@ -63,7 +63,7 @@ func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss 
 	for range maxRounds {
 		err = o.accept(ctx, r, allowLoss)
 		lost := isLostCopy(err)
-		if !lost && !errors.Is(err, client.ReasonRoutes) {
+		if !lost && !errors.Is(err, client.ReasonRouteConflict) {
 			return err
 		}
 		// A concurrent move may also be copying, or may have finished and deleted the source's copy.
@@ -71,9 +71,9 @@ func (o *Operator) finishHandoff(ctx context.Context, r routes.Route, allowLoss 
 			return err
 		}
 		switch table := o.clusters[r.Cluster].table; {
-		case table.Confirmed && !slices.Contains(table.Routes, r):
+		case table.Active && !slices.Contains(table.Routes, r):
 			return nil
-		case lost || !table.Confirmed:
+		case lost || !table.Active:
 			return err
 		}
 	}
@@ -88,7 +88,7 @@ func (o *Operator) accept(ctx context.Context, r routes.Route, allowLoss bool) e
 		return err
 	}
 	// The digest excludes rate limiters, so a restored target may be missing them even if it matches.
-	if intact := state.Digest == r.Digest; !intact || target.table.Self().Epoch > r.Number {
+	if intact := state.Digest == r.Digest; !intact || target.table.Self().Epoch > r.Version {
 		if err := o.recopy(ctx, r, intact, allowLoss); err != nil {
 			return err
 		}
@@ -115,17 +115,17 @@ func (o *Operator) recopy(ctx context.Context, r routes.Route, targetIntact, all
 		return nil // a partial copy is better than none
 	}
 	anyPage := func(admin.RangeState) error { return nil } // AcceptRange checks the result
-	return o.clusters[r.Cluster].copyRange(ctx, o.clusters[r.Source], r.Range, r.Number, anyPage, func() error { return nil })
+	return o.clusters[r.Cluster].copyRange(ctx, o.clusters[r.SourceCluster], r.Range, r.Version, anyPage, func() error { return nil })
 }
 
 // sourceCopy summarizes the data remaining on a pending route's source.
 func (o *Operator) sourceCopy(ctx context.Context, r routes.Route) (admin.RangeState, error) {
-	if entry, _ := o.known.Find(r.Source); entry.State() == routes.Removed {
+	if entry, _ := o.known.Find(r.SourceCluster); entry.State() == routes.Removed {
 		return admin.RangeState{Digest: ^r.Digest}, nil // a restore brought back an old handoff
 	}
 	// Sync the routes first so that the range covers the same paths on both clusters.
-	if err := o.exchange(ctx, r.Cluster, r.Source); err != nil {
+	if err := o.exchange(ctx, r.Cluster, r.SourceCluster); err != nil {
 		return admin.RangeState{}, err
 	}
-	return o.clusters[r.Source].breakForeignLocks(ctx, r.Range)
+	return o.clusters[r.SourceCluster].breakForeignLocks(ctx, r.Range)
 }

@@ -86,9 +86,9 @@ func TestRawRequestsCannotSkipTheDigestCheck(t *testing.T) {
 		route, intact := b.routes().Find("/orders"), b.state("b", orders)
 
 		deletion := []admin.CopiedValue{{Key: admin.RecordKey{Path: "/orders/1"}}}
-		require.ErrorIs(t, source.CopyValues(ctx, orders, route.Number, deletion), client.ReasonRoutes)
-		require.ErrorIs(t, target.CopyValues(ctx, orders, route.Number+1, deletion), client.ReasonRoutes)
-		require.NoError(t, target.CopyValues(ctx, orders, route.Number, deletion))
+		require.ErrorIs(t, source.CopyValues(ctx, orders, route.Version, deletion), client.ReasonRouteConflict)
+		require.ErrorIs(t, target.CopyValues(ctx, orders, route.Version+1, deletion), client.ReasonRouteConflict)
+		require.NoError(t, target.CopyValues(ctx, orders, route.Version, deletion))
 
 		damaged := b.state("b", orders)
 		require.ErrorContains(t, target.AcceptRange(ctx, route, damaged, false /* allowLoss */), "differs from what cluster a sent")
@@ -134,7 +134,8 @@ func (b *fixture) missingAfterActivating(name string) (missing []string) {
 func TestActivationListsRangesMissingFromBackup(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		moveSlots := func(first uint32) {
-			require.NoError(t, b.Operator.Move(t.Context(), routes.Range{Prefix: "/s", First: first, Slots: 8}, "b", federation.MoveOptions{}))
+			require.NoError(t, b.Operator.Move(t.Context(), routes.Range{Prefix: "/s", FirstSlot: first, SlotCount: 8},
+				"b", federation.MoveOptions{}))
 		}
 		require.NoError(t, b.Operator.Spread(t.Context(), "/s"))
 		moveSlots(0)

@@ -128,8 +128,8 @@ func steps(all routes.Routes, r routes.Range, to string) (list []Step) {
 		if route.Cluster == to {
 			continue
 		}
-		for done := uint32(0); done < max(route.Slots, 1); done += slotsAtOnce {
-			part := routes.Range{Prefix: r.Prefix, First: route.First + done, Slots: min(slotsAtOnce, route.Slots-done)}
+		for done := uint32(0); done < max(route.SlotCount, 1); done += slotsAtOnce {
+			part := routes.Range{Prefix: r.Prefix, FirstSlot: route.FirstSlot + done, SlotCount: min(slotsAtOnce, route.SlotCount-done)}
 			list = append(list, Step{Range: part, From: route.Cluster, To: to})
 		}
 	}
@@ -166,7 +166,7 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 			}
 			return nil
 		}
-		if left[0].Range.First < done {
+		if left[0].Range.FirstSlot < done {
 			return reject("another operation moved %v off cluster %s: see `lockstep routes`", left[0].Range, to)
 		}
 		if !slices.Contains(involved, left[0].From) {
@@ -176,6 +176,6 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 		if err := o.newMove(left[0], opts).run(ctx); err != nil {
 			return err
 		}
-		done = left[0].Range.First + max(left[0].Range.Slots, 1)
+		done = left[0].Range.FirstSlot + max(left[0].Range.SlotCount, 1)
 	}
 }

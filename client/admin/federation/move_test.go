@@ -145,7 +145,7 @@ func TestStalledMoverAndLaterMove(t *testing.T) {
 					b.Move(t, "/orders", "b")
 				})
 				if err != nil {
-					require.ErrorIs(t, err, client.ReasonRoutes)
+					require.ErrorIs(t, err, client.ReasonRouteConflict)
 				}
 				require.Equal(t, []string{"b"}, b.owners("/orders/1"))
 				require.Equal(t, "new", b.get("b", "/orders/1"))
@@ -186,7 +186,7 @@ func TestMovingBusyRangeRequiresRevocation(t *testing.T) {
 		err := b.Operator.Move(t.Context(), orders, "b", federation.MoveOptions{Pause: 8 * time.Second})
 		require.ErrorIs(t, err, client.ErrHeld)
 		require.ErrorContains(t, err, "/orders was not moved from cluster a because /orders/1 is in use")
-		require.Zero(t, b.state("a", orders).Drain)
+		require.Zero(t, b.state("a", orders).DrainNumber)
 		require.NoError(t, g.Context().Err())
 
 		other := b.hold("a", "/users/1")
@@ -208,7 +208,7 @@ func TestInterruptedMoveLeavesAnOwnerAndNoDrain(t *testing.T) {
 			}})
 			require.ErrorIs(t, err, context.Canceled)
 			require.Equal(t, []string{owner}, b.owners("/orders"))
-			require.Zero(t, b.state("a", orders).Drain)
+			require.Zero(t, b.state("a", orders).DrainNumber)
 		})
 	}
 }

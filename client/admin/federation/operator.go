@@ -123,7 +123,7 @@ func (c *cluster) checkUnchanged() error {
 	return nil
 }
 
-func (c *cluster) isActive() bool { return c.table.Confirmed }
+func (c *cluster) isActive() bool { return c.table.Active }
 
 // checkCurrent returns an error if entry has a newer epoch than c, which means that c has been replaced.
 func (c *cluster) checkCurrent(entry routes.Cluster) error {
@@ -217,7 +217,7 @@ type Member struct {
 	Client *client.Cluster
 }
 
-func (m Member) isActive() bool { return m.Err == nil && m.Table.Confirmed }
+func (m Member) isActive() bool { return m.Err == nil && m.Table.Active }
 
 func (s *Status) member(name string) (Member, bool) {
 	for _, m := range s.Clusters {
@@ -277,7 +277,7 @@ func (o *Operator) askAll(ctx context.Context) *Status {
 		}
 		m.Table, m.Drain = c.table, c.drain
 		m.Client = c.client
-		if c.table.Confirmed {
+		if c.table.Active {
 			s.Routes = s.Routes.Merge(c.table.Routes)
 		}
 	}

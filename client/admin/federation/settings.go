@@ -86,7 +86,7 @@ func (s *Status) Differences(ctx context.Context) (all []Difference, failed erro
 	var first string
 	var wanted settings
 	for _, m := range s.Clusters {
-		if m.Err != nil || !m.Table.Confirmed {
+		if m.Err != nil || !m.Table.Active {
 			continue
 		}
 		have, err := readSettings(ctx, m.Client)
@@ -110,7 +110,7 @@ func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) e
 	if err != nil {
 		return err
 	}
-	if table := sources[0].table; len(table.Routes) == 0 || !table.Confirmed && len(s.Routes) > 0 {
+	if table := sources[0].table; len(table.Routes) == 0 || !table.Active && len(s.Routes) > 0 {
 		return reject("cluster %s is new, wiped or restored, so its permissions may be out of date: copy from another cluster instead", opts.From)
 	}
 	var failed error
@@ -232,12 +232,12 @@ func (c *cluster) copyRules(ctx context.Context, have, wanted []client.Rules) er
 		if slices.ContainsFunc(have, func(other client.Rules) bool { return sameRules(other, r) }) {
 			continue
 		}
-		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleStep(r.Step)}
+		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleStep(r.AgingStep)}
 		if r.Seed != 0 {
 			rules = append(rules, admin.RuleSeed(r.Seed))
 		}
 		if r.Path == lockpath.Namespace(r.Path) {
-			rules = append(rules, admin.RuleHierarchy(r.Hierarchy), admin.RuleDeadlocks(r.Deadlocks))
+			rules = append(rules, admin.RuleHierarchy(r.Hierarchy), admin.RuleDeadlocks(r.DeadlockScheme))
 		}
 		if err := c.admin.SetRules(ctx, r.Path, rules...); err != nil {
 			return err

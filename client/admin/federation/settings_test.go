@@ -206,7 +206,7 @@ func TestRemovedClusterServesNoWatch(t *testing.T) {
 }
 
 func (b *fixture) revokeApp(cluster string) {
-	revocation := []admin.RevokedCertificate{{Principal: "app", Before: time.Unix(1000, 0)}}
+	revocation := []admin.RevokedCertificate{{Principal: "app", IssuedBefore: time.Unix(1000, 0)}}
 	require.NoError(b.t, admin.New(b.at(cluster)).RevokeCredentials(b.t.Context(), revocation, false /* allowLockout */))
 }
 
@@ -245,8 +245,8 @@ func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
 		require.NoError(t, err)
 		forged, _, err := admin.New(b.at("a")).Routes(ctx)
 		require.NoError(t, err)
-		forged.Cluster, forged.Confirmed = "d", false
-		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.Self().Epoch, Revision: 1, Addresses: addresses})
+		forged.Cluster, forged.Active = "d", false
+		forged.Clusters = forged.Clusters.Merge(routes.Cluster{Name: "d", Epoch: own.Self().Epoch, AddressRevision: 1, Addresses: addresses})
 		require.NoError(t, d.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
 		require.NoError(t, d.ActivateCluster(ctx, forged, admin.Assertions{}))
 		_, err = b.Operator.Add(ctx, addresses, federation.SyncOptions{})
@@ -264,7 +264,7 @@ func TestSelfActivatedMemberIsRejected(t *testing.T) {
 		require.NoError(t, err)
 		forged, _, err := admin.New(b.at("a")).Routes(ctx)
 		require.NoError(t, err)
-		forged.Cluster, forged.Confirmed, forged.Clusters = "b", false, forged.Clusters.Merge(own.Self())
+		forged.Cluster, forged.Active, forged.Clusters = "b", false, forged.Clusters.Merge(own.Self())
 		require.NoError(t, wiped.SetClusters(ctx, admin.ClusterUpdate{Federation: forged.Federation, Clusters: forged.Clusters}))
 		require.NoError(t, wiped.ActivateCluster(ctx, forged, admin.Assertions{OldClusterStopped: true}))
 

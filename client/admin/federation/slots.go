@@ -13,7 +13,7 @@ import (
 // called. This cannot be undone. Afterward, the namespace itself cannot be locked or hold a value, and
 // all locks in a request must map to the same slot.
 func (o *Operator) Spread(ctx context.Context, namespace string) error {
-	if err := (routes.Range{Prefix: namespace, Slots: routes.Slots}).Validate(); err != nil {
+	if err := (routes.Range{Prefix: namespace, SlotCount: routes.Slots}).Validate(); err != nil {
 		return reject("%v", err)
 	}
 	s, err := o.Status(ctx)
@@ -24,7 +24,7 @@ func (o *Operator) Spread(ctx context.Context, namespace string) error {
 	if err != nil {
 		return err
 	}
-	if err := owner.admin.Spread(ctx, namespace); err != nil {
+	if err := owner.admin.SpreadNamespace(ctx, namespace); err != nil {
 		return owner.wrap(err)
 	}
 	return o.settle(ctx, s, namespace)
@@ -58,7 +58,7 @@ func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptio
 func balance(slots routes.Routes, among []string) (moves []routes.Route) {
 	surplus := map[string]int{}
 	for _, r := range slots {
-		surplus[r.Cluster] += int(r.Slots)
+		surplus[r.Cluster] += int(r.SlotCount)
 	}
 	// Assign the remainder to the clusters that already have the most slots.
 	among = slices.SortedStableFunc(slices.Values(among), func(a, b string) int { return surplus[b] - surplus[a] })
@@ -67,14 +67,16 @@ func balance(slots routes.Routes, among []string) (moves []routes.Route) {
 	}
 	for _, r := range slices.Backward(slots) {
 		for _, name := range among {
-			n := min(int(r.Slots), surplus[r.Cluster], -surplus[name])
+			n := min(int(r.SlotCount), surplus[r.Cluster], -surplus[name])
 			if n <= 0 {
 				continue
 			}
 			surplus[r.Cluster] -= n
 			surplus[name] += n
-			r.Slots -= uint32(n)
-			moves = append(moves, routes.Route{Range: routes.Range{Prefix: r.Prefix, First: r.First + r.Slots, Slots: uint32(n)}, Cluster: name})
+			r.SlotCount -= uint32(n)
+			moves = append(moves, routes.Route{
+				Range: routes.Range{Prefix: r.Prefix, FirstSlot: r.FirstSlot + r.SlotCount, SlotCount: uint32(n)}, Cluster: name,
+			})
 		}
 	}
 	return moves

@@ -38,7 +38,8 @@ type move struct {
 // newMove returns the move for a step. Both clusters' tables must already be loaded.
 func (o *Operator) newMove(s Step, opts MoveOptions) *move {
 	return &move{
-		Step: s, operator: o, opts: opts, source: o.clusters[s.From], target: o.clusters[s.To], drain: admin.Drain{Range: s.Range, To: s.To},
+		Step: s, operator: o, opts: opts, source: o.clusters[s.From], target: o.clusters[s.To],
+		drain: admin.Drain{Range: s.Range, TargetCluster: s.To},
 	}
 }
 
@@ -103,11 +104,11 @@ func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
 // commit transfers the range, and has the target accept it.
 func (m *move) commit(ctx context.Context, digest uint64) error {
 	err := m.source.wrap(m.source.admin.TransferRange(ctx, m.drain, digest))
-	if errors.Is(err, client.ReasonRoutes) {
+	if errors.Is(err, client.ReasonRouteConflict) {
 		return err
 	}
 	if err == nil {
-		m.drain.Number = 0
+		m.drain.DrainNumber = 0
 		m.opts.report(m.Step, PhaseGiven)
 		err = m.operator.finishHandoffs(ctx, m.Range.Prefix, m.To, m.From)
 	}
@@ -120,21 +121,21 @@ func (m *move) commit(ctx context.Context, digest uint64) error {
 // keepDrain starts the drain, or renews it if a renewal is due.
 func (m *move) keepDrain(ctx context.Context) error {
 	now := m.operator.clock.Now()
-	if m.drain.Number != 0 && now.Sub(m.renewed) < renewAfter {
+	if m.drain.DrainNumber != 0 && now.Sub(m.renewed) < renewAfter {
 		return nil
 	}
 	number, err := m.source.admin.Drain(ctx, m.drain, drainLength)
 	if err != nil {
 		return m.source.wrap(err)
 	}
-	m.drain.Number = number
+	m.drain.DrainNumber = number
 	m.renewed = now
 	return nil
 }
 
 // endDrain cancels the drain, unless it was started by a concurrent move that may still need it.
 func (m *move) endDrain(ctx context.Context) {
-	if m.drain.Number == 0 || m.drain.Number == m.source.drain.Number {
+	if m.drain.DrainNumber == 0 || m.drain.DrainNumber == m.source.drain.DrainNumber {
 		return
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, m.operator.clock, drainLength)
@@ -144,7 +145,7 @@ func (m *move) endDrain(ctx context.Context) {
 
 // checkDrain returns an error if state was read after our drain ended.
 func (m *move) checkDrain(state admin.RangeState) error {
-	if state.Drain != m.drain.Number {
+	if state.DrainNumber != m.drain.DrainNumber {
 		return reject("the drain of %v expired or was ended by a concurrent move: retry the move", m.Range)
 	}
 	return nil
@@ -162,14 +163,14 @@ func (m *move) awaitIdle(ctx context.Context) error {
 		if err := cmp.Or(m.source.wrap(err), m.checkDrain(state)); err != nil {
 			return err
 		}
-		if state.Busy == 0 && m.drain.Writable {
+		if state.BusyLocks == 0 && m.drain.Writable {
 			// All locks have been released. Make the range read-only, then read its final state.
 			m.drain.Writable, m.renewed = false, time.Time{}
 			continue
 		}
 		m.State = state
 		m.opts.report(m.Step, PhaseDraining)
-		if state.Busy == 0 {
+		if state.BusyLocks == 0 {
 			return nil
 		}
 		if clock.Since(began) >= cmp.Or(m.opts.Pause, DefaultPause) {
@@ -196,7 +197,7 @@ func (m *move) revoke(ctx context.Context) error {
 			return m.source.wrap(err)
 		}
 		for _, g := range l.Holders {
-			if g.Revocation != 0 || g.Persistent || lasts(g) || !m.source.table.Routes.Contains(m.Range, l.Path) {
+			if g.RevocationNumber != 0 || g.Persistent || lasts(g) || !m.source.table.Routes.Contains(m.Range, l.Path) {
 				continue
 			}
 			if err := m.keepDrain(ctx); err != nil {
@@ -222,5 +223,5 @@ func (m *move) copyValues(ctx context.Context) error {
 		m.Copied += uint64(len(state.Page))
 		return nil
 	}
-	return m.target.copyRange(ctx, m.source, m.Range, m.drain.Number, beforePage, func() error { return m.keepDrain(ctx) })
+	return m.target.copyRange(ctx, m.source, m.Range, m.drain.DrainNumber, beforePage, func() error { return m.keepDrain(ctx) })
 }

@@ -35,7 +35,7 @@ type probeResult struct {
 }
 
 func (n probeResult) isActive() bool {
-	return n.table != nil && n.table.Confirmed && !n.table.Removed()
+	return n.table != nil && n.table.Active && !n.table.Removed()
 }
 
 // survey probes each address separately to detect clusters with the same name. A regular connection

@@ -48,14 +48,14 @@ func merge(all []*cluster) *routes.Table {
 	merged := *all[0].table
 	for _, c := range all[1:] {
 		merged.Routes = merged.Routes.Merge(c.table.Routes)
-		merged.Counter = max(merged.Counter, c.table.Counter)
+		merged.LastToken = max(merged.LastToken, c.table.LastToken)
 	}
 	return &merged
 }
 
 // exchange syncs routes between the named active clusters.
 func (o *Operator) exchange(ctx context.Context, names ...string) error {
-	// A cluster updates a route's version (Route.Number) when it receives the range, so another round
+	// A cluster updates a route's version (Route.Version) when it receives the range, so another round
 	// may be needed to propagate the update.
 	for range maxRounds {
 		all, err := o.agree(ctx, names)
@@ -152,7 +152,9 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 	if err := cmp.Or(c.wrap(err), c.checkUnchanged()); err != nil {
 		return err
 	}
-	next := routes.Cluster{Name: c.name, Epoch: c.table.Self().Epoch, Revision: old.Revision + 1, FormerAddresses: old.FormerAddresses}
+	next := routes.Cluster{
+		Name: c.name, Epoch: c.table.Self().Epoch, AddressRevision: old.AddressRevision + 1, FormerAddresses: old.FormerAddresses,
+	}
 	for _, m := range members {
 		next.Addresses = append(next.Addresses, m.Address)
 	}
@@ -175,7 +177,7 @@ func (o *Operator) noteIdentity(ctx context.Context, c *cluster) error {
 func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 	var names []string
 	for _, m := range s.Clusters {
-		if m.Err == nil && m.Table.Confirmed {
+		if m.Err == nil && m.Table.Active {
 			names = append(names, m.Name)
 		}
 	}

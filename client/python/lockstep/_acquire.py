@@ -189,7 +189,7 @@ class SessionClaim(Claim):
         try:
             if self.terms.hold and not holding.hold:  # the grant event may have been delayed arbitrarily
                 hold = Span()
-                request: Json = {**holding.identify(self.terms.paths[0]), "forHold": True}
+                request: Json = {**holding.identify(self.terms.paths[0]), "forHoldTime": True}
                 response = await session.call("LockService/Validate", request, self.wanted)
                 hold.length = int(response["validated"].get("holdRemainingNs", 0)) / 1e9 * HOLD_FACTOR
                 holding.hold = hold

@@ -102,7 +102,7 @@ class Client:
         margin: Seconds | None = None,
         shared: bool = False,
         permits: int = 1,
-        of: int = 0,
+        total_permits: int = 0,
         value: str | bytes = "",
         link: str = "",
         reentrant: bool = False,
@@ -120,7 +120,7 @@ class Client:
             margin: How long your code needs to stop. Defaults to one sixth of the TTL or hold, and can be at most half.
             shared: Acquire the locks in shared mode.
             permits: The number of semaphore permits to acquire.
-            of: The total number of permits in the semaphore.
+            total_permits: The number of permits in the semaphore.
             value: A value to store in the first lock while it is held.
             link: An HTTP(S) URL for your job or trace, shown to other users while you hold the locks.
             reentrant: If an outer grant already holds the locks, reuse that grant and its options.
@@ -133,11 +133,11 @@ class Client:
         check_callback(on_lost)
         if within is not None and not isinstance(within, Grant):
             raise TypeError("within must be a grant")
-        if value and (shared or of):
+        if value and (shared or total_permits):
             raise ValueError("only an exclusive lock can have a value")
         hold = self._hold if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
         margin = None if margin is None else seconds("margin", margin, 0, min(self._ttl, hold or DAY) / 2)
-        paths, mode = check_paths(path, *more), check_mode(shared, permits, of)
+        paths, mode = check_paths(path, *more), check_mode(shared, permits, total_permits)
         terms = Terms(paths, mode, check_wait(wait), hold, margin, check_value(value), reentrant, detached, on_lost=on_lost, link=link)
         return Lock(self._running, terms, within)
 

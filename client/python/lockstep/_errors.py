@@ -54,8 +54,8 @@ class Exhausted(Rejected):
 
 
 _BY_REASON: dict[str, type[Error]] = {
-    "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
-    "moved": Rejected, "moving": Rejected, "adopted": NotAcquired,
+    "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "wait_die": Deadlock,
+    "version_mismatch": ValueChanged, "moved": Rejected, "moving": Rejected, "adopted": NotAcquired,
     "already_run": Rejected, "run_active": Rejected, "run_unknown": Rejected, "run_too_old": RunRejected,
 }
 _BY_CODE: dict[str, type[Error]] = {

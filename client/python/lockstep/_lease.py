@@ -51,7 +51,9 @@ class LeaseRequest(Claim):
         super().__init__(core, terms)
         self.check_breaker()
         first, *others = [{"path": path} for path in terms.paths]
-        self._request = {**first, "and": others, "link": terms.link, "ttlMs": round(ttl * 1000), "label": core.label, "host": core.hostname}
+        self._request = {
+            **first, "additionalLocks": others, "link": terms.link, "ttlMs": round(ttl * 1000), "label": core.label, "host": core.hostname,
+        }
         self._ttl, self._secret = ttl, ""
         self._kept = False
         core.submit(self, self.run)
@@ -136,7 +138,7 @@ class Adoption(Claim):
             response = await self._find()
         except Rejected as error:
             raise LockLost(str(error), error.reason) if error.reason in _ENDED else error from None
-        for grant in response, *response.get("and", ()):
+        for grant in response, *response.get("additionalGrants", ()):
             self.holding.add(grant)
         self.terms = self.holding.terms = self.terms._replace(paths=tuple(self.holding.fences))
         self.core.loop.spawn(self._renew())

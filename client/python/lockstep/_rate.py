@@ -144,7 +144,8 @@ class _Take(WaitingRequest):
 
     def __init__(self, core: Core, limits: list[Json], wait: float) -> None:
         first, *others = sorted(limits, key=itemgetter("path"))  # the server routes by the smallest path
-        super().__init__(core, "RateLimitService/Take", {**first, "and": others, "requestId": os.urandom(16).hex(), "poll": True}, wait)
+        body = {**first, "additionalLimits": others, "requestId": os.urandom(16).hex(), "poll": True}
+        super().__init__(core, "RateLimitService/Take", body, wait)
         self._limiters = tuple({f"rate {limit['path']} {limit['periodMs']} {limit['key']}" for limit in limits})
         self._poll_at = -math.inf
 

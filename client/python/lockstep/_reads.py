@@ -51,7 +51,7 @@ class LockState(NamedTuple):
 
 def value_of(message: Json) -> Value:
     value = message.get("value", {})
-    return Value(base64.b64decode(value.get("data", "")), int(value.get("version", 0)), int(value.get("grant", 0)))
+    return Value(base64.b64decode(value.get("data", "")), int(value.get("version", 0)), int(value.get("grantToken", 0)))
 
 
 def leader_of(value: Value) -> Leader | None:
@@ -60,7 +60,7 @@ def leader_of(value: Value) -> Leader | None:
 
 def _party(explanation: Json, sessions: dict[str, Json], of: Json) -> Party:
     session = sessions.get(of.get("session", ""), {})
-    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(of.get("sinceNs", 0)), 0) / 1e9
+    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(of.get("grantedAtNs", of.get("queuedAtNs", 0))), 0) / 1e9
     label, principal = session.get("label", ""), session.get("principal", "")
     return Party(label, principal, of["mode"][5:].lower(), seconds, int(of.get("token", 0)), of.get("link", ""))
 

@@ -79,7 +79,7 @@ class Router:
             done, tables = self._fetching[link] = Signal(), []
             end = now() + RPC_TIMEOUT
             with suppress(Error):
-                answer = await link.call("ClusterService/GetRoutes", {"consistency": {"staleNs": -1}}, lambda: now() < end)
+                answer = await link.call("ClusterService/GetRoutes", {"consistency": {"maxStalenessNs": -1}}, lambda: now() < end)
                 if "table" in answer["routes"]:
                     tables.append(Table(answer["routes"]["table"]))
             del self._fetching[link]
@@ -101,7 +101,7 @@ class Router:
         for name, cluster in table.clusters.items():
             link = self._link(name)
             link.join(name, cluster.get("addresses", ()))
-            link.removed = cluster.get("stage", 0) % 3 == _REMOVED
+            link.removed = cluster.get("stateChanges", 0) % 3 == _REMOVED
         self.table = table
         if not old or table.has_news_for(old):
             for link in self._links.values():

@@ -34,14 +34,14 @@ class Table:
     def __init__(self, message: Json) -> None:
         self.federation: str = message.get("federation", "")
         self.cluster: str = message["cluster"]
-        self.confirmed: bool = message.get("confirmed", False)
+        self.confirmed: bool = message.get("active", False)
         self.clusters: dict[str, Json] = {cluster["name"]: cluster for cluster in message["clusters"]}
         self.first_slots: dict[str, list[int]] = {}
         self._routes: dict[Place, Route] = {}
         for route in message.get("routes", ()):
-            prefix, first = route["range"]["prefix"], route["range"].get("first", 0)
+            prefix, first = route["range"]["prefix"], route["range"].get("firstSlot", 0)
             self.first_slots.setdefault(prefix, []).append(first)
-            self._routes[prefix, first] = Route(route["cluster"], int(route.get("number", 0)), bool(route.get("source")))
+            self._routes[prefix, first] = Route(route["cluster"], int(route.get("version", 0)), bool(route.get("sourceCluster")))
 
     def at(self, place: Place) -> Route:
         prefix, slot = place
@@ -55,7 +55,8 @@ class Table:
 
     def has_news_for(self, old: Table) -> bool:
         for name, cluster in self.clusters.items():
-            if any(int(cluster.get(count, 0)) > int(old.clusters.get(name, {}).get(count, 0)) for count in ("epoch", "stage", "revision")):
+            if any(int(cluster.get(count, 0)) > int(old.clusters.get(name, {}).get(count, 0))
+                   for count in ("epoch", "stateChanges", "addressRevision")):
                 return True
         return any(self.at(place).number > old.at(place).number for place in places_in(("/", True), [self, old]))
 

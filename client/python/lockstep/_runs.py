@@ -111,8 +111,8 @@ async def _list_at(router: Router, link: Link, prefix: str, wanted: Wanted) -> t
         elif link in router.links_for((prefix, True)):
             raise
         return None
-    routes = pages[0]["info"].get("routes")
-    if any(page["info"].get("routes") != routes for page in pages):
+    routes = pages[0]["readInfo"].get("routes")
+    if any(page["readInfo"].get("routes") != routes for page in pages):
         return None
     if table := routes and Table(routes):
         router.offer(table)

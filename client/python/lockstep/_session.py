@@ -34,7 +34,7 @@ _WAIT_ENDS = {
 
 def position(message: Json, field: str = "position") -> tuple[int, int]:
     at = message.get(field, {})
-    return int(at.get("index", 0)), int(at.get("n", 0))
+    return int(at.get("index", 0)), int(at.get("ordinal", 0))
 
 
 def word(message: Json, field: str) -> str:
@@ -98,7 +98,7 @@ class Session:
             self._unanswered[sequence] = None
             index, n = self._position
             try:
-                yield {"sequence": sequence, "acknowledgedThrough": self._acknowledged(), "seenThrough": {"index": index, "n": n}}
+                yield {"sequence": sequence, "ackedThrough": self._acknowledged(), "eventsSeenThrough": {"index": index, "ordinal": n}}
             finally:
                 self._answered(sequence)
 
@@ -159,7 +159,7 @@ class Session:
                 await holding.changed.wait()
             if not holding.settled:
                 with suppress(Rejected):  # no longer waiting; the event stream has the outcome
-                    answer = await self.insist("LockService/Cancel", {"target": holding.sequence})
+                    answer = await self.insist("LockService/Cancel", {"targetSequence": holding.sequence})
                     if answer["cancelled"]["outcome"] == "OUTCOME_WITHDRAWN":
                         self._settle(holding)
             while not holding.settled:
@@ -188,7 +188,7 @@ class Session:
         self._expire()
         if header:
             with suppress(Error):  # let the session expire
-                request = {"header": {"sequence": sequence, "acknowledgedThrough": sequence - 1}}
+                request = {"header": {"sequence": sequence, "ackedThrough": sequence - 1}}
                 await self.link.call("SessionService/EndSession", request, lambda: not self.link.removed, header)
 
     def _acknowledged(self) -> int:
@@ -270,7 +270,7 @@ class Session:
             self._stream.close()  # reconnect to rebind the session or get the error
         if result["state"] != "STATE_ALIVE" or self.over:
             return False
-        self._heartbeat = position(result, "grantsPosition"), sent
+        self._heartbeat = position(result, "lastGrantChange"), sent
         self._advance(self._position)
         return True
 
@@ -326,7 +326,7 @@ class Session:
         if "holdRemainingNs" in granted:
             holding.sent.length = int(granted["holdRemainingNs"]) / 1e9 * HOLD_FACTOR
             holding.hold = holding.sent
-        for grant in granted["grant"], *granted.get("and", ()):
+        for grant in granted["grant"], *granted.get("additionalGrants", ()):
             self._grant(holding, grant)
 
     def _grant(self, holding: Holding, grant: Json) -> None:
@@ -349,7 +349,7 @@ class Session:
             self.link.loop.spawn(self._revoke(held, event["path"], _why(event)))
         elif kind == "grant_ended" and held:
             held.end(_why(event), word(event, "reason"))
-        elif kind in ("session_expired", "session_ended", "session_gone"):
+        elif kind in ("session_expired", "session_ended", "session_deleted"):
             self._expire()
 
     def _apply_state(self, state: Json) -> None:
@@ -360,7 +360,7 @@ class Session:
         for answer in state.get("responses", ()):
             self._apply_answer(answer)
         grants = {int(held["grant"]["token"]): held["grant"] for held in state.get("grants", ())}
-        for outcome in state.get("ended", ()):
+        for outcome in state.get("waitOutcomes", ()):
             if holding := self._asking.get(int(outcome["sequence"])):
                 first = int(outcome.get("token", 0))
                 for token in range(first, first + len(holding.terms.paths)):
@@ -370,13 +370,13 @@ class Session:
         for token, holding in self._grants.items():
             if token not in grants:
                 holding.end("it was lost while the client was disconnected", "not_holder")
-            elif "revocation" in grants[token]:
+            elif "revocationNumber" in grants[token]:
                 self.link.loop.spawn(self._revoke(holding, grants[token]["path"], "it is being revoked"))
 
 
 def _request(terms: Terms, wait_until: float) -> Json:
     first, *others = ({"path": path, **terms.mode} for path in sorted(terms.paths))
-    request: Json = {**first, "and": others, "link": terms.link, "waitNs": -1 if terms.wait else 0}
+    request: Json = {**first, "additionalLocks": others, "link": terms.link, "waitNs": -1 if terms.wait else 0}
     if 0 < terms.wait < math.inf:
         request["waitNs"] = max(round((wait_until - now()) * 1e9), 1_000_000)
     if terms.hold:

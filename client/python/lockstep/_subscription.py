@@ -91,7 +91,7 @@ class _Group:
     def request(self) -> Json:
         slowest = min(self.readers, key=lambda reader: reader.after)
         (path, recursive), (index, n) = slowest.scope, slowest.after
-        start: Json = {"after": {"index": index, "n": n}} if slowest.listing else {"withListing": True}
+        start: Json = {"afterPosition": {"index": index, "ordinal": n}} if slowest.listing else {"withListing": True}
         return {"prefix": path, "exact": not recursive, **start}
 
     def add_page(self, page: Json, epoch: str) -> None:
@@ -100,7 +100,7 @@ class _Group:
             self._listed.setdefault(lock["path"], Event("listed", lock["path"], token, value_of(lock)))
         if page.get("more"):
             return
-        info = page["info"]
+        info = page["readInfo"]
         listing = Listing(list(self._listed.values()), Table(info["routes"]) if "routes" in info else None)
         for reader in self.readers.copy():
             reader.listing, reader.after, reader.epoch = listing, position(info), epoch
@@ -112,12 +112,12 @@ class _Group:
         for reader in self.readers.copy():
             if unseen := [event for at, event in events if at > reader.after]:
                 reader.put(unseen)
-            reader.after = max(reader.after, position(batch, "through"))
+            reader.after = max(reader.after, position(batch, "throughPosition"))
 
     def end(self, ended: Json) -> None:
         reason = ended.get("reason", "").removeprefix("REASON_").lower()
         for reader in self.readers.copy():
-            resumable = reason == "too_slow" or (reason == "history_gone" and reader.after >= position(ended, "oldest"))
+            resumable = reason == "too_slow" or (reason == "history_gone" and reader.after >= position(ended, "oldestPosition"))
             if not resumable:
                 reader.fail(error_for(_REJECTIONS.get(reason, ""), ended.get("detail", ""), reason))
 
@@ -194,7 +194,7 @@ class WatchStream:
     async def _read(self, groups: dict[int, _Group]) -> None:
         link, epoch = self._link, self._link.epoch
         watches = [{"watch": number, **group.request()} for number, group in groups.items()]
-        request = {"watches": watches, "confirmMs": _CONFIRM_MS, "streamId": self._id}
+        request = {"watches": watches, "confirmIntervalMs": _CONFIRM_MS, "streamId": self._id}
         stream = await link.stream("LockService/Watch", request, "", _STREAM_TIMEOUT)
         while groups and not self._is_reopening():
             frame = await stream.next()

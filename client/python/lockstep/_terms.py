@@ -42,7 +42,7 @@ class Terms(NamedTuple):
 
     def covers(self, other: Terms) -> bool:
         """Reports whether a grant with these terms allows everything that the other request asks for."""
-        same_kind = all(self.mode.get(key) == other.mode.get(key) for key in ("mode", "of"))
+        same_kind = all(self.mode.get(key) == other.mode.get(key) for key in ("mode", "totalPermits"))
         enough = self.mode.get("mode") == "MODE_EXCLUSIVE" or (same_kind and self.mode.get("permits", 0) >= other.mode.get("permits", 0))
         return enough and set(other.paths) <= set(self.paths)
 
@@ -77,13 +77,15 @@ def check_flags(**flags: bool) -> None:
             raise TypeError(f"{name} must be True or False")
 
 
-def check_mode(shared: bool, permits: int, of: int) -> Json:
+def check_mode(shared: bool, permits: int, total_permits: int) -> Json:
     check_flags(shared=shared)
-    if type(permits) is not int or type(of) is not int:
+    if type(permits) is not int or type(total_permits) is not int:
         raise TypeError("permits and of must be integers")
-    if (shared and of) or not 1 <= permits <= (of or 1):
-        raise ValueError("a semaphore requires `of`, with `permits` between 1 and `of`, and cannot be shared")
-    return {"mode": "MODE_PERMIT", "permits": permits, "of": of} if of else {"mode": "MODE_SHARED" if shared else "MODE_EXCLUSIVE"}
+    if (shared and total_permits) or not 1 <= permits <= (total_permits or 1):
+        raise ValueError("a semaphore requires `total_permits`, with `permits` between 1 and `total_permits`, and cannot be shared")
+    if total_permits:
+        return {"mode": "MODE_PERMIT", "permits": permits, "totalPermits": total_permits}
+    return {"mode": "MODE_SHARED" if shared else "MODE_EXCLUSIVE"}
 
 
 def check_value(value: str | bytes) -> bytes:

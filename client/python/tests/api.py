@@ -228,7 +228,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
             shared.release()
 
     def test_block_that_changes_its_thread(self) -> None:
-        shared = lock(self.path, of=2)
+        shared = lock(self.path, total_permits=2)
 
         def dependency() -> Iterator[lockstep.Grant]:  # as in FastAPI
             with shared as grant:
@@ -321,7 +321,7 @@ lockstep.client.once(path, {parameters!r}, lambda _: signal.raise_signal(signal.
             outer.__exit__(None, None, None)
 
     async def test_exit_stacks_that_close_in_another_task(self) -> None:
-        shared, stacks = lock(self.path, of=2), (AsyncExitStack(), AsyncExitStack())
+        shared, stacks = lock(self.path, total_permits=2), (AsyncExitStack(), AsyncExitStack())
         first, second = await asyncio.gather(*(stack.enter_async_context(shared) for stack in stacks))
         await stacks[0].aclose()
         self.assertEqual((first.remaining() > 0, second.remaining() > 0), (False, True))
@@ -708,7 +708,7 @@ lockstep.lock(path, wait=0).acquire().release()
 
         host, _, port = client.config.endpoints[0].rpartition(":")
         with lockstep.Client(endpoints=[f"{host}:{port}", f"[{host}]:{port}"], only_endpoints=True) as own:
-            home, stale = own._running().router.home, {"path": self.path, "consistency": {"staleNs": -1}}
+            home, stale = own._running().router.home, {"path": self.path, "consistency": {"maxStalenessNs": -1}}
             with mock.patch.object(Connection, "post", fail_at_first_node):
                 asyncio.run(own._read(self.path, lambda link, _, wanted: link.call("LockService/GetLock", stale, wanted)))
 

@@ -85,7 +85,7 @@ class Call:
             self.emit_error(error)
 
     def request(self) -> lockstep.Lock:
-        options = self.options(wait=float, hold=float, permits=int, of=int, within=lambda id: calls[id].grant)
+        options = self.options(wait=float, hold=float, permits=int, total_permits=int, within=lambda id: calls[id].grant)
         if self.op == "drop":
             options["margin"] = 0.1
         elif "hold" not in options:

@@ -38,7 +38,7 @@ export const LOCK: Record<keyof LockOptions, Check> = {
   marginMs: ms(0, DAY_MS / 2),
   shared: flag,
   permits: integer,
-  of: integer,
+  totalPermits: integer,
   value: bytes,
   link: text,
   reentrant: flag,
@@ -103,15 +103,15 @@ export function base64(value: string | Uint8Array): string {
 }
 
 export function termsOf(paths: string | readonly string[], options: LockOptions, defaults: ClientOptions): Terms {
-  const { waitMs = Infinity, holdMs = defaults.holdMs, shared, permits = 1, of = 0, reentrant } = options;
-  if ((shared && of) || permits < 1 || permits > (of || 1)) {
-    throw new RangeError("a semaphore requires `of`, with `permits` between 1 and `of`, and cannot be shared");
+  const { waitMs = Infinity, holdMs = defaults.holdMs, shared, permits = 1, totalPermits = 0, reentrant } = options;
+  if ((shared && totalPermits) || permits < 1 || permits > (totalPermits || 1)) {
+    throw new RangeError("a semaphore requires `totalPermits`, with `permits` between 1 and `totalPermits`, and cannot be shared");
   }
   const value = base64(options.value ?? "");
-  if (value && (shared || of)) throw new RangeError("only an exclusive lock can have a value");
+  if (value && (shared || totalPermits)) throw new RangeError("only an exclusive lock can have a value");
   const shortestMs = Math.min(defaults.ttlMs ?? DEFAULT_TTL_MS, holdMs ?? Infinity);
   const { marginMs = shortestMs / 6 } = options;
   ms(0, shortestMs / 2)(marginMs, "marginMs");
-  const mode: Mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
+  const mode: Mode = totalPermits ? { mode: "MODE_PERMIT", permits, totalPermits } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
   return { paths: checkPaths(paths), mode, waitMs, holdMs, marginMs, minMarginMs: options.marginMs, value, reentrant, link: options.link };
 }

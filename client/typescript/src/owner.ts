@@ -175,5 +175,5 @@ function holdToReenter(holds: Hold[], terms: Terms): Hold | undefined {
 
 function includesMode(held: Mode, wanted: Mode): boolean {
   if (held.mode === "MODE_EXCLUSIVE") return true;
-  return held.mode === wanted.mode && held.of === wanted.of && (held.permits ?? 0) >= (wanted.permits ?? 0);
+  return held.mode === wanted.mode && held.totalPermits === wanted.totalPermits && (held.permits ?? 0) >= (wanted.permits ?? 0);
 }

@@ -18,7 +18,7 @@ export interface Settings {
   circuitBreaker: boolean;
 }
 
-export type Mode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; permits?: number; of?: number };
+export type Mode = { mode: "MODE_EXCLUSIVE" | "MODE_SHARED" | "MODE_PERMIT"; permits?: number; totalPermits?: number };
 
 export interface Terms {
   paths: string[];

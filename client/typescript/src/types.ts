@@ -60,7 +60,7 @@ export interface LockOptions {
   /** The number of semaphore permits to acquire. Defaults to 1. */
   permits?: number;
   /** The total number of permits in the semaphore. */
-  of?: number;
+  totalPermits?: number;
   /** The value of the first lock while it is held. */
   value?: string | Uint8Array;
   /** An HTTP(S) URL for your job or trace, shown to other users while you hold the locks. */

@@ -46,7 +46,7 @@ class Call {
       holdMs: this.ms("hold"),
       marginMs: "hold" in this.args ? undefined : (calls.get(this.args.client)!.ms("ttl")! * 2) / 5,
       permits: this.number("permits"),
-      of: this.number("of"),
+      totalPermits: this.number("total_permits"),
       shared: "shared" in this.args,
       reentrant: "reentrant" in this.args,
       within: calls.get(this.args.within)?.grant,

@@ -46,11 +46,11 @@ func TestListsOfClustersAreTranslated(t *testing.T) {
 	assert.Equal(t, admin.ACL{
 		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}},
 		Quotas:  []admin.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
-		Revoked: []admin.RevokedCertificate{{Principal: "d", Before: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
+		Revoked: []admin.RevokedCertificate{{Principal: "d", IssuedBefore: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
 	}, ACL(authz.List{
 		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Permissions: authz.Acquire | authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
-		Revoked: []authz.Revoked{{Principal: "d", Before: 7}, {Serial: "8f"}},
+		Revoked: []authz.Revoked{{Principal: "d", IssuedBefore: 7}, {Serial: "8f"}},
 	}))
 }
 
@@ -126,7 +126,7 @@ func TestFiles(t *testing.T) {
 	assert.EqualValues(t, 3, version)
 	assert.Equal(t, admin.AccessRule{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}, got.Rules[0])
 	assert.Equal(t, admin.Quota{Principal: "*", Locks: 5, PriorityBelow: 1}, got.Quotas[0])
-	assert.Equal(t, 2026, got.Revoked[0].Before.Year())
+	assert.Equal(t, 2026, got.Revoked[0].IssuedBefore.Year())
 	for text, want := range map[string]string{
 		"":                                     "is empty",
 		"rules:\n- {principal: a, path: /a}\n": `grants no permissions to "a"`,

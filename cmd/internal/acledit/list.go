@@ -36,8 +36,8 @@ func ACL(l authz.List) admin.ACL {
 	}
 	for _, r := range l.Revoked {
 		revoked := admin.RevokedCertificate{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
-		if r.Before != 0 {
-			revoked.Before = time.Unix(r.Before, 0).UTC()
+		if r.IssuedBefore != 0 {
+			revoked.IssuedBefore = time.Unix(r.IssuedBefore, 0).UTC()
 		}
 		acl.Revoked = append(acl.Revoked, revoked)
 	}

@@ -126,7 +126,8 @@ func (p *Preview) Add(sessions []client.SessionInfo, locks []client.LockInfo, wa
 	}
 	for _, w := range waiters {
 		a := owners[w.Session]
-		if a != nil && (a.loses(w.Path) || slices.ContainsFunc(w.And, func(more client.LockRequest) bool { return a.loses(more.Path) })) {
+		if a != nil && (a.loses(w.Path) || slices.ContainsFunc(w.AdditionalLocks,
+			func(more client.LockRequest) bool { return a.loses(more.Path) })) {
 			a.Waiting = append(a.Waiting, w.Path)
 		}
 	}

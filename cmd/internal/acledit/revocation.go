@@ -37,8 +37,8 @@ var (
 // Revocation converts a revocation to the engine's type.
 func Revocation(r admin.RevokedCertificate) authz.Revoked {
 	converted := authz.Revoked{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
-	if !r.Before.IsZero() {
-		converted.Before = r.Before.Unix()
+	if !r.IssuedBefore.IsZero() {
+		converted.IssuedBefore = r.IssuedBefore.Unix()
 	}
 	return converted
 }

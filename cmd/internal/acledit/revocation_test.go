@@ -26,7 +26,7 @@ func resolver(seen ...admin.Credential) Resolver {
 }
 
 func byName(name string) admin.RevokedCertificate {
-	return admin.RevokedCertificate{Principal: name, Before: issued.Add(time.Second)}
+	return admin.RevokedCertificate{Principal: name, IssuedBefore: issued.Add(time.Second)}
 }
 
 func TestRevokeInputFormats(t *testing.T) {
@@ -60,7 +60,7 @@ func TestAmbiguousRevocationsFail(t *testing.T) {
 		_, _, err := v.Resolve(typed)
 		assert.ErrorContains(t, err, want)
 	}
-	early := admin.RevokedCertificate{Principal: ann.Principal, Before: issued}
+	early := admin.RevokedCertificate{Principal: ann.Principal, IssuedBefore: issued}
 	for _, typed := range []admin.RevokedCertificate{byName("ann"), byName("Bob"), {Serial: "ff"}, {Password: "ba9876543210"}, early} {
 		all, known, err := v.Resolve(typed)
 		require.NoError(t, err)

@@ -50,7 +50,7 @@ type Schedule struct {
 // file. Failed attempts are retried and leave earlier backups intact. A new epoch, or a range arriving
 // from another cluster, triggers an immediate backup.
 func (s *Schedule) Run(ctx context.Context) {
-	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, EveryNs: int64(s.Every)}
+	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, IntervalNs: int64(s.Every)}
 	wait, newest := s.first(state), s.newestHeader(s.Series)
 	s.Report(state)
 	due := time.Now().Add(wait)
@@ -58,7 +58,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	for s.await(ctx, wait, epoch, token) {
 		began := time.Now()
 		next := &lockstepv1.ScheduledBackups{
-			Directory: s.Directory, EveryNs: int64(s.Every), Failures: state.GetFailures(),
+			Directory: s.Directory, IntervalNs: int64(s.Every), Failures: state.GetFailures(),
 			LastUnixNs: state.GetLastUnixNs(), LastFile: state.GetLastFile(), LastBytes: state.GetLastBytes(),
 		}
 		if now := s.Epoch(); now > epoch { // the last backup predates a restore or recovery

@@ -25,7 +25,7 @@ type Access struct {
 // NewAccess converts an access control list for printing.
 func NewAccess(a *admin.Access) Access {
 	acl := admin.ACL{Rules: nonNil(a.Rules), Quotas: nonNil(a.Quotas), Revoked: nonNil(a.Revoked)}
-	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
+	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.ReadInfo}
 }
 
 // WriteAccess prints the ACL rules, quotas and revocations.
@@ -65,7 +65,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 	p.section("\n", quotas)
 	revoked := newTable("REVOKED", "SERIAL", "ISSUED BEFORE", "PASSWORD")
 	for _, r := range a.Revoked {
-		revoked.add(r.Principal, r.Serial, onlyIf(!r.Before.IsZero(), r.Before.Format(time.RFC3339)), r.Password)
+		revoked.add(r.Principal, r.Serial, onlyIf(!r.IssuedBefore.IsZero(), r.IssuedBefore.Format(time.RFC3339)), r.Password)
 	}
 	p.section("\n", revoked)
 	p.age(a.Read)
@@ -153,7 +153,7 @@ func Credentials(r admin.RevokedCertificate) string {
 	case r.Password != "":
 		return "password " + prose.Escape(r.Password) + of
 	}
-	return fmt.Sprintf("certificates and passwords%s issued before %s", of, r.Before.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("certificates and passwords%s issued before %s", of, r.IssuedBefore.UTC().Format(time.RFC3339))
 }
 
 // Disconnected counts the connections that a revoked credential had to one node.

@@ -74,7 +74,7 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 	places := map[engine.SessionID]int{}
 	for s := range v.Sessions(0) {
 		places[s.ID] = len(b.Sessions)
-		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.Lease, 0})
+		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.IsLease, 0})
 	}
 	for l := range v.Locks("/", "") {
 		lock := BackupLock{Path: l.Path, Holders: []BackupHolder{}, Delayed: len(l.LockDelays) > 0}
@@ -86,15 +86,15 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 			if g.Session != 0 {
 				s = &b.Sessions[places[g.Session]]
 			}
-			if s.Lease && g.Until != 0 {
-				s.Remaining = max(g.Until.Sub(v.Time()), 1)
+			if s.Lease && g.ExpiresAt != 0 {
+				s.Remaining = max(g.ExpiresAt.Sub(v.Time()), 1)
 			}
 			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, s.Session, s.Label, s.Lease})
 		}
 		b.Locks = append(b.Locks, lock)
 	}
 	for path, r := range v.AllRules() {
-		b.Rules = append(b.Rules, BackupRules{path, r.Policy.String(), r.Hierarchy, r.Scheme.String()})
+		b.Rules = append(b.Rules, BackupRules{path, r.Policy.String(), r.Hierarchy, r.DeadlockScheme.String()})
 	}
 	list, _ := v.ACL()
 	b.ACL = acledit.ACL(list)

@@ -37,10 +37,10 @@ func TestBlocked(t *testing.T) {
 			nil,
 			", because /a has been locked for 1m by a command that failed; check for incomplete work, then run: lockstep release /a --force",
 		},
-		{"who came first", inspect.Blocker{Path: "/a/b", Ahead: &client.WaiterInfo{Session: 7}}, nil, ", behind build@host"},
+		{"who came first", inspect.Blocker{Path: "/a/b", WaiterAhead: &client.WaiterInfo{Session: 7}}, nil, ", behind build@host"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := inspect.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", And: c.and}, Blockers: []inspect.Blocker{c.by}}
+			w := inspect.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", AdditionalLocks: c.and}, Blockers: []inspect.Blocker{c.by}}
 			x := &inspect.Explanation{
 				Lock: client.LockInfo{Path: "/a/b", Now: 100 * second}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}},
 			}

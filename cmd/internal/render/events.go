@@ -13,12 +13,12 @@ import (
 // WriteEvent prints a watch event as a table row, a line of JSON or a YAML document.
 func WriteEvent(w io.Writer, f Format, e client.Event) error {
 	if f != Table {
-		return line(w, f, e, clockOf(e.Time, e.Clock))
+		return line(w, f, e, clockOf(e.Time, e.WallTime))
 	}
 	if e.Kind == client.EventListing {
-		return printEvent(w, e.Position, e.Clock, e.Kind.String(), counted(len(e.Locks), "lock"), e.Locks)
+		return printEvent(w, e.Position, e.WallTime, e.Kind.String(), counted(len(e.Locks), "lock"), e.Locks)
 	}
-	return printEvent(w, e.Position, e.Clock, e.Kind.String(), eventLine(e), nil)
+	return printEvent(w, e.Position, e.WallTime, e.Kind.String(), eventLine(e), nil)
 }
 
 // printEvent prints one line for the event and one for each listed lock.
@@ -87,8 +87,8 @@ func GapReason(gap *client.CompactedError) string {
 func lockLine(l client.LockInfo) string {
 	parts := []string{l.Path}
 	for _, h := range l.Holders {
-		parts = append(parts, fmt.Sprintf("%v by %s %d with token %v", h.Mode, kindOf(h.Lease), h.Session, h.Token)+
-			onlyIf(h.Lease, " (expires "+endOf(&h, l.Now)+")"))
+		parts = append(parts, fmt.Sprintf("%v by %s %d with token %v", h.Mode, kindOf(h.IsLease), h.Session, h.Token)+
+			onlyIf(h.IsLease, " (expires "+endOf(&h, l.Now)+")"))
 	}
 	if l.Value != nil {
 		parts = append(parts, "value "+Text(l.Value))
@@ -110,17 +110,17 @@ func eventLine(e client.Event) string {
 	word(e.Path != "", "%s", e.Path)
 	word(e.Mode != 0, "%v", e.Mode)
 	word(e.Node != "", "on %s in term %d", e.Node, e.Term)
-	word(e.Session != 0, "%s=%d", kindOf(e.Lease), e.Session)
+	word(e.Session != 0, "%s=%d", kindOf(e.IsLease), e.Session)
 	word(e.Principal != "", "principal=%s", e.Principal)
 	word(e.Waiter != 0, "waiter=%d", e.Waiter)
 	word(e.Token != 0, "token=%v", e.Token)
 	word(e.Kind == client.EventGranted, "floor=%v", e.Floor)
-	word(e.Kind == client.EventReentered || e.Kind == client.EventLeftOnce, "count=%d", e.Count)
+	word(e.Kind == client.EventReentered || e.Kind == client.EventReentryReleased, "count=%d", e.HoldCount)
 	if e.Value != nil {
 		words = append(words, fmt.Sprintf("version=%v %s", e.Value.Version, Text(e.Value)))
 	}
-	word(e.Until != 0, "expires %s", until(e.Until, e.Time))
-	word(e.Until == 0 && e.Kind == client.EventExtended, "ends %s", whenReleased)
+	word(e.ExpiresAt != 0, "expires %s", until(e.ExpiresAt, e.Time))
+	word(e.ExpiresAt == 0 && e.Kind == client.EventExtended, "ends %s", whenReleased)
 	word(e.Label != "", "client=%q", e.Label)
 	word(e.Reason != 0, "(%v)", e.Reason)
 	return strings.Join(words, " ")

@@ -35,8 +35,8 @@ func Explain(x *inspect.Explanation) Explained {
 	d, facts := cmp.Or(x.Description, &inspect.Description{}), *x
 	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
 	return Explained{
-		Path: x.Lock.Path, Summary: d.Summary, Order: d.Order, Holders: nonNil(d.Holders), Waiters: nonNil(d.Requests), Do: nonNil(d.Advice),
-		Facts: &facts, Read: x.Read,
+		Path: x.Lock.Path, Summary: d.Summary, Order: d.QueueOrder, Holders: nonNil(d.Holders), Waiters: nonNil(d.Requests), Do: nonNil(d.Advice),
+		Facts: &facts, Read: x.ReadInfo,
 	}
 }
 
@@ -48,7 +48,7 @@ func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 			p.printf("     %-14s %s\n", name+":", text)
 		}
 	}
-	if since := read.At(h.Grant.SinceTime); !since.IsZero() {
+	if since := read.At(h.Grant.GrantedAt); !since.IsZero() {
 		detail("Since", since.Local().Format(time.DateTime))
 	}
 	detail("Link", h.Grant.Link)

@@ -12,7 +12,7 @@ import (
 )
 
 func holder(path string, session client.SessionID, more func(*client.GrantInfo)) *client.GrantInfo {
-	g := &client.GrantInfo{Path: path, Session: session, Owner: 1, Mode: client.ModeExclusive, Token: 9, SinceTime: 40 * second}
+	g := &client.GrantInfo{Path: path, Session: session, Owner: 1, Mode: client.ModeExclusive, Token: 9, GrantedAt: 40 * second}
 	if more != nil {
 		more(g)
 	}

@@ -82,12 +82,13 @@ func Document(w io.Writer, f Format, v any) error {
 // timeKeys maps each JSON field that holds a log time (without its _ns suffix) to the name of the
 // corresponding wall-clock field.
 var timeKeys = map[string]string{
-	"since": "since_time", "waiting_since": "waiting_since_time", "rejected_since": "rejected_since_time", "until": "until_time",
-	"deadline": "deadline_time", "opened": "opened_time", "now": "now_time", "time": "time",
+	"granted_at": "granted_time", "queued_at": "queued_time", "opened_at": "opened_time", "expires_at": "expiry_time",
+	"waiting_since": "waiting_since_time", "rejected_since": "rejected_since_time",
+	"deadline": "deadline_time", "now": "now_time", "time": "time",
 }
 
 // documentWithTimes is like Document, but adds a wall-clock field next to each log time, such as
-// since_time for since_ns. at performs the conversion and returns zero if the time is unknown.
+// granted_time for granted_at_ns. at performs the conversion and returns zero if the time is unknown.
 func documentWithTimes(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {

@@ -104,11 +104,11 @@ func (v HistoryView) notes(h *admin.History) string {
 	if h.More {
 		notes = append(notes, "There are older records. Increase --limit to see them.")
 	}
-	for _, gap := range h.Missing {
+	for _, gap := range h.Gaps {
 		at := gap.Until.In(v.Zone).Format(time.DateTime)
 		in := onlyIf(gap.Cluster != "", "Cluster "+prose.Escape(gap.Cluster)+": ")
 		switch {
-		case gap.Of != "":
+		case gap.Action != "":
 			if !gap.Until.Before(v.Since) {
 				notes = append(notes,
 					in+leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" were dropped due to high volume.")
@@ -132,10 +132,10 @@ func (v HistoryView) notes(h *admin.History) string {
 // leftOut describes the number and kind of records missing in a gap.
 func leftOut(gap admin.HistoryGap) string {
 	text := "Some records"
-	if gap.Lost > 0 {
-		text = fmt.Sprintf("Up to %d records", gap.Lost)
+	if gap.LostRecords > 0 {
+		text = fmt.Sprintf("Up to %d records", gap.LostRecords)
 	}
-	return text + onlyIf(gap.Of != "use", " ("+gap.Of+")") + onlyIf(gap.Principal != "", " of "+prose.Escape(gap.Principal))
+	return text + onlyIf(gap.Action != "use", " ("+gap.Action+")") + onlyIf(gap.Principal != "", " of "+prose.Escape(gap.Principal))
 }
 
 // TakenAway describes a revocation, including the operator and the reason.

@@ -31,12 +31,12 @@ var (
 			},
 		},
 		More: true,
-		Missing: []admin.HistoryGap{
+		Gaps: []admin.HistoryGap{
 			{FromStart: true, Until: noon.Add(-30 * time.Minute)},
 			{Until: noon.Add(-20 * time.Minute)},
 			{Until: noon.Add(-20 * time.Hour)},
-			{Of: "use", Principal: "mallory", Lost: 48211, Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
-			{Of: "rejected", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
+			{Action: "use", Principal: "mallory", LostRecords: 48211, Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
+			{Action: "rejected", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
 		},
 		Nodes: []admin.HistoryNode{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Problem: "it did not answer"}},
 	}

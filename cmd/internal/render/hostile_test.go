@@ -41,7 +41,7 @@ var writers = map[string]any{
 	"WriteHistory": WriteHistory, "WriteLocks": writeLocks, "WriteSessions": writeSessions,
 	"WriteWaitGraph": WriteWaitGraph, "WriteRuns": WriteRuns, "WriteLimiter": WriteLimiter,
 	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
-	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
+	"WriteUsage": WriteUsage, "WriteOrphans": WriteOrphans,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
 	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves,
 	"Write": func(w io.Writer, f Format, cluster, problem string) error {

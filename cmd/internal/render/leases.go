@@ -19,8 +19,8 @@ func numbered(id client.SessionID, lease bool, label string) string {
 
 // Client returns a session's client label, which may be empty. For a lease, it includes the lease ID.
 func Client(s *client.SessionInfo) string {
-	if s.Lease {
-		return numbered(s.Session, s.Lease, s.Label)
+	if s.IsLease {
+		return numbered(s.Session, s.IsLease, s.Label)
 	}
 	return prose.Escape(s.Label)
 }
@@ -35,25 +35,25 @@ const whenReleased = "when released"
 
 // endOf formats a grant's expiry. It returns "" if the grant lasts as long as its session.
 func endOf(g *client.GrantInfo, now client.LogTime) string {
-	return cmp.Or(until(g.Until, now), onlyIf(g.Lease, whenReleased))
+	return cmp.Or(until(g.ExpiresAt, now), onlyIf(g.IsLease, whenReleased))
 }
 
 // leaseEnds describes a lease's expiry. The result follows the words "the lease".
 func leaseEnds(g *client.GrantInfo, now client.LogTime) string {
 	switch {
-	case g.Until == 0:
+	case g.ExpiresAt == 0:
 		return "has no TTL and is held until released"
-	case g.Revocation != 0:
-		return "expires " + until(g.Until, now) + " and can no longer be extended"
+	case g.RevocationNumber != 0:
+		return "expires " + until(g.ExpiresAt, now) + " and can no longer be extended"
 	default:
-		return "expires " + until(g.Until, now) + " unless it is extended"
+		return "expires " + until(g.ExpiresAt, now) + " unless it is extended"
 	}
 }
 
 // ifLeased returns a clause describing the grant's expiry, or "" if it does not belong to a lease.
 func ifLeased(x *inspect.Explanation, g *client.GrantInfo) string {
 	for i := range x.Sessions {
-		if s := &x.Sessions[i]; s.Session == g.Session && s.Lease {
+		if s := &x.Sessions[i]; s.Session == g.Session && s.IsLease {
 			return "; the lease " + leaseEnds(g, x.Lock.Now)
 		}
 	}
@@ -68,7 +68,7 @@ func leaseTable(sessions []client.SessionInfo) *table {
 	t := newTable("LEASE>", "STATE", "LABEL", "PRINCIPAL", "TTL>", "LOCKS>", "EXPIRES")
 	for i := range sessions {
 		s := &sessions[i]
-		if !s.Lease {
+		if !s.IsLease {
 			continue
 		}
 		state, ends := "HOLDING", whenReleased

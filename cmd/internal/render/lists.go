@@ -86,14 +86,14 @@ func addSums(sums map[string]PrincipalSum, sessions []client.SessionInfo) {
 	for _, s := range sessions {
 		sum := sums[s.Principal]
 		sum.Principal = s.Principal
-		if s.Lease {
+		if s.IsLease {
 			sum.Leases++
 		} else {
 			sum.Sessions++
 		}
 		sum.Grants += s.Grants
 		sum.Waiters += s.Waiters
-		sum.Requests += s.Requests
+		sum.Requests += s.RequestsPerSecond
 		sums[s.Principal] = sum
 	}
 }
@@ -156,13 +156,13 @@ func lockTable(l Locks) *table {
 		}
 		for _, h := range lock.Holders {
 			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(),
-				span(l.Read.Passed(h.SinceTime, lock.Now)), endOf(&h, lock.Now))
+				span(l.Read.Passed(h.GrantedAt, lock.Now)), endOf(&h, lock.Now))
 		}
-		if lock.MoreHolders > 0 {
-			row(lock.Path, lock.State.String(), "", number(lock.MoreHolders)+" more: use --limit 0")
+		if lock.OmittedHolders > 0 {
+			row(lock.Path, lock.State.String(), "", number(lock.OmittedHolders)+" more: use --limit 0")
 		}
 		for _, c := range lock.LockDelays {
-			row(lock.Path, "CLOSED", c.Mode.String(), "", c.Token.String(), "", until(c.Until, lock.Now))
+			row(lock.Path, "DELAYED", c.Mode.String(), "", c.Token.String(), "", until(c.ExpiresAt, lock.Now))
 		}
 		if len(lock.Holders)+len(lock.LockDelays) == 0 {
 			row(lock.Path, lock.State.String(), "", "", "", "", "")
@@ -195,8 +195,8 @@ func (l labels) of(id client.SessionID) string {
 
 // holder returns the display name for a grant's holder. A lease has no label if it expired before the lookup.
 func (l labels) holder(g *client.GrantInfo) string {
-	if g.Lease && l[g.Session] == "" {
-		return numbered(g.Session, g.Lease, "")
+	if g.IsLease && l[g.Session] == "" {
+		return numbered(g.Session, g.IsLease, "")
 	}
 	return l.of(g.Session)
 }
@@ -219,7 +219,7 @@ func (p *Part) WriteSessions(l Sessions) error {
 		return emptyRead(l.Read, "No open sessions. A client opens a session when it acquires a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
 	for _, s := range l.Sessions {
-		if !s.Lease {
+		if !s.IsLease {
 			p.sessions = append(p.sessions, s)
 		}
 	}
@@ -245,8 +245,8 @@ func sessionTable(sessions []client.SessionInfo) *table {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "HEARTBEAT>")
 	for i := range sessions {
 		s := &sessions[i]
-		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.Requests), span(s.TTL), span(s.Grace),
-			number(s.Grants), number(s.Waiters), onlyIf(s.Unresponsive != 0, span(max(s.Unresponsive, s.Heard))))
+		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.RequestsPerSecond), span(s.TTL), span(s.Grace),
+			number(s.Grants), number(s.Waiters), onlyIf(s.Unresponsive != 0, span(max(s.Unresponsive, s.HeartbeatAge))))
 	}
 	return t
 }
@@ -293,14 +293,14 @@ func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 	for _, q := range l.Waiters {
 		waiting, ends := "", ""
 		if l.Now > 0 {
-			waiting, ends = span(l.Read.Passed(q.SinceTime, l.Now)), until(q.Deadline, l.Now)
+			waiting, ends = span(l.Read.Passed(q.QueuedAt, l.Now)), until(q.Deadline, l.Now)
 		}
 		if q.Deadline == 0 {
 			ends = "never"
 		}
-		t.add(q.Path, number(q.Ahead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, otherLocks(q.And))
+		t.add(q.Path, number(q.WaitersAhead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, otherLocks(q.AdditionalLocks))
 	}
-	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.And) > 0 }))
+	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.AdditionalLocks) > 0 }))
 	return withAge(w, t, l.Read)
 }
 

@@ -29,7 +29,7 @@ func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
 		case m.Joining:
 			plans = append(plans, m.Node+" will become a voter")
 		}
-		if m.Disk == "" {
+		if m.DiskID == "" {
 			disk = "not seen yet"
 		}
 		switch {

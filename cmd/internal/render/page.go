@@ -40,8 +40,8 @@ func (p *page) age(read client.ReadInfo) {
 		return
 	}
 	old := "of unknown age"
-	if read.Age >= 0 {
-		old = "at most " + span(read.Age) + " old"
+	if read.Staleness >= 0 {
+		old = "at most " + span(read.Staleness) + " old"
 	}
 	p.printf("\nRead from %s at position %v, %s.\n", read.Node, read.Position, old)
 }

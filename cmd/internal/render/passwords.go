@@ -71,7 +71,7 @@ func NewPasswords(a *admin.Access, now time.Time) Passwords {
 	slices.SortStableFunc(all, func(p, q Password) int {
 		return cmp.Or(cmp.Compare(p.Principal, q.Principal), p.Issued.Compare(q.Issued))
 	})
-	return Passwords{Passwords: all, Read: a.Read}
+	return Passwords{Passwords: all, Read: a.ReadInfo}
 }
 
 // WritePasswords prints password IDs and restrictions.

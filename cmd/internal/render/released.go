@@ -22,11 +22,11 @@ type Released struct {
 
 // Endless reports whether the grant belongs to a lease without a TTL, whose holder may never notice a
 // revocation.
-func (r *Released) Endless() bool { return r.Grant.Lease && r.Grant.Until == 0 }
+func (r *Released) Endless() bool { return r.Grant.IsLease && r.Grant.ExpiresAt == 0 }
 
 // AwaitsLease returns the message shown while `lockstep release` waits for a lease to expire.
 func AwaitsLease(r *Released) string {
-	return "waiting for lease " + number(r.Grant.Session) + ", which expires " + until(r.Grant.Until, r.Now) +
+	return "waiting for lease " + number(r.Grant.Session) + ", which expires " + until(r.Grant.ExpiresAt, r.Now) +
 		": the holder is only notified when it tries to extend the lease; use --now to skip the wait"
 }
 
@@ -40,7 +40,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 	}
 	var p page
 	for _, r := range all {
-		whose := "for " + numbered(r.Grant.Session, r.Grant.Lease, "")
+		whose := "for " + numbered(r.Grant.Session, r.Grant.IsLease, "")
 		if r.Grant.Session == 0 {
 			whose = "for an ended session"
 		}
@@ -50,8 +50,8 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 			ends = "was released"
 		case r.Endless():
 			ends = "is still held: the lease has no TTL, and its holder cannot be notified"
-		case r.Grant.Lease:
-			ends = "is still held: the lease can no longer be extended and expires " + until(r.Grant.Until, r.Now)
+		case r.Grant.IsLease:
+			ends = "is still held: the lease can no longer be extended and expires " + until(r.Grant.ExpiresAt, r.Now)
 		default:
 			ends = "is still held: the holder has been asked to release it, and will otherwise lose it when its session expires"
 		}

@@ -35,20 +35,20 @@ var (
 			{
 				Path: "/orders/eu/42", State: client.LockHeld, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
 				Holders: []client.GrantInfo{{
-					Path: "/orders/eu/42", Session: 7, Owner: 1 << 32, Mode: client.ModeExclusive, Token: 18446744073709551615, Floor: 41, Count: 1,
-					Since: position(90, 1), SinceTime: 25 * second, Until: 130 * second,
+					Path: "/orders/eu/42", Session: 7, Owner: 1 << 32, Mode: client.ModeExclusive, Token: 18446744073709551615, Floor: 41, HoldCount: 1,
+					GrantedPosition: position(90, 1), GrantedAt: 25 * second, ExpiresAt: 130 * second,
 				}},
 			},
 			{
 				Path: "/reports", State: client.LockHeld, LastToken: 6, Now: 100 * second,
 				Holders: []client.GrantInfo{
-					{Path: "/reports", Session: 8, Mode: client.ModeShared, Token: 5, Floor: 3, Count: 1, SinceTime: 96 * second},
-					{Path: "/reports", Session: 9, Mode: client.ModeShared, Token: 6, Floor: 3, Count: 2, SinceTime: 99 * second},
+					{Path: "/reports", Session: 8, Mode: client.ModeShared, Token: 5, Floor: 3, HoldCount: 1, GrantedAt: 96 * second},
+					{Path: "/reports", Session: 9, Mode: client.ModeShared, Token: 6, Floor: 3, HoldCount: 2, GrantedAt: 99 * second},
 				},
 			},
 			{
-				Path: "/settling", State: client.LockClosed, LastToken: 4, Now: 100 * second,
-				LockDelays: []client.LockDelayInfo{{Mode: client.ModeExclusive, Token: 4, Until: 4000 * second}},
+				Path: "/settling", State: client.LockDelayed, LastToken: 4, Now: 100 * second,
+				LockDelays: []client.LockDelayInfo{{Mode: client.ModeExclusive, Token: 4, ExpiresAt: 4000 * second}},
 			},
 		},
 		Sessions: sessions.Sessions[:1],
@@ -60,11 +60,11 @@ var (
 			{
 				Path: "/unfinished", State: client.LockHeld, LastToken: 8, Now: 100 * second,
 				Holders: []client.GrantInfo{
-					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, Count: 1, SinceTime: 10 * second, Persistent: true},
+					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, HoldCount: 1, GrantedAt: 10 * second, Persistent: true},
 				},
 			},
 			{Path: "/z", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte(strings.Repeat("long ", 9)), Version: 10}},
-			{Path: "/zz", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte{0xff}, Version: 11, Grant: 3}},
+			{Path: "/zz", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte{0xff}, Version: 11, GrantToken: 3}},
 		},
 		Progress: Progress{Total: 4, Read: client.ReadInfo{Linearizable: true}},
 	}
@@ -78,11 +78,13 @@ var (
 			Quotas: []admin.Quota{
 				{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000},
 			},
-			Revoked: []admin.RevokedCertificate{{Principal: "ann", Before: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"}},
+			Revoked: []admin.RevokedCertificate{
+				{Principal: "ann", IssuedBefore: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"},
+			},
 		},
-		Version: 7, Principal: "ops", Operator: true, Read: client.ReadInfo{Linearizable: true},
+		Version: 7, Principal: "ops", Operator: true, ReadInfo: client.ReadInfo{Linearizable: true},
 		Usage: []admin.Usage{
-			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, Leftovers: 2, Values: 1, ValueBytes: 4096, Memory: 1 << 20},
+			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, OrphanedLocks: 2, Values: 1, ValueBytes: 4096, MemoryBytes: 1 << 20},
 			{Principal: "ops", Sessions: 1, Rules: 2},
 		},
 	}
@@ -98,12 +100,12 @@ var (
 			},
 			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
-		Progress: Progress{Total: 3, Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Age: 300 * time.Millisecond}},
+		Progress: Progress{Total: 3, Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Staleness: 300 * time.Millisecond}},
 	}
 	waiters = Waiters{
 		Waiters: []client.WaiterInfo{
-			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, SinceTime: 40 * second},
-			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, SinceTime: 98 * second, Deadline: 108 * second, Ahead: 1},
+			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, QueuedAt: 40 * second},
+			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * second, Deadline: 108 * second, WaitersAhead: 1},
 		},
 		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
 		Read:     client.ReadInfo{Linearizable: true}, Now: 100 * second,
@@ -159,16 +161,16 @@ func TestGolden(t *testing.T) {
 		{"locks", func(w io.Writer, f Format) error { return writeLocks(w, f, locks, "/") }},
 		{"locks_none", func(w io.Writer, f Format) error { return writeLocks(w, f, Locks{}, "/orders/") }},
 		{"locks_none_of_unknown_age", func(w io.Writer, f Format) error {
-			read := client.ReadInfo{Node: "n2", Position: position(118, 0), Age: client.AnyAge}
+			read := client.ReadInfo{Node: "n2", Position: position(118, 0), Staleness: client.AnyAge}
 			return writeLocks(w, f, Locks{Progress: Progress{Read: read}}, "/")
 		}},
 		{"deadlocks", func(w io.Writer, f Format) error {
 			return WriteDeadlocks(w, f, Deadlocks{
 				Deadlocks: []admin.Deadlock{
-					{Position: position(40, 1), Length: 2, Links: []admin.DeadlockLink{
+					{Position: position(40, 1), CycleLength: 2, Links: []admin.DeadlockLink{
 						{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"},
 					}},
-					{Position: position(42, 1), Length: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
+					{Position: position(42, 1), CycleLength: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
 				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, Read: client.ReadInfo{Linearizable: true},
 			})
@@ -180,7 +182,9 @@ func TestGolden(t *testing.T) {
 		{"waiters_of_several", func(w io.Writer, f Format) error {
 			of := waiters
 			of.Waiters = slices.Clone(of.Waiters)
-			of.Waiters[1].And = []client.LockRequest{{Path: "/b", Mode: client.ModeShared}, {Path: "/c"}, {Path: "/d"}, {Path: "/e"}, {Path: "/f"}}
+			of.Waiters[1].AdditionalLocks = []client.LockRequest{
+				{Path: "/b", Mode: client.ModeShared}, {Path: "/c"}, {Path: "/d"}, {Path: "/e"}, {Path: "/f"},
+			}
 			return WriteWaiters(w, f, of, "/")
 		}},
 		{"waiters_none", func(w io.Writer, f Format) error { return WriteWaiters(w, f, Waiters{}, "/orders") }},
@@ -204,9 +208,9 @@ func TestGolden(t *testing.T) {
 		}},
 		{"members", func(w io.Writer, f Format) error {
 			n1 := admin.MemberInfo{
-				Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, Disk: "6b1f",
+				Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, DiskID: "6b1f",
 			}
-			n2 := admin.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
+			n2 := admin.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, DiskID: "0c9d"}
 			n3 := admin.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
 			n4 := admin.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
 			return WriteMembers(w, f, []admin.MemberInfo{n1, n2, n3, n4})
@@ -219,7 +223,7 @@ func TestGolden(t *testing.T) {
 				{Name: "memory_bytes", Used: 600 << 20, Limit: 710 << 20, Subject: "principal shop"},
 				{Name: "watches", Used: 1, Limit: 10},
 			}
-			n2.Status.DiskFree = new(uint64(5 << 30))
+			n2.Status.DiskFreeBytes = new(uint64(5 << 30))
 			c := NewCluster([]Node{n1, n2})
 			c.AllLimits = true
 			return WriteStatus(w, f, c)
@@ -232,20 +236,20 @@ func TestGolden(t *testing.T) {
 		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&permissions)) }},
 		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
-			return WriteLeftovers(w, f, Leftovers{Leftovers: []Leftover{
-				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLock, Token: 7, Principal: "team-a"}, Freed: true},
-				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLockDelay, Token: 8, Principal: "team-a"}},
-				{Leftover: admin.Leftover{Path: "/b", Kind: admin.LeftoverValue, Principal: "team-a"}, Problem: "the lock is not free"},
-			}, Read: permissions.Read})
+			return WriteOrphans(w, f, Orphans{Orphans: []Orphan{
+				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, Freed: true},
+				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
+				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, Problem: "the lock is not free"},
+			}, Read: permissions.ReadInfo})
 		}},
-		{"left_none", func(w io.Writer, f Format) error { return WriteLeftovers(w, f, Leftovers{}) }},
+		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, Orphans{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&permissions)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
-			own := admin.Access{ACL: admin.ACL{Rules: permissions.Rules[1:2]}, Principal: "team-a", Read: permissions.Read}
+			own := admin.Access{ACL: admin.ACL{Rules: permissions.Rules[1:2]}, Principal: "team-a", ReadInfo: permissions.ReadInfo}
 			return WriteAccess(w, f, NewAccess(&own))
 		}},
 		{"acl_none", func(w io.Writer, f Format) error {
-			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, Read: permissions.Read}))
+			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, ReadInfo: permissions.ReadInfo}))
 		}},
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
@@ -261,7 +265,7 @@ func TestGolden(t *testing.T) {
 				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
 				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
 				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked:       []admin.RevokedCertificate{{Principal: "ann", Before: noon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
+				Revoked:       []admin.RevokedCertificate{{Principal: "ann", IssuedBefore: noon}, {Serial: "91"}, {Password: "3f9a0c51d27e"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
@@ -273,15 +277,15 @@ func TestGolden(t *testing.T) {
 		}},
 		{"status_waits", func(w io.Writer, f Format) error {
 			wiped := node("n3", "follower", 0)
-			wiped.Status.ClusterID, wiped.Status.Waits = "", "n3 has an empty disk"
-			wiped.Status.Problems.Add(health.NotJoined, wiped.Node, wiped.Status.Waits, "")
+			wiped.Status.ClusterID, wiped.Status.JoinWaitReason = "", "n3 has an empty disk"
+			wiped.Status.Problems.Add(health.NotJoined, wiped.Node, wiped.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{node("n1", "leader", 98), node("n2", "follower", 98), wiped}))
 		}},
 		{"status_restored", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 98)
 			first.Status.Members = []client.Member{{Node: "n1", Voter: true}}
-			first.Status.Waits = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
-			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.Waits, "")
+			first.Status.JoinWaitReason = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
+			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{first}))
 		}},
 		{"status_removed", func(w io.Writer, f Format) error {
@@ -291,19 +295,19 @@ func TestGolden(t *testing.T) {
 		}},
 		{"status_not_formed", func(w io.Writer, f Format) error {
 			first := node("n1", "follower", 0)
-			first.Status.ClusterID, first.Status.Waits = "", "n1 waits for n2"
-			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.Waits, "")
+			first.Status.ClusterID, first.Status.JoinWaitReason = "", "n1 waits for n2"
+			first.Status.Problems.Add(health.NotJoined, first.Node, first.Status.JoinWaitReason, "")
 			return WriteStatus(w, f, NewCluster([]Node{first, down("n2")}))
 		}},
 		{"history", func(w io.Writer, f Format) error {
 			return WriteHistory(w, f, past, HistoryView{Prefix: "/", Since: noon.Add(-time.Hour), Zone: time.UTC})
 		}},
 		{"history_of_one_lock", func(w io.Writer, f Format) error {
-			one := admin.History{Records: past.Records[:2], Missing: past.Missing[:1], Nodes: past.Nodes[:1]}
+			one := admin.History{Records: past.Records[:2], Gaps: past.Gaps[:1], Nodes: past.Nodes[:1]}
 			return WriteHistory(w, f, &one, HistoryView{Prefix: "/deploy", Zone: time.UTC})
 		}},
 		{"history_none", func(w io.Writer, f Format) error {
-			none := admin.History{Records: []admin.HistoryRecord{}, Missing: []admin.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
+			none := admin.History{Records: []admin.HistoryRecord{}, Gaps: []admin.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
 			return WriteHistory(w, f, &none, HistoryView{Prefix: "/deploy", Zone: time.UTC})
 		}},
 		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, config) }},
@@ -313,7 +317,7 @@ func TestGolden(t *testing.T) {
 		{"status_nobody", func(w io.Writer, f Format) error { return WriteStatus(w, f, NewCluster([]Node{down("n1")})) }},
 		{"event_granted", event(client.Event{
 			Position: at, Kind: client.EventGranted, Time: 5 * second, Path: "/a", Session: 7, Owner: 1 << 32,
-			Mode: client.ModeExclusive, Token: 9, Floor: 8, Count: 1, Waiter: 4, Until: 65 * second,
+			Mode: client.ModeExclusive, Token: 9, Floor: 8, HoldCount: 1, Waiter: 4, ExpiresAt: 65 * second,
 		})},
 		{"event_leadership", event(client.Event{Position: at, Kind: client.EventLeadershipBegan, Node: "n2", Term: 4})},
 		{"event_ended", event(client.Event{
@@ -421,18 +425,19 @@ func TestPrintedPermissionsCanBeLoaded(t *testing.T) {
 // Operators need wall-clock times to correlate events with other logs.
 func TestLogTimesHaveATimeOfDay(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	text := string(addTimes([]byte("{\n  \"since_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
-		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"since_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
-	assert.JSONEq(t, `{"since_time":"2026-03-01T12:00:05Z","since_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,`+
-		`"ttl_ns":5,"label":"\n  \"since_ns\": 1"}`, text)
+	text := string(addTimes([]byte("{\n  \"granted_at_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
+		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"granted_at_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
+	assert.JSONEq(t, `{"granted_time":"2026-03-01T12:00:05Z","granted_at_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,`+
+		`"ttl_ns":5,"label":"\n  \"granted_at_ns\": 1"}`, text)
 	var b bytes.Buffer
-	require.NoError(t, WriteEvent(&b, Table, client.Event{Kind: client.EventGranted, Path: "/a", Clock: noon}))
+	require.NoError(t, WriteEvent(&b, Table, client.Event{Kind: client.EventGranted, Path: "/a", WallTime: noon}))
 	assert.Contains(t, b.String(), noon.Local().Format("2006-01-02T15:04:05.000"))
 }
 
 func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
 	l := Sessions{Sessions: []client.SessionInfo{
-		{Principal: "a", Requests: 2, Grants: 1}, {Principal: "b", Requests: 40}, {Principal: "a", Requests: 1, Grants: 2},
+		{Principal: "a", RequestsPerSecond: 2, Grants: 1}, {Principal: "b", RequestsPerSecond: 40},
+		{Principal: "a", RequestsPerSecond: 1, Grants: 2},
 	}}
 	sums := map[string]PrincipalSum{}
 	addSums(sums, l.Sessions)

@@ -76,7 +76,7 @@ func NewRoutes(s *federation.Status, prefix string, explain func(error) string) 
 func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 	state := m.State().String()
 	switch {
-	case errors.Is(m.Err, client.ReasonRoutes):
+	case errors.Is(m.Err, client.ReasonRouteConflict):
 		state = "invalid"
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			`see docs/operate/sharding.md to restore it`)
@@ -85,7 +85,7 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 		v.Problems.Add(health.RoutesBroken, "", explain(m.Err),
 			"start its nodes. If they were replaced, run `lockstep routes sync --cluster "+prose.ShellArg(m.Name, "CLUSTER")+
 				" --endpoints NEW_ADDRESS`. If it is permanently lost, see docs/operate/sharding.md to restore it")
-	case !m.Table.Confirmed:
+	case !m.Table.Active:
 		state = "inactive"
 		v.Problems.Add(health.ClusterInactive, "", "cluster "+m.Name+" is inactive and is not serving any paths",
 			"if it was wiped or restored, run `lockstep routes activate "+prose.ShellArg(m.Name, "CLUSTER")+"`. "+
@@ -95,14 +95,14 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 			"to finish: `lockstep routes remove "+prose.ShellArg(m.Name, "CLUSTER")+"`")
 	}
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
-	if m.Drain.Number != 0 {
+	if m.Drain.DrainNumber != 0 {
 		v.Drains = append(v.Drains, m.Drain)
 	}
 }
 
 // checkAddresses warns if m missed a sync that updated another cluster's addresses.
 func (v *Routes) checkAddresses(m federation.Member, all []federation.Member) {
-	if m.Err != nil || !m.Table.Confirmed {
+	if m.Err != nil || !m.Table.Active {
 		return
 	}
 	for _, other := range all {
@@ -117,7 +117,7 @@ func (v *Routes) checkAddresses(m federation.Member, all []federation.Member) {
 func (v *Routes) addRoute(r Route) {
 	if n := len(v.Routes); n > 0 {
 		if last := &v.Routes[n-1]; last.Prefix == r.Prefix && last.Cluster == r.Cluster && last.State == r.State {
-			last.Slots += r.Slots
+			last.SlotCount += r.SlotCount
 			return
 		}
 	}
@@ -167,7 +167,7 @@ func WriteRoutes(w io.Writer, f Format, v Routes) error {
 		p.printf("\nFederation %s has %s.\n", v.Federation, counted(len(v.Clusters), "cluster"))
 	}
 	for _, d := range v.Drains {
-		p.printf("%s is moving to %s. New requests are paused.\n", d.Range.String(), d.To)
+		p.printf("%s is moving to %s. New requests are paused.\n", d.Range.String(), d.TargetCluster)
 	}
 	p.problems(v.Problems)
 	return p.print(w)
@@ -214,7 +214,7 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 	}
 	for _, s := range m.Steps {
 		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.From, s.To,
-			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.Busy, "lock"))
+			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.BusyLocks, "lock"))
 		p.blockers(&s)
 	}
 	p.WriteString(callerView)
@@ -241,14 +241,14 @@ func (p *page) blockers(s *MoveStep) {
 	for _, l := range s.State.Locks {
 		for _, h := range l.Holders {
 			ends := cmp.Or(onlyIf(h.Persistent, "persistent"), endOf(&h, l.Now))
-			t.add(l.Path, who.holder(&h), unlessZero(h.Session), span(l.Now.Sub(h.SinceTime)), ends, number(l.Waiters))
+			t.add(l.Path, who.holder(&h), unlessZero(h.Session), span(l.Now.Sub(h.GrantedAt)), ends, number(l.Waiters))
 		}
 		for _, d := range l.LockDelays {
-			t.add(l.Path, "a lock delay", "", "", until(d.Until, l.Now), number(l.Waiters))
+			t.add(l.Path, "a lock delay", "", "", until(d.ExpiresAt, l.Now), number(l.Waiters))
 		}
 	}
 	p.section("", t)
-	if more := s.State.Busy - uint64(len(s.State.Locks)); more > 0 {
+	if more := s.State.BusyLocks - uint64(len(s.State.Locks)); more > 0 {
 		p.printf("... and %d more (list them with: lockstep locks %s)\n", more, prose.ShellArg(s.Range.Prefix, "PATH"))
 	}
 }

@@ -12,8 +12,8 @@ import (
 func TestClusterThatMissedAnAddressSyncIsReported(t *testing.T) {
 	a, b := routes.Cluster{Name: "a"}, routes.Cluster{Name: "b", Addresses: []string{"new:1"}}
 	s := &federation.Status{Clusters: []federation.Member{
-		{Cluster: a, Table: &routes.Table{Confirmed: true, Clusters: routes.Clusters{a, {Name: "b", Addresses: []string{"old:1"}}}}},
-		{Cluster: b, Table: &routes.Table{Confirmed: true, Clusters: routes.Clusters{a, b}}},
+		{Cluster: a, Table: &routes.Table{Active: true, Clusters: routes.Clusters{a, {Name: "b", Addresses: []string{"old:1"}}}}},
+		{Cluster: b, Table: &routes.Table{Active: true, Clusters: routes.Clusters{a, b}}},
 	}}
 	problems := NewRoutes(s, "/", error.Error).Problems
 	require.Len(t, problems, 1)

@@ -28,8 +28,8 @@ func WriteRules(w io.Writer, f Format, l Rules) error {
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
 	for _, r := range l.Rules {
-		step := onlyIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, span(r.Step))
-		t.add(cmp.Or(r.Path, "(default)"), r.Policy.String(), onOff(r.Hierarchy), r.Deadlocks.String(), step)
+		step := onlyIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, span(r.AgingStep))
+		t.add(cmp.Or(r.Path, "(default)"), r.Policy.String(), onOff(r.Hierarchy), r.DeadlockScheme.String(), step)
 	}
 	return withAge(w, t, l.Read)
 }
@@ -57,8 +57,8 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 		if at := l.Read.At(d.Time); !at.IsZero() {
 			when = at.Local().Format(time.DateTime)
 		}
-		what := fmt.Sprintf("%d requests waited for each other. The first was rejected", d.Length)
-		if d.Length == 1 {
+		what := fmt.Sprintf("%d requests waited for each other. The first was rejected", d.CycleLength)
+		if d.CycleLength == 1 {
 			what = "a request waited for a lock held by an enclosing command. It was rejected"
 		}
 		p.printf("%s: %s.\n", when, what)
@@ -73,11 +73,11 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 // blockerOf describes what blocked request i in a deadlock. The lock may be held by the next request's
 // command or by an enclosing command, since neither can finish while that request is waiting.
 func blockerOf(d admin.Deadlock, i int) string {
-	next, token := fmt.Sprintf("request %d", (i+1)%int(max(d.Length, 1))+1), d.Links[i].Token
+	next, token := fmt.Sprintf("request %d", (i+1)%int(max(d.CycleLength, 1))+1), d.Links[i].Token
 	switch {
 	case token == 0:
 		return "behind " + next
-	case d.Length == 1:
+	case d.CycleLength == 1:
 		next = "an enclosing command"
 	}
 	return fmt.Sprintf("held by %s (token %v)", next, token)

@@ -133,7 +133,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		}
 		role := s.Role
 		switch {
-		case s.Waits != "":
+		case s.JoinWaitReason != "":
 			role = "waiting"
 		case n.Replica:
 			role = "replica"

@@ -37,8 +37,8 @@ func (p *page) capacity(c Cluster) {
 	p.table(t)
 	p.printf("\n")
 	for _, n := range c.Nodes {
-		if n.Status != nil && n.Status.DiskFree != nil {
-			p.printf("%s has %s of free disk space.\n", n.Node, prose.Size(int64(*n.Status.DiskFree)))
+		if n.Status != nil && n.Status.DiskFreeBytes != nil {
+			p.printf("%s has %s of free disk space.\n", n.Node, prose.Size(int64(*n.Status.DiskFreeBytes)))
 		}
 	}
 }

@@ -68,13 +68,13 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 	m := &lockstepv1.Status{
 		Version: s.Version, ClusterId: s.ClusterID, Term: s.Term, Serving: s.Serving, Quorum: s.Quorum, Problems: s.Problems.Proto(),
 		Position: &lockstepv1.Position{Index: indexOf(s)}, HeartbeatTimeoutNs: int64(s.HeartbeatTimeout), UnreachableVoters: s.UnreachableVoters,
-		OverdueIndex: s.OverdueIndex,
+		LagThresholdIndex: s.LagThresholdIndex,
 	}
 	for _, member := range s.Members {
 		m.Members = append(m.Members, &lockstepv1.Member{Node: member.Node})
 	}
-	for _, d := range s.Distances {
-		m.Distances = append(m.Distances, &lockstepv1.Distance{Node: d.Node, RoundTripNs: int64(d.RoundTrip)})
+	for _, d := range s.PeerLatencies {
+		m.PeerLatencies = append(m.PeerLatencies, &lockstepv1.PeerLatency{Node: d.Node, RoundTripNs: int64(d.RoundTrip)})
 	}
 	for _, c := range s.Capacity {
 		m.Capacity = append(m.Capacity, &lockstepv1.Capacity{Name: c.Name, Used: c.Used, Limit: c.Limit, Subject: c.Subject})
@@ -88,8 +88,8 @@ func statusMessage(s *admin.Status) *lockstepv1.Status {
 // backupState describes a node's scheduled backups.
 func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
 	last := "none yet"
-	if b.Last != nil {
-		last = prose.Duration(now.Sub(*b.Last)) + " ago"
+	if b.LastTime != nil {
+		last = prose.Duration(now.Sub(*b.LastTime)) + " ago"
 	} else if b.Problem != "" { // the node may be unable to read the directory
 		last = "unknown"
 	}

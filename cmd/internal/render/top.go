@@ -87,7 +87,9 @@ func JoinTops(parts []Top) Top {
 			all.Principals = append(all.Principals, p)
 		}
 	}
-	slices.SortStableFunc(all.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes) })
+	slices.SortStableFunc(all.Principals, func(a, b PrincipalUsage) int {
+		return cmp.Compare(b.MemoryBytes+b.ValueBytes, a.MemoryBytes+a.ValueBytes)
+	})
 	return all
 }
 
@@ -146,21 +148,21 @@ type TopSession struct {
 
 // AddLocks adds locks from a search result, skipping duplicates.
 func (t *Top) AddLocks(found *inspect.FoundLocks) {
-	t.Locks, t.Read = nonNil(t.Locks), found.Read
-	who, now := labelsOf(found.Sessions), found.Read.Now
+	t.Locks, t.Read = nonNil(t.Locks), found.ReadInfo
+	who, now := labelsOf(found.Sessions), found.ReadInfo.Now
 	for _, l := range found.Locks {
 		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Rejected == 0 // the entry only has a lock delay or a value
 		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
 			continue
 		}
-		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.MoreHolders)}
+		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.OmittedHolders)}
 		row.Cluster = l.Cluster
 		for _, h := range l.Holders {
-			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
+			if held := t.Read.Passed(h.GrantedAt, now); row.Holder == "" || held > row.Held {
 				row.Held = max(held, 0)
 				row.Holder = who.holder(&h)
 				row.Mode = h.Mode
-				row.Ends = onlyIf(h.Lease, endOf(&h, now))
+				row.Ends = onlyIf(h.IsLease, endOf(&h, now))
 			}
 		}
 		if l.WaitingSession != 0 {
@@ -180,10 +182,10 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {
 			continue
 		}
-		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
+		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.Escape(s.Label), Principal: s.Principal,
-				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, Requests: s.Requests, Address: s.Address,
+				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, Requests: s.RequestsPerSecond, Address: s.Address,
 			})
 		}
 	}
@@ -210,7 +212,7 @@ func (t *Top) Sort(by TopOrder) {
 	})
 	if by == ByRequests {
 		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.Requests, a.Requests) })
-		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Requests, a.Requests) })
+		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
 	}
 }
 

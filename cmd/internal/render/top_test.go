@@ -20,11 +20,11 @@ func busy() Top {
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
 	t.Principals = NewUsage(&permissions).Principals
-	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), Read: waiters.Read}
-	found.Read.Now = waiters.Now
+	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), ReadInfo: waiters.Read}
+	found.ReadInfo.Now = waiters.Now
 	for _, l := range locks.Locks {
 		if w := waiters.Waiters[0]; w.Path == l.Path {
-			l.WaitingSession, l.WaitingSince = w.Session, w.SinceTime
+			l.WaitingSession, l.WaitingSince = w.Session, w.QueuedAt
 		}
 		found.Locks = append(found.Locks, l)
 	}

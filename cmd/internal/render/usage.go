@@ -27,7 +27,7 @@ type PrincipalUsage struct {
 
 // NewUsage pairs each principal's usage with its quota.
 func NewUsage(a *admin.Access) Usage {
-	u := Usage{Principals: []PrincipalUsage{}, Read: a.Read}
+	u := Usage{Principals: []PrincipalUsage{}, Read: a.ReadInfo}
 	quotas := acledit.List(a.ACL)
 	for _, used := range a.Usage {
 		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
@@ -53,7 +53,8 @@ func usageTable(principals []PrincipalUsage) *table {
 		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
 			ofQuota(p.Limiters, p.Quota.Limiters), ofQuota(p.Runs, p.Quota.Runs),
-			number(p.Leftovers), number(p.Values), number(p.Rules), prose.Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
+			number(p.OrphanedLocks), number(p.Values), number(p.Rules), prose.Size(int64(p.MemoryBytes+p.ValueBytes)),
+			perSecond(p.RequestsPerSecond), p.BusiestAddress)
 	}
 	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
 	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
@@ -64,31 +65,31 @@ func usageTable(principals []PrincipalUsage) *table {
 
 func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " of "+number(quota)) }
 
-// Leftovers is the output of `lockstep acl leftovers`.
-type Leftovers struct {
-	Leftovers []Leftover      `json:"leftovers"`
-	Read      client.ReadInfo `json:"read"`
+// Orphans is the output of `lockstep acl leftovers`.
+type Orphans struct {
+	Orphans []Orphan        `json:"orphans"`
+	Read    client.ReadInfo `json:"read"`
 }
 
-// Leftover is a resource that outlives the session that created it.
-type Leftover struct {
-	admin.Leftover
+// Orphan is a resource that outlives the session that created it.
+type Orphan struct {
+	admin.OrphanedResource
 	// Freed is set if the leftover was removed. Problem holds the error if removal failed.
 	Freed   bool   `json:"freed,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
 
-// WriteLeftovers prints resources that outlive their sessions.
-func WriteLeftovers(w io.Writer, f Format, l Leftovers) error {
+// WriteOrphans prints resources that outlive their sessions.
+func WriteOrphans(w io.Writer, f Format, l Orphans) error {
 	if f != Table {
-		l.Leftovers = nonNil(l.Leftovers)
+		l.Orphans = nonNil(l.Orphans)
 		return Document(w, f, l)
 	}
-	if len(l.Leftovers) == 0 {
+	if len(l.Orphans) == 0 {
 		return emptyRead(l.Read, "No leftovers found.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
-	for _, x := range l.Leftovers {
+	for _, x := range l.Orphans {
 		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
 	}
 	return withAge(w, t, l.Read)

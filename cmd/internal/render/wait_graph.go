@@ -13,20 +13,20 @@ import (
 func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) error {
 	if f != Table {
 		g.Roots, g.Sessions = nonNil(g.Roots), nonNil(g.Sessions)
-		return documentWithTimes(w, f, g, g.Read.At)
+		return documentWithTimes(w, f, g, g.ReadInfo.At)
 	}
 	if len(g.Roots) == 0 {
-		return emptyRead(g.Read, "No requests are waiting%s.\n", below(prefix))
+		return emptyRead(g.ReadInfo, "No requests are waiting%s.\n", below(prefix))
 	}
 	var p page
-	t := treeWriter{who: labelsOf(g.Sessions), read: &g.Read}
+	t := treeWriter{who: labelsOf(g.Sessions), read: &g.ReadInfo}
 	for i := range g.Roots {
 		root := t.lock(&g.Roots[i])
 		p.WriteString(onlyIf(i > 0, "\n"))
 		p.printf("%s%s\n", treeLabel(&g.Roots[i]), root.text)
 		p.outline(root.below, "")
 	}
-	p.age(g.Read)
+	p.age(g.ReadInfo)
 	return p.print(w)
 }
 
@@ -57,15 +57,15 @@ type treeWriter struct {
 func (t treeWriter) since(then client.LogTime) string { return span(t.read.Passed(then, t.read.Now)) }
 
 func (t treeWriter) lock(l *inspect.BlockingLock) outline {
-	if l.Repeated {
+	if l.AlreadyListed {
 		return outline{text: l.Path + " again, which closes the cycle"}
 	}
 	o := outline{text: t.state(l) + onlyIf(l.Waiters > 0, "; "+counted(l.Waiters, "waiter"))}
 	for i := range l.Requests {
 		o.below = append(o.below, t.request(&l.Requests[i], l.Path))
 	}
-	if l.MoreRequests > 0 {
-		o.add(counted(l.MoreRequests, "more request"))
+	if l.OmittedRequests > 0 {
+		o.add(counted(l.OmittedRequests, "more request"))
 	}
 	if a := l.Attempts; a.RejectedSince != 0 {
 		o.add("non-blocking attempts have been rejected for " + t.since(a.RejectedSince) + " (" + counted(a.Rejected, "recent attempt") + ")")
@@ -81,14 +81,14 @@ func (t treeWriter) state(l *inspect.BlockingLock) string {
 		if h.Session == 0 {
 			who = "an ended session"
 		}
-		holders = append(holders, fmt.Sprintf("%s for %s (%v)", who, t.since(h.SinceTime), h.Mode))
+		holders = append(holders, fmt.Sprintf("%s for %s (%v)", who, t.since(h.GrantedAt), h.Mode))
 	}
-	held := "held by " + strings.Join(holders, ", ") + onlyIf(l.MoreHolders > 0, fmt.Sprintf(" and %d more", l.MoreHolders))
+	held := "held by " + strings.Join(holders, ", ") + onlyIf(l.OmittedHolders > 0, fmt.Sprintf(" and %d more", l.OmittedHolders))
 	switch {
 	case l.Path == "":
 		return "Locks you do not have permission to view"
 	case l.LockDelay != nil:
-		closed := "blocked by a lock delay that expires " + until(l.LockDelay.Until, t.read.Now)
+		closed := "blocked by a lock delay that expires " + until(l.LockDelay.ExpiresAt, t.read.Now)
 		return l.Path + " is " + onlyIf(len(holders) > 0, held+", and ") + closed
 	case len(holders) == 0:
 		return l.Path + " is about to change hands"
@@ -100,14 +100,15 @@ func (t treeWriter) state(l *inspect.BlockingLock) string {
 // request formats a request for display under the lock at path.
 func (t treeWriter) request(r *inspect.BlockedRequest, path string) outline {
 	w := &r.Waiter
-	o := outline{text: t.who.of(w.Session) + " has waited " + t.since(w.SinceTime) + onlyIf(w.Path != path, " for "+w.Path)}
-	o.text += " (" + onlyIf(w.Converts != 0, "to convert to ") + w.Mode.String() + ")"
-	o.text += onlyIf(len(w.And) > 0, ", together with "+otherLocks(w.And)) + onlyIf(r.Behind != 0, ", behind another request")
-	for i := range r.Holds {
-		o.below = append(o.below, t.lock(&r.Holds[i]))
+	o := outline{text: t.who.of(w.Session) + " has waited " + t.since(w.QueuedAt) + onlyIf(w.Path != path, " for "+w.Path)}
+	o.text += " (" + onlyIf(w.ConvertingToken != 0, "to convert to ") + w.Mode.String() + ")"
+	o.text += onlyIf(len(w.AdditionalLocks) > 0, ", together with "+otherLocks(w.AdditionalLocks)) +
+		onlyIf(r.BehindWaiter != 0, ", behind another request")
+	for i := range r.HeldLocks {
+		o.below = append(o.below, t.lock(&r.HeldLocks[i]))
 	}
-	if r.MoreHolds > 0 {
-		o.add(counted(r.MoreHolds, "more lock") + " with waiters")
+	if r.OmittedLocks > 0 {
+		o.add(counted(r.OmittedLocks, "more lock") + " with waiters")
 	}
 	return o
 }
@@ -123,11 +124,11 @@ func rejectedShare(a client.Attempts) string {
 
 func treeLabel(root *inspect.BlockingLock) string {
 	switch {
-	case root.Deadlock:
+	case root.InDeadlock:
 		return "DEADLOCK: "
 	case root.Stuck:
 		return "STUCK: "
-	case root.Expected:
+	case root.LongWaitExpected:
 		return "Expected: "
 	default:
 		return ""

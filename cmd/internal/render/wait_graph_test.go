@@ -14,20 +14,20 @@ import (
 func TestWaitGraphIsATree(t *testing.T) {
 	const minute = client.LogTime(time.Minute)
 	heldBy := func(id client.SessionID) []client.GrantInfo {
-		return []client.GrantInfo{{Session: id, Mode: client.ModeExclusive, SinceTime: minute}}
+		return []client.GrantInfo{{Session: id, Mode: client.ModeExclusive, GrantedAt: minute}}
 	}
 	waits := func(id client.SessionID, path string, holds ...inspect.BlockingLock) []inspect.BlockedRequest {
-		return []inspect.BlockedRequest{{Waiter: client.WaiterInfo{Session: id, Path: path, Mode: client.ModeShared}, Holds: holds}}
+		return []inspect.BlockedRequest{{Waiter: client.WaiterInfo{Session: id, Path: path, Mode: client.ModeShared}, HeldLocks: holds}}
 	}
 	inner := inspect.BlockingLock{Path: "/b", Holders: heldBy(2), Waiters: 1}
-	inner.Requests = waits(1, "/b", inspect.BlockingLock{Path: "/a", Repeated: true})
+	inner.Requests = waits(1, "/b", inspect.BlockingLock{Path: "/a", AlreadyListed: true})
 	g := inspect.WaitGraph{
-		Read:     client.ReadInfo{Now: 5 * minute},
+		ReadInfo: client.ReadInfo{Now: 5 * minute},
 		Sessions: []client.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
 		Roots: []inspect.BlockingLock{
-			{Path: "/a", Deadlock: true, Holders: heldBy(1), Waiters: 5, MoreRequests: 3, Requests: waits(2, "/a", inner)},
+			{Path: "/a", InDeadlock: true, Holders: heldBy(1), Waiters: 5, OmittedRequests: 3, Requests: waits(2, "/a", inner)},
 			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Rejected: 91, RejectedSince: 3 * minute}},
-			{Path: "/c/d", LockDelay: &client.LockDelayInfo{Until: 6 * minute}, Waiters: 1, Requests: waits(3, "/c")},
+			{Path: "/c/d", LockDelay: &client.LockDelayInfo{ExpiresAt: 6 * minute}, Waiters: 1, Requests: waits(3, "/c")},
 			{Waiters: 1, Requests: waits(4, "/e/f")},
 		},
 	}
@@ -52,7 +52,7 @@ Locks you do not have permission to view; 1 waiter
 }
 
 func TestWaitGraphLabelsStuckAndExpectedTrees(t *testing.T) {
-	g := inspect.WaitGraph{Roots: []inspect.BlockingLock{{Path: "/a", Stuck: true}, {Path: "/b"}, {Path: "/c", Expected: true}}}
+	g := inspect.WaitGraph{Roots: []inspect.BlockingLock{{Path: "/a", Stuck: true}, {Path: "/b"}, {Path: "/c", LongWaitExpected: true}}}
 	var out strings.Builder
 	require.NoError(t, WriteWaitGraph(&out, Table, g, "/"))
 	require.Regexp(t, `^STUCK: /a.*\n\n/b.*\n\nExpected: /c`, out.String())

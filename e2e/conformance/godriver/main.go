@@ -113,11 +113,11 @@ var errorNames = []struct {
 	{client.ReasonAdopted, "NotAcquired adopted"},
 	{client.ErrHeld, "NotAcquired held"},
 	{client.ErrTimeout, "NotAcquired timed_out"},
-	{client.ReasonValueChanged, "ValueChanged version"},
+	{client.ReasonValueChanged, "ValueChanged version_mismatch"},
 	{client.ReasonSecondChild, "Rejected second_child"},
 	{client.ReasonCrossShard, "Rejected cross_shard"},
 	{client.ReasonMoved, "Rejected cross_shard"}, // from a multi-lock request, whose session belongs to one cluster
-	{client.ReasonSpread, "Rejected spread"},
+	{client.ReasonSpreadRoot, "Rejected spread_root"},
 	{client.ErrInvalid, "Rejected invalid"},
 	{client.ErrNotPermitted, "Denied "},
 	{client.ReasonLimit, "Exhausted "},

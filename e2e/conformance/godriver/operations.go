@@ -133,7 +133,7 @@ func (c *call) lockOptions() []client.LockOption {
 		"wait":      client.WithWait(c.duration("wait")),
 		"hold":      client.WithHold(c.duration("hold")),
 		"shared":    client.WithMode(client.ModeShared),
-		"permits":   client.WithPermits(uint32(c.number("permits")), uint32(c.number("of"))),
+		"permits":   client.WithPermits(uint32(c.number("permits")), uint32(c.number("total_permits"))),
 		"reentrant": client.Reentrant(),
 	})
 	if c.outer != nil {

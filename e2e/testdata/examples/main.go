@@ -64,8 +64,8 @@ func useGrant(g *client.Grant) {
 		}
 		for _, h := range l.Holders {
 			fmt.Print("holding ", l.Path, " ", h.Mode)
-			if h.Until > 0 {
-				fmt.Print(" for ", h.Until.Sub(h.SinceTime))
+			if h.ExpiresAt > 0 {
+				fmt.Print(" for ", h.ExpiresAt.Sub(h.GrantedAt))
 			}
 			fmt.Println()
 		}

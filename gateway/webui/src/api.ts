@@ -140,7 +140,7 @@ export class Api {
         this.stale.set(true);
       }
     }
-    return this.call(method, { ...request, consistency: { staleNs: "-1" } });
+    return this.call(method, { ...request, consistency: { maxStalenessNs: "-1" } });
   }
 
   /** probe checks whether a leader is back. If not, the node closes the connection so that a proxy tries another node. */
@@ -174,7 +174,7 @@ export class Api {
     try {
       const response = await this.persist("LockService/Revoke", { ...request, header: { sequence: 1 } }, session);
       const { revoked }: v1.RevokeResponseJson = await response.json();
-      return !revoked?.number;
+      return !revoked?.revocationNumber;
     } finally {
       this.persist("SessionService/EndSession", { header: { sequence: 2 } }, session).catch(() => {}); // best effort; the session has a TTL
     }

@@ -45,11 +45,12 @@ export function useTargets(): Target[] {
     .sort((a, b) => compareText(a.name, b.name));
 }
 
-export const stateOf = (entry?: v1.FederatedClusterJson) => (["active", "leaving", "removed"] as const)[(entry?.stage ?? 0) % 3];
+export const stateOf = (entry?: v1.FederatedClusterJson) => (["active", "leaving", "removed"] as const)[(entry?.stateChanges ?? 0) % 3];
 
 function useRoutes(api: Api, { data, failure }: Status) {
   const enabled = !failure && Boolean(data?.nodes?.some((node) => node.status?.federation));
-  const load = async () => (enabled ? (await api.call("ClusterService/GetRoutes", { consistency: { staleNs: "-1" } })).routes : undefined);
+  const load = async () =>
+    enabled ? (await api.call("ClusterService/GetRoutes", { consistency: { maxStalenessNs: "-1" } })).routes : undefined;
   return usePoll(load, 3 * second, String(enabled)).data;
 }
 

@@ -66,7 +66,10 @@ export class Feed {
     const turnEnds = performance.now() + pulse / 2;
     let timer = watchdog();
     try {
-      for await (const frame of this.api.watch({ watches: [{ prefix: this.prefix, after: this.after }], confirmMs: pulse }, stop.signal)) {
+      for await (const frame of this.api.watch(
+        { watches: [{ prefix: this.prefix, afterPosition: this.after }], confirmIntervalMs: pulse },
+        stop.signal,
+      )) {
         clearTimeout(timer);
         timer = watchdog();
         this.apply(frame);
@@ -82,9 +85,9 @@ export class Feed {
   }
 
   private apply({ started, events, confirmed, unconfirmed, ended }: v1.WatchFrameJson): void {
-    this.after = events?.through ?? this.after ?? started?.position;
+    this.after = events?.throughPosition ?? this.after ?? started?.position;
     if (events?.events) {
-      this.events = [...events.events.filter((event) => event.kind !== "EVENT_KIND_SESSION_GONE").reverse(), ...this.events].slice(
+      this.events = [...events.events.filter((event) => event.kind !== "EVENT_KIND_SESSION_DELETED").reverse(), ...this.events].slice(
         0,
         maxEvents,
       );

@@ -145,17 +145,17 @@ export function JobLink({ link = "" }: { link?: string }) {
 }
 
 /** silence returns the time since the session's last heartbeat. */
-export const silence = (s: v1.SessionInfoJson) => Math.max(ms(s.heardNs), ms(s.unresponsiveNs));
+export const silence = (s: v1.SessionInfoJson) => Math.max(ms(s.heartbeatAgeNs), ms(s.unresponsiveNs));
 
 /** GrantBadges shows a grant's revocation, liveness and expiry status. */
 export function GrantBadges({ at, grant }: { at: Snapshot; grant: v1.GrantJson }) {
   const s = at.session(grant.session);
   return (
     <>
-      {grant.revocation && <Badge tone="warn">being revoked</Badge>}
-      {s?.ending && !s.lease && <Badge tone="warn">unresponsive for {duration(silence(s))}</Badge>}
-      {(s?.lease || !grant.session) && !grant.untilNs && <Badge>never expires</Badge>}
-      {grant.untilNs && <Badge>expires in {duration(at.until(grant.untilNs))}</Badge>}
+      {grant.revocationNumber && <Badge tone="warn">being revoked</Badge>}
+      {s?.nearExpiry && !s.isLease && <Badge tone="warn">unresponsive for {duration(silence(s))}</Badge>}
+      {(s?.isLease || !grant.session) && !grant.expiresAtNs && <Badge>never expires</Badge>}
+      {grant.expiresAtNs && <Badge>expires in {duration(at.until(grant.expiresAtNs))}</Badge>}
     </>
   );
 }

@@ -51,7 +51,7 @@ export function useClusterPolls<T>(load: (api: Api, index: number) => Promise<T 
 
 export const resultsOf = <T extends ReadResponse>(polls: ClusterPoll<T>[]): Result<T>[] =>
   polls.flatMap(({ data, failure, target }) =>
-    data ? [{ data, at: new Snapshot(data, target.api), stale: Boolean(failure) || !data.info?.linearizable }] : [],
+    data ? [{ data, at: new Snapshot(data, target.api), stale: Boolean(failure) || !data.readInfo?.linearizable }] : [],
   );
 
 export const rowsOf = <T,>(at: Snapshot, items: T[] = []): Row<T>[] => items.map((item) => ({ item, at }));
@@ -118,11 +118,11 @@ function PollStatus({ target, data, failure, at }: ClusterPoll<ReadResponse>) {
       </Notice>
     );
   }
-  const age = ms(data.info?.ageNs);
-  return data.info?.linearizable ? null : (
+  const age = ms(data.readInfo?.stalenessNs);
+  return data.readInfo?.linearizable ? null : (
     <Notice tone="warn">
       {name}
-      <strong>Stale data.</strong> No leader is reachable. Showing the last known state from {data.info?.node}
+      <strong>Stale data.</strong> No leader is reachable. Showing the last known state from {data.readInfo?.node}
       {age > second && `, which is up to ${duration(age)} old`}.
     </Notice>
   );

@@ -3,7 +3,7 @@ import { ms } from "./format";
 import type * as v1 from "./v1";
 
 export interface ReadResponse {
-  info?: v1.ReadInfoJson;
+  readInfo?: v1.ReadInfoJson;
   sessions?: v1.SessionInfoJson[];
 }
 
@@ -16,7 +16,7 @@ export class Snapshot {
     response: ReadResponse,
     readonly api: Api,
   ) {
-    this.info = response.info ?? {};
+    this.info = response.readInfo ?? {};
     this.sessions = new Map(response.sessions?.map((s) => [s.session, s]));
   }
 
@@ -26,8 +26,8 @@ export class Snapshot {
 
   /** at converts a log time to Unix milliseconds. It returns 0 if the response has no clock information. */
   at(logTime?: string): number {
-    const mark = this.info.clocks?.findLast((m) => ms(m.logTimeNs) < ms(logTime)) ?? this.info.clocks?.[0];
-    return mark ? ms(mark.clockNs) + ms(logTime) - ms(mark.logTimeNs) : 0;
+    const mark = this.info.clockMarks?.findLast((m) => ms(m.logTimeNs) < ms(logTime)) ?? this.info.clockMarks?.[0];
+    return mark ? ms(mark.wallTimeNs) + ms(logTime) - ms(mark.logTimeNs) : 0;
   }
 
   get now(): number {

@@ -12,9 +12,9 @@ export const useWaitGraphs = (prefix: string, limit: number) =>
 export type Root = Row<v1.BlockingLockJson>;
 
 function urgency({ item }: Root): number {
-  if (item.deadlock) return 2;
+  if (item.inDeadlock) return 2;
   if (item.stuck) return 1;
-  return item.expected ? -1 : 0;
+  return item.longWaitExpected ? -1 : 0;
 }
 
 const weight = ({ item, at }: Root) => (item.waiters ?? 0) * at.age(item.waitingSinceNs);

@@ -171,8 +171,8 @@ export class Rig {
   /** fill acquires uncontended locks in batches of 50. */
   async fill(locks) {
     for (let i = 0; i < locks; i += 50) {
-      const [first, ...and] = Array.from({ length: 50 }, (_, k) => ({ path: `/carts/${100_000 + i + k}` }));
-      await this.lease(first.path, `shop@web-${i % 17}[${4000 + i / 50}] checkout`, { and });
+      const [first, ...additionalLocks] = Array.from({ length: 50 }, (_, k) => ({ path: `/carts/${100_000 + i + k}` }));
+      await this.lease(first.path, `shop@web-${i % 17}[${4000 + i / 50}] checkout`, { additionalLocks });
     }
   }
 

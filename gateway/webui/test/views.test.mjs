@@ -154,7 +154,7 @@ test("both release actions are marked as destructive, and default to Cancel", ()
       await page.locator("dialog").waitFor({ state: "detached" });
     }
     const { explanation } = await rig.api("LockService/Explain", { path: "/deploy" });
-    assert.equal(explanation.lock.holders[0].revocation, undefined);
+    assert.equal(explanation.lock.holders[0].revocationNumber, undefined);
   }));
 
 test("locks are counted, listed and found under the names that clients use", () =>

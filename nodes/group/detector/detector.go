@@ -65,7 +65,7 @@ type Deps struct {
 	Voters func() []string
 	// Ask queries node for its view of the leader. It calls reply at most once, passing nil if the node
 	// did not respond.
-	Ask    func(node string, reply func(*lockstepv1.ViewReply))
+	Ask    func(node string, reply func(*lockstepv1.LeaderProbeReply))
 	Clock  clockwork.Clock
 	Logger *slog.Logger
 }
@@ -94,7 +94,7 @@ type Detector struct {
 	// overloaded machines (Chen, Toueg, Aguilera: "On the Quality of Service of Failure Detectors").
 	slowest, ticks int
 	// agreeing holds the views of other nodes that also suspect the leader. It is cleared on every tick.
-	agreeing map[string]*lockstepv1.ViewReply
+	agreeing map[string]*lockstepv1.LeaderProbeReply
 	// campaigned is the last term in which this node started an election.
 	campaigned uint64
 }
@@ -109,7 +109,7 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 // Followers choose their candidate by the log positions in these views, but a suspected leader may
 // still deliver small entries. View then delays appends to give the caller time to campaign.
 // Otherwise this node's log could overtake the candidate's, and the election would fail.
-func (d *Detector) View() *lockstepv1.ViewReply {
+func (d *Detector) View() *lockstepv1.LeaderProbeReply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.missesLocked() && d.misses <= delayLimit*d.cfg.Misses {
@@ -118,10 +118,10 @@ func (d *Detector) View() *lockstepv1.ViewReply {
 	return d.viewLocked()
 }
 
-func (d *Detector) viewLocked() *lockstepv1.ViewReply {
+func (d *Detector) viewLocked() *lockstepv1.LeaderProbeReply {
 	term := d.raft.Term()
-	return &lockstepv1.ViewReply{
-		Term: term, Leads: d.raft.Leading(), MissesLeader: term == d.term && d.missesLocked(),
+	return &lockstepv1.LeaderProbeReply{
+		Term: term, IsLeader: d.raft.Leading(), LostLeaderContact: term == d.term && d.missesLocked(),
 		LastTerm: d.raft.LastTerm(), LastIndex: d.raft.LastIndex(),
 	}
 }
@@ -160,15 +160,15 @@ func (d *Detector) tick(worth int) {
 		d.slowest /= 2
 	}
 	d.campaignLocked(len(voters)/2 + 1)
-	d.heard, d.agreeing = false, make(map[string]*lockstepv1.ViewReply)
+	d.heard, d.agreeing = false, make(map[string]*lockstepv1.LeaderProbeReply)
 	term, misses := d.term, d.missesLocked()
 	d.mu.Unlock()
 	d.raft.Suspect(misses)
 	if leader == "" || fresh {
 		return
 	}
-	d.deps.Ask(leader, func(v *lockstepv1.ViewReply) {
-		if v.GetLeads() && v.GetTerm() == term {
+	d.deps.Ask(leader, func(v *lockstepv1.LeaderProbeReply) {
+		if v.GetIsLeader() && v.GetTerm() == term {
 			d.recordResponse(term)
 		}
 	})
@@ -177,8 +177,8 @@ func (d *Detector) tick(worth int) {
 	}
 	for _, node := range voters {
 		if node != d.node && node != leader {
-			d.deps.Ask(node, func(v *lockstepv1.ViewReply) {
-				if v.GetMissesLeader() && v.GetTerm() == term {
+			d.deps.Ask(node, func(v *lockstepv1.LeaderProbeReply) {
+				if v.GetLostLeaderContact() && v.GetTerm() == term {
 					d.agree(node, v, len(voters))
 				}
 			})
@@ -198,7 +198,7 @@ func (d *Detector) recordResponse(term uint64) {
 // agree records that another voter also suspects the leader. If all followers agree, the election
 // starts immediately. With only a majority it waits for the next tick, because two nodes acting on
 // partial responses could both campaign and split the vote.
-func (d *Detector) agree(node string, view *lockstepv1.ViewReply, voters int) {
+func (d *Detector) agree(node string, view *lockstepv1.LeaderProbeReply, voters int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if view.GetTerm() == d.term && d.missesLocked() {
@@ -214,7 +214,7 @@ func (d *Detector) campaignLocked(enough int) {
 		return
 	}
 	own := d.viewLocked()
-	if !own.GetMissesLeader() {
+	if !own.GetLostLeaderContact() {
 		return
 	}
 	for other, v := range d.agreeing {

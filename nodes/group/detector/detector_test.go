@@ -93,7 +93,7 @@ func (n *node) votersNow() []string {
 	return locked(n, func() []string { return n.voters })
 }
 
-func (n *node) ask(to string, reply func(*lockstepv1.ViewReply)) {
+func (n *node) ask(to string, reply func(*lockstepv1.LeaderProbeReply)) {
 	c := n.cluster
 	delay := locked(n, func() time.Duration {
 		if to == "n1" && c.deaf[n.name] {
@@ -160,7 +160,7 @@ func TestOneNodeStartsAnElectionWhenTheLeaderIsDead(t *testing.T) {
 func TestNoElectionAfterVotingInNextTerm(t *testing.T) {
 	play(t, func(t *testing.T, c *cluster) {
 		c.with(func() { c.delay["n1"], c.delay["n3"] = -1, every/2 })
-		for !c.nodes["n2"].View().GetMissesLeader() {
+		for !c.nodes["n2"].View().GetLostLeaderContact() {
 			mono.Sleep(every / 10)
 		}
 		c.with(func() { c.nodes["n2"].term = 8 })
@@ -173,7 +173,7 @@ func TestNoElectionAfterLeaderContact(t *testing.T) {
 	play(t, func(t *testing.T, c *cluster) {
 		n2 := c.nodes["n2"]
 		c.with(func() { c.delay["n1"], c.delay["n3"] = -1, 3*every/2 })
-		for !n2.View().GetMissesLeader() {
+		for !n2.View().GetLostLeaderContact() {
 			mono.Sleep(every / 10)
 		}
 		c.with(func() { n2.contact = mono.Now() })
@@ -239,7 +239,7 @@ func TestPartitionedNodeIsNotDisruptive(t *testing.T) {
 		c.with(func() { c.deaf["n2"] = true })
 		mono.Sleep(time.Minute)
 		c.expect(t, 0, 0, "n3 hears the leader")
-		require.True(t, c.nodes["n2"].View().GetMissesLeader())
+		require.True(t, c.nodes["n2"].View().GetLostLeaderContact())
 		c.with(func() {
 			assert.True(t, c.nodes["n2"].suspects)
 			assert.False(t, c.nodes["n3"].suspects)
@@ -269,7 +269,7 @@ func TestPausedFollowerDoesNotSuspectLeader(t *testing.T) {
 		c.with(func() { c.nodes["n2"].pause, c.nodes["n3"].pause = 5*time.Second, 5*time.Second })
 		mono.Sleep(5*time.Second + 3*every)
 		c.expect(t, 0, 0, "one miss at most")
-		assert.False(t, c.nodes["n2"].View().GetMissesLeader())
+		assert.False(t, c.nodes["n2"].View().GetLostLeaderContact())
 	})
 }
 

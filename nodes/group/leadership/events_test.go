@@ -13,13 +13,14 @@ import (
 // An event that moves a session's deadline must reach the expiry table, or the session may expire early.
 func TestAllDeadlineEventsAreHandled(t *testing.T) {
 	followed := []engine.EventKind{
-		engine.EventSessionOpened, engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
+		engine.EventSessionOpened, engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted,
 	}
 	others := []engine.EventKind{
 		0, engine.EventLeadershipBegan, engine.EventSessionAlive, engine.EventSessionJeopardy,
-		engine.EventQueued, engine.EventWaitEnded, engine.EventGranted, engine.EventReentered, engine.EventLeftOnce,
-		engine.EventConverted, engine.EventExtended, engine.EventRevoking, engine.EventGrantEnded, engine.EventLeftBehind,
-		engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet,
+		engine.EventQueued, engine.EventWaitEnded, engine.EventGranted, engine.EventReentered, engine.EventReentryReleased,
+		engine.EventConverted, engine.EventExtended, engine.EventRevoking, engine.EventGrantEnded, engine.EventOrphaned,
+		engine.EventDelayStarted, engine.EventDelayEnded, engine.EventValueSet, engine.EventValueCleared,
+		engine.EventRulesSet, engine.EventACLSet,
 		engine.EventRoutesSet,
 	}
 	for number, name := range lockstepv1.EventKind_name {

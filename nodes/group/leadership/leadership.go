@@ -134,7 +134,7 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 			if s, ok := e.Session(ev.Session); ok {
 				t.expiries.Opened(s.ID, s.TTL, now)
 			}
-		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
+		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted:
 			t.expiries.Gone(ev.Session)
 		}
 	}

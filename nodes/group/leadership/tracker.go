@@ -204,7 +204,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 	}
 	var seeds []expiry.Seed
 	for s := range e.Sessions(0) {
-		if s.Lease {
+		if s.IsLease {
 			continue // lease deadlines are stored in the log
 		}
 		if s.State != engine.SessionExpired {

@@ -45,7 +45,7 @@ func (l *log) commit(e *entry, inTerm uint64) {
 	l.index++
 	applied := &replica.Applied{Entry: e.Entry}
 	for i := range e.Commands {
-		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: l.index, N: uint32(i + 1)}})
+		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: l.index, Ordinal: uint32(i + 1)}})
 	}
 	e.settle(applied, l.index, inTerm, nil)
 }

@@ -29,13 +29,13 @@ func TestCommandsBatchedWhileEntryInFlight(t *testing.T) {
 	others := submit(t, p, 10)
 	require.Empty(t, l.entries, "one entry in flight")
 	l.commit(inFlight, term)
-	assert.Equal(t, uint32(1), (<-first[0]).result.(*engine.Done).Position.N)
+	assert.Equal(t, uint32(1), (<-first[0]).result.(*engine.Done).Position.Ordinal)
 	next := <-l.entries
 	require.Len(t, next.Commands, 10)
 	assert.Greater(t, next.Time, stamp, "stamped when it was closed")
 	l.commit(next, term)
 	for i, w := range others {
-		assert.Equal(t, uint32(i+1), (<-w).result.(*engine.Done).Position.N, "each gets its own response")
+		assert.Equal(t, uint32(i+1), (<-w).result.(*engine.Done).Position.Ordinal, "each gets its own response")
 	}
 	assert.Equal(t, []uint64{1, 2}, o.committed, "marks were taken before the entries were handed over")
 	assert.Equal(t, uint64(11), p.Stats().Commands)

@@ -18,7 +18,7 @@ type LockRetention struct {
 func keptIn(v *engine.View) (kept LockRetention) {
 	leases := map[engine.SessionID]bool{}
 	for s := range v.Sessions(0) {
-		if s.Lease {
+		if s.IsLease {
 			leases[s.ID] = true
 		} else {
 			kept.Sessions = max(kept.Sessions, s.TTL)
@@ -26,8 +26,8 @@ func keptIn(v *engine.View) (kept LockRetention) {
 	}
 	for l := range v.Locks("/", "") {
 		for _, g := range l.Holders {
-			if leases[g.Session] && g.Until != 0 {
-				kept.Leases = max(kept.Leases, g.Until.Sub(v.Time()))
+			if leases[g.Session] && g.ExpiresAt != 0 {
+				kept.Leases = max(kept.Leases, g.ExpiresAt.Sub(v.Time()))
 			}
 		}
 	}

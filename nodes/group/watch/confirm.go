@@ -13,7 +13,7 @@ const (
 )
 
 func confirmInterval(set *lockstepv1.WatchSet) time.Duration {
-	return cmp.Or(time.Duration(set.GetConfirmMs())*time.Millisecond, defaultConfirmInterval)
+	return cmp.Or(time.Duration(set.GetConfirmIntervalMs())*time.Millisecond, defaultConfirmInterval)
 }
 
 // confirmation tracks a check that a stream's watches are up to date. Progress reports are not enough,

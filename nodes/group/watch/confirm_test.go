@@ -37,7 +37,9 @@ func TestConfirmationFollowsItsEvents(t *testing.T) {
 		// The node catches up with far more events than the stream sends at once.
 		events := make([]engine.Event, 30_000)
 		for i := range events {
-			events[i] = engine.Event{Kind: engine.EventGranted, Path: fmt.Sprint("/", i), Position: engine.Position{Index: 1, N: uint32(i + 1)}}
+			events[i] = engine.Event{
+				Kind: engine.EventGranted, Path: fmt.Sprint("/", i), Position: engine.Position{Index: 1, Ordinal: uint32(i + 1)},
+			}
 		}
 		hub.Applied(nil, &replica.Applied{Outcome: engine.Outcome{Events: events}})
 		proofs <- nil

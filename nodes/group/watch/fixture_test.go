@@ -165,7 +165,7 @@ func (c *client) started(id uint64) engine.Position {
 	require.Equal(c.t, id, f.GetWatch())
 	require.NotNil(c.t, f.GetStarted(), "%v", f)
 	p := f.GetStarted().GetPosition()
-	return engine.Position{Index: p.GetIndex(), N: p.GetN()}
+	return engine.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
 // events reads n events for the given watch.

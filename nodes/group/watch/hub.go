@@ -138,7 +138,9 @@ func (h *Hub) Restored(e *engine.Engine) {
 }
 
 // endOf returns the position after all events of an entry.
-func endOf(index uint64) engine.Position { return engine.Position{Index: index, N: math.MaxUint32} }
+func endOf(index uint64) engine.Position {
+	return engine.Position{Index: index, Ordinal: math.MaxUint32}
+}
 
 // clock converts a log time to wall-clock time, or returns zero if it is unknown.
 func (h *Hub) clock(at engine.LogTime) time.Time {

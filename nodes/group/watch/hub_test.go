@@ -31,13 +31,13 @@ func feed(h *watch.Hub, index uint64, paths ...string) {
 	applied := &replica.Applied{Entry: engine.Entry{Index: index}}
 	for i, path := range paths {
 		applied.Outcome.Events = append(applied.Outcome.Events, engine.Event{
-			Position: engine.Position{Index: index, N: uint32(i + 1)}, Kind: engine.EventGranted, Path: path,
+			Position: engine.Position{Index: index, Ordinal: uint32(i + 1)}, Kind: engine.EventGranted, Path: path,
 		})
 	}
 	h.Applied(nil, applied)
 }
 
-func at(index uint64, n uint32) engine.Position { return engine.Position{Index: index, N: n} }
+func at(index uint64, n uint32) engine.Position { return engine.Position{Index: index, Ordinal: n} }
 
 func readAll(t require.TestingT, h *watch.Hub, from uint64) []engine.Position {
 	var got []engine.Position

@@ -34,7 +34,7 @@ func (h *Hub) routesBefore(number uint64) *routes.Table {
 // serves "/" and any namespace that is spread across clusters.
 func (w *watch) served() bool {
 	if w.routes != nil && (w.prefix == lockpath.Root || w.routes.Routes.IsSpread(w.prefix)) {
-		return w.routes.Confirmed && !w.routes.Removed()
+		return w.routes.Active && !w.routes.Removed()
 	}
 	return w.routes.Serves(w.prefix)
 }
@@ -74,9 +74,9 @@ func (p *pump) rejectForeign(w *watch) {
 
 // moved notifies the watcher that a watch was closed or rejected because of routing.
 func (p *pump) moved(w *watch) {
-	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, Oldest: protoconv.Position(p.hub.Oldest())}
+	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.Oldest())}
 	switch {
-	case !w.routes.Confirmed:
+	case !w.routes.Active:
 		end.Detail = routes.InactiveDetail
 	case w.served(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
 		end.Detail = "watched paths have moved between clusters; restart the watch with a listing"

@@ -24,7 +24,7 @@ func CheckSet(set *lockstepv1.WatchSet) error {
 	case len(set.GetWatches()) == 0:
 		return errors.New(`watches is empty: specify at least one watch, for example {"watches": [{"prefix": "/"}]}`)
 	case confirmInterval(set) < minConfirmInterval:
-		return fmt.Errorf("invalid confirmMs %d: must be 0 or at least %d", set.GetConfirmMs(), minConfirmInterval.Milliseconds())
+		return fmt.Errorf("invalid confirmIntervalMs %d: must be 0 or at least %d", set.GetConfirmIntervalMs(), minConfirmInterval.Milliseconds())
 	case len(set.GetStreamId()) > maxStreamID:
 		return fmt.Errorf("streamId is too long (%d bytes, maximum %d)", len(set.GetStreamId()), maxStreamID)
 	}

@@ -121,7 +121,7 @@ func TestLateWatchCatchesUpWithoutDuplicates(t *testing.T) {
 	c.started(1)
 	feed(hub, 2, "/a/2", "/a/3")
 	assert.Equal(t, []string{"/a/2", "/a/3"}, c.events(1, 2))
-	c.start(&lockstepv1.StartWatch{Watch: 2, Prefix: "/", After: &lockstepv1.Position{Index: 1}})
+	c.start(&lockstepv1.StartWatch{Watch: 2, Prefix: "/", AfterPosition: &lockstepv1.Position{Index: 1}})
 	c.started(2)
 	assert.Equal(t, []string{"/a/1", "/a/2", "/a/3"}, c.events(2, 3))
 	c.send(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 1}}})
@@ -134,7 +134,7 @@ func TestWatcherAheadOfNodeGetsNoDuplicates(t *testing.T) {
 	hub := newHub(t, config())
 	feed(hub, 1, "/a/1")
 	c := connect(t, hub, newState(hub), clockwork.NewFakeClock())
-	c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", After: &lockstepv1.Position{Index: 3, N: 1}})
+	c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", AfterPosition: &lockstepv1.Position{Index: 3, Ordinal: 1}})
 	assert.Equal(t, at(3, 1), c.started(1))
 	feed(hub, 2, "/a/2")
 	feed(hub, 3, "/a/3", "/a/4")
@@ -228,16 +228,16 @@ func TestRejections(t *testing.T) {
 		feed(hub, index, "/a")
 	}
 	c := connect(t, hub, newState(hub), clockwork.NewFakeClock())
-	c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", After: &lockstepv1.Position{Index: 1}})
+	c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", AfterPosition: &lockstepv1.Position{Index: 1}})
 	gone := c.ended(1)
 	assert.Equal(t, lockstepv1.WatchEnded_REASON_HISTORY_GONE, gone.GetReason())
-	assert.Equal(t, uint64(3), gone.GetOldest().GetIndex())
+	assert.Equal(t, uint64(3), gone.GetOldestPosition().GetIndex())
 	for name, s := range map[string]*lockstepv1.StartWatch{
 		"watch 0":                      {Prefix: "/"},
 		"no prefix":                    {Watch: 2},
 		"a prefix that is no path":     {Watch: 2, Prefix: "/a/../b"},
 		"exactly the root":             {Watch: 2, Prefix: "/", Exact: true},
-		"a listing and a resume point": {Watch: 2, Prefix: "/", WithListing: true, After: &lockstepv1.Position{}},
+		"a listing and a resume point": {Watch: 2, Prefix: "/", WithListing: true, AfterPosition: &lockstepv1.Position{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.start(s)
@@ -290,7 +290,7 @@ func TestIdleWatchReceivesProgress(t *testing.T) {
 		clock.Advance(time.Second)
 		select {
 		case f := <-c.frames:
-			return assert.Empty(t, f.GetEvents().GetEvents()) && assert.Equal(t, uint64(7), f.GetEvents().GetThrough().GetIndex())
+			return assert.Empty(t, f.GetEvents().GetEvents()) && assert.Equal(t, uint64(7), f.GetEvents().GetThroughPosition().GetIndex())
 		default:
 			return false
 		}
@@ -393,9 +393,9 @@ func TestManyWatchesGetEventsInSmallParts(t *testing.T) {
 		require.LessOrEqual(t, len(part), 8192/watches)
 		for _, e := range part {
 			got[f.GetWatch()]++
-			require.Equal(t, got[f.GetWatch()], e.GetPosition().GetN(), "none is missing, and none comes twice")
+			require.Equal(t, got[f.GetWatch()], e.GetPosition().GetOrdinal(), "none is missing, and none comes twice")
 		}
-		require.Equal(t, got[f.GetWatch()], f.GetEvents().GetThrough().GetN(), "the watch may resume from here")
+		require.Equal(t, got[f.GetWatch()], f.GetEvents().GetThroughPosition().GetOrdinal(), "the watch may resume from here")
 		left -= len(part)
 	}
 }
@@ -434,7 +434,7 @@ func TestStopCancelsCatchUp(t *testing.T) {
 		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/b"})
 		c.started(1)
 
-		replay := &lockstepv1.StartWatch{Watch: 2, Prefix: "/a", After: &lockstepv1.Position{Index: 1}}
+		replay := &lockstepv1.StartWatch{Watch: 2, Prefix: "/a", AfterPosition: &lockstepv1.Position{Index: 1}}
 		c.start(replay)
 		c.send(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 2}}})
 		synctest.Wait()

@@ -72,8 +72,8 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 		}
 		defer func() { <-p.load.listing }()
 		listing, err = p.snapshot(w)
-	case request.GetAfter() != nil:
-		w.after = protoconv.FromPosition(request.GetAfter())
+	case request.GetAfterPosition() != nil:
+		w.after = protoconv.FromPosition(request.GetAfterPosition())
 		w.from, err = p.hub.Seek(w.after)
 	default:
 		w.after = p.hub.Head()
@@ -110,7 +110,7 @@ func (p *pump) check(request *lockstepv1.StartWatch) error {
 		return errors.New("invalid watch ID 0: IDs start at 1")
 	case twice:
 		return fmt.Errorf("watch %d is already running on this stream", request.GetWatch())
-	case request.GetWithListing() && request.GetAfter() != nil:
+	case request.GetWithListing() && request.GetAfterPosition() != nil:
 		return errors.New("cannot request both a listing and a resume position")
 	case request.GetPrefix() == lockpath.Root && !request.GetExact():
 		return nil
@@ -181,12 +181,12 @@ func (p *pump) list(w *watch, view *engine.FilteredView) error {
 }
 
 func (p *pump) newList(w *watch, now engine.LogTime) *lockstepv1.LockList {
-	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.after), AgeNs: -1, NowNs: uint64(now)}
+	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.after), StalenessNs: -1, NowNs: uint64(now)}
 	info.Routes = p.partialRoutes(w)
 	for _, m := range p.hub.marks() {
-		info.Clocks = append(info.Clocks, protoconv.ClockMark(m.From, m.At))
+		info.ClockMarks = append(info.ClockMarks, protoconv.ClockMark(m.From, m.At))
 	}
-	return &lockstepv1.LockList{Info: info}
+	return &lockstepv1.LockList{ReadInfo: info}
 }
 
 // join catches a watch up to the stream's cursor and then adds it to the stream. It returns false if
@@ -269,7 +269,7 @@ func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *locks
 			message.Label = e.Client.Label // any recipient could also get the label by listing locks
 		}
 		if at := p.hub.clock(e.Time); !at.IsZero() {
-			message.ClockNs = at.UnixNano()
+			message.WallTimeNs = at.UnixNano()
 		}
 	}
 	if len(w.pending) == 0 {
@@ -314,8 +314,8 @@ func (p *pump) sendTouched(through engine.Position) {
 func (p *pump) sendEvents(w *watch, events []*lockstepv1.Event, through engine.Position) {
 	w.told = through
 	s := p.scratch
-	if s.said == nil || protoconv.FromPosition(s.said.GetThrough()) != through || !slices.Equal(s.said.GetEvents(), events) {
-		said := &lockstepv1.WatchEvents{Events: slices.Clone(events), Through: protoconv.Position(through)}
+	if s.said == nil || protoconv.FromPosition(s.said.GetThroughPosition()) != through || !slices.Equal(s.said.GetEvents(), events) {
+		said := &lockstepv1.WatchEvents{Events: slices.Clone(events), ThroughPosition: protoconv.Position(through)}
 		encoded, err := proto.MarshalOptions{}.MarshalAppend(s.encoded[:0], said)
 		if err != nil {
 			s.said, p.broken = nil, cmp.Or(p.broken, err)
@@ -383,6 +383,6 @@ func (p *pump) remove(id uint64) {
 // ended sends a WatchEnded frame.
 func (p *pump) ended(id uint64, reason lockstepv1.WatchEnded_Reason, detail string) {
 	p.send(&lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{
-		Ended: &lockstepv1.WatchEnded{Reason: reason, Oldest: protoconv.Position(p.hub.Oldest()), Detail: detail},
+		Ended: &lockstepv1.WatchEnded{Reason: reason, OldestPosition: protoconv.Position(p.hub.Oldest()), Detail: detail},
 	}})
 }

@@ -38,7 +38,7 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	if d.Neighbors.More {
 		add("list the locks below it", "lockstep locks %s", prose.ShellArg(d.lock.GetPath(), "PATH"))
 	}
-	if chain && d.Explanation.GetRules().GetDeadlocks() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
+	if chain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
 		namespace := lockpath.Namespace(d.lock.GetPath())
 		add("detect and break deadlocks automatically", "lockstep policy %s --deadlocks detect", prose.ShellArg(namespace, "NAMESPACE"))
 	}

@@ -37,7 +37,7 @@ func Lock(facts Facts) *lockstepv1.Description {
 		d.sessions[s.GetSession()] = s
 		d.labels[s.GetLabel()]++
 	}
-	out := &lockstepv1.Description{Summary: d.summary(), Order: order(x.GetRules()), Advice: d.advice()}
+	out := &lockstepv1.Description{Summary: d.summary(), QueueOrder: order(x.GetRules()), Advice: d.advice()}
 	for _, g := range facts.Holders {
 		h := d.holder(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
@@ -82,7 +82,7 @@ func (d *describer) subject(id uint64) string {
 }
 
 func (d *describer) numbered(id uint64) string {
-	if d.sessions[id].GetLease() {
+	if d.sessions[id].GetIsLease() {
 		return fmt.Sprintf("lease %d", id)
 	}
 	return fmt.Sprintf("session %d", id)
@@ -96,9 +96,9 @@ func (d *describer) ago(since uint64) string {
 
 // clockOffset returns the offset from log time to wall clock time at t.
 func (d *describer) clockOffset(t uint64) (offset time.Duration) {
-	for i, m := range d.Explanation.GetInfo().GetClocks() {
+	for i, m := range d.Explanation.GetReadInfo().GetClockMarks() {
 		if i == 0 || m.GetLogTimeNs() < t {
-			offset = time.Duration(m.GetClockNs() - int64(m.GetLogTimeNs()))
+			offset = time.Duration(m.GetWallTimeNs() - int64(m.GetLogTimeNs()))
 		}
 	}
 	return offset
@@ -130,7 +130,7 @@ func modeOf(m modeGetter) string {
 		return word(m.GetMode(), "MODE_")
 	}
 	if w, waits := m.(*lockstepv1.Waiter); waits {
-		return fmt.Sprintf("%d of %d permits", w.GetPermits(), w.GetOf())
+		return fmt.Sprintf("%d of %d permits", w.GetPermits(), w.GetTotalPermits())
 	}
 	return prose.Count(m.GetPermits(), "permit")
 }

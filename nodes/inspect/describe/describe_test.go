@@ -29,24 +29,27 @@ type situation struct {
 }
 
 const (
-	connected = `heard_ns: 1s address: "10.0.0.7:5000"`
-	leased    = `lease: true`
-	timed     = `until_ns: 130s`
-	ahead     = `ahead {session: 7 mode: MODE_SHARED `
+	connected = `heartbeat_age_ns: 1s address: "10.0.0.7:5000"`
+	leased    = `is_lease: true`
+	timed     = `expires_at_ns: 130s`
+	ahead     = `waiter_ahead {session: 7 mode: MODE_SHARED `
 )
 
 var situations = []situation{
 	{name: "live", session: connected},
-	{name: "live, with a hidden address", session: `heard_ns: 1s principal: "other"`},
+	{name: "live, with a hidden address", session: `heartbeat_age_ns: 1s principal: "other"`},
 	{name: "read from a follower"},
-	{name: "an hour without a leader", explanation: `info {clocks {clock_ns: 1000s} clocks {log_time_ns: 95s clock_ns: 4695s}}`},
-	{name: "silent", session: `heard_ns: 8s`},
+	{
+		name: "an hour without a leader", explanation: `read_info {clock_marks {wall_time_ns: 1000s} clock_marks
+			{log_time_ns: 95s wall_time_ns: 4695s}}`,
+	},
+	{name: "silent", session: `heartbeat_age_ns: 8s`},
 	{name: "silent, read from a follower", session: `unresponsive_ns: 5s state: SESSION_STATE_KIND_JEOPARDY`},
-	{name: "disconnected", session: `heard_ns: 2s`},
+	{name: "disconnected", session: `heartbeat_age_ns: 2s`},
 	{name: "expired", session: `state: SESSION_STATE_KIND_EXPIRED`},
-	{name: "asked", session: connected, grant: `revocation: 3`},
+	{name: "asked", session: connected, grant: `revocation_number: 3`},
 	{name: "timed hold with a lock delay", session: connected, grant: timed, details: engine.GrantDetails{LockDelay: time.Minute}},
-	{name: "persistent and silent", session: `heard_ns: 8s`, grant: `persistent: true`},
+	{name: "persistent and silent", session: `heartbeat_age_ns: 8s`, grant: `persistent: true`},
 	{name: "left behind", grant: `persistent: true`, details: engine.GrantDetails{LockDelay: time.Minute}},
 	{name: "lease", session: leased, grant: timed},
 	{name: "lease of several locks, never extended", session: leased + ` grants: 50 ttl_ns: 90s`, grant: timed},
@@ -60,17 +63,17 @@ var situations = []situation{
 	{name: "permits, above", grant: `path: "/a" mode: MODE_PERMIT permits: 2`},
 	{name: "a hostile path in the same request", grant: `path: "/z $(reboot)"`},
 	{
-		name: "nested", details: engine.GrantDetails{WaitsFor: "/x; y", Nested: true},
-		explanation: `rules {deadlocks: DEADLOCK_SCHEME_TIMEOUT}`,
+		name: "nested", details: engine.GrantDetails{WaitsFor: "/x; y", NestedSessionWaits: true},
+		explanation: `rules {deadlock_scheme: DEADLOCK_SCHEME_TIMEOUT}`,
 	},
 	{name: "equal labels, several holders", explanation: `sessions {session: 6 label: "ci-7"} lock {waiters: 3 holders {}}`},
-	{name: "own overdue grant", grant: `session: 6 until_ns: 99s`, session: `session: 6`},
+	{name: "own overdue grant", grant: `session: 6 expires_at_ns: 99s`, session: `session: 6`},
 	{
-		name: "lock delay", blocker: `lock_delay {mode: MODE_SHARED token: 4 until_ns: 103s}`,
-		explanation: `lock {lock_delays {mode: MODE_SHARED token: 4 until_ns: 103s}}`,
+		name: "lock delay", blocker: `lock_delay {mode: MODE_SHARED token: 4 expires_at_ns: 103s}`,
+		explanation: `lock {lock_delays {mode: MODE_SHARED token: 4 expires_at_ns: 103s}}`,
 	},
 	{name: "arrival", blocker: ahead + `path: "/a/b"}`},
-	{name: "conversion", blocker: ahead + `path: "/a/b" converts: 2}`},
+	{name: "conversion", blocker: ahead + `path: "/a/b" converting_token: 2}`},
 	{
 		name: "priority", blocker: ahead + `path: "/a" priority: 5}`, explanation: `rules {policy: POLICY_PRIORITY}`,
 		neighbors: engine.Neighbors{Awaited: []string{"/a"}, Closed: []string{"/a/b/c", "/a/b/d"}, ClosedUntil: 105e9, More: true},
@@ -92,19 +95,19 @@ func merged[M proto.Message](t *testing.T, m M, texts ...string) M {
 
 func (s *situation) facts(t *testing.T) Facts {
 	t.Helper()
-	g := merged(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 since_ns: 40s`, s.grant)
+	g := merged(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 granted_at_ns: 40s`, s.grant)
 	if s.name == "left behind" {
 		g.Session = 0
 	}
 	x := merged(t, &lockstepv1.Explanation{}, `lock {path: "/a/b" waiters: 1 now_ns: 100s}
-		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE since_ns: 90s}}`, s.explanation)
+		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE queued_at_ns: 90s}}`, s.explanation)
 	x.Sessions = append(x.Sessions, merged(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, s.session))
-	blocker := merged(t, &lockstepv1.Blockers{Path: g.GetPath()}, s.blocker)
-	x.Waiters[0].Blockers = []*lockstepv1.Blockers{blocker}
+	blocker := merged(t, &lockstepv1.Blocker{Path: g.GetPath()}, s.blocker)
+	x.Waiters[0].Blockers = []*lockstepv1.Blocker{blocker}
 	s.details.MayRevoke = true
 	f := Facts{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
 	f.Details = func(string, engine.Token) engine.GrantDetails { return s.details }
-	if blocker.GetAhead() != nil || blocker.GetLockDelay() != nil {
+	if blocker.GetWaiterAhead() != nil || blocker.GetLockDelay() != nil {
 		return f
 	}
 	blocker.Holder = g

@@ -47,24 +47,24 @@ func (h *holder) kind() kind {
 	switch {
 	case h.grant.GetSession() == 0:
 		return leftBehind
-	case s.GetLease() && h.timed():
+	case s.GetIsLease() && h.timed():
 		return timedLease
-	case s.GetLease():
+	case s.GetIsLease():
 		return endlessLease
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		return ended
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_JEOPARDY, h.silence() > time.Duration(s.GetTtlNs())/2:
 		return silent
-	case seesAddress && s.GetHeardNs() > 0 && s.GetAddress() == "":
+	case seesAddress && s.GetHeartbeatAgeNs() > 0 && s.GetAddress() == "":
 		return disconnected
 	default:
 		return live
 	}
 }
 
-func (h *holder) timed() bool { return h.grant.GetUntilNs() != 0 }
+func (h *holder) timed() bool { return h.grant.GetExpiresAtNs() != 0 }
 
-func (h *holder) asked() bool { return h.grant.GetRevocation() != 0 }
+func (h *holder) asked() bool { return h.grant.GetRevocationNumber() != 0 }
 
 // outlivesSession reports whether the grant would outlive its session.
 func (h *holder) outlivesSession() bool { return h.grant.GetPersistent() && !h.asked() }
@@ -75,21 +75,21 @@ func (h *holder) terraform() bool {
 }
 
 func (h *holder) silence() time.Duration {
-	return time.Duration(max(h.session.GetHeardNs(), h.session.GetUnresponsiveNs()))
+	return time.Duration(max(h.session.GetHeartbeatAgeNs(), h.session.GetUnresponsiveNs()))
 }
 
 // expiry describes when the session will expire if no heartbeat arrives. The exact time is only
 // available on the leader.
 func (h *holder) expiry() string {
 	ttl := time.Duration(h.session.GetTtlNs())
-	if h.session.GetHeardNs() == 0 {
+	if h.session.GetHeartbeatAgeNs() == 0 {
 		return "once the leader has seen no heartbeat for " + prose.Duration(ttl)
 	}
 	return in(ttl - h.silence())
 }
 
 // end describes when a lease or timed hold expires.
-func (h *holder) end() string { return h.until(h.grant.GetUntilNs()) }
+func (h *holder) end() string { return h.until(h.grant.GetExpiresAtNs()) }
 
 func (h *holder) noun() string {
 	if h.Key {
@@ -100,7 +100,7 @@ func (h *holder) noun() string {
 
 // held returns a phrase that completes "the lock is ...".
 func (h *holder) held() string {
-	mode, age := unusualMode(h.grant), h.ago(h.grant.GetSinceNs())
+	mode, age := unusualMode(h.grant), h.ago(h.grant.GetGrantedAtNs())
 	if h.kind() == leftBehind {
 		return fmt.Sprintf("held%s by a persistent grant whose session has ended (acquired %s ago)", mode, age)
 	}
@@ -109,7 +109,7 @@ func (h *holder) held() string {
 
 // waits returns a phrase that describes what the holder is waiting for.
 func (h *holder) waits() string {
-	return "is itself waiting for " + h.WaitsFor + prose.If(h.Nested, ", in a nested session")
+	return "is itself waiting for " + h.WaitsFor + prose.If(h.NestedSessionWaits, ", in a nested session")
 }
 
 func (h *holder) description() string {
@@ -120,7 +120,7 @@ func (h *holder) description() string {
 		facts += prose.If(who == s.GetLabel(), ", "+h.numbered(g.GetSession()))
 	}
 	facts += prose.If(s.GetPrincipal() != "", ", principal "+s.GetPrincipal()) + prose.If(s.GetAddress() != "", ", from "+s.GetAddress())
-	return fmt.Sprintf("%s has held %s for %s (%s).", who, g.GetPath(), h.ago(g.GetSinceNs()), facts)
+	return fmt.Sprintf("%s has held %s for %s (%s).", who, g.GetPath(), h.ago(g.GetGrantedAtNs()), facts)
 }
 
 // leaseEnds returns a phrase such as "lease expires in 5s".
@@ -136,9 +136,9 @@ func (h *holder) leaseEnds() string {
 }
 
 func (h *holder) outlook() string {
-	leased := h.session.GetLease()
+	leased := h.session.GetIsLease()
 	endsByItself := h.timed() || !leased && !h.outlivesSession()
-	unextended := leased && h.timed() && h.grant.GetUntilNs()-h.grant.GetSinceNs() == uint64(h.session.GetTtlNs())
+	unextended := leased && h.timed() && h.grant.GetExpiresAtNs()-h.grant.GetGrantedAtNs() == uint64(h.session.GetTtlNs())
 	return prose.If(unextended, "It has never extended the "+h.noun()+". ") +
 		prose.If(h.asked() && !leased, "It has been asked to release the lock but has not done so yet. ") +
 		prose.If(h.WaitsFor != "", "It "+h.waits()+". ") +
@@ -152,7 +152,7 @@ func (h *holder) delayUnlessReleased() string {
 }
 
 func (h *holder) describeLiveness() (s string) {
-	heard := "Its last heartbeat was " + prose.If(h.session.GetHeardNs() == 0, "at least ") + prose.Duration(h.silence()) + " ago"
+	heard := "Its last heartbeat was " + prose.If(h.session.GetHeartbeatAgeNs() == 0, "at least ") + prose.Duration(h.silence()) + " ago"
 	then := "the lock will be released automatically " + h.expiry() + "."
 	if h.outlivesSession() {
 		then = "the lock will remain held because it is persistent."
@@ -160,7 +160,7 @@ func (h *holder) describeLiveness() (s string) {
 	switch h.kind() {
 	case live:
 		s = heard + ". If it has crashed since then, " + then
-		if h.session.GetHeardNs() == 0 {
+		if h.session.GetHeartbeatAgeNs() == 0 {
 			s = "Its last heartbeat time is not available on this node. If it has crashed, " + then
 		}
 	case silent:

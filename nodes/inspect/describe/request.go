@@ -14,40 +14,40 @@ func (d *describer) request(place int, x *lockstepv1.ExplainedWaiter) *lockstepv
 	var because []string
 	for _, b := range x.GetBlockers() {
 		because = append(because, d.describeBlocker(w, b))
-		next = next && b.GetAhead() == nil
+		next = next && b.GetWaiterAhead() == nil
 	}
-	if x.GetMore() {
+	if x.GetHasMoreBlockers() {
 		because = append(because, "it is also blocked by other holders or requests")
 	}
-	if x.GetHidden() {
+	if x.GetHasHiddenBlockers() {
 		because = append(because, "it is blocked by a holder or request that you do not have permission to see; ask an operator")
 	}
-	if x.GetMoving() {
+	if x.GetLockIsMoving() {
 		because = append(because, "the lock is moving to another cluster, where the request will continue")
 	}
 	if len(because) == 0 {
 		because = append(because, "it is no longer blocked and is about to be granted")
 	}
 	what := "for the lock" + unusualMode(w)
-	if w.GetConverts() != 0 {
-		what = fmt.Sprintf("to convert token %d to %s", w.GetConverts(), modeOf(w))
+	if w.GetConvertingToken() != 0 {
+		what = fmt.Sprintf("to convert token %d to %s", w.GetConvertingToken(), modeOf(w))
 	}
 	ends := "with no deadline"
 	if w.GetDeadlineNs() != 0 {
 		ends = "and will time out " + d.until(w.GetDeadlineNs())
 	}
 	who := d.subject(w.GetSession()) + prose.If(next, ", next in line,")
-	says := fmt.Sprintf("%s has been waiting %s %s, %s", who, d.ago(w.GetSinceNs()), what, ends)
+	says := fmt.Sprintf("%s has been waiting %s %s, %s", who, d.ago(w.GetQueuedAtNs()), what, ends)
 	return &lockstepv1.Description_Request{Waiter: w.GetWaiter(), Summary: says, Reasons: because}
 }
 
 // describeBlocker describes a holder, earlier request or lock delay that is blocking w.
-func (d *describer) describeBlocker(w *lockstepv1.Waiter, b *lockstepv1.Blockers) string {
+func (d *describer) describeBlocker(w *lockstepv1.Waiter, b *lockstepv1.Blocker) string {
 	switch {
 	case b.GetLockDelay() != nil:
 		return d.where(b.GetPath()) + " is " + d.closed(b.GetLockDelay())
-	case b.GetAhead() != nil:
-		return d.behind(w, b.GetAhead())
+	case b.GetWaiterAhead() != nil:
+		return d.behind(w, b.GetWaiterAhead())
 	}
 	h := d.holder(b.GetHolder())
 	s := d.where(b.GetPath()) + " is " + h.held() + h.remarks()
@@ -95,7 +95,7 @@ func (d *describer) behind(w, ahead *lockstepv1.Waiter) string {
 	why := "it arrived first"
 	earlier := ahead.GetDeadlineNs() != 0 && (w.GetDeadlineNs() == 0 || ahead.GetDeadlineNs() < w.GetDeadlineNs())
 	switch policy := d.Explanation.GetRules().GetPolicy(); {
-	case ahead.GetConverts() != 0:
+	case ahead.GetConvertingToken() != 0:
 		why = "it already has a grant, and conversions are served before new requests"
 	case (policy == lockstepv1.Policy_POLICY_PRIORITY || policy == lockstepv1.Policy_POLICY_HYBRID) && ahead.GetPriority() > w.GetPriority():
 		why = fmt.Sprintf("its priority is %d, and this request's is %d", ahead.GetPriority(), w.GetPriority())

@@ -30,7 +30,7 @@ func (d *describer) state() string {
 	}
 	var last *lockstepv1.LockDelay
 	for _, delay := range d.lock.GetLockDelays() {
-		if delay.GetUntilNs() >= last.GetUntilNs() {
+		if delay.GetExpiresAtNs() >= last.GetExpiresAtNs() {
 			last = delay
 		}
 	}
@@ -45,7 +45,7 @@ func (d *describer) state() string {
 
 func (d *describer) closed(delay *lockstepv1.LockDelay) string {
 	return fmt.Sprintf("blocked%s by a lock delay that ends %s because the holder of token %d did not release it cleanly",
-		unusualMode(delay), d.until(delay.GetUntilNs()), delay.GetToken())
+		unusualMode(delay), d.until(delay.GetExpiresAtNs()), delay.GetToken())
 }
 
 // notFree explains which ancestors or descendants block a lock that has no holder.
@@ -83,7 +83,7 @@ func (d *describer) queue() string {
 	if n := d.lock.GetWaiters(); n > 1 {
 		s = fmt.Sprintf("%d waiters, the first queued for ", n)
 	}
-	s += d.ago(waiters[0].GetWaiter().GetSinceNs())
+	s += d.ago(waiters[0].GetWaiter().GetQueuedAtNs())
 	if len(awaited) > 0 {
 		s += "; requests are also waiting for " + several(awaited)
 	}
@@ -110,11 +110,12 @@ func order(r *lockstepv1.Rules) string {
 	case lockstepv1.Policy_POLICY_PRIORITY:
 		first = "Requests are served by priority, then in order of arrival"
 	case lockstepv1.Policy_POLICY_HYBRID:
-		first = "Requests are served by priority, which increases by one for every " + prose.Duration(time.Duration(r.GetStepNs())) + " waited"
+		first = "Requests are served by priority, which increases by one for every " +
+			prose.Duration(time.Duration(r.GetAgingStepNs())) + " waited"
 	case lockstepv1.Policy_POLICY_DEADLINE:
 		first = "The request with the earliest deadline is served first"
 	case lockstepv1.Policy_POLICY_RANDOM:
 		first = "Requests are served in random order"
 	}
-	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, word(r.GetPolicy(), "POLICY_"), word(r.GetDeadlocks(), "DEADLOCK_SCHEME_"))
+	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, word(r.GetPolicy(), "POLICY_"), word(r.GetDeadlockScheme(), "DEADLOCK_SCHEME_"))
 }

@@ -84,7 +84,7 @@ func generateSearcher(t *rapid.T) *Searcher {
 	for range 4 {
 		b.open("root", oneOf(t, labels...))
 	}
-	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), List: authz.List{Rules: []authz.Rule{
+	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), ACL: authz.List{Rules: []authz.Rule{
 		{Principal: "root", Path: "/", Permissions: authz.Admin | authz.Acquire}, {Principal: "ann", Path: "/a", Permissions: authz.Acquire},
 	}}}))
 	b.do(&engine.SetRules{Request: b.header(1), Path: "/a", Hierarchy: engine.On, Policy: engine.Random})
@@ -118,7 +118,7 @@ func has(text, part string) bool {
 
 func isWanted(s engine.SessionInfo, client, host string) bool {
 	address, _ := byNumber{}.Connection(s.ID, "")
-	return (has(s.Label, client) || has(s.Principal, client)) && (has(hosts[s.Label], host) || !s.Lease && has(address, host))
+	return (has(s.Label, client) || has(s.Principal, client)) && (has(hosts[s.Label], host) || !s.IsLease && has(address, host))
 }
 
 // slowPage is a reference implementation that sorts all matches and returns one page.
@@ -140,11 +140,11 @@ func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string]
 		var ids []engine.SessionID
 		held, wanted := math.Inf(1), cmp.Or(float64(s.Attempts[l.Path].RejectedSince), math.Inf(1))
 		for _, g := range l.Holders {
-			ids, held = append(ids, g.Session), min(held, float64(g.SinceTime))
+			ids, held = append(ids, g.Session), min(held, float64(g.GrantedAt))
 		}
 		for w := range s.View.Waiters(l.Path, "", 0) {
 			if w.Path == l.Path {
-				ids, wanted = append(ids, w.Session), min(wanted, float64(w.SinceTime))
+				ids, wanted = append(ids, w.Session), min(wanted, float64(w.QueuedAt))
 			}
 		}
 		involved := slices.ContainsFunc(s.View.SessionsAt(ids), func(info engine.SessionInfo) bool {
@@ -181,7 +181,7 @@ func slowSessions(s *Searcher, request *lockstepv1.ListSessions) map[engine.Sess
 	m, keys := request.GetSearch(), map[engine.SessionID][]float64{}
 	for info := range s.View.Sessions(0) {
 		group, remaining := 1.0, math.Inf(1)
-		if !info.Lease {
+		if !info.IsLease {
 			remaining = (info.TTL - s.Leader.Heard(info.ID)).Seconds()
 		} else if end := s.View.LeaseEnd(info.ID); end != 0 {
 			remaining = end.Sub(s.Now).Seconds()
@@ -190,7 +190,7 @@ func slowSessions(s *Searcher, request *lockstepv1.ListSessions) map[engine.Sess
 			group = 0
 		}
 		_, rate := s.Leader.Connection(info.ID, "")
-		if isWanted(info, m.GetClient(), m.GetHost()) && (group == 0 || !m.GetEnding()) && (!info.Lease || !request.GetWithoutLeases()) {
+		if isWanted(info, m.GetClient(), m.GetHost()) && (group == 0 || !m.GetNearExpiry()) && (!info.IsLease || !request.GetWithoutLeases()) {
 			keys[info.ID] = [][]float64{nil, {group, remaining}, {-float64(info.Grants), -float64(info.Waiters)}, {-rate}}[m.GetOrder()]
 		}
 	}
@@ -201,13 +201,13 @@ func TestProp_SessionSearchEqualsSortingTheListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := generateSearcher(t)
 		for range 20 {
-			m := &lockstepv1.ListSessions{After: oneOf[uint64](t, 0, 3), WithoutLeases: oneOf(t, false, false, true)}
+			m := &lockstepv1.ListSessions{AfterSession: oneOf[uint64](t, 0, 3), WithoutLeases: oneOf(t, false, false, true)}
 			m.Search = &lockstepv1.SessionSearch{
-				Client: generateText(t), Host: generateText(t), Ending: oneOf(t, false, false, true),
+				Client: generateText(t), Host: generateText(t), NearExpiry: oneOf(t, false, false, true),
 				Order: oneOf[lockstepv1.SessionSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
 			}
 			limit := oneOf(t, 1, 3, 100)
-			want := slowPage(slowSessions(s, m), engine.SessionID(m.GetAfter()), m.GetSearch().GetSkip(), limit)
+			want := slowPage(slowSessions(s, m), engine.SessionID(m.GetAfterSession()), m.GetSearch().GetSkip(), limit)
 			require.Equal(t, want, s.Sessions(s.View.Sessions(0), m, limit), "%v", m)
 		}
 	})
@@ -216,10 +216,10 @@ func TestProp_SessionSearchEqualsSortingTheListing(t *testing.T) {
 func TestSearchExpiring(t *testing.T) {
 	silent := engine.SessionInfo{State: engine.SessionJeopardy, TTL: time.Hour}
 	require.True(t, ending(&silent, 30*time.Minute))
-	lease := engine.SessionInfo{State: engine.SessionAlive, Lease: true, TTL: time.Hour}
+	lease := engine.SessionInfo{State: engine.SessionAlive, IsLease: true, TTL: time.Hour}
 	require.False(t, ending(&lease, 2*time.Minute))
 	require.True(t, ending(&lease, time.Minute))
-	require.False(t, ending(&engine.SessionInfo{State: engine.SessionAlive, Lease: true}, forever))
+	require.False(t, ending(&engine.SessionInfo{State: engine.SessionAlive, IsLease: true}, forever))
 }
 
 // BenchmarkSearch searches 100,000 locks in the worst case, with a separate lease per lock and paths
@@ -246,7 +246,7 @@ func BenchmarkSearch(b *testing.B) {
 		})
 	}
 	for name, m := range map[string]*lockstepv1.SessionSearch{
-		"all": {}, "host": {Host: "host-7"}, "ending": {Ending: true}, "by remaining": {Order: lockstepv1.SessionSearch_ORDER_REMAINING},
+		"all": {}, "host": {Host: "host-7"}, "ending": {NearExpiry: true}, "by remaining": {Order: lockstepv1.SessionSearch_ORDER_REMAINING},
 	} {
 		b.Run("sessions/"+name, func(b *testing.B) {
 			for b.Loop() {

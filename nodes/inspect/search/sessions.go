@@ -22,15 +22,16 @@ func (s *Searcher) Sessions(candidates iter.Seq[engine.SessionInfo], request *lo
 	m := request.GetSearch()
 	best := ranking[engine.SessionID]{page: window{int(m.GetSkip()), limit}}
 	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.Leader}
-	total, ends := 0, s.leaseEnds(m.GetEnding())
+	total, ends := 0, s.leaseEnds(m.GetNearExpiry())
 	for info := range candidates {
 		s.Step()
-		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, Lease: info.Lease}
-		if info.Lease && request.GetWithoutLeases() || !f.matches(info.ID, &c) || m.GetEnding() && !ending(&info, s.remaining(&info, ends)) {
+		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, Lease: info.IsLease}
+		if info.IsLease && request.GetWithoutLeases() || !f.matches(info.ID, &c) ||
+			m.GetNearExpiry() && !ending(&info, s.remaining(&info, ends)) {
 			continue
 		}
 		total++
-		if uint64(info.ID) > request.GetAfter() {
+		if uint64(info.ID) > request.GetAfterSession() {
 			best.offer(info.ID, s.sessionRank(&info, m.GetOrder(), ends))
 		}
 	}
@@ -61,7 +62,7 @@ func (s *Searcher) Ending(info *engine.SessionInfo) bool {
 }
 
 func ending(info *engine.SessionInfo, remaining time.Duration) bool {
-	if info.Lease {
+	if info.IsLease {
 		return remaining <= min(info.TTL/4, endingWithin)
 	}
 	return info.State != engine.SessionAlive
@@ -72,7 +73,7 @@ func (s *Searcher) remaining(info *engine.SessionInfo, ends leaseEnds) time.Dura
 	switch {
 	case info.State == engine.SessionExpired:
 		return 0
-	case !info.Lease:
+	case !info.IsLease:
 		return max(info.TTL-max(info.Unresponsive, s.Leader.Heard(info.ID)), 0)
 	}
 	if end := ends(info.ID); end != 0 {

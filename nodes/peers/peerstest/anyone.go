@@ -14,14 +14,14 @@ type AcceptAll string
 func (AcceptAll) ClusterID() string { return "one" }
 
 // Introduce returns an introduction with unique disk and process IDs.
-func (a AcceptAll) Introduce(string) *lockstepv1.Introduction {
+func (a AcceptAll) Introduce(string) *lockstepv1.PeerHandshake {
 	process := fnv.New64()
 	_, _ = process.Write([]byte(a))
-	return &lockstepv1.Introduction{Disk: "disk of " + string(a), ClusterId: a.ClusterID(), Process: process.Sum64()}
+	return &lockstepv1.PeerHandshake{DiskId: "disk of " + string(a), ClusterId: a.ClusterID(), ProcessId: process.Sum64()}
 }
 
 // Admit accepts every node.
-func (AcceptAll) Admit(string, *lockstepv1.Introduction) *lockstepv1.Problem { return nil }
+func (AcceptAll) Admit(string, *lockstepv1.PeerHandshake) *lockstepv1.Problem { return nil }
 
 // NonMember returns false.
 func (AcceptAll) NonMember(string) bool { return false }
@@ -30,13 +30,13 @@ func (AcceptAll) NonMember(string) bool { return false }
 func (AcceptAll) Relays(string) bool { return true }
 
 // Witnesses returns nil.
-func (AcceptAll) Witnesses(string, *lockstepv1.Introduction) map[string]string { return nil }
+func (AcceptAll) Witnesses(string, *lockstepv1.PeerHandshake) map[string]string { return nil }
 
 // Confirm is never called.
-func (AcceptAll) Confirm(string, *lockstepv1.Introduction, map[string]*lockstepv1.Introduction) {}
+func (AcceptAll) Confirm(string, *lockstepv1.PeerHandshake, map[string]*lockstepv1.PeerHandshake) {}
 
 // Overhear does nothing.
-func (AcceptAll) Overhear(string, *lockstepv1.Introduction) {}
+func (AcceptAll) Overhear(string, *lockstepv1.PeerHandshake) {}
 
 // Rejected is never called.
 func (AcceptAll) Rejected(*lockstepv1.Problem) {}

@@ -62,10 +62,10 @@ func (c *client) watching() *decoder {
 }
 
 func (c *caches) responded(a *attempt, f *lockstepv1.NodeFrame) {
-	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetInfo().GetLinearizable() {
+	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetReadInfo().GetLinearizable() {
 		c.loaded[path] = max(c.loaded[path], a.sent)
 	}
-	if path := a.frame.GetGetLock().GetPath(); f.GetLockInfo().GetInfo().GetLinearizable() {
+	if path := a.frame.GetGetLock().GetPath(); f.GetLockInfo().GetReadInfo().GetLinearizable() {
 		c.loaded[path] = max(c.loaded[path], a.sent)
 	}
 	if q := a.frame.GetAcquireLease(); q.GetMode() == lockstepv1.Mode_MODE_SHARED && f.GetLeased().GetGrant() != nil {

@@ -156,7 +156,7 @@ func (s *clientStream) responded(a *attempt, f *lockstepv1.NodeFrame) {
 	for i, h := range a.frame.GetSendHeartbeats().GetHeartbeats() {
 		t, results := s.tenants[h.GetSession()], f.GetHeartbeatReply().GetResults()
 		if t != nil && i < len(results) && results[i].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE {
-			t.renew(a.sent, results[i], position(results[i].GetGrantsPosition()))
+			t.renew(a.sent, results[i], position(results[i].GetLastGrantChange()))
 		}
 	}
 	b := s.bindings[cmp.Or(a.frame.GetValidate().GetSession(), a.frame.GetGetSession().GetSession())]

@@ -114,7 +114,7 @@ func (n *node) checkHeartbeat(a arrival, h *lockstepv1.Heartbeat, r *lockstepv1.
 
 func describes(r *lockstepv1.HeartbeatResult, s sessionState) bool {
 	return r.GetTtlNs() == int64(s.ttl) && r.GetGraceNs() == int64(s.grace) &&
-		position(r.GetGrantsPosition()) == s.grantsChanged
+		position(r.GetLastGrantChange()) == s.grantsChanged
 }
 
 // acknowledged extends a session's deadline after the node acknowledges a heartbeat.

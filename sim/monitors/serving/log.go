@@ -136,7 +136,7 @@ func (l *log) addState(e *engine.Engine, id engine.SessionID) {
 	s.states = append(s.states, sessionState{
 		index: l.index, exists: found, alive: found && info.State != engine.SessionExpired,
 		ttl: info.TTL, grace: info.Grace, silence: info.Unresponsive,
-		grants: info.Grants, waiters: info.Waiters, grantsChanged: info.GrantsChanged,
+		grants: info.Grants, waiters: info.Waiters, grantsChanged: info.LastGrantChange,
 	})
 }
 
@@ -152,22 +152,22 @@ func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inResponse bool) {
 	l.followGrant(ev)
 	if !inResponse && isNews(ev) {
 		s := l.session(uint64(ev.Session))
-		s.items = append(s.items, item{at: ev.Position, last: ev.Kind == engine.EventSessionGone})
+		s.items = append(s.items, item{at: ev.Position, last: ev.Kind == engine.EventSessionDeleted})
 	}
 }
 
 func (l *log) followGrant(ev *engine.Event) {
 	switch g := l.grants[uint64(ev.Token)]; {
 	case ev.Kind == engine.EventConverted:
-		l.grants[uint64(ev.Token)] = l.grants[uint64(ev.Previous)]
+		l.grants[uint64(ev.Token)] = l.grants[uint64(ev.PreviousToken)]
 	case ev.Kind == engine.EventGranted && g == nil:
-		l.grants[uint64(ev.Token)] = &grant{began: ev.Position, timed: ev.Until != 0}
+		l.grants[uint64(ev.Token)] = &grant{began: ev.Position, timed: ev.ExpiresAt != 0}
 	case g == nil:
-	case ev.Kind == engine.EventGrantEnded, ev.Kind == engine.EventLeftBehind:
+	case ev.Kind == engine.EventGrantEnded, ev.Kind == engine.EventOrphaned:
 		g.ended = ev.Position
 	case ev.Kind == engine.EventRevoking && g.revocation == 0:
-		g.revocation = ev.Revocation
-	case ev.Count > 1:
+		g.revocation = ev.RevocationNumber
+	case ev.HoldCount > 1:
 		g.reentered = true
 	}
 }
@@ -179,11 +179,11 @@ func isNews(ev *engine.Event) bool {
 	case engine.EventGranted, engine.EventConverted:
 		return ev.Waiter != 0
 	case engine.EventWaitEnded:
-		return ev.Reason != engine.EndCancelled && !ev.Further
+		return ev.Reason != engine.EndCancelled && !ev.IsAdditionalLock
 	case engine.EventGrantEnded:
 		return ev.Reason != engine.EndReleased
-	case engine.EventRevoking, engine.EventLeftBehind, engine.EventSessionJeopardy, engine.EventSessionAlive,
-		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
+	case engine.EventRevoking, engine.EventOrphaned, engine.EventSessionJeopardy, engine.EventSessionAlive,
+		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted:
 		return true
 	}
 	return false

@@ -72,7 +72,7 @@ func (m *Monitor) Recorded(event history.Event) {
 		}
 	case history.Call:
 		if c := m.clients[e.Client]; c != nil && e.Cached {
-			c.caches.reads[e.Op] = cachedRead{path: e.Path, bound: e.Stale, began: c.now()}
+			c.caches.reads[e.Op] = cachedRead{path: e.Path, bound: e.MaxStaleness, began: c.now()}
 		}
 	case history.Return:
 		for _, c := range m.clients {

@@ -39,7 +39,7 @@ func (n *node) askingPeer(peer string) *decoder {
 	}
 	pending := map[uint64]call{}
 	request := func(q *lockstepv1.PeerRequest) {
-		term := q.GetConfirm().GetTerm()
+		term := q.GetQuorumCheck().GetTerm()
 		pending[q.GetId()] = call{n.now(), term}
 		if term != 0 {
 			l := n.leadership(term)
@@ -49,7 +49,7 @@ func (n *node) askingPeer(peer string) *decoder {
 	reply := func(r *lockstepv1.PeerReply) {
 		q := pending[r.GetId()]
 		delete(pending, r.GetId())
-		if l := n.leadership(q.term); l != nil && r.GetConfirm().GetTerm() == q.term {
+		if l := n.leadership(q.term); l != nil && r.GetQuorumCheck().GetTerm() == q.term {
 			l.confirmed[peer] = max(l.confirmed[peer], q.sent)
 		}
 		if r.GetReadIndex() != nil {
@@ -66,7 +66,7 @@ func (n *node) answeringPeer() *decoder {
 	reply := func(r *lockstepv1.PeerReply) {
 		a := pending[r.GetId()]
 		delete(pending, r.GetId())
-		if c := r.GetConfirm(); c != nil {
+		if c := r.GetQuorumCheck(); c != nil {
 			n.require(votersStateTheirTerm, c.GetTerm() >= a.term,
 				"%s confirmed term %d, but has entries from term %d", n.name, c.GetTerm(), a.term)
 		}
@@ -81,9 +81,9 @@ func (n *node) answeringPeer() *decoder {
 func (n *node) checkRead(q *request, f *lockstepv1.NodeFrame) {
 	switch body := bodyOf(f).(type) {
 	case hasInfo:
-		if asked, has := bodyOf(q.frame).(hasConsistency); !has || asked.GetConsistency() == nil || asked.GetConsistency().StaleNs == nil {
+		if asked, has := bodyOf(q.frame).(hasConsistency); !has || asked.GetConsistency() == nil || asked.GetConsistency().MaxStalenessNs == nil {
 			n.checkLinearizable(q.arrival, body, positionOf(f).Index)
-		} else if age := time.Duration(body.GetInfo().GetAgeNs()); age >= 0 {
+		} else if age := time.Duration(body.GetReadInfo().GetStalenessNs()); age >= 0 {
 			n.checkAge(q.arrival, age, positionOf(f).Index)
 		} else {
 			n.require(readsWaitForRecovery, n.receivedCommit || len(n.leaderships) > 0,
@@ -123,7 +123,7 @@ func (n *node) checkRemainingTime(a arrival, f *lockstepv1.NodeFrame) {
 	}
 	hold := func(g *lockstepv1.Grant, remaining int64) {
 		if remaining > 1 { // 1 means that the hold limit has expired
-			check(time.Duration(g.GetUntilNs()) - time.Duration(remaining))
+			check(time.Duration(g.GetExpiresAtNs()) - time.Duration(remaining))
 		}
 	}
 	hold(f.GetValidated().GetGrant(), f.GetValidated().GetHoldRemainingNs())

@@ -81,7 +81,7 @@ type (
 		GetConsistency() *lockstepv1.Consistency
 	}
 	hasPosition interface{ GetPosition() *lockstepv1.Position }
-	hasInfo     interface{ GetInfo() *lockstepv1.ReadInfo }
+	hasInfo     interface{ GetReadInfo() *lockstepv1.ReadInfo }
 	hasToken    interface{ GetToken() uint64 }
 )
 
@@ -99,13 +99,13 @@ func positionOf(f *lockstepv1.NodeFrame) engine.Position {
 	case hasPosition:
 		return position(body.GetPosition())
 	case hasInfo:
-		return position(body.GetInfo().GetPosition())
+		return position(body.GetReadInfo().GetPosition())
 	}
 	return engine.Position{}
 }
 
 func position(p *lockstepv1.Position) engine.Position {
-	return engine.Position{Index: p.GetIndex(), N: p.GetN()}
+	return engine.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
 func later(a, b engine.Position) engine.Position {

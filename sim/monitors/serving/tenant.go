@@ -51,17 +51,17 @@ func newClientSession(c *client, session uint64) *clientSession {
 }
 
 func (t *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
-	for t.acknowledged < h.GetAcknowledgedThrough() {
+	for t.acknowledged < h.GetAckedThrough() {
 		t.acknowledged++
 		if !t.require(repliesInWindow, t.responded[t.acknowledged], "%s acknowledged response %d in session %d before receiving it",
 			t.name, t.acknowledged, t.session) {
 			return
 		}
 	}
-	ahead := h.GetSequence() - h.GetAcknowledgedThrough()
+	ahead := h.GetSequence() - h.GetAckedThrough()
 	t.require(repliesInWindow, ahead >= 1 && ahead <= engine.ReplyWindow, "%s sent request %d in session %d while acknowledging %d",
-		t.name, h.GetSequence(), t.session, h.GetAcknowledgedThrough())
-	if seen := position(h.GetSeenThrough()); seen.Compare(t.seen) > 0 {
+		t.name, h.GetSequence(), t.session, h.GetAckedThrough())
+	if seen := position(h.GetEventsSeenThrough()); seen.Compare(t.seen) > 0 {
 		t.seen = seen
 		t.seenAt = t.now()
 		t.require(viewIsOfTheLog, seen.Compare(t.received) <= 0,
@@ -111,11 +111,11 @@ func (t *clientSession) decided(sequence uint64, f *lockstepv1.NodeFrame) {
 		return
 	}
 	if f.GetCancelled() != nil {
-		t.responded[a.frame.GetCancel().GetTarget()] = true
+		t.responded[a.frame.GetCancel().GetTargetSequence()] = true
 	}
 	if granted := f.GetGranted(); granted != nil {
 		t.learnHold(granted.GetGrant(), a.sent, granted.GetHoldRemainingNs())
-		for _, g := range granted.GetAnd() {
+		for _, g := range granted.GetAdditionalGrants() {
 			t.learnHold(g, a.sent, granted.GetHoldRemainingNs())
 		}
 	}

@@ -72,8 +72,8 @@ func (t *clientSession) recordReleases(a *attempt) {
 	case *lockstepv1.Release:
 		g := t.log.grants[body.GetToken()]
 		t.released[g] = cmp.Or(t.released[g], a.sent)
-	case *lockstepv1.RevocationSeen:
-		t.revoked[body.GetNumber()] = cmp.Or(t.revoked[body.GetNumber()], a.sent)
+	case *lockstepv1.AckRevocation:
+		t.revoked[body.GetRevocationNumber()] = cmp.Or(t.revoked[body.GetRevocationNumber()], a.sent)
 	case *lockstepv1.EndSession:
 		t.ended = cmp.Or(t.ended, a.sent)
 	case *lockstepv1.Convert:

@@ -51,8 +51,8 @@ func (s *watchStream) reply(f *lockstepv1.WatchFrame) {
 	switch w := s.running[f.GetWatch()]; {
 	case f.GetStarted() != nil:
 		w = &watch{s.requested[f.GetWatch()], position(f.GetStarted().GetPosition())}
-		if w.GetAfter() != nil {
-			w.through = position(w.GetAfter())
+		if w.GetAfterPosition() != nil {
+			w.through = position(w.GetAfterPosition())
 		}
 		s.running[f.GetWatch()] = w
 	case f.GetEnded() != nil:
@@ -63,7 +63,7 @@ func (s *watchStream) reply(f *lockstepv1.WatchFrame) {
 			s.require(watchesHaveNoGap, at.Compare(w.through) > 0, "%s sent the event at %v to a watch at %v", s.name, at, w.through)
 			s.advance(w, at, true /* sent */)
 		}
-		s.advance(w, position(f.GetEvents().GetThrough()), false /* sent */)
+		s.advance(w, position(f.GetEvents().GetThroughPosition()), false /* sent */)
 	case f.GetConfirmed() != nil, f.GetUnconfirmed() != nil:
 		if !s.require(oneResponse, len(s.confirms) > 0, "%s responded twice to a confirmation request", s.name) {
 			return
@@ -93,6 +93,6 @@ func (s *watchStream) checkConfirmed(a arrival) {
 	proved := s.ledSince(a.at) || slices.ContainsFunc(s.readIndexes, func(r readIndex) bool { return r.asked >= a.at })
 	s.require(readsFitTheirIndex, proved, "%s confirmed watches without a read index since the request arrived", s.name)
 	for _, id := range slices.Sorted(maps.Keys(s.running)) {
-		s.advance(s.running[id], engine.Position{Index: a.committed, N: math.MaxUint32}, false /* sent */)
+		s.advance(s.running[id], engine.Position{Index: a.committed, Ordinal: math.MaxUint32}, false /* sent */)
 	}
 }

@@ -92,9 +92,17 @@ export class SessionClaim extends Claim {
 
   #request(): Json {
     const { paths, mode, waitMs, holdMs, link, traceparent } = this.terms;
-    const [first, ...and] = [...paths].sort(byBytes).map((path) => ({ path, ...mode }));
+    const [first, ...additionalLocks] = [...paths].sort(byBytes).map((path) => ({ path, ...mode }));
     const waitNs = waitMs === Infinity ? -1 : waitMs && nanoseconds(Math.max(this.waitLeftMs(), 1));
-    return { ...first, and, owner: this.owner, waitNs, holdNs: holdMs && nanoseconds(holdMs), link, [TRACEPARENT]: traceparent };
+    return {
+      ...first,
+      additionalLocks,
+      owner: this.owner,
+      waitNs,
+      holdNs: holdMs && nanoseconds(holdMs),
+      link,
+      [TRACEPARENT]: traceparent,
+    };
   }
 
   /** Makes sure that the application has time to start working under the grants. */
@@ -105,7 +113,7 @@ export class SessionClaim extends Claim {
       // The grant event may have been delayed for any length of time.
       if (terms.holdMs && !holding.state.hold) {
         const sent = span();
-        const { validated } = await session.call("LockService/Validate", { owner, path, token, forHold: true }, wanted);
+        const { validated } = await session.call("LockService/Validate", { owner, path, token, forHoldTime: true }, wanted);
         holding.update({ hold: { ...sent, length: ((validated.holdRemainingNs ?? 0) / 1e6) * HOLD_FACTOR } });
       }
       if (terms.value) await session.setValue({ path, token, data: terms.value, ephemeral: true }, wanted);

@@ -19,7 +19,7 @@ export const word = (name = "") => name.split("_").slice(2).join("_").toLowerCas
 export const nanoseconds = (ms: number) => Math.round(ms * 1e6);
 
 /** Turns a log position into a comparable number. A missing position is 0. */
-export const ordinal = (position: Json) => (BigInt(position?.index ?? 0) << 32n) + BigInt(position?.n ?? 0);
+export const ordinal = (position: Json) => (BigInt(position?.index ?? 0) << 32n) + BigInt(position?.ordinal ?? 0);
 
 /** Attaches the traceparent header to a request body across retries. Symbol keys are not serialized. */
 export const TRACEPARENT = Symbol("traceparent");
@@ -39,8 +39,8 @@ const BY_REASON: Record<string, typeof errors.LockstepError> = {
   too_slow: errors.UnavailableError,
   adopted: errors.NotAcquiredError,
   deadlock: errors.DeadlockError,
-  died: errors.DeadlockError,
-  version: errors.ValueChangedError,
+  wait_die: errors.DeadlockError,
+  version_mismatch: errors.ValueChangedError,
   moved: errors.RejectedError,
   moving: errors.RejectedError,
   already_run: errors.RejectedError,

@@ -92,10 +92,10 @@ export class LeaseRequest extends Claim {
   #request(): Json {
     const { paths, waitMs, link, traceparent } = this.terms;
     const { label, host } = this.context.settings;
-    const [first, ...and] = paths.map((path) => ({ path }));
+    const [first, ...additionalLocks] = paths.map((path) => ({ path }));
     const rest = Math.round(Math.min(Math.max(this.waitLeftMs(), 1), 2e9));
     const times = { ttlMs: Math.round(this.ttlMs), waitMs: waitMs === Infinity ? -1 : waitMs && rest };
-    return { ...first, and, ...times, secret: this.secret, label, host, link, [TRACEPARENT]: traceparent };
+    return { ...first, additionalLocks, ...times, secret: this.secret, label, host, link, [TRACEPARENT]: traceparent };
   }
 }
 
@@ -160,7 +160,7 @@ export class Adoption extends Claim {
     if (this.#lease.token && link !== this.target.link) return; // another cluster has a lease with the same secret
     this.target.link = link;
     this.#lease.token = response.token;
-    for (const grant of [response, ...(response.and ?? [])]) this.holding.add(grant);
+    for (const grant of [response, ...(response.additionalGrants ?? [])]) this.holding.add(grant);
     this.holding.update({ lease: { ...sent, length: response.validForMs ?? 0 } });
     if (!this.wanted() && !this.granted) await this.free(); // no other process can adopt it now
   }

@@ -157,7 +157,7 @@ export class Link {
 
   /** Tries a stale read on each node in turn until it succeeds. */
   async readStale(method: string): Promise<Json> {
-    const request = { method, body: { consistency: { staleNs: -1 } }, timeoutMs: RPC_TIMEOUT_MS };
+    const request = { method, body: { consistency: { maxStalenessNs: -1 } }, timeoutMs: RPC_TIMEOUT_MS };
     for (const node of new Set([await this.#choose(), ...this.#nodes])) {
       if (node.answeredAt < 0) await this.#probe(node); // verifies that it belongs to this cluster
       if (node.answeredAt < 0 || this.#closed) continue;

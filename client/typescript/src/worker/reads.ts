@@ -7,7 +7,7 @@ import type { Link, Wanted } from "./link.js";
 export function valueOf({ value }: Json = {}): Value {
   const data = Buffer.from(value?.data ?? "", "base64");
   // Copy the data to avoid exposing the rest of Node's buffer pool.
-  return { data: new Uint8Array(data), text: data.toString(), version: BigInt(value?.version ?? 0), token: BigInt(value?.grant ?? 0) };
+  return { data: new Uint8Array(data), text: data.toString(), version: BigInt(value?.version ?? 0), token: BigInt(value?.grantToken ?? 0) };
 }
 
 async function explanation(link: Link, path: string, limit: number, wanted: Wanted) {
@@ -15,7 +15,7 @@ async function explanation(link: Link, path: string, limit: number, wanted: Want
   const byNumber = new Map<string, Json>(sessions.map((one: Json) => [one.session, one]));
   const party = (of: Json): Party => {
     const { label = "", principal = "" } = byNumber.get(of.session) ?? {};
-    const ms = Math.max((lock.nowNs ?? 0) - (of.sinceNs ?? 0), 0) / 1e6;
+    const ms = Math.max((lock.nowNs ?? 0) - (of.grantedAtNs ?? of.queuedAtNs ?? 0), 0) / 1e6;
     return { label, principal, mode: of.mode.slice("MODE_".length).toLowerCase(), ms, token: BigInt(of.token ?? 0), link: of.link ?? "" };
   };
   return { lock, waiters: waiters as Json[], party };

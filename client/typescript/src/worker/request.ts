@@ -52,9 +52,9 @@ export class Take extends WaitingRequest {
   readonly #limiters: string;
 
   constructor(context: Context, terms: Terms, limits: Limit[]) {
-    const [first, ...and] = limits;
+    const [first, ...additionalLimits] = limits;
     const limiters = limits.map(({ path, periodMs, key }) => `rate ${path} ${periodMs} ${key}`);
-    super(context, terms, "RateLimitService/Take", { ...first, and, requestId: randomUUID(), poll: true }, limiters);
+    super(context, terms, "RateLimitService/Take", { ...first, additionalLimits, requestId: randomUUID(), poll: true }, limiters);
     this.#limiters = JSON.stringify(limiters);
   }
 

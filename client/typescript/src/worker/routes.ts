@@ -39,11 +39,14 @@ export class Table {
   constructor(message: Json) {
     this.cluster = message.cluster;
     this.federation = message.federation;
-    this.confirmed = !!message.confirmed;
+    this.confirmed = !!message.active;
     this.clusters = new Map(message.clusters.map((cluster: Json) => [cluster.name, cluster]));
-    for (const { range, cluster, number = 0, source } of message.routes ?? []) {
+    for (const { range, cluster, version = 0, sourceCluster } of message.routes ?? []) {
       const earlier = this.routes.get(range.prefix) ?? [];
-      this.routes.set(range.prefix, [{ first: range.first ?? 0, cluster, number: Number(number), pending: !!source }, ...earlier]);
+      this.routes.set(range.prefix, [
+        { first: range.firstSlot ?? 0, cluster, number: Number(version), pending: !!sourceCluster },
+        ...earlier,
+      ]);
     }
   }
 
@@ -60,7 +63,7 @@ export class Table {
   hasNewsFor(old: Table): boolean {
     for (const [name, cluster] of this.clusters) {
       const hasRisen = (count: string) => Number(cluster[count] ?? 0) > Number(old.clusters.get(name)?.[count] ?? 0);
-      if (["epoch", "stage", "revision"].some(hasRisen)) return true;
+      if (["epoch", "stateChanges", "addressRevision"].some(hasRisen)) return true;
     }
     return placesIn(["/", true], [this, old]).some((place) => this.at(place).number > old.at(place).number);
   }

@@ -32,7 +32,7 @@ async function listAt(router: Router, link: Link, prefix: string, wanted: Wanted
     else if (isOwner()) throw error;
     return undefined;
   }
-  const { routes } = pages[0].info;
+  const { routes } = pages[0].readInfo;
   if (!pages.every(({ info }) => isDeepStrictEqual(info.routes, routes))) return undefined;
   const table = routes && new Table(routes);
   if (table) router.offer(table);

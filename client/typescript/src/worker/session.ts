@@ -141,7 +141,7 @@ export class Session {
     if (!holding.sequence) holding.settle(); // it was never sent
     while (!holding.settled && !holding.queued) await holding.changed.wait();
     if (!holding.settled) {
-      const response = await this.#insist("LockService/Cancel", { target: holding.sequence });
+      const response = await this.#insist("LockService/Cancel", { targetSequence: holding.sequence });
       if (response?.cancelled?.outcome === "OUTCOME_WITHDRAWN") this.#settle(holding); // otherwise the event stream has the outcome
     }
     while (!holding.settled) await holding.changed.wait();
@@ -166,7 +166,7 @@ export class Session {
 
   async #end(): Promise<void> {
     if (this.#over) return;
-    const header = { sequence: this.#sequence + 1, acknowledgedThrough: this.#sequence };
+    const header = { sequence: this.#sequence + 1, ackedThrough: this.#sequence };
     this.#expire();
     if (this.#header) await this.link.call("SessionService/EndSession", { header }, () => !this.link.removed, this.#header).catch(() => {});
   }
@@ -185,7 +185,7 @@ export class Session {
       const sequence = ++this.#sequence;
       this.#unanswered.add(sequence);
       try {
-        return await send({ sequence, acknowledgedThrough: this.#acknowledged(), seenThrough: this.#position });
+        return await send({ sequence, ackedThrough: this.#acknowledged(), eventsSeenThrough: this.#position });
       } finally {
         this.#answered(sequence);
       }
@@ -300,7 +300,7 @@ export class Session {
     if (result.state === "STATE_GONE") this.#expire();
     if (result.state === "STATE_NOT_BOUND") this.#stream.abort(); // reconnect to rebind the session or get the error
     if (result.state !== "STATE_ALIVE" || this.#over) return false;
-    this.#heartbeat = { needs: ordinal(result.grantsPosition), validity };
+    this.#heartbeat = { needs: ordinal(result.lastGrantChange), validity };
     this.#advance(this.#position);
     return true;
   }
@@ -359,7 +359,7 @@ export class Session {
       return;
     }
     if (granted.holdRemainingNs) holding.update({ hold: { ...holding.sent!, length: (granted.holdRemainingNs / 1e6) * HOLD_FACTOR } });
-    for (const grant of [granted.grant, ...(granted.and ?? [])]) this.#grant(holding, grant);
+    for (const grant of [granted.grant, ...(granted.additionalGrants ?? [])]) this.#grant(holding, grant);
   }
 
   #grant(holding: Holding, grant: Json): void {
@@ -374,7 +374,7 @@ export class Session {
     else if (kind === "wait_ended" && asking) this.#settle(asking, WAIT_ERRORS[word(event.reason)]);
     else if (kind === "revoking") this.#revoke(event, why(event));
     else if (kind === "grant_ended") held?.end(why(event), word(event.reason));
-    else if (["session_expired", "session_ended", "session_gone"].includes(kind)) this.#expire();
+    else if (["session_expired", "session_ended", "session_deleted"].includes(kind)) this.#expire();
   }
 
   /** Applies a session snapshot to catch up on events missed while disconnected. */
@@ -382,7 +382,7 @@ export class Session {
     if (state.session.state === "SESSION_STATE_KIND_EXPIRED") return this.#expire();
     for (const response of state.responses ?? []) this.#applyResponse(response);
     const grants = new Map<string, Json>(state.grants?.map(({ grant }: Json) => [grant.token, grant]));
-    for (const outcome of state.ended ?? []) {
+    for (const outcome of state.waitOutcomes ?? []) {
       const holding = this.#asking.get(Number(outcome.sequence));
       if (!holding) continue;
       for (let i = 0n; outcome.token && i < holding.paths.length; i++) {
@@ -393,7 +393,7 @@ export class Session {
     }
     for (const [token, holding] of this.#grants) {
       if (!grants.has(token)) holding.end("it was lost while the client was disconnected", "not_holder");
-      else if (grants.get(token).revocation) this.#revoke(grants.get(token), "it is being revoked");
+      else if (grants.get(token).revocationNumber) this.#revoke(grants.get(token), "it is being revoked");
     }
   }
 }

@@ -74,11 +74,13 @@ class Topic {
 
   request(watch: number): Json {
     const after = [...this.readers].map((reader) => reader.after).reduce((a, b) => (a < b ? a : b));
-    const start = after ? { after: { index: String(after >> 32n), n: Number(BigInt.asUintN(32, after)) } } : { withListing: true };
+    const start = after
+      ? { afterPosition: { index: String(after >> 32n), ordinal: Number(BigInt.asUintN(32, after)) } }
+      : { withListing: true };
     return { watch, prefix: this.scope[0], exact: !this.scope[1], ...start };
   }
 
-  list({ locks = [], more, info }: Json): void {
+  list({ locks = [], more, readInfo: info }: Json): void {
     for (const lock of locks) if (this.#locks.at(-1)?.path !== lock.path) this.#locks.push(eventOf("listed", lock));
     if (more) return;
     const listing = { locks: this.#locks.splice(0), table: info.routes && new Table(info.routes) };
@@ -104,7 +106,7 @@ class Topic {
     const reason = ended.reason.slice("REASON_".length).toLowerCase();
     const error = errorFor(REJECTIONS[reason], ended.detail, reason);
     for (const reader of this.readers) {
-      if (reason === "history_gone" && reader.after < ordinal(ended.oldest)) reader.after = 0n;
+      if (reason === "history_gone" && reader.after < ordinal(ended.oldestPosition)) reader.after = 0n;
       reader.leave(error instanceof UnavailableError ? undefined : error);
     }
   }
@@ -167,13 +169,13 @@ class Stream {
     this.#topics = this.#group();
     this.#current = { stop: new AbortController(), confirmed: false, outdated: false };
     const { signal } = this.#current.stop;
-    const body = { watches: this.#topics.map((topic, i) => topic.request(i + 1)), confirmMs: CONFIRM_MS, streamId: this.#id };
+    const body = { watches: this.#topics.map((topic, i) => topic.request(i + 1)), confirmIntervalMs: CONFIRM_MS, streamId: this.#id };
     const { epoch } = link;
     for await (const frame of link.stream({ method: "LockService/Watch", body, timeoutMs: REOPEN_AFTER_MS, signal })) {
       if (epoch && epoch !== link.epoch) return;
       const topic = this.#topics[frame.watch - 1];
       if (frame.listing) topic?.list(frame.listing);
-      if (frame.events) topic?.distribute(frame.events.events ?? [], ordinal(frame.events.through));
+      if (frame.events) topic?.distribute(frame.events.events ?? [], ordinal(frame.events.throughPosition));
       if (frame.ended) topic?.end(frame.ended);
       if (frame.confirmed) this.#confirm();
     }

@@ -11,7 +11,7 @@ deadlocks:
         owner: 1
         path: /a
         mode: mode(0)
-    length: 2
+    cycle_length: 2
   - position: "42.1"
     time_ns: 0
     links:
@@ -20,7 +20,7 @@ deadlocks:
         path: /a
         mode: mode(0)
         token: "7"
-    length: 1
+    cycle_length: 1
 clients:
   "8": ci@build[17] make
   "9": ""
@@ -28,4 +28,4 @@ read:
   node: ""
   position: "0.0"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0

@@ -8,6 +8,6 @@ owner: 4294967296
 mode: exclusive
 token: "9"
 floor: "8"
-count: 1
+hold_count: 1
 waiter: 4
-until_ns: 65000000000
+expires_at_ns: 65000000000

@@ -11,17 +11,17 @@ locks:
         mode: shared
         token: "5"
         floor: "3"
-        count: 1
-        since: "0.0"
-        since_ns: 96000000000
+        hold_count: 1
+        granted_position: "0.0"
+        granted_at_ns: 96000000000
       - path: /reports
         session: 9
         mode: shared
         token: "6"
         floor: "3"
-        count: 2
-        since: "0.0"
-        since_ns: 99000000000
+        hold_count: 2
+        granted_position: "0.0"
+        granted_at_ns: 99000000000
     waiters: 0
     last_token: "6"
     now_ns: 100000000000

@@ -38,7 +38,7 @@ records:
     n: 1
     node: n2
 more: true
-missing:
+gaps:
   - from_start: true
     until: "2026-03-01T11:30:00Z"
   - from_start: false
@@ -47,13 +47,13 @@ missing:
     until: "2026-02-28T16:00:00Z"
   - from_start: false
     until: "2026-03-01T11:00:00Z"
-    of: use
+    action: use
     principal: mallory
-    lost: 48211
+    lost_records: 48211
     since: "2026-03-01T09:00:00Z"
   - from_start: false
     until: "2026-03-01T11:00:00Z"
-    of: rejected
+    action: rejected
     since: "2026-03-01T09:00:00Z"
 nodes:
   - node: n1

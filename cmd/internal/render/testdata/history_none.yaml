@@ -1,6 +1,6 @@
 records: []
 more: false
-missing:
+gaps:
   - from_start: true
 nodes:
   - node: n1

@@ -29,7 +29,7 @@ records:
     index: 90
     n: 1
 more: false
-missing:
+gaps:
   - from_start: true
     until: "2026-03-01T11:30:00Z"
 nodes:

@@ -1,4 +1,4 @@
-leftovers:
+orphans:
   - path: /a
     kind: lock
     token: "7"
@@ -16,4 +16,4 @@ read:
   node: ""
   position: "0.0"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0

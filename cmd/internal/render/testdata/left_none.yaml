@@ -1,6 +1,6 @@
-leftovers: []
+orphans: []
 read:
   node: ""
   position: "0.0"
   linearizable: false
-  age_ns: 0
+  staleness_ns: 0

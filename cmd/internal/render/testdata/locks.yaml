@@ -11,10 +11,10 @@ locks:
         mode: exclusive
         token: "18446744073709551615"
         floor: "41"
-        count: 1
-        since: "90.1"
-        since_ns: 25000000000
-        until_ns: 130000000000
+        hold_count: 1
+        granted_position: "90.1"
+        granted_at_ns: 25000000000
+        expires_at_ns: 130000000000
         client:
           principal: operator
           label: build@host:1234
@@ -29,23 +29,23 @@ locks:
         mode: shared
         token: "5"
         floor: "3"
-        count: 1
-        since: "0.0"
-        since_ns: 96000000000
+        hold_count: 1
+        granted_position: "0.0"
+        granted_at_ns: 96000000000
       - path: /reports
         session: 9
         mode: shared
         token: "6"
         floor: "3"
-        count: 2
-        since: "0.0"
-        since_ns: 99000000000
+        hold_count: 2
+        granted_position: "0.0"
+        granted_at_ns: 99000000000
   - path: /settling
-    state: CLOSED
+    state: DELAYED
     lock_delays:
       - mode: exclusive
         token: "4"
-        until_ns: 4000000000000
+        expires_at_ns: 4000000000000
     waiters: 0
     last_token: "4"
     now_ns: 100000000000
@@ -54,4 +54,4 @@ read:
   node: n1
   position: "120.2"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0

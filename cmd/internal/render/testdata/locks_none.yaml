@@ -4,4 +4,4 @@ read:
   node: ""
   position: "0.0"
   linearizable: false
-  age_ns: 0
+  staleness_ns: 0

@@ -4,4 +4,4 @@ read:
   node: n2
   position: "118.0"
   linearizable: false
-  age_ns: -1
+  staleness_ns: -1

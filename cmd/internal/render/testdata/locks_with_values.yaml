@@ -10,17 +10,17 @@ locks:
         mode: shared
         token: "5"
         floor: "3"
-        count: 1
-        since: "0.0"
-        since_ns: 96000000000
+        hold_count: 1
+        granted_position: "0.0"
+        granted_at_ns: 96000000000
       - path: /reports
         session: 9
         mode: shared
         token: "6"
         floor: "3"
-        count: 2
-        since: "0.0"
-        since_ns: 99000000000
+        hold_count: 2
+        granted_position: "0.0"
+        granted_at_ns: 99000000000
   - path: /unfinished
     state: HELD
     waiters: 0
@@ -31,9 +31,9 @@ locks:
         mode: exclusive
         token: "8"
         floor: "0"
-        count: 1
-        since: "0.0"
-        since_ns: 10000000000
+        hold_count: 1
+        granted_position: "0.0"
+        granted_at_ns: 10000000000
         persistent: true
   - path: /z
     state: FREE
@@ -51,10 +51,10 @@ locks:
     value:
       base64: /w==
       version: "11"
-      grant: "3"
+      grant_token: "3"
 total: 4
 read:
   node: ""
   position: "0.0"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0

@@ -5,14 +5,14 @@ members:
     leader: true
     connected: true
     joining: false
-    disk: 6b1f
+    disk_id: 6b1f
   - node: n2
     address: 10.0.0.2:7411
     voter: false
     leader: false
     connected: true
     joining: false
-    disk: 0c9d
+    disk_id: 0c9d
   - node: n3
     address: 10.0.0.3:7411
     voter: false

@@ -7,8 +7,8 @@ sessions:
     grace_ns: 4000000000
     grants: 1
     waiters: 0
-    opened: "0.0"
-    opened_ns: 0
+    opened_position: "0.0"
+    opened_at_ns: 0
   - session: 8
     state: JEOPARDY
     principal: operator
@@ -17,8 +17,8 @@ sessions:
     unresponsive_ns: 900000000000
     grants: 0
     waiters: 1
-    opened: "0.0"
-    opened_ns: 0
+    opened_position: "0.0"
+    opened_at_ns: 0
   - session: 9
     state: EXPIRED
     ended: true
@@ -27,8 +27,8 @@ sessions:
     grace_ns: 3600000000000
     grants: 0
     waiters: 0
-    opened: "0.0"
-    opened_ns: 0
+    opened_position: "0.0"
+    opened_at_ns: 0
 total: 3
 principals:
   - principal: operator
@@ -40,4 +40,4 @@ read:
   node: n2
   position: "118.0"
   linearizable: false
-  age_ns: 300000000
+  staleness_ns: 300000000

@@ -24,7 +24,7 @@ nodes:
       node: n1
       version: v1
       cluster: dev
-      waits: n1 waits for n2
+      join_wait_reason: n1 waits for n2
       epoch: 1
       role: follower
       term: 4

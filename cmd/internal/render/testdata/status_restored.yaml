@@ -22,8 +22,8 @@ nodes:
       version: v1
       cluster: dev
       cluster_id: 6b1f0c9d
-      waits: "n1 has begun a new epoch, and serves as soon as 2 of its members have
-        the data: start n2 and n3"
+      join_wait_reason: "n1 has begun a new epoch, and serves as soon as 2 of its
+        members have the data: start n2 and n3"
       epoch: 1
       role: follower
       term: 4

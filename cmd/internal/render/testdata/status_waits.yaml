@@ -67,7 +67,7 @@ nodes:
       node: n3
       version: v1
       cluster: dev
-      waits: n3 has an empty disk
+      join_wait_reason: n3 has an empty disk
       epoch: 1
       role: follower
       term: 4

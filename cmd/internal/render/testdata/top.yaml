@@ -122,7 +122,7 @@ principals:
     sessions: 12
     locks: 40
     waiters: 3
-    leftovers: 2
+    orphaned_locks: 2
     values: 1
     value_bytes: 4096
     rules: 0
@@ -138,7 +138,7 @@ principals:
     sessions: 1
     locks: 0
     waiters: 0
-    leftovers: 0
+    orphaned_locks: 0
     values: 0
     value_bytes: 0
     rules: 2
@@ -154,5 +154,5 @@ read:
   node: ""
   position: "0.0"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0
   now_ns: 100000000000

@@ -58,4 +58,4 @@ read:
   node: ""
   position: "0.0"
   linearizable: false
-  age_ns: 0
+  staleness_ns: 0

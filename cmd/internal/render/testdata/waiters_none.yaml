@@ -3,5 +3,5 @@ read:
   node: ""
   position: "0.0"
   linearizable: false
-  age_ns: 0
+  staleness_ns: 0
 now_ns: 0

@@ -5,20 +5,20 @@ waiters:
     owner: 0
     mode: exclusive
     sequence: 0
-    since: "0.0"
-    since_ns: 40000000000
-    ahead: 0
+    queued_position: "0.0"
+    queued_at_ns: 40000000000
+    waiters_ahead: 0
   - waiter: 5
     path: /orders/eu/42
     session: 11
     owner: 0
     mode: shared
     sequence: 0
-    since: "0.0"
-    since_ns: 98000000000
+    queued_position: "0.0"
+    queued_at_ns: 98000000000
     deadline_ns: 108000000000
-    ahead: 1
-    and:
+    waiters_ahead: 1
+    additional_locks:
       - path: /b
         mode: shared
       - path: /c
@@ -38,11 +38,11 @@ sessions:
     grace_ns: 0
     grants: 0
     waiters: 0
-    opened: "0.0"
-    opened_ns: 0
+    opened_position: "0.0"
+    opened_at_ns: 0
 read:
   node: ""
   position: "0.0"
   linearizable: true
-  age_ns: 0
+  staleness_ns: 0
 now_ns: 100000000000

@@ -33,7 +33,7 @@ func revocationAdvice(lists []*admin.Access, revocations []admin.RevokedCertific
 		if !slices.ContainsFunc(revocations, affects) {
 			continue
 		}
-		cancelsWaiters := func(r admin.RevokedCertificate) bool { return !r.Before.IsZero() && affects(r) }
+		cancelsWaiters := func(r admin.RevokedCertificate) bool { return !r.IssuedBefore.IsZero() && affects(r) }
 		if waiters[principal] > 0 && !slices.ContainsFunc(added, cancelsWaiters) {
 			advice = append(advice, waiterAdvice(lists[0].Principal, principal, waiters[principal]))
 		}
@@ -62,7 +62,7 @@ func waiterAdvice(caller, principal string, waiters uint32) string {
 
 // affectsPrincipal reports whether r revokes some of a principal's credentials.
 func affectsPrincipal(r admin.RevokedCertificate, principal string) bool {
-	if r.Before.IsZero() { // the label of a serial number may use any case
+	if r.IssuedBefore.IsZero() { // the label of a serial number may use any case
 		r.Principal, principal = strings.ToLower(r.Principal), strings.ToLower(principal)
 	}
 	return acledit.Revocation(r).MatchesPrincipal(principal)

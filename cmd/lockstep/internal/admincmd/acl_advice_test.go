@@ -12,7 +12,7 @@ import (
 
 func TestAdviceDescribesRemainingAccess(t *testing.T) {
 	byName := func(name string) admin.RevokedCertificate {
-		return admin.RevokedCertificate{Principal: name, Before: time.Unix(100, 0)}
+		return admin.RevokedCertificate{Principal: name, IssuedBefore: time.Unix(100, 0)}
 	}
 	lists := []*admin.Access{{
 		Principal: "ops",

@@ -45,11 +45,11 @@ func unusedCertificates(
 			used := n.Status.Certificates
 			out.Notef("%s's current certificate (issued %s, serial number %s) remains valid.",
 				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
-			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + n.Node, Before: used.Issued})
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + n.Node, IssuedBefore: used.Issued})
 		}
 		if node == "*" && len(unused) > 0 { // the wildcard also matches nodes that are not currently members
-			oldest := slices.MinFunc(unused, func(a, b admin.RevokedCertificate) int { return a.Before.Compare(b.Before) })
-			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: oldest.Before})
+			oldest := slices.MinFunc(unused, func(a, b admin.RevokedCertificate) int { return a.IssuedBefore.Compare(b.IssuedBefore) })
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, IssuedBefore: oldest.IssuedBefore})
 		}
 		return nil
 	})

@@ -40,7 +40,7 @@ func losses(ctx context.Context, c *client.Cluster, now *admin.Access, next admi
 		return nil, err
 	}
 	preview := acledit.NewPreview(now.ACL, next, usage)
-	if table != nil && !table.Confirmed { // an inactive cluster cannot list locks
+	if table != nil && !table.Active { // an inactive cluster cannot list locks
 		return preview.Losses(), nil
 	}
 	for holders := range slices.Chunk(preview.Holders, holdersPerSearch(len(preview.Holders), usage)) {
@@ -110,7 +110,7 @@ func previewLocks(ctx context.Context, c *client.Cluster, preview *acledit.Previ
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(found.Locks, func(l client.LockInfo) bool { return l.MoreHolders > 0 }) {
+		if slices.ContainsFunc(found.Locks, func(l client.LockInfo) bool { return l.OmittedHolders > 0 }) {
 			if err := multiread.CompleteHolders(ctx, c, found.Locks); err != nil {
 				return err
 			}
@@ -120,14 +120,14 @@ func previewLocks(ctx context.Context, c *client.Cluster, preview *acledit.Previ
 			}
 		}
 		preview.Add(found.Sessions, found.Locks, nil /* waiters */)
-		if !found.Read.More {
+		if !found.ReadInfo.More {
 			break
 		}
 		last := found.Locks[len(found.Locks)-1].Path
-		search.After, search.Limit = last, 4*len(found.Locks)
+		search.AfterPath, search.Limit = last, 4*len(found.Locks)
 		for ancestor := range lockpath.Ancestors(last) {
 			if end := ancestor + "/" + string(unicode.MaxRune); lockpath.Validate(end) == nil && !preview.Needs(ancestor, holders...) {
-				search.After = max(search.After, end) // skip the rest of this subtree
+				search.AfterPath = max(search.AfterPath, end) // skip the rest of this subtree
 			}
 		}
 	}

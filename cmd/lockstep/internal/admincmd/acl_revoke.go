@@ -60,7 +60,7 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 				return cli.Usagef("lockstep acl revoke: --serial requires a serial number and cannot be combined with --before")
 			}
 		case cmd.Flags().Changed("before"):
-			flags.revoke[0].Before, err = time.Parse(time.RFC3339, *before)
+			flags.revoke[0].IssuedBefore, err = time.Parse(time.RFC3339, *before)
 			if err != nil {
 				return cli.Usagef("lockstep acl revoke: invalid --before %s: expected a time such as 2026-01-31T12:00:00Z", *before)
 			}
@@ -146,8 +146,8 @@ func (r *revocation) addUntilNow(ctx context.Context, typed admin.RevokedCertifi
 	if median := (len(clocks) - 1) / 2; len(clocks) > 0 && clocks[median].After(now) { // this machine's clock is behind
 		now = clocks[median]
 	}
-	typed.Before = now.UTC().Truncate(time.Second).Add(time.Second)
-	secondEnds := time.After(typed.Before.Sub(now))
+	typed.IssuedBefore = now.UTC().Truncate(time.Second).Add(time.Second)
+	secondEnds := time.After(typed.IssuedBefore.Sub(now))
 	if err := r.add(ctx, typed); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (r *revocation) addReplaced() {
 	for _, n := range slices.Concat(r.seen...) {
 		all = append(all, n.Credentials...)
 	}
-	current := slices.DeleteFunc(slices.Clone(all), func(c admin.Credential) bool { return !c.Own })
+	current := slices.DeleteFunc(slices.Clone(all), func(c admin.Credential) bool { return !c.IsNodeCertificate })
 	for _, c := range all {
 		inUse := func(own admin.Credential) bool { return own.Serial == c.Serial }
 		successor := func(own admin.Credential) bool { return own.Principal == c.Principal && own.Issued.Equal(c.Issued) }
@@ -182,7 +182,7 @@ func (r *revocation) covers(c admin.Credential) bool {
 // disconnectsMember reports whether any member of the cluster is using a revoked certificate.
 func (r *revocation) disconnectsMember(cluster int) bool {
 	return slices.ContainsFunc(r.seen[cluster], func(n admin.NodeCredentials) bool {
-		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.Own && r.covers(c) })
+		return slices.ContainsFunc(n.Credentials, func(c admin.Credential) bool { return c.IsNodeCertificate && r.covers(c) })
 	})
 }
 

@@ -13,11 +13,11 @@ import (
 func TestRevocationMustReachAllCurrentClusters(t *testing.T) {
 	a, b, newB := routes.Cluster{Name: "a", Epoch: 1}, routes.Cluster{Name: "b", Epoch: 1}, routes.Cluster{Name: "b", Epoch: 2}
 	active := func(name string, known ...routes.Cluster) *routes.Table {
-		return &routes.Table{Cluster: name, Confirmed: true, Clusters: known}
+		return &routes.Table{Cluster: name, Active: true, Clusters: known}
 	}
 	check := func(tables ...*routes.Table) error { return checkAllListed(tables) }
 	assert.NoError(t, check(active("a", a, b), active("b", a, b)))
-	assert.NoError(t, check(active("a", a, routes.Cluster{Name: "removed", Stage: 2})))
+	assert.NoError(t, check(active("a", a, routes.Cluster{Name: "removed", StateChanges: 2})))
 	assert.ErrorContains(t, check(active("a", a, b)), "missed cluster b")
 	assert.ErrorContains(t, check(active("a", a, newB), active("b", a, b)), "missed cluster b")
 	assert.ErrorContains(t, check(&routes.Table{Cluster: "a", Clusters: routes.Clusters{a}}), "only reached inactive")
@@ -28,7 +28,7 @@ func TestCertificateReplacedWithinASecondIsRevoked(t *testing.T) {
 	r := revocation{seen: [][]admin.NodeCredentials{{{Credentials: []admin.Credential{
 		{Principal: "node/n1", Serial: "a1", Issued: issued},
 		{Principal: "node/n1", Serial: "a2", Issued: issued},
-		{Principal: "node/n1", Serial: "a2", Issued: issued, Own: true},
+		{Principal: "node/n1", Serial: "a2", Issued: issued, IsNodeCertificate: true},
 		{Principal: "node/n2", Serial: "b1", Issued: issued}, // n2 has not responded
 	}}}}}
 	r.addReplaced()

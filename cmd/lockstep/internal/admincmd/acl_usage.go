@@ -82,24 +82,24 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 					}
 					defer cli.EndSession(out, remover)
 				}
-				var l render.Leftovers
-				all, info, err := admin.New(c).ListLeftovers(ctx, prefix, principal, options...)
+				var l render.Orphans
+				all, info, err := admin.New(c).ListOrphans(ctx, prefix, principal, options...)
 				l.Read = info
 				if err != nil {
 					return err
 				}
 				for _, x := range all {
-					l.Leftovers = append(l.Leftovers, render.Leftover{Leftover: x})
+					l.Orphans = append(l.Orphans, render.Orphan{OrphanedResource: x})
 				}
 				if free {
-					if err := freeLeftovers(ctx, admin.InSession(remover), l.Leftovers); err != nil {
+					if err := freeLeftovers(ctx, admin.InSession(remover), l.Orphans); err != nil {
 						return err
 					}
 				}
-				if err := render.WriteLeftovers(out.Stdout, format, l); err != nil {
+				if err := render.WriteOrphans(out.Stdout, format, l); err != nil {
 					return err
 				}
-				if slices.ContainsFunc(l.Leftovers, func(x render.Leftover) bool { return x.Problem != "" }) {
+				if slices.ContainsFunc(l.Orphans, func(x render.Orphan) bool { return x.Problem != "" }) {
 					return cli.ExitError(cli.ExitNotAcquired)
 				}
 				return nil
@@ -111,14 +111,14 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 
 // freeLeftovers removes the leftovers and records any failures. Locks are removed first, because a
 // held lock's value cannot be cleared and some policies cannot change while the namespace has locks.
-func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Leftover) error {
-	for _, kind := range []admin.LeftoverKind{admin.LeftoverLock, admin.LeftoverValue, admin.LeftoverRules, admin.LeftoverLimiter} {
+func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Orphan) error {
+	for _, kind := range []admin.OrphanKind{admin.OrphanedLock, admin.OrphanedValue, admin.OrphanedRules, admin.OrphanedLimiter} {
 		var freeing errgroup.Group
 		freeing.SetLimit(maxConcurrentFrees)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				freeing.Go(func() error {
-					err := operator.Free(ctx, x.Leftover)
+					err := operator.Free(ctx, x.OrphanedResource)
 					x.Freed = err == nil
 					if err != nil {
 						x.Problem = cli.Message(err)

@@ -138,11 +138,11 @@ func checkAllListed(tables []*routes.Table) error {
 			return incomplete("the change may have missed cluster " + name + ", which was added or replaced")
 		}
 	}
-	if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Confirmed }) {
+	if !slices.ContainsFunc(tables, func(t *routes.Table) bool { return t.Active }) {
 		return incomplete("the change only reached inactive clusters, whose cluster lists may be out of date")
 	}
 	for _, t := range tables {
-		if !t.Confirmed && !isAnnounced(t.Self(), tables) {
+		if !t.Active && !isAnnounced(t.Self(), tables) {
 			return &cli.Error{
 				Text: "cluster " + t.Cluster + " is inactive, and its predecessor may still be serving without the change",
 				Code: cli.ExitUnavailable, Hint: "stop the old nodes; see lockstep routes activate --help",
@@ -157,6 +157,6 @@ func checkAllListed(tables []*routes.Table) error {
 func isAnnounced(c routes.Cluster, tables []*routes.Table) bool {
 	return slices.ContainsFunc(tables, func(t *routes.Table) bool {
 		entry, _ := t.Clusters.Find(c.Name)
-		return t.Confirmed && entry.Epoch == c.Epoch
+		return t.Active && entry.Epoch == c.Epoch
 	})
 }

@@ -184,13 +184,13 @@ func (r *reconciler) admit(ctx context.Context, members []admin.MemberInfo) (joi
 // lostDisk reports whether a member is running with an empty disk. The node must confirm this itself,
 // since an unreachable node may still have its data.
 func (r *reconciler) lostDisk(ctx context.Context, m admin.MemberInfo) bool {
-	if m.Connected || m.Disk == "" {
+	if m.Connected || m.DiskID == "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	status, err := r.admin.Status(ctx, m.Address)
-	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.Waits != ""
+	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.JoinWaitReason != ""
 }
 
 // finish removes the unlisted voters and prints the result.

@@ -30,7 +30,7 @@ var (
 	goalReplica = goal{met: admin.MemberInfo.Replica, reached: "%s has caught up and is serving watches and stale reads.", applied: true}
 	// goalRejoined applies to a voter or replica that is rejoining with a new disk.
 	goalRejoined = goal{
-		met: func(m admin.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s has rejoined with its new disk.", applied: true,
+		met: func(m admin.MemberInfo) bool { return !m.Joining && m.DiskID != "" }, reached: "%s has rejoined with its new disk.", applied: true,
 	}
 )
 

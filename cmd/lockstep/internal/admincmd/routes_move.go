@@ -65,7 +65,7 @@ func parseSlots(text string) (routes.Range, error) {
 	if errFirst != nil || errLast != nil || first > last || last >= routes.Slots {
 		return routes.Range{}, fmt.Errorf("expected a slot from 0 to %d, or a range such as 0-63", routes.Slots-1)
 	}
-	return routes.Range{First: uint32(first), Slots: uint32(last - first + 1)}, nil
+	return routes.Range{FirstSlot: uint32(first), SlotCount: uint32(last - first + 1)}, nil
 }
 
 func balanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -193,7 +193,7 @@ func (p *moveProgress) note(s federation.Step) {
 	case federation.PhaseDraining:
 		if len(s.State.Locks) > 0 {
 			p.sometimes("%s: waiting for %s to be released, including %s",
-				s.Range.String(), prose.Count(s.State.Busy, "lock"), s.State.Locks[0].Path)
+				s.Range.String(), prose.Count(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
 		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.Copied, s.State.Records())

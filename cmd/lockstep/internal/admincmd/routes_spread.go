@@ -95,6 +95,6 @@ func namespaceArg(slots uint32) cobra.PositionalArgs {
 		if err := checkRulePath(cmd, args[0]); err != nil {
 			return err
 		}
-		return usageOf(cmd, routes.Range{Prefix: args[0], Slots: slots}.Validate())
+		return usageOf(cmd, routes.Range{Prefix: args[0], SlotCount: slots}.Validate())
 	}
 }

@@ -105,7 +105,8 @@ Exit Codes:
 		if cmd.Context().Err() != nil {
 			return err // an interrupted connection attempt does not indicate an outage
 		}
-		if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) || errors.Is(err, context.DeadlineExceeded) {
+		if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) ||
+			errors.Is(err, context.DeadlineExceeded) {
 			return errors.Join(fmt.Errorf("%w: %w", cli.ErrNoStatus, err), render.WriteStatus(out.Stdout, *format, unreachableCluster()))
 		}
 		return err

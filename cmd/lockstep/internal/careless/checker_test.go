@@ -26,7 +26,7 @@ type incarnation struct {
 	// incarnation owns its ranges even if it is powered off or has lost its disks.
 	retired bool
 	index   uint64
-	drain   engine.Draining
+	drain   engine.ActiveDrain
 	// lastToken is the most recently granted token.
 	lastToken client.Token
 	// revoked holds the credentials that the incarnation must reject while it is a member.
@@ -38,7 +38,7 @@ func (in *incarnation) String() string { return fmt.Sprintf("%s#%d", in.cluster,
 // isMember reports whether the incarnation is active and not removed.
 func (in *incarnation) isMember() bool {
 	table := in.table.Load()
-	return !in.retired && table != nil && table.Confirmed && !table.Removed()
+	return !in.retired && table != nil && table.Active && !table.Removed()
 }
 
 func (in *incarnation) serves(path string) bool {
@@ -47,7 +47,7 @@ func (in *incarnation) serves(path string) bool {
 }
 
 func (in *incarnation) drains(path string) bool {
-	return in.drain.Number != 0 && in.table.Load().Routes.Contains(in.drain.Range, path)
+	return in.drain.DrainNumber != 0 && in.table.Load().Routes.Contains(in.drain.Range, path)
 }
 
 // lockState is the observed state of a path.
@@ -101,13 +101,13 @@ func (c *checker) checkEntry(in *incarnation, e *engine.Engine, events []engine.
 	if in.retired || e.Index() <= in.index {
 		return
 	}
-	wasMember, sameDrain := in.isMember(), in.drain.Number == e.Draining().Number
+	wasMember, sameDrain := in.isMember(), in.drain.DrainNumber == e.Draining().DrainNumber
 	in.index, in.drain = e.Index(), e.Draining()
 	in.table.Store(e.Routes())
 	switch {
 	case in.isMember() && !wasMember:
 		c.noteActivation(in)
-	case wasMember && !e.Routes().Confirmed:
+	case wasMember && !e.Routes().Active:
 		c.failf("repair", "%v was deactivated although no activation has replaced it", in)
 	}
 	for _, path := range filter(paths, in.serves) {

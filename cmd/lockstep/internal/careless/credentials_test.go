@@ -133,8 +133,8 @@ func (w *world) attack() {
 		})
 		w.withClient(s, host, func(ctx context.Context, c *client.Client) {
 			a, table := admin.New(c.Home()), *s.table.Load()
-			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Number: table.Highest() + 1}}
-			rejoin := routes.Clusters{{Name: s.Name(), Stage: table.Self().Stage + 1}}
+			table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: s.Name(), Version: table.Highest() + 1}}
+			rejoin := routes.Clusters{{Name: s.Name(), StateChanges: table.Self().StateChanges + 1}}
 			for request, err := range map[string]error{
 				"SetRoutes":       a.SetRoutes(ctx, &table),
 				"ActivateCluster": a.ActivateCluster(ctx, &table, admin.Assertions{OldClusterStopped: true}),

@@ -112,7 +112,7 @@ func (conn *Connector) dial(ctx context.Context, connections int) (*client.Clien
 		return conn.Dial(ctx)
 	}
 	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.Target.Endpoints...))...)
-	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) {
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonIncompatibleVersion) {
 		if only := conn.Locate().Transport.Value; only != "" && only != "auto" {
 			err = fmt.Errorf("%w; only %s was tried (use --transport auto to try both TCP and QUIC)", err, only)
 		}

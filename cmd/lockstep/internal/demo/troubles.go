@@ -45,7 +45,7 @@ func (d *Demo) deployment(ctx context.Context, runner int) error {
 		return s.Lock(Deploy, link).Do(ctx, func(ctx context.Context, g *client.Grant) error {
 			return d.as(ctx, persona("ci", "runner", runner, "check-schema"), func(nested *client.Session) error {
 				return hold(ctx, nested.Lock(Schema, client.WithMode(client.ModeShared), link), 3*time.Second)
-			}, client.WithOuters(client.Outer{Session: s.ID(), Owner: g.Owner()}))
+			}, client.WithOuters(client.EnclosingOwner{Session: s.ID(), Owner: g.Owner()}))
 		})
 	})
 }

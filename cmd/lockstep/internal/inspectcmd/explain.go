@@ -57,7 +57,7 @@ func recentRevocations(ctx context.Context, c *client.Client, path string, exact
 	defer cancel()
 	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
 		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
-		Since: time.Now().Add(-revocationWindow), Limit: 2 * maxRevocations, Wait: historyNodeWait,
+		Since: time.Now().Add(-revocationWindow), Limit: 2 * maxRevocations, Timeout: historyNodeWait,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
 		return nil, cli.Message(err)

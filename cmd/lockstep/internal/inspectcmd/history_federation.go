@@ -35,11 +35,11 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 		for k := range part.Records {
 			part.Records[k].Cluster = name
 		}
-		for k := range part.Missing {
-			part.Missing[k].Cluster = name
+		for k := range part.Gaps {
+			part.Gaps[k].Cluster = name
 		}
 		all.Records = mergeRecords(all.Records, part.Records)
-		all.Missing = append(all.Missing, part.Missing...)
+		all.Gaps = append(all.Gaps, part.Gaps...)
 		all.Nodes = append(all.Nodes, part.Nodes...)
 		all.More = all.More || part.More || len(all.Records) > q.Limit
 	}

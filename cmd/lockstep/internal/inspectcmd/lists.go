@@ -21,7 +21,7 @@ func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `List the locks under PREFIX that have a holder, waiter, lock delay or value. Text filters are
 case-insensitive.`,
 		Annotations: cmdline.Footer(`Columns:
-  STATE      HELD, CLOSED (lock delay), QUEUED (waiters are blocked by another lock) or FREE
+  STATE      HELD, DELAYED (lock delay), QUEUED (waiters are blocked by another lock) or FREE
   TOKEN      the holder's fencing token; use -o json to see its floor
   HELD       how long the lock has been held
   EXPIRES    when the lease, hold limit or lock delay expires
@@ -78,7 +78,7 @@ for a lock under that path. Text filters are case-insensitive.`,
 	var search inspect.SessionSearch
 	cmd.Flags().StringVar(&search.Client, "client", "", "filter by `TEXT` in the label or principal")
 	cmd.Flags().StringVar(&search.Host, "host", "", "filter by `TEXT` in the hostname or address")
-	cmd.Flags().BoolVar(&search.Ending, "expiring", false, "show only sessions and leases that are about to expire")
+	cmd.Flags().BoolVar(&search.NearExpiry, "expiring", false, "show only sessions and leases that are about to expire")
 	noLeases := cmd.Flags().Bool("no-leases", false, "list only sessions")
 	cmdline.GroupFlags(cmd, "Filter", "client", "host", "expiring", "no-leases")
 	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // same order as inspect.SessionOrder

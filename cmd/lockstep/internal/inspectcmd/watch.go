@@ -77,7 +77,7 @@ func watch(
 			err = render.WriteGap(out.Stdout, format, gap)
 		case err == nil:
 			if event.Kind == client.EventListing {
-				event.Time, event.Clock = listingTimes(ctx, c, event.Time, event.Clock)
+				event.Time, event.WallTime = listingTimes(ctx, c, event.Time, event.WallTime)
 			}
 			err = render.WriteEvent(out.Stdout, format, event)
 		}
@@ -93,7 +93,7 @@ func watch(
 func listingTimes(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
 	if log == 0 {
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
-			return status.LogTime, status.LogClock
+			return status.LogTime, status.LogWallTime
 		}
 	}
 	return log, clock

@@ -82,8 +82,8 @@ func inUse(ctx context.Context, c *client.Cluster, paths []string, err error) (u
 		for _, w := range x.Waiters {
 			for _, b := range w.Blockers {
 				at := b.Path
-				if b.Ahead != nil {
-					at = b.Ahead.Path
+				if b.WaiterAhead != nil {
+					at = b.WaiterAhead.Path
 				}
 				if (b.Holder == nil || b.Holder.Session == 0) && !slices.Contains(near, at) && len(near) < maxNearby {
 					near = append(near, at)

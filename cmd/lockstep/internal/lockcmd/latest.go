@@ -74,7 +74,7 @@ func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err err
 			sessions[s.Session] = s
 		}
 		for _, q := range x.Waiters {
-			if 1+len(q.And) == len(w.paths) {
+			if 1+len(q.AdditionalLocks) == len(w.paths) {
 				waits[q.Session]++
 			}
 		}

@@ -67,12 +67,12 @@ func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockReques
 	request := client.LeaseRequest{Path: locks[0].Path, TTL: f.ttl, Label: f.label("acquire"), ClientKind: f.clientKind(), OnQueued: w.setID}
 	request.FailIfMoving = f.latest // see errLatestMoved
 	for _, l := range locks[1:] {
-		request.And = append(request.And, f.withDefaults(l))
+		request.AdditionalLocks = append(request.AdditionalLocks, f.withDefaults(l))
 	}
 	first := f.withDefaults(locks[0])
 	mode := client.WithMode(first.Mode)
 	if first.Permits > 0 {
-		mode = client.WithPermits(first.Permits, first.Of)
+		mode = client.WithPermits(first.Permits, first.TotalPermits)
 	}
 	send := func(ctx context.Context, options ...client.LockOption) (*client.Lease, error) {
 		lease, err := w.client.AcquireLease(ctx, request, append(options, mode, client.WithLink(f.jobLink(os.Getenv)))...)

@@ -377,7 +377,7 @@ func acquire(
 		options = append(options, client.WithPersistence())
 	}
 	if r := f.withDefaults(client.LockRequest{}); r.Permits > 0 {
-		options = append(options, client.WithPermits(r.Permits, r.Of))
+		options = append(options, client.WithPermits(r.Permits, r.TotalPermits))
 	} else if f.shared || f.mode != "" {
 		options = append(options, client.WithMode(r.Mode))
 	}

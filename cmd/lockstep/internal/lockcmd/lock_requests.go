@@ -61,7 +61,7 @@ func parseModePrefix(how string) (client.LockRequest, error) {
 	}
 	if n, of, counted := strings.Cut(how, "of"); counted && isNumber(n) && isNumber(of) {
 		n, of, err := parsePermits(n + "/" + of)
-		return client.LockRequest{Permits: n, Of: of}, err
+		return client.LockRequest{Permits: n, TotalPermits: of}, err
 	}
 	return client.LockRequest{}, nil
 }

@@ -17,7 +17,7 @@ func TestLockRequests(t *testing.T) {
 		{"/a", client.LockRequest{Path: "/a"}},
 		{"shared:/a", client.LockRequest{Path: "/a", Mode: client.ModeShared}},
 		{"ix:/a", client.LockRequest{Path: "/a", Mode: client.ModeIntentExclusive}},
-		{"2of5:/a", client.LockRequest{Path: "/a", Permits: 2, Of: 5}},
+		{"2of5:/a", client.LockRequest{Path: "/a", Permits: 2, TotalPermits: 5}},
 		{"X:/a:x", client.LockRequest{Path: "/a:x", Mode: client.ModeExclusive}},
 		{"s:/a/s:/b", client.LockRequest{Path: "/a/s:/b", Mode: client.ModeShared}},
 		{"/a:s", client.LockRequest{Path: "/a:s"}},

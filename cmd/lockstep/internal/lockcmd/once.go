@@ -131,7 +131,7 @@ func (r *onceRun) withRemainingWait(f lockFlags) lockFlags {
 }
 
 func isOutage(err error) bool {
-	lasting := errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonVersion)
+	lasting := errors.Is(err, client.ReasonLimit) || errors.Is(err, client.ReasonIncompatibleVersion)
 	return errors.Is(err, cli.ErrNoResponse) || client.Retryable(err) && !lasting
 }
 

@@ -111,7 +111,7 @@ func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, 
 	}
 	var numbers []string
 	var wanted []client.LockRequest
-	for n := uint32(1); n <= l.Of && len(numbers) < int(l.Permits); n++ {
+	for n := uint32(1); n <= l.TotalPermits && len(numbers) < int(l.Permits); n++ {
 		if number := strconv.FormatUint(uint64(n), 10); !taken[number] {
 			numbers = append(numbers, number)
 			wanted = append(wanted, client.LockRequest{Path: l.Path + permitDir + number})
@@ -127,7 +127,7 @@ func (t *numberTaker) try(ctx context.Context, l client.LockRequest) ([]string, 
 	if err == nil {
 		t.innermost = grants
 	}
-	if errors.Is(err, client.ReasonOrder) { // the owner already holds a path that sorts later
+	if errors.Is(err, client.ReasonLockOrder) { // the owner already holds a path that sorts later
 		_, err = locks.TryAcquire(ctx)
 	}
 	return numbers, err

@@ -99,7 +99,7 @@ func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
 		return r
 	}
 	if n, of, err := parsePermits(f.permits); err == nil {
-		r.Permits, r.Of = n, of
+		r.Permits, r.TotalPermits = n, of
 		return r
 	}
 	r.Mode = client.ModeExclusive

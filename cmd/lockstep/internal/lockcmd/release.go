@@ -145,7 +145,7 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
-		r := render.Released{Grant: h, Since: read.At(h.SinceTime), Now: lock.Now}
+		r := render.Released{Grant: h, Since: read.At(h.GrantedAt), Now: lock.Now}
 		r.Ended, err = f.take(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 			err, r.Ended = nil, true // already released
@@ -190,7 +190,7 @@ func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path strin
 			return err
 		}
 		refresh(released, &lock)
-		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.Lease && willEnd(r) }); i >= 0 && first {
+		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.IsLease && willEnd(r) }); i >= 0 && first {
 			out.Notef("%s", render.AwaitsLease(&released[i]))
 		}
 	}
@@ -202,12 +202,12 @@ func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path strin
 func refresh(released []render.Released, lock *client.LockInfo) {
 	ends := make(map[client.Token]client.LogTime, len(lock.Holders))
 	for _, h := range lock.Holders {
-		ends[h.Token] = h.Until
+		ends[h.Token] = h.ExpiresAt
 	}
 	for i := range released {
 		r := &released[i]
 		if end, held := ends[r.Grant.Token]; held {
-			r.Grant.Until, r.Now = end, lock.Now
+			r.Grant.ExpiresAt, r.Now = end, lock.Now
 		} else {
 			r.Ended = true
 		}

@@ -252,11 +252,11 @@ func (w *waitMonitor) selfDeadlock(ctx context.Context, x *inspect.Explanation, 
 		if own := blockedBy(waiter, sessions); own != "" || len(sessions) == 0 {
 			return own
 		}
-		i := slices.IndexFunc(waiter.Blockers, func(b inspect.Blocker) bool { return b.Ahead != nil && b.Ahead.Deadline == 0 })
+		i := slices.IndexFunc(waiter.Blockers, func(b inspect.Blocker) bool { return b.WaiterAhead != nil && b.WaiterAhead.Deadline == 0 })
 		if i < 0 {
 			return "" // the requests ahead will be granted or time out
 		}
-		ahead := waiter.Blockers[i].Ahead
+		ahead := waiter.Blockers[i].WaiterAhead
 		is := func(w inspect.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
 		if !slices.ContainsFunc(x.Waiters, is) { // the waiter is queued on a parent or child lock
 			var err error
@@ -282,9 +282,9 @@ func blockedBy(waiter *inspect.ExplainedWaiter, sessions []client.SessionID) str
 		if b.Holder == nil || !slices.Contains(sessions, b.Holder.Session) {
 			continue
 		}
-		wanted, of := waiter.Permits, waiter.Of
-		if i := slices.IndexFunc(waiter.And, func(r client.LockRequest) bool { return r.Path == b.Path }); i >= 0 {
-			wanted, of = waiter.And[i].Permits, waiter.And[i].Of
+		wanted, of := waiter.Permits, waiter.TotalPermits
+		if i := slices.IndexFunc(waiter.AdditionalLocks, func(r client.LockRequest) bool { return r.Path == b.Path }); i >= 0 {
+			wanted, of = waiter.AdditionalLocks[i].Permits, waiter.AdditionalLocks[i].TotalPermits
 		}
 		held[b.Path] += b.Holder.Permits
 		if b.Holder.Permits == 0 || held[b.Path]+wanted > of {
@@ -342,9 +342,9 @@ func handleHint(c *client.Cluster, holder *client.GrantInfo) string {
 // withOuterSessions links the new session to the enclosing sessions so that the server can detect
 // deadlocks involving them.
 func withOuterSessions(c *client.Cluster) client.SessionOption {
-	var outers []client.Outer
+	var outers []client.EnclosingOwner
 	for _, session := range outerSessions(c) {
-		outers = append(outers, client.Outer{Session: session, Owner: lockOwner})
+		outers = append(outers, client.EnclosingOwner{Session: session, Owner: lockOwner})
 	}
 	slices.Reverse(outers) // WithOuters expects the innermost session last
 	return client.WithOuters(outers...)

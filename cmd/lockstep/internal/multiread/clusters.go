@@ -26,7 +26,7 @@ func Owners(ctx context.Context, c *client.Client, prefix string, options ...cli
 	if err != nil {
 		return nil, err
 	}
-	if len(read.Parts) > 1 {
+	if len(read.Clusters) > 1 {
 		return all, nil
 	}
 	owner, err := c.In(read.Cluster)
@@ -40,7 +40,7 @@ func isSpread(ctx context.Context, all []*client.Cluster, prefix string) bool {
 	spread := make([]bool, len(all))
 	Each(all, func(i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx, client.ReadStale(client.AnyAge))
-		if table != nil && table.Confirmed {
+		if table != nil && table.Active {
 			spread[i] = table.Routes.IsSpread(prefix)
 			responded()
 		}

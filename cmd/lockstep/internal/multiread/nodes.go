@@ -98,7 +98,7 @@ func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, t
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			status, err := admin.New(c).Status(ctx, m.Address)
-			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
+			nodes[i].OtherProtocol = errors.Is(err, client.ReasonIncompatibleVersion)
 			nodes[i].Unreachable = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
 			case err == nil:

@@ -20,7 +20,7 @@ import (
 
 func TestWrongNodeAtMemberAddress(t *testing.T) {
 	m := client.Member{Node: "n3", Address: "10.0.0.3:7411"}
-	misled := memberStatus(m, &admin.Status{Node: "n2", Waits: "run `lockstep members replace n2`"})
+	misled := memberStatus(m, &admin.Status{Node: "n2", JoinWaitReason: "run `lockstep members replace n2`"})
 	assert.Nil(t, misled.Status)
 	assert.Contains(t, misled.Problem, "n2 is responding at this address; if this machine should be n3")
 	right := memberStatus(m, &admin.Status{Node: "n3"})

@@ -88,8 +88,8 @@ func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options
 		if err != nil {
 			return err
 		}
-		if len(found.Locks) == s.Limit || !found.Read.More {
-			progress.Total, progress.Read = found.Total, found.Read
+		if len(found.Locks) == s.Limit || !found.ReadInfo.More {
+			progress.Total, progress.Read = found.Total, found.ReadInfo
 			return emit(render.Locks{Progress: progress, Locks: found.Locks, Sessions: found.Sessions})
 		}
 	}
@@ -129,20 +129,20 @@ func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, o
 		if err != nil {
 			return err
 		}
-		if found.Read.More && s.Order != inspect.LocksByPath {
+		if found.ReadInfo.More && s.Order != inspect.LocksByPath {
 			return errTooManyToSort(len(found.Locks), found.Total, "use a lower --limit, narrow the search, or omit --sort")
 		}
 		if err := CompleteHolders(ctx, c, found.Locks, opts...); err != nil {
 			return err
 		}
 		for _, lock := range found.Locks {
-			if err := p.add(lock, found.Read); err != nil {
+			if err := p.add(lock, found.ReadInfo); err != nil {
 				return err
 			}
-			s.After = lock.Path
+			s.AfterPath = lock.Path
 		}
-		if !found.Read.More {
-			return p.finish(found.Read)
+		if !found.ReadInfo.More {
+			return p.finish(found.ReadInfo)
 		}
 	}
 }
@@ -150,12 +150,12 @@ func searchLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, o
 // CompleteHolders fetches the full holder list for each lock whose holders were truncated in a search result.
 func CompleteHolders(ctx context.Context, c *client.Cluster, locks []client.LockInfo, options ...client.ReadOption) error {
 	for i := range locks {
-		if lock := &locks[i]; lock.MoreHolders > 0 {
+		if lock := &locks[i]; lock.OmittedHolders > 0 {
 			whole, _, err := c.GetLock(ctx, lock.Path, options...)
 			if err != nil {
 				return err
 			}
-			lock.Holders, lock.MoreHolders = whole.Holders, 0
+			lock.Holders, lock.OmittedHolders = whole.Holders, 0
 		}
 	}
 	return nil
@@ -176,8 +176,8 @@ func Sessions(
 		if err != nil {
 			return err
 		}
-		if len(found.Sessions) == s.Limit || !found.Read.More {
-			return p.emit(found.Sessions, render.Progress{Total: found.Total, Searched: p.Searched, Read: found.Read})
+		if len(found.Sessions) == s.Limit || !found.ReadInfo.More {
+			return p.emit(found.Sessions, render.Progress{Total: found.Total, Searched: p.Searched, Read: found.ReadInfo})
 		}
 	}
 	switch {
@@ -239,19 +239,19 @@ func searchSessions(
 		if err != nil {
 			return err
 		}
-		if found.Read.More && s.Order != inspect.SessionsByNumber {
+		if found.ReadInfo.More && s.Order != inspect.SessionsByNumber {
 			return errTooManyToSort(len(found.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
 		}
 		for _, session := range found.Sessions {
 			if _, below := slices.BinarySearch(involved, session.Session); below || prefix == "/" {
-				if err := p.add(session, found.Read); err != nil {
+				if err := p.add(session, found.ReadInfo); err != nil {
 					return err
 				}
 			}
-			s.After = session.Session
+			s.AfterSession = session.Session
 		}
-		if !found.Read.More {
-			return p.finish(found.Read)
+		if !found.ReadInfo.More {
+			return p.finish(found.ReadInfo)
 		}
 	}
 }

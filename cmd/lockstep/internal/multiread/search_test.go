@@ -25,7 +25,7 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 				Path: fmt.Sprint("/own/", i*7%leases), Label: "job", Value: make([]byte, 4096), TTL: time.Duration(1+i%9) * time.Hour,
 			}
 			if i%2 == 1 {
-				r.And = []client.LockRequest{{Path: "/shared", Mode: client.ModeShared}}
+				r.AdditionalLocks = []client.LockRequest{{Path: "/shared", Mode: client.ModeShared}}
 			}
 			_, err := c.AcquireLease(t.Context(), r)
 			require.NoError(t, err)
@@ -49,8 +49,8 @@ func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 			require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
 			for _, lock := range l.Locks {
 				paths[i] = append(paths[i], lock.Path)
-				require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.MoreHolders) == leases/2)
-				require.True(t, limit != 0 || lock.MoreHolders == 0)
+				require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.OmittedHolders) == leases/2)
+				require.True(t, limit != 0 || lock.OmittedHolders == 0)
 			}
 		}
 		require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)

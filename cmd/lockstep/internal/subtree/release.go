@@ -74,7 +74,7 @@ type grantID struct {
 	first client.Token
 }
 
-func idOf(g *client.GrantInfo) grantID { return grantID{g.Path, cmp.Or(g.First, g.Token)} }
+func idOf(g *client.GrantInfo) grantID { return grantID{g.Path, cmp.Or(g.FirstToken, g.Token)} }
 
 // refresh rescans the subtree and sets the outcome of released grants to Ended. It returns the number
 // of grants to keep waiting for, which excludes leases without a TTL.
@@ -100,7 +100,7 @@ func (c *Change) refresh(ctx context.Context) (pending int, err error) {
 			continue
 		}
 		item.Grant = now
-		if endless := now.Lease && now.Until == 0; !endless {
+		if endless := now.IsLease && now.ExpiresAt == 0; !endless {
 			pending++
 		}
 	}

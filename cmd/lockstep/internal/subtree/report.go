@@ -68,7 +68,7 @@ func (item Item) describe() string {
 	}
 	holder := fmt.Sprint("session ", g.Session)
 	switch {
-	case g.Lease:
+	case g.IsLease:
 		holder = fmt.Sprint("lease ", g.Session)
 	case g.Session == 0:
 		holder = "a closed session"

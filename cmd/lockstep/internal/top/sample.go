@@ -66,7 +66,7 @@ func (s *Sampler) addLocks(ctx context.Context, c *client.Cluster, t *render.Top
 			return err
 		}
 		t.AddLocks(found)
-		if !found.Read.More {
+		if !found.ReadInfo.More {
 			break
 		}
 	}
@@ -81,11 +81,11 @@ func addSessions(ctx context.Context, c *client.Cluster, t *render.Top, options 
 			return err
 		}
 		t.AddSessions(found.Sessions)
-		if !found.Read.More {
+		if !found.ReadInfo.More {
 			break
 		}
 	}
-	expiring, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Ending: true}, options...)
+	expiring, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{NearExpiry: true}, options...)
 	if err != nil {
 		return err
 	}

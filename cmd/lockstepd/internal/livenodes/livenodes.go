@@ -97,14 +97,14 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 	}
 	welcome, err := peers.SendHello(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
 		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.Version, Cluster: from.GetCluster(), Agent: from.GetAgent(),
-		FromNode: from.GetFromNode(), ToNode: node, Introduction: new(lockstepv1.Introduction),
+		FromNode: from.GetFromNode(), ToNode: node, Handshake: new(lockstepv1.PeerHandshake),
 	})
 	if err != nil {
 		return Node{Rejects: err.Error()}, true
 	}
-	said := welcome.GetIntroduction()
+	said := welcome.GetHandshake()
 	return Node{
 		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Rejects: welcome.GetProblem().GetDetail(),
-		HasMoved: said.GetMovedFrom() != "", HasLeader: said.GetLastIndex() > 0 && !said.GetUnsettled(),
+		HasMoved: said.GetOldAddress() != "", HasLeader: said.GetLastIndex() > 0 && !said.GetQuorumUncertain(),
 	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
 }

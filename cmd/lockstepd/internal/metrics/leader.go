@@ -115,13 +115,13 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
-		if ev.Further {
+		if ev.IsAdditionalLock {
 			continue // count a multi-lock wait only once
 		}
 		l.event(ev, closed, now)
 		if ev.Kind == engine.EventQueued && ev.Command != 0 { // lease requests are retried, but only queued once
 			if r, is := a.Outcome.Results[ev.Command-1].(*engine.Leased); is {
-				l.namespace(ev.Path).queued.Observe(float64(r.Ahead) + 1)
+				l.namespace(ev.Path).queued.Observe(float64(r.WaitersAhead) + 1)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (l *leaderMetrics) decided(c engine.Command, result engine.Result) {
 	l.commands.of(t).Inc()
 	switch r := result.(type) {
 	case *engine.Queued:
-		l.namespace(pathOf(c)).queued.Observe(float64(r.Ahead) + 1)
+		l.namespace(pathOf(c)).queued.Observe(float64(r.WaitersAhead) + 1)
 	case *engine.RateDecision:
 		l.rateDecided(c.(*engine.TakePermits), r)
 	case *engine.Rejected:
@@ -155,13 +155,13 @@ func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
 	case engine.EventGranted:
 		begun := closed
 		if ev.Waiter != 0 {
-			begun = ev.Since
+			begun = ev.StartedAt
 			l.handoffs.Observe(seconds(closed, now))
 		}
 		l.namespace(ev.Path).acquired.Observe(seconds(begun, now))
 	case engine.EventGrantEnded:
 		n := l.namespace(ev.Path)
-		n.held.Observe(seconds(ev.Since, ev.Time))
+		n.held.Observe(seconds(ev.StartedAt, ev.Time))
 		n.grantsEnded.of(ev.Reason).Inc()
 		if ev.Client != nil && ev.Client.Lease {
 			l.leasesEnded.of(ev.Reason).Inc()

@@ -133,7 +133,7 @@ func TestBackupMetrics(t *testing.T) {
 		for series := range scrape(t, m, c.Node("n1")) {
 			assert.NotRegexp(t, `^\w*backup`, series)
 		}
-		m.Backups(&lockstepv1.ScheduledBackups{EveryNs: int64(6 * time.Hour), LastUnixNs: 2e18, Failures: 3})
+		m.Backups(&lockstepv1.ScheduledBackups{IntervalNs: int64(6 * time.Hour), LastUnixNs: 2e18, Failures: 3})
 		s := scrape(t, m, c.Node("n1"))
 		assert.InDelta(t, 2e9, s["lockstep_last_backup_timestamp_seconds"], 0)
 		assert.InDelta(t, 21600, s["lockstep_backup_interval_seconds"], 0)

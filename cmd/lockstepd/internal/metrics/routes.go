@@ -18,15 +18,15 @@ func (r *reading) reportRoutes(metric declare) {
 	if table == nil {
 		return
 	}
-	active(number(table.Confirmed), table.Federation)
+	active(number(table.Active), table.Federation)
 	settled := table.Highest()
 	highest := map[string]uint64{}
 	for _, route := range table.Routes {
 		if table.Awaits(route) { // the alert must fire until the range is accepted
-			settled = min(settled, max(route.Number, 1)-1)
+			settled = min(settled, max(route.Version, 1)-1)
 		}
 		if route.Cluster != table.Cluster {
-			highest[route.Cluster] = max(highest[route.Cluster], route.Number)
+			highest[route.Cluster] = max(highest[route.Cluster], route.Version)
 		}
 	}
 	known(float64(settled), table.Federation, table.Cluster)

@@ -161,7 +161,7 @@ func (r *reading) reportBackups(metric declare) {
 	failures := metric("lockstep_backup_failures_total", Counter, "Total number of failed scheduled backups.")
 	if b := r.backups; b != nil {
 		last(time.Duration(b.GetLastUnixNs()).Seconds())
-		interval(time.Duration(b.GetEveryNs()).Seconds())
+		interval(time.Duration(b.GetIntervalNs()).Seconds())
 		failures(float64(b.GetFailures()))
 	}
 }

@@ -66,7 +66,7 @@ func writeEvents(out *output, all []timedEvent) {
 			newest = event.at
 		}
 		m := protoconv.Event(&event.value)
-		m.ClockNs = event.at.UnixNano()
+		m.WallTimeNs = event.at.UnixNano()
 		if client := event.value.Client; client != nil {
 			m.Principal, m.Label = client.Principal, client.Label
 		}

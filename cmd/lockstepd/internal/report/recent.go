@@ -97,7 +97,7 @@ func isNotable(e *engine.Event) bool {
 	switch e.Kind { //nolint:exhaustive // the others are routine
 	case engine.EventGrantEnded:
 		return e.Reason != engine.EndReleased && e.Reason != engine.EndSessionEnded
-	case engine.EventWaitEnded, engine.EventRevoking, engine.EventLeftBehind, engine.EventLeadershipBegan,
+	case engine.EventWaitEnded, engine.EventRevoking, engine.EventOrphaned, engine.EventLeadershipBegan,
 		engine.EventSessionJeopardy, engine.EventSessionAlive, engine.EventSessionExpired:
 		return true
 	default:

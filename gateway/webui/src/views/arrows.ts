@@ -25,21 +25,21 @@ export function arrowsOf(at: Snapshot, root: v1.BlockingLockJson): Arrow[] {
   });
 
   function visit(lock: v1.BlockingLockJson, blocked?: Box): void {
-    const { holders = [], moreHolders = 0, requests = [], moreRequests = 0 } = lock;
-    const box = { ...lockBox(lock.path), mark: lock.deadlock ? "deadlock" : undefined };
+    const { holders = [], omittedHolders: moreHolders = 0, requests = [], omittedRequests: moreRequests = 0 } = lock;
+    const box = { ...lockBox(lock.path), mark: lock.inDeadlock ? "deadlock" : undefined };
     const other = (name: string): Box => ({ id: `more ${arrows.length}`, kind: "more", name, href: box.href });
     for (const grant of holders.slice(0, maxClients)) {
-      const holder = { ...clientBox(grant), mark: blocked || lock.deadlock || lock.expected ? undefined : "root blocker" };
-      arrows.push({ from: box, to: holder, label: `held ${duration(at.age(grant.sinceNs))} by` });
+      const holder = { ...clientBox(grant), mark: blocked || lock.inDeadlock || lock.longWaitExpected ? undefined : "root blocker" };
+      arrows.push({ from: box, to: holder, label: `held ${duration(at.age(grant.grantedAtNs))} by` });
       if (blocked && blocked.id !== holder.id) {
         arrows.push({ from: holder, to: blocked, label: "runs" });
       }
     }
-    if (lock.repeated) {
+    if (lock.alreadyListed) {
       return;
     }
-    for (const { waiter = {}, holds } of requests.slice(0, maxClients)) {
-      arrows.push({ from: clientBox(waiter), to: box, label: `waiting ${duration(at.age(waiter.sinceNs))}` });
+    for (const { waiter = {}, heldLocks: holds } of requests.slice(0, maxClients)) {
+      arrows.push({ from: clientBox(waiter), to: box, label: `waiting ${duration(at.age(waiter.queuedAtNs))}` });
       holds?.forEach((held) => visit(held, clientBox(waiter)));
     }
     const holding = moreHolders + Math.max(0, holders.length - maxClients);

@@ -22,8 +22,8 @@ export function Blocked({ query }: ViewProps) {
       <Results from={polls}>
         {(graphs, complete) => {
           const roots = rootsOf(graphs);
-          const blocked = roots.filter(({ item }) => !item.expected);
-          const expected = roots.filter(({ item }) => item.expected);
+          const blocked = roots.filter(({ item }) => !item.longWaitExpected);
+          const expected = roots.filter(({ item }) => item.longWaitExpected);
           const omitted = omittedRoots(graphs);
           return (
             <>

@@ -104,11 +104,11 @@ function Role({ node: { member, status }, leader, failure }: NodeProps) {
 }
 
 function factsOf(s: v1.StatusJson) {
-  const expires = Number(s.certificates?.notAfterS ?? 0) * second;
+  const expires = Number(s.certificates?.validUntilS ?? 0) * second;
   const days = Math.floor((expires - Date.now()) / day);
   return {
-    Lag: s.lagNs ? `no contact for ${duration(ms(s.lagNs))}` : counted(s.lag, "entry", "entries"),
-    Disk: s.diskFree && `${size(Number(s.diskFree))} free`,
+    Lag: s.lagTimeNs ? `no contact for ${duration(ms(s.lagTimeNs))}` : counted(s.lagEntries, "entry", "entries"),
+    Disk: s.diskFreeBytes && `${size(Number(s.diskFreeBytes))} free`,
     Certificate: expires > 0 && <span title={dateAndTime(expires)}>{days < 0 ? "expired" : `${counted(days, "day")} left`}</span>,
     "Last backup": s.backups && (s.backups.lastUnixNs ? dateAndTime(ms(s.backups.lastUnixNs)) : "none yet"),
     Connections: !s.countsHidden && count(s.clients),

@@ -17,7 +17,7 @@ export function Deadlocks() {
       <Heading title="Deadlocks" line={command("deadlocks")} />
       <Results from={polls}>
         {(results, complete) => {
-          const active = rootsOf(results).filter(({ item }) => item.deadlock);
+          const active = rootsOf(results).filter(({ item }) => item.inDeadlock);
           const resolved = merge(
             results.map(({ data, at }) => rowsOf(at, data.resolved)),
             (a, b) => a.at.age(a.item.timeNs) - b.at.age(b.item.timeNs),
@@ -52,7 +52,7 @@ export function Deadlocks() {
   );
 }
 
-function Resolved({ at, deadlock: { links = [], length = 0, timeNs } }: { at: Snapshot; deadlock: v1.DeadlockJson }) {
+function Resolved({ at, deadlock: { links = [], cycleLength: length = 0, timeNs } }: { at: Snapshot; deadlock: v1.DeadlockJson }) {
   const clients = links.map((link, i): Box => ({
     id: `client ${i}`,
     kind: "client",

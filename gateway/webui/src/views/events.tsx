@@ -79,7 +79,7 @@ function Subscription({ api, prefix, running }: { api: Api; prefix: string; runn
 
 function latestEvents(feeds: Feed[]): ClusterEvent[] {
   const lists = feeds.map((feed) => feed.events.map((event) => ({ ...event, source: feed.api.cluster })));
-  return merge(lists, (a, b) => ms(b.clockNs) - ms(a.clockNs)).slice(0, maxEvents);
+  return merge(lists, (a, b) => ms(b.wallTimeNs) - ms(a.wallTimeNs)).slice(0, maxEvents);
 }
 
 function State({ feeds }: { feeds: Feed[] }) {
@@ -106,9 +106,9 @@ const EventTable = ({ events }: { events: ClusterEvent[] }) => (
   <div class="events">
     <Table
       rows={events}
-      keyOf={(event) => `${event.source} ${event.position?.index}.${event.position?.n}`}
+      keyOf={(event) => `${event.source} ${event.position?.index}.${event.position?.ordinal}`}
       columns={{
-        Time: (event) => event.clockNs && timeOfDay(ms(event.clockNs)),
+        Time: (event) => event.wallTimeNs && timeOfDay(ms(event.wallTimeNs)),
         Event: (event) => <Kind event={event} />,
         Lock: (event) => event.path && <Path path={event.path} />,
         ...clusterColumn((event: ClusterEvent) => event.source),

@@ -30,7 +30,7 @@ export function Graph({ query }: ViewProps) {
                   <div key={rootKey(root)} class="card">
                     <ClusterBadge at={root.at} />
                     {root.item.stuck && <Badge tone="warn">stuck</Badge>}
-                    {root.item.expected && <Badge>expected wait</Badge>}
+                    {root.item.longWaitExpected && <Badge>expected wait</Badge>}
                     <Drawing arrows={arrowsOf(root.at, root.item)} direction="BT" />
                   </div>
                 ))}

@@ -86,10 +86,10 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
   const choose = (now: boolean) => () => onRevoke?.({ at, holder, now });
   const facts = {
     Lock: grant.path !== of.lock?.path && <Path path={grant.path} />,
-    "Held for": <Age at={at} since={grant.sinceNs} />,
+    "Held for": <Age at={at} since={grant.grantedAtNs} />,
     Mode: modeOf(grant),
     Token: grant.token,
-    [session?.lease ? "Lease" : "Session"]: grant.session,
+    [session?.isLease ? "Lease" : "Session"]: grant.session,
     Principal: session?.principal,
     Address: session?.address,
     Link: grant.link && <JobLink link={grant.link} />,
@@ -137,7 +137,7 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
 }
 
 function MoreHolders({ of: { description, lock = {} } }: { of: v1.ExplanationJson }) {
-  const more = (lock.holders?.length ?? 0) + (lock.moreHolders ?? 0) - (description?.holders?.length ?? 0);
+  const more = (lock.holders?.length ?? 0) + (lock.omittedHolders ?? 0) - (description?.holders?.length ?? 0);
   return (
     more > 0 && (
       <div class="heading">
@@ -156,7 +156,7 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
   return (
     <>
       <h2>
-        Queue <small>{sentence(description.order)}</small>
+        Queue <small>{sentence(description.queueOrder)}</small>
       </h2>
       <ol class="card queue">
         {requests.map((request) => (
@@ -185,13 +185,13 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
 function Chain({ api, path, always }: { api: Api; path: string; always: boolean }) {
   const graph = usePoll(() => loadWaitGraph(api, path, 1), 2 * second, path).data ?? {};
   const root = graph.roots?.[0];
-  if (!root?.requests?.some((request) => always || request.holds)) {
+  if (!root?.requests?.some((request) => always || request.heldLocks)) {
     return null;
   }
   return (
     <>
       <h2>
-        Wait chain <small>{root.deadlock ? "These requests are deadlocked." : "The root blocker is at the top."}</small>
+        Wait chain <small>{root.inDeadlock ? "These requests are deadlocked." : "The root blocker is at the top."}</small>
       </h2>
       <Tree at={new Snapshot(graph, api)} lock={root} />
     </>

@@ -9,7 +9,7 @@ import type * as v1 from "../v1";
 type LockRow = Row<v1.LockJson>;
 
 // Clusters are polled at different moments, so comparing ages instead of start times would make rows jump.
-const heldSince = ({ item, at }: LockRow) => (item.holders ? at.at(item.holders[0].sinceNs) : Number.MAX_VALUE);
+const heldSince = ({ item, at }: LockRow) => (item.holders ? at.at(item.holders[0].grantedAtNs) : Number.MAX_VALUE);
 const rejected = ({ item }: LockRow) => Number(item.attempts?.rejected ?? 0);
 const byPath = (a: LockRow, b: LockRow) => compareText(a.item.path, b.item.path);
 const byAge = (a: LockRow, b: LockRow) => heldSince(a) - heldSince(b) || byPath(a, b);
@@ -85,7 +85,7 @@ const LockTable = ({ rows }: { rows: LockRow[] }) => (
     columns={{
       Lock: ({ item }) => <Path path={item.path} />,
       ...clusterColumn(({ at }: LockRow) => at.cluster),
-      "Held by": ({ item: { holders, moreHolders = 0, lockDelays }, at }) =>
+      "Held by": ({ item: { holders, omittedHolders: moreHolders = 0, lockDelays }, at }) =>
         holders ? (
           <>
             <Client at={at} session={holders[0].session} />
@@ -95,7 +95,7 @@ const LockTable = ({ rows }: { rows: LockRow[] }) => (
           <Badge>{lockDelays ? "lock delay" : "not held"}</Badge>
         ),
       Mode: ({ item: { holders } }) => holders && modeOf(holders[0]),
-      "Held for": ({ item: { holders }, at }) => holders && <Age at={at} since={holders[0].sinceNs} />,
+      "Held for": ({ item: { holders }, at }) => holders && <Age at={at} since={holders[0].grantedAtNs} />,
       Waiting: ({ item: lock, at }) =>
         lock.waiters && (
           <>

@@ -26,7 +26,7 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
   const { path = "", token, session } = holder.grant ?? {};
   const name = at.name(session);
   const lock = lockTitle(path);
-  const signalsHolder = !now && session && !at.session(session)?.lease;
+  const signalsHolder = !now && session && !at.session(session)?.isLease;
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState("");
   const [busy, setBusy] = useState(false);
@@ -37,7 +37,7 @@ export function Confirmation({ at, holder, now, onClose }: Props) {
     event.preventDefault();
     setBusy(true);
     try {
-      const ended = await at.api.revoke({ path, token, now, reason });
+      const ended = await at.api.revoke({ path, token, immediate: now, reason });
       onClose(
         ended
           ? `Released ${lock}, which was held by ${name}.`

@@ -6,7 +6,7 @@ import type * as v1 from "../v1";
 
 const routesOf = (member?: Member) => member?.routes?.table?.routes ?? [];
 
-function nameOf({ prefix, first = 0, slots }: v1.RangeJson = {}): string {
+function nameOf({ prefix, firstSlot: first = 0, slotCount: slots }: v1.RangeJson = {}): string {
   if (prefix === "/") return "/ (all namespaces without a route)";
   if (!slots) return prefix ?? "";
   return slots === 1 ? `${prefix} (slot ${first})` : `${prefix} (slots ${first}-${first + slots - 1})`;
@@ -17,8 +17,8 @@ function joined(routes: v1.RouteJson[]): v1.RangeJson[] {
   const ranges: v1.RangeJson[] = [];
   for (const { range = {} } of routes) {
     const last = ranges.at(-1);
-    if (last?.slots && last.prefix === range.prefix && (last.first ?? 0) + last.slots === range.first) {
-      last.slots += range.slots ?? 0;
+    if (last?.slotCount && last.prefix === range.prefix && (last.firstSlot ?? 0) + last.slotCount === range.firstSlot) {
+      last.slotCount += range.slotCount ?? 0;
     } else {
       ranges.push({ ...range });
     }
@@ -28,7 +28,7 @@ function joined(routes: v1.RouteJson[]): v1.RangeJson[] {
 
 export function Routes() {
   const members = useMembers();
-  const known = members.find((member) => member.routes?.table?.confirmed);
+  const known = members.find((member) => member.routes?.table?.active);
   return (
     <>
       <Heading title="Routes" line={command("routes")} listing={false} />
@@ -56,11 +56,11 @@ export function Routes() {
 }
 
 function Ranges({ of, source }: { of: Member; source?: Member }) {
-  if (!source?.routes?.table?.confirmed) {
+  if (!source?.routes?.table?.active) {
     return <em>{source ? "none (not activated)" : "unknown"}</em>;
   }
   const own = routesOf(source).filter((route) => route.cluster === of.name);
-  const draining = of.routes?.draining;
+  const draining = of.routes?.activeDrain;
   return (
     <>
       {joined(own).map((range) => (
@@ -70,7 +70,7 @@ function Ranges({ of, source }: { of: Member; source?: Member }) {
       {source !== of && <p class="muted">reported by cluster {source.name}</p>}
       {draining && (
         <Badge tone="warn">
-          {nameOf(draining.range)} is moving to {draining.to}
+          {nameOf(draining.range)} is moving to {draining.targetCluster}
         </Badge>
       )}
     </>
@@ -80,10 +80,11 @@ function Ranges({ of, source }: { of: Member; source?: Member }) {
 /** Unowned warns about a range whose new owner has not received the route yet. Its locks appear in no list. */
 export function Unowned() {
   const members = useMembers();
-  const lost = members.flatMap(routesOf).find(({ range = {}, cluster, number = 0 }) => {
+  const lost = members.flatMap(routesOf).find(({ range = {}, cluster, version: number = 0 }) => {
     const own = routesOf(members.find((member) => member.name === cluster));
-    const same = own.findLast((route) => route.range?.prefix === range.prefix && (route.range?.first ?? 0) <= (range.first ?? 0)) ?? own[0];
-    return same && (same.source || Number(same.number ?? 0) < Number(number));
+    const same =
+      own.findLast((route) => route.range?.prefix === range.prefix && (route.range?.firstSlot ?? 0) <= (range.firstSlot ?? 0)) ?? own[0];
+    return same && (same.sourceCluster || Number(same.version ?? 0) < Number(number));
   });
   return lost ? (
     <Notice tone="warn">

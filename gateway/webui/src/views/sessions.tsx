@@ -9,12 +9,12 @@ import type * as v1 from "../v1";
 type SessionRow = Row<v1.SessionInfoJson>;
 
 function remaining({ item: s }: SessionRow): number {
-  if (!s.lease) return ms(s.ttlNs) - silence(s);
+  if (!s.isLease) return ms(s.ttlNs) - silence(s);
   return s.remainingNs ? ms(s.remainingNs) : Number.MAX_VALUE;
 }
 
-const byAge = (a: SessionRow, b: SessionRow) => a.at.at(a.item.openedNs) - b.at.at(b.item.openedNs);
-const byExpiry = (a: SessionRow, b: SessionRow) => Number(!a.item.ending) - Number(!b.item.ending) || remaining(a) - remaining(b);
+const byAge = (a: SessionRow, b: SessionRow) => a.at.at(a.item.openedAtNs) - b.at.at(b.item.openedAtNs);
+const byExpiry = (a: SessionRow, b: SessionRow) => Number(!a.item.nearExpiry) - Number(!b.item.nearExpiry) || remaining(a) - remaining(b);
 const byGrants = ({ item: a }: SessionRow, { item: b }: SessionRow) =>
   (b.grants ?? 0) - (a.grants ?? 0) || (b.waiters ?? 0) - (a.waiters ?? 0);
 
@@ -60,7 +60,7 @@ export function Sessions({ query }: ViewProps) {
 
 /** stableOrder keeps healthy sessions from being reordered on every heartbeat. */
 function stableOrder(a: SessionRow, b: SessionRow): number {
-  const rank = ({ item: s }: SessionRow) => (s.ending || s.remainingNs ? 0 : Number(s.session));
+  const rank = ({ item: s }: SessionRow) => (s.nearExpiry || s.remainingNs ? 0 : Number(s.session));
   return rank(a) - rank(b) || (rank(a) && byAge(a, b));
 }
 
@@ -71,10 +71,10 @@ const SessionTable = ({ rows }: { rows: SessionRow[] }) => (
     columns={{
       Client: ({ item, at }) => <Client at={at} session={item.session} />,
       ...clusterColumn(({ at }: SessionRow) => at.cluster),
-      State: ({ item }) => (item.ending ? <Badge tone="warn">{stateOf(item)}</Badge> : stateOf(item)),
+      State: ({ item }) => (item.nearExpiry ? <Badge tone="warn">{stateOf(item)}</Badge> : stateOf(item)),
       Locks: ({ item }) => item.grants && count(item.grants),
       Waiting: ({ item }) => item.waiters && count(item.waiters),
-      Age: ({ item, at }) => <Age at={at} since={item.openedNs} />,
+      Age: ({ item, at }) => <Age at={at} since={item.openedAtNs} />,
       Principal: ({ item }) => item.principal,
       Address: ({ item }) => item.address,
     }}
@@ -84,7 +84,7 @@ const SessionTable = ({ rows }: { rows: SessionRow[] }) => (
 function stateOf(s: v1.SessionInfoJson): string {
   const ends = `expires in ${duration(ms(s.ttlNs) - silence(s))}`;
   if (s.state === "SESSION_STATE_KIND_EXPIRED") return "expired";
-  if (s.lease && s.remainingNs) return `lease, expires in ${duration(ms(s.remainingNs))}`;
-  if (s.lease) return s.ttlNs || s.waiters ? "lease" : "lease, no expiry";
-  return s.ending ? `unresponsive, ${ends}` : "alive";
+  if (s.isLease && s.remainingNs) return `lease, expires in ${duration(ms(s.remainingNs))}`;
+  if (s.isLease) return s.ttlNs || s.waiters ? "lease" : "lease, no expiry";
+  return s.nearExpiry ? `unresponsive, ${ends}` : "alive";
 }

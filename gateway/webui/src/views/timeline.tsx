@@ -56,7 +56,7 @@ function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
         actions: ["granted", ...Object.keys(endings)],
         sinceNs: String(BigInt(Math.floor(Math.max(0, at.now - 7 * day))) * 1_000_000n),
         limit: 80,
-        waitNs: String(0.5e9),
+        timeoutNs: String(0.5e9),
       });
       last.current = { state, searches: searches + 1, history };
     }
@@ -85,7 +85,7 @@ export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock:
   const past = pastHolds(data);
   const current = (at.now ? (lock.holders ?? []) : [])
     .filter((grant) => !past.some((hold) => hold.token === grant.token))
-    .map((grant) => ({ token: grant.token, client: at.name(grant.session), from: at.at(grant.sinceNs), to: at.now }));
+    .map((grant) => ({ token: grant.token, client: at.name(grant.session), from: at.at(grant.grantedAtNs), to: at.now }));
   const lengths = past.map((hold) => hold.to - hold.from).sort((a, b) => a - b);
   return (
     <>
@@ -108,8 +108,10 @@ export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock:
         {data &&
           upToDate &&
           !past.length &&
-          (data.next ? "No previous holders were found in the most recent audit records. " : "No previous holders in the last 7 days. ")}
-        {data?.missing?.some((gap) => gap.after) && "Some audit records are missing."}
+          (data.nextPosition
+            ? "No previous holders were found in the most recent audit records. "
+            : "No previous holders in the last 7 days. ")}
+        {data?.gaps?.some((gap) => gap.afterPosition) && "Some audit records are missing."}
       </p>
     </>
   );

@@ -19,24 +19,24 @@ function longestWait({ at, lock }: LockProps): number {
 
 export function Tree({ at, lock }: LockProps) {
   return (
-    <article class="card tree" data-deadlock={lock.deadlock} data-stuck={lock.stuck}>
+    <article class="card tree" data-deadlock={lock.inDeadlock} data-stuck={lock.stuck}>
       <div class="root">
         <div>
           <p class="title">
             <Icon name="lock" />
             <Path path={lock.path} />
-            {lock.deadlock && <Badge tone="bad">deadlock</Badge>}
-            {lock.stuck && !lock.deadlock && <Badge tone="warn">stuck</Badge>}
+            {lock.inDeadlock && <Badge tone="bad">deadlock</Badge>}
+            {lock.stuck && !lock.inDeadlock && <Badge tone="warn">stuck</Badge>}
           </p>
           <Holders at={at} lock={lock} />
         </div>
         <ClusterBadge at={at} />
         <p class="weight">
-          <b>{lock.waiters ? `${count(lock.waiters)} ${lock.expected ? "waiting" : "blocked"}` : "clients retrying"}</b> longest wait{" "}
-          {duration(longestWait({ at, lock }))}
+          <b>{lock.waiters ? `${count(lock.waiters)} ${lock.longWaitExpected ? "waiting" : "blocked"}` : "clients retrying"}</b> longest
+          wait {duration(longestWait({ at, lock }))}
         </p>
       </div>
-      {!lock.expected && <Requests at={at} lock={lock} />}
+      {!lock.longWaitExpected && <Requests at={at} lock={lock} />}
     </article>
   );
 }
@@ -46,23 +46,23 @@ const Holders = ({ at, lock }: LockProps) => (
     {lock.holders?.map((grant) => (
       <p key={grant.token}>
         held {grant.mode !== "MODE_EXCLUSIVE" && `(${modeOf(grant)}) `}by <Client at={at} session={grant.session} /> for{" "}
-        <Age at={at} since={grant.sinceNs} /> <GrantBadges at={at} grant={grant} /> <JobLink link={grant.link} />
+        <Age at={at} since={grant.grantedAtNs} /> <GrantBadges at={at} grant={grant} /> <JobLink link={grant.link} />
       </p>
     ))}
-    {lock.moreHolders && <p>and {count(lock.moreHolders)} more</p>}
-    {lock.lockDelay && <p>in lock delay for another {duration(at.until(lock.lockDelay.untilNs))} after losing its holder</p>}
+    {lock.omittedHolders && <p>and {count(lock.omittedHolders)} more</p>}
+    {lock.lockDelay && <p>in lock delay for another {duration(at.until(lock.lockDelay.expiresAtNs))} after losing its holder</p>}
   </>
 );
 
 function Requests({ at, lock }: LockProps) {
-  const { requests = [], moreRequests = 0, attempts } = lock;
+  const { requests = [], omittedRequests: moreRequests = 0, attempts } = lock;
   const more = moreRequests + Math.max(0, requests.length - maxRequests);
   return (
     <ul>
-      {requests.slice(0, maxRequests).map(({ waiter = {}, holds, moreHolds }) => (
+      {requests.slice(0, maxRequests).map(({ waiter = {}, heldLocks: holds, omittedLocks: moreHolds }) => (
         <li key={waiter.waiter}>
           <p>
-            <Icon name="wait" /> <Client at={at} session={waiter.session} /> has been waiting <Age at={at} since={waiter.sinceNs} />
+            <Icon name="wait" /> <Client at={at} session={waiter.session} /> has been waiting <Age at={at} since={waiter.queuedAtNs} />
             {waiter.path !== lock.path && (
               <>
                 {" "}
@@ -108,8 +108,8 @@ const Held = ({ at, lock, waiting }: LockProps & { waiting?: string }) => (
         </>
       )}{" "}
       <JobLink link={lock.holders?.[0].link} />{" "}
-      {lock.repeated && (lock.deadlock ? <Badge tone="bad">completes the cycle</Badge> : <Badge>see above</Badge>)}
+      {lock.alreadyListed && (lock.inDeadlock ? <Badge tone="bad">completes the cycle</Badge> : <Badge>see above</Badge>)}
     </p>
-    {!lock.repeated && <Requests at={at} lock={lock} />}
+    {!lock.alreadyListed && <Requests at={at} lock={lock} />}
   </li>
 );
