@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"lockstep/engine/cow"
-	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
 	"lockstep/engine/queue"
 	"lockstep/internal/testprobe"
@@ -252,64 +251,4 @@ func (e *Engine) enqueue(s *session, w *waiter, slot int, wait Waiting) {
 	w.since = e.emitWait(s, w, Event{Kind: EventQueued, ExpiresAt: w.deadline})
 	e.queueAgain(s, w)
 	e.stick(w, slot)
-}
-
-// queueAgain adds a request to its queues and indexes. It does not record which lock is blocking the request.
-func (e *Engine) queueAgain(s *session, w *waiter) {
-	e.buffers.encoded = appendWaiter(e.buffers.encoded[:0], w)
-	w.sum = fingerprint.Of(seedWaiter, e.buffers.encoded)
-	e.digest.sum += w.sum
-	for _, p := range w.places {
-		l := e.lockAt(p.path)
-		l.enter(e.generation, w, p.mode)
-		if w.wanted(p.path) != nil {
-			e.countLockIfNewlyUsed(l)
-		}
-	}
-	cow.Insert(&e.waiting, e.generation, w.id, w)
-	e.indexWaiter(s, w)
-}
-
-// enter adds a request to the lock's queue. l must be writable.
-func (l *lock) enter(generation uint64, w *waiter, m Mode) {
-	if l.line == nil {
-		l.line = newLine()
-	}
-	queue.Enter(&l.line.waiters, generation, w.key, m, w)
-	if want := w.wanted(l.path); want != nil {
-		l.line.wanted++
-		l.of = want.TotalPermits
-	}
-	l.line.ranks.enter(w, l.path, m)
-}
-
-// lockAt returns a writable record for path, creating it if necessary. Ancestor records must be created first.
-func (e *Engine) lockAt(path string) *lock {
-	if l, found := e.findLock(path); found {
-		return e.touchLock(l)
-	}
-	return e.makeLock(path)
-}
-
-// indexWaiter adds a queued request to the session and engine indexes.
-func (e *Engine) indexWaiter(s *session, w *waiter) {
-	cow.Insert(&s.growing().waits, e.generation, w.id, w)
-	cow.Insert(&s.own.asking, e.generation, w.owner, w)
-	cow.Insert(&s.own.asked, e.generation, w.sequence, w)
-	s.countWaiter(w, 1)
-	if s.carries(w.owner) {
-		cow.Insert(&e.detector.carriers, 0, w.id, w)
-	}
-	for _, o := range s.outers() {
-		cow.Insert(&e.inner, e.generation, innerKey{o, w.id}, w)
-	}
-	s.waiters++
-	s.wanted += uint32(len(w.requested))
-	s.user.Waiters++
-	s.user.Wanted += uint32(len(w.requested))
-	e.charge(s.user, totalShare(w.requested), w.memory())
-	e.waiters++
-	if w.deadline != 0 {
-		cow.Insert(&e.due, 0, dueKey{w.deadline, w.since}, dueItem{kind: dueWait, waiter: w})
-	}
 }

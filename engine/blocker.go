@@ -5,9 +5,213 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
+	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
+	"lockstep/internal/testprobe"
 )
+
+// lockReader looks up locks and determines what blocks a request. It never changes the state, so reads
+// on a view use the same code as Apply, each with its own lockReader.
+type lockReader struct {
+	state
+	// lastFound caches recent findLock results.
+	lastFound lookups
+	// searchSteps is the remaining budget for visiting holders and waiters.
+	searchSteps int
+}
+
+// found is a cached lookup result. lock is nil if the path has no record.
+type found struct {
+	path string
+	lock *lock
+}
+
+// lookups caches the last three lookups, most recent first. Most commands look up the same path and
+// its ancestors several times.
+type lookups [3]found
+
+// note updates the cache entry for path.
+func (f *lookups) note(path string, l *lock) {
+	switch path {
+	case f[0].path:
+	case f[1].path:
+		f[1] = f[0]
+	default:
+		f[1], f[2] = f[0], f[1]
+	}
+	f[0] = found{path, l}
+}
+
+// findLock returns the record for path.
+func (lr *lockReader) findLock(path string) (*lock, bool) {
+	last := &lr.lastFound
+	switch path {
+	case last[0].path:
+	case last[1].path:
+		last[0], last[1] = last[1], last[0]
+	case last[2].path:
+		*last = lookups{last[2], last[0], last[1]}
+	default:
+		l, _ := cow.Get(&lr.locks, path)
+		last.note(path, l)
+	}
+	return last[0].lock, last[0].lock != nil
+}
+
+// spendStep spends one search step of the entry's budget and reports whether any are left.
+func (lr *lockReader) spendStep() bool { return lr.spendSteps(1) }
+
+// spendSteps spends n search steps and reports whether any are left.
+func (lr *lockReader) spendSteps(n int) bool {
+	lr.searchSteps = max(0, lr.searchSteps-n)
+	return lr.searchSteps > 0
+}
+
+// fit reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
+// queued until they are cleaned up (see acquire).
+func (lr *lockReader) fit(s *session, w *waiter) bool {
+	if logtime.Passed(w.deadline, lr.time) {
+		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
+		return false // its client may already have given up
+	}
+	if s.state == SessionExpired {
+		testprobe.Reached(testprobe.EnginePassedOverADeadWaiter)
+		return false // its session has ended
+	}
+	if w.convert != 0 {
+		l, _ := lr.findLock(w.path())
+		g, _ := l.holders.get(w.convert)
+		return !logtime.Passed(g.terms().until, lr.time)
+	}
+	return true
+}
+
+// firstBlockedSlot returns the index in w.places of a lock that blocks w, or 0 and false if w can be
+// granted. It checks the requested lock before its ancestors because most conflicts occur there.
+func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
+	for i := len(w.places) - 1; i >= 0; i-- {
+		if l, found := lr.findLock(w.places[i].path); found && !lr.admits(l, s, w, w.places[i].mode) {
+			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
+				testprobe.Reached(testprobe.EngineLockDelayAbove)
+			}
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
+	_, blocked := lr.firstBlockedSlot(s, w)
+	return blocked
+}
+
+// admits reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
+func (lr *lockReader) admits(l *lock, s *session, w *waiter, m Mode) bool {
+	granted, ahead := l.granted.Set(), l.modesAhead(w.key)
+	if !queue.Admit(m, granted, ahead) && (w.inside == 0 || !lr.admitsInside(l, s, w, m, ahead)) {
+		return false
+	}
+	want := w.wanted(l.path)
+	switch {
+	case want == nil:
+		return true
+	case w.convert == 0 && w.inside > 0 && s.holdsAny(w.owner, l.path):
+		return false // the owner's expired grant must be removed first
+	default:
+		return want.Permits == 0 || l.taken+want.Permits <= want.TotalPermits
+	}
+}
+
+func (l *lock) modesAhead(k queue.Key) mode.Set {
+	if l.line == nil {
+		return 0
+	}
+	return queue.ModesAhead(&l.line.waiters, k)
+}
+
+// admitsInside handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
+// with its own grants, although it does conflict with their lock delays. If it already has the requested access,
+// it bypasses the queue, because waiting behind requests that it is blocking would deadlock.
+func (lr *lockReader) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
+	others, own := lr.splitModes(l, s, w.owner)
+	if hasAlready(own, m) && mode.CompatibleWithAll(m, others) {
+		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
+		return true
+	}
+	return queue.Admit(m, others, lr.notKeptOut(l.path, s, w.owner, ahead))
+}
+
+// notKeptOut returns the modes in ahead that the owner must still wait behind. The owner may skip
+// earlier waiters that it is already blocking by holding an ancestor of path.
+func (lr *lockReader) notKeptOut(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
+	if ahead == 0 || !lr.rulesOf(path).Hierarchy {
+		return ahead
+	}
+	for up := range lockpath.Ancestors(path) {
+		l, found := lr.findLock(up)
+		if !found {
+			continue
+		}
+		g, held := l.ofOwner(s, owner)
+		if !held {
+			continue
+		}
+		for m := range ahead.All() {
+			if !mode.Compatible(mode.Intent(m), g.mode) {
+				ahead = ahead.Without(m)
+			}
+		}
+	}
+	return ahead
+}
+
+// hasAlready reports whether the owner already holds a mode that is at least as strong as m.
+func hasAlready(own mode.Set, m Mode) bool {
+	for has := range own.All() {
+		if mode.Covers(has, m) {
+			return true
+		}
+	}
+	return false
+}
+
+// splitModes splits the modes granted on l into those held by owner and those held by others.
+func (st *state) splitModes(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
+	counts := l.granted
+	if g, held := l.ofOwner(s, owner); held {
+		counts.Remove(g.mode)
+		own = own.With(g.mode)
+	}
+	if st.rulesOf(l.path).Hierarchy {
+		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
+			if counts.Of(intent) == 0 {
+				continue
+			}
+			if n := s.below(owner, intent, l.path); n > 0 {
+				counts.Less(intent, n)
+				own = own.With(intent)
+			}
+		}
+	}
+	return counts.Set(), own
+}
+
+// insideOf counts the owner's grants at or below each lock that w queues on, and returns the sum.
+func (st *state) insideOf(s *session, w *waiter) (n int) {
+	if !s.holdsAnything(w.owner) {
+		return 0
+	}
+	for _, p := range w.places {
+		if s.holdsAny(w.owner, p.path) {
+			n++
+		}
+		if st.rulesOf(p.path).Hierarchy {
+			n += int(s.below(w.owner, IntentShared, p.path) + s.below(w.owner, IntentExclusive, p.path))
+		}
+	}
+	return n
+}
 
 // blocker is a holder or an earlier waiter that blocks a request.
 type blocker struct {

@@ -140,7 +140,7 @@ type Acquire struct {
 	Hold time.Duration
 	// LockDelay is how long the lock remains unavailable if the grant expires or is broken.
 	LockDelay time.Duration
-	// Persistent keeps the lock held after the session ends. See persistent.go.
+	// Persistent keeps the lock held after the session ends. See leftover.go.
 	Persistent bool
 	// Source optionally identifies the caller's job or trace. Reentrant acquisitions keep the original source.
 	Source *Source

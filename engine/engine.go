@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"lockstep/engine/cow"
@@ -190,4 +191,148 @@ func (e *Engine) execute(c Command) Result {
 // bug panics on an internal inconsistency, since the state can no longer be trusted.
 func bug(format string, args ...any) {
 	panic("engine: bug: " + fmt.Sprintf(format, args...))
+}
+
+// Batch is the payload of one Raft entry. It holds the commands and the log time assigned by the leader.
+type Batch struct {
+	Time     LogTime
+	Commands []Command
+}
+
+// Entry is a committed batch with its Raft index and term.
+type Entry struct {
+	Index uint64
+	Term  uint64
+	Batch
+}
+
+// Outcome is the result of applying an entry.
+type Outcome struct {
+	// Results holds one response per command, in order. Callers must not modify them, because the engine
+	// caches them for retries.
+	Results []Result
+	// Events is sorted by Position. The slice is reused by the next Apply, so callers must copy any
+	// events that they retain.
+	Events []Event
+	// Runs lists the changes to run records, in order.
+	Runs []RunChange
+}
+
+// entryState holds the output and the remaining work budgets of the entry being applied. It also builds
+// rejections, because they include the current position.
+type entryState struct {
+	st         *state
+	events     []Event
+	runChanges []RunChange
+	// command is the 1-based index of the current command, or 0 before the first.
+	command uint32
+	// freeable and moves are what is left of Limits.FreedPerEntry and MovesPerEntry.
+	freeable uint32
+	moves    int
+	// stepsUsed is the number of search steps that each principal has used in this entry.
+	stepsUsed map[string]int
+}
+
+// maxEventsKept is the largest event buffer that is reused between entries. Only entries that end a
+// very large number of grants or waits need more.
+const maxEventsKept = 1024
+
+// reset starts a new entry with the given number of commands and work budget.
+func (es *entryState) reset(commands, moves int) {
+	if cap(es.events) < commands+1 || cap(es.events) > maxEventsKept {
+		es.events = make([]Event, 0, commands+1)
+	}
+	clear(es.stepsUsed)
+	*es = entryState{st: es.st, events: es.events[:0], freeable: es.st.limits.FreedPerEntry, moves: moves, stepsUsed: es.stepsUsed}
+}
+
+// emit records an event and returns its position.
+func (es *entryState) emit(ev Event) Position {
+	ev.Position = Position{Index: es.st.index, Ordinal: uint32(len(es.events) + 1)}
+	ev.Time, ev.Command = es.st.time, es.command
+	es.events = append(es.events, ev)
+	return ev.Position
+}
+
+// position returns the position of the most recent event. A client receives all of its events up to a
+// response's position before it receives that response.
+func (es *entryState) position() Position {
+	return Position{Index: es.st.index, Ordinal: uint32(len(es.events))}
+}
+
+// Config configures an engine.
+type Config struct {
+	// Epoch is the cluster epoch, starting at 1. If it is 0, Restore uses the snapshot's epoch.
+	Epoch uint64
+	// Limits must be identical on all replicas. If it is zero, Restore uses the snapshot's limits.
+	Limits Limits
+}
+
+// DefaultConfig returns a Config with the default limits.
+func DefaultConfig(epoch uint64) Config {
+	return Config{Epoch: epoch, Limits: DefaultLimits()}
+}
+
+// Validate returns a wrapped ErrConfig that names the first invalid field.
+func (c Config) Validate() error {
+	if c.Epoch == 0 {
+		return fmt.Errorf("%w: epoch must be at least 1", ErrConfig)
+	}
+	return c.Limits.Validate()
+}
+
+// Counts holds the number of objects of each kind in the state.
+type Counts struct {
+	Sessions uint64
+	Leases   uint64
+	// Locks counts locks that are held, waited for, under a lock delay, or have a value.
+	Locks uint64
+	// LockRecords also counts the ancestors of those locks. Limits.Locks applies to this number.
+	LockRecords uint64
+	Grants      uint64
+	Waiters     uint64
+	// Values counts the locks that have a value.
+	Values uint64
+	// These fields count the rate limiters, cached rate limit responses, queued rate limit requests and
+	// run records.
+	Limiters, RateReceipts, RateWaiters, Runs uint64
+}
+
+var (
+	// ErrVersion is returned by DecodeBatch and Restore for data written by a newer release. The node
+	// must stop because it cannot apply the log.
+	ErrVersion = errors.New("engine: written by a newer version: upgrade this node")
+
+	// ErrObsolete is returned by DecodeBatch and Restore for a format that is no longer supported. The
+	// node must stop because it would apply the data incorrectly.
+	ErrObsolete = errors.New("engine: written by a pre-release build whose format is no longer supported: " +
+		"use that build, or start a new cluster")
+
+	// ErrCorrupt is returned by DecodeBatch and Restore for malformed data. The node must stop because
+	// its log or snapshot is damaged.
+	ErrCorrupt = errors.New("engine: corrupt data")
+
+	// ErrEpoch is returned by Restore if the snapshot's epoch differs from the configured one, and by
+	// Renew if the new epoch is out of range.
+	ErrEpoch = errors.New("engine: epoch mismatch")
+
+	// ErrLimits is returned by Restore if the snapshot was written under limits that differ from
+	// the configured ones. Replicas with different limits would diverge.
+	ErrLimits = errors.New("engine: snapshot written with different limits")
+
+	// ErrConfig is returned by Config.Validate, wrapped with the name of the field.
+	ErrConfig = errors.New("engine: invalid configuration")
+
+	// ErrInvariant is returned by Engine.CheckInvariants, wrapped with the invariant's name and the
+	// values that violate it.
+	ErrInvariant = errors.New("engine: invariant violated")
+)
+
+// formatError returns the error for an unsupported batch or snapshot version.
+func formatError(what string, got, want byte) error {
+	err := ErrVersion
+	if got < want {
+		err = ErrObsolete
+	}
+	return fmt.Errorf("%w (%s format %d; this binary supports %d)", err, what, got, want)
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"runtime"
@@ -264,5 +265,107 @@ func BenchmarkDigestAtEveryEntry(b *testing.B) {
 	for n := 0; done < b.N; n++ {
 		done += len(e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: p.batch(n, LogTime(n))}).Results)
 		e.Digest()
+	}
+}
+
+// BenchmarkKeys measures the cost of one key change, with 64 clients making 25,000 changes per second.
+func BenchmarkKeys(b *testing.B) {
+	e, commands := openSessions(b, 0), make([]Command, 64)
+	for i := range commands {
+		k := KeyChange{Path: fmt.Sprint("/redis/0/orders:", i), Action: KeyPut, Data: "0123456789abcdef", Hold: time.Minute}
+		commands[i] = &ChangeKeys{Principal: "p", Label: "redis 10.0.0.1", Keys: []KeyChange{k}}
+	}
+	for n := 0; n < b.N; n += len(commands) {
+		for i, c := range commands {
+			binary.BigEndian.PutUint64(c.(*ChangeKeys).SecretHash[:], uint64(1+n+i))
+		}
+		batch := Batch{Time: e.time + LogTime(2500*time.Microsecond), Commands: commands}
+		for i, result := range e.Apply(Entry{Index: e.index + 1, Term: e.term, Batch: batch}).Results {
+			k, response := &commands[i].(*ChangeKeys).Keys[0], result.(*Keys)
+			if !response.Changed {
+				b.Fatal(response)
+			}
+			k.ExpectedToken, k.ExpectedExpiry, k.Action = response.Keys[0].Token, response.Keys[0].ExpiresAt, KeyPut+KeyDelete-k.Action
+		}
+	}
+}
+
+const benchLimiters = 10_000
+
+// benchKey returns the limiter key for the nth call. Successive keys are scattered to mimic hashes.
+func benchKey(n int) string {
+	return fmt.Sprintf("%016x%016[1]x", uint64(n%benchLimiters)*0x9e3779b97f4a7c15)
+}
+
+// dailyTake returns the nth request. The request is always allowed, and its limiter does not expire
+// during the benchmark.
+func dailyTake(n int) Command {
+	return &TakePermits{Principal: "bench", RequestHash: hashOf(n), Limits: []RateLimit{
+		{Path: "/bench/limit", Key: benchKey(n), Rate: 1000, Period: 24 * time.Hour, Burst: 1_000_000, Cost: 1},
+	}}
+}
+
+// BenchmarkMemoryOfLimiters reports the heap after a million calls on 10,000 limiters, and again
+// after the retry window.
+func BenchmarkMemoryOfLimiters(b *testing.B) {
+	for b.Loop() {
+		d := &testDriver{tb: b, e: openSessions(b, 0), now: 1}
+		before := liveHeap()
+		for n := range 1_000_000 {
+			d.do(dailyTake(n))
+		}
+		b.ReportMetric((liveHeap()-before)/(1<<20), "MiB-peak")
+		d.now += LogTime(ReceiptsKept)
+		for d.e.Counts().RateReceipts > 0 {
+			d.do(&Tick{Term: 1})
+		}
+		require.EqualValues(b, benchLimiters, d.e.Counts().Limiters)
+		b.ReportMetric((liveHeap()-before)/benchLimiters, "B/limiter")
+		runtime.KeepAlive(d)
+	}
+}
+
+// BenchmarkTakeVersusAcquire compares calls on 10,000 limiters with acquires of 10,000 locks, at
+// 10,000 calls per second of log time. cpu-ns/call excludes the releases, and includes the expiry of
+// rate limit receipts.
+func BenchmarkTakeVersusAcquire(b *testing.B) {
+	for _, kind := range []string{"take", "acquire", "lease"} {
+		b.Run(kind, func(b *testing.B) {
+			e, sessions := openSessions(b, 1), newPairs(1)
+			apply := func(command func(i int) Command) time.Duration {
+				commands := make([]Command, benchLimiters)
+				for i := range commands {
+					commands[i] = command(i)
+				}
+				began := processTime()
+				for chunk := range chunks(commands, 50) {
+					out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time() + LogTime(5*time.Millisecond), Commands: chunk}})
+					if r, rejected := out.Results[0].(*Rejected); rejected {
+						b.Fatal(r)
+					}
+				}
+				return processTime() - began
+			}
+			path := func(i int) string { return "/bench/" + benchKey(i) }
+			var spent time.Duration
+			calls := 0
+			for ; b.Loop(); calls += benchLimiters {
+				switch kind {
+				case "take":
+					spent += apply(func(i int) Command { return dailyTake(calls + i) })
+				case "acquire":
+					spent += apply(func(i int) Command {
+						return &Acquire{Request: sessions.header(0), Owner: 1, Path: path(i), Mode: Exclusive}
+					})
+					apply(func(i int) Command {
+						return &Release{Request: sessions.header(0), Owner: 1, Path: path(i), Token: Token(calls + i + 1)}
+					})
+				case "lease":
+					spent += apply(func(i int) Command { return leaseOf(calls+i, path(i)) })
+					apply(func(i int) Command { return &ReleaseLease{SecretHash: hashOf(calls + i), Principal: "p"} })
+				}
+			}
+			b.ReportMetric(float64(spent)/float64(calls), "cpu-ns/call")
+		})
 	}
 }

@@ -55,15 +55,6 @@ func (dd *deadlockDetector) graphOf(w *waiter) *graph {
 	return g
 }
 
-// spendStep spends one search step of the entry's budget and reports whether any are left.
-func (lr *lockReader) spendStep() bool { return lr.spendSteps(1) }
-
-// spendSteps spends n search steps and reports whether any are left.
-func (lr *lockReader) spendSteps(n int) bool {
-	lr.searchSteps = max(0, lr.searchSteps-n)
-	return lr.searchSteps > 0
-}
-
 // request returns the node for w, creating it if necessary.
 func (g *graph) request(w *waiter) int32 {
 	if w.visit != g.visits {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine/authz"
+	"lockstep/engine/cow"
 )
 
 func hashOf(n int) [32]byte { return [32]byte{byte(n), byte(n >> 8), byte(n >> 16), 31: 1} }
@@ -190,4 +192,55 @@ func TestLeasesCostNoWorkUntilExpiry(t *testing.T) {
 	*compared = 0
 	applyAfter(c.e, time.Minute-1, &BecomeLeader{Node: "n2", Term: 1})
 	assert.Zero(t, *compared)
+}
+
+func TestClientDescriptionSurvivesARetryAndARestore(t *testing.T) {
+	e, lease := withLeases(), leaseOf(10, "/a")
+	lease.Host, lease.ClientKind = "build-7", "deploy"
+	open := &OpenSession{SecretHash: hashOf(11), TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "p"}
+	open.Host, open.ClientKind = lease.Host, lease.ClientKind
+	results := applyAfter(e, 0, lease, open)
+	ids := []SessionID{results[0].(*Leased).Session, results[1].(*Opened).Session}
+	require.IsType(t, &Leased{}, applyAfter(e, 0, leaseOf(10, "/a"))[0], "a retry may come from another host")
+
+	e, err := Restore(bytes.NewReader(snapshot(t, e)), Config{})
+	require.NoError(t, err)
+	for _, id := range ids {
+		s, _ := e.Session(id)
+		assert.Equal(t, "build-7", s.Host)
+		assert.Equal(t, "deploy", s.ClientKind)
+	}
+}
+
+func TestInlineGrantMatchesTheTrees(t *testing.T) {
+	lookups := func(s *session) (results []any) {
+		add := func(values ...any) { results = append(results, values) }
+		add(s.firstGrant())
+		for token := range Token(4) {
+			add(s.grantPath(token))
+			add(maps.Collect(s.grantsFrom(token)))
+		}
+		for owner := range leaseOwner + 2 {
+			for _, path := range []string{"/a", "/m", "/m-", "/m/a", "/m/b", "/m/b/c", "/m/c", "/z"} {
+				add(s.holds(owner, path))
+				add(s.holdsBehind(owner, path), s.holdsAnything(owner))
+				for _, intent := range []Mode{IntentShared, IntentExclusive} {
+					add(s.below(owner, intent, path), maps.Collect(s.ownedFrom(ownKey{owner, intent, path})))
+				}
+			}
+		}
+		return results
+	}
+	for _, m := range []Mode{Shared, Exclusive} {
+		d := &testDriver{tb: t, e: openSessions(t, 0)}
+		request := leaseOf(0, "/m/b")
+		request.Mode = m
+		d.do(request)
+		s, _ := d.e.findLease(request.SecretHash)
+		require.Same(t, &emptySessionIndex, s.own)
+		require.Same(t, &noClientState, s.clientState)
+		inline := lookups(s)
+		require.Equal(t, 1, cow.Len(&s.growing().byToken))
+		require.Equal(t, lookups(s), inline)
+	}
 }

@@ -124,54 +124,6 @@ func (l *lock) clone(generation uint64) *lock {
 	return &c
 }
 
-// lockReader looks up locks and determines what blocks a request. It never changes the state, so reads
-// on a view use the same code as Apply, each with its own lockReader.
-type lockReader struct {
-	state
-	// lastFound caches recent findLock results.
-	lastFound lookups
-	// searchSteps is the remaining budget for visiting holders and waiters.
-	searchSteps int
-}
-
-// found is a cached lookup result. lock is nil if the path has no record.
-type found struct {
-	path string
-	lock *lock
-}
-
-// lookups caches the last three lookups, most recent first. Most commands look up the same path and
-// its ancestors several times.
-type lookups [3]found
-
-// note updates the cache entry for path.
-func (f *lookups) note(path string, l *lock) {
-	switch path {
-	case f[0].path:
-	case f[1].path:
-		f[1] = f[0]
-	default:
-		f[1], f[2] = f[0], f[1]
-	}
-	f[0] = found{path, l}
-}
-
-// findLock returns the record for path.
-func (lr *lockReader) findLock(path string) (*lock, bool) {
-	last := &lr.lastFound
-	switch path {
-	case last[0].path:
-	case last[1].path:
-		last[0], last[1] = last[1], last[0]
-	case last[2].path:
-		*last = lookups{last[2], last[0], last[1]}
-	default:
-		l, _ := cow.Get(&lr.locks, path)
-		last.note(path, l)
-	}
-	return last[0].lock, last[0].lock != nil
-}
-
 func (e *Engine) insertLock(l *lock) {
 	cow.Insert(&e.locks, e.generation, l.path, l)
 	e.lastFound.note(l.path, l)
@@ -344,3 +296,123 @@ func (l *lock) besideHolders() LockInfo {
 	}
 	return info
 }
+
+// lockAt returns a writable record for path, creating it if necessary. Ancestor records must be created first.
+func (e *Engine) lockAt(path string) *lock {
+	if l, found := e.findLock(path); found {
+		return e.touchLock(l)
+	}
+	return e.makeLock(path)
+}
+
+// lastTokens stores the most recent token issued in each lock mode. Most locks are only ever acquired
+// exclusively, so they use a compact form with two tokens. One is for Exclusive, and the other is
+// inherited from the parent lock and shared by the remaining write modes.
+type lastTokens struct {
+	exclusive, inherited Token
+	// long holds all tokens, or is nil in the compact form. It is not shared between records.
+	long *[mode.Last]Token
+}
+
+func (t *lastTokens) clone() lastTokens {
+	if t.long == nil {
+		return *t
+	}
+	return lastTokens{long: new(*t.long)}
+}
+
+func (t *lastTokens) of(m Mode) Token {
+	switch {
+	case t.long != nil:
+		return t.long[m-1]
+	case m == Exclusive:
+		return t.exclusive
+	case mode.Intent(m) == IntentExclusive:
+		return t.inherited
+	default:
+		return 0
+	}
+}
+
+// all returns the tokens indexed by mode minus one.
+func (t *lastTokens) all() (all [mode.Last]Token) {
+	if t.long != nil {
+		return *t.long
+	}
+	for i := range all {
+		all[i] = t.of(Mode(i + 1))
+	}
+	return all
+}
+
+func (t *lastTokens) set(m Mode, token Token) {
+	switch {
+	case t.long != nil:
+		t.long[m-1] = token
+	case m == Exclusive:
+		t.exclusive = token
+	default:
+		all := t.all()
+		all[m-1] = token
+		t.setAll(all)
+	}
+}
+
+func (t *lastTokens) setAll(all [mode.Last]Token) {
+	if t.long == nil {
+		t.exclusive, t.inherited = all[Exclusive-1], all[IntentExclusive-1]
+		if t.all() == all {
+			return
+		}
+		t.long = new([mode.Last]Token)
+	}
+	*t.long = all
+}
+
+// recordPool holds free lists of lock and lease records.
+type recordPool struct {
+	freeLocks  []*lock
+	freeLeases []*session
+}
+
+// allocLock returns an empty lock record, recycled if possible.
+func (p *recordPool) allocLock() *lock {
+	last := len(p.freeLocks) - 1
+	if last < 0 {
+		return new(lock)
+	}
+	l := p.freeLocks[last]
+	p.freeLocks = p.freeLocks[:last]
+	return l
+}
+
+// recycleLock adds a deleted record to the free list, since most locks are deleted and recreated
+// between grants. l must be writable, which guarantees that no view references it.
+func (p *recordPool) recycleLock(l *lock) {
+	l.last.setAll([mode.Last]Token{}) // reuse the token array
+	*l = lock{last: l.last}
+	if len(p.freeLocks) < maxRecycled {
+		p.freeLocks = append(p.freeLocks, l)
+	}
+}
+
+// allocLease returns a lease record, which may be recycled. The caller must overwrite all of its fields.
+func (p *recordPool) allocLease() *session {
+	last := len(p.freeLeases) - 1
+	if last < 0 {
+		return &session{lease: new(lease)}
+	}
+	s := p.freeLeases[last]
+	p.freeLeases = p.freeLeases[:last]
+	return s
+}
+
+// recycleLease is like recycleLock for a lease.
+func (p *recordPool) recycleLease(s *session) {
+	if len(p.freeLeases) < maxRecycled {
+		p.freeLeases = append(p.freeLeases, s)
+	}
+}
+
+// maxRecycled is the size of each free list. It is roughly the number of records that a large entry frees.
+const maxRecycled = 256

@@ -5,6 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
@@ -355,4 +356,120 @@ func (w *world) log(t *rapid.T, entries, mostCommands int) (log []Entry) {
 		log = append(log, entry)
 	}
 	return log
+}
+
+// leaseOne generates a new lease request, or retries, extends or releases a recent lease.
+func (w *world) leaseOne(t *rapid.T) Command {
+	if len(w.leases) == 0 || pick(t, 5, "new lease") < 2 {
+		a := w.acquireOne(t).(*Acquire)
+		c := AcquireLease{
+			SecretHash: hashOf(len(w.leases)), Principal: oneOf(t, []string{"p", "p", "q", "r"}, "principal"),
+			Path: a.Path, Mode: a.Mode, Permits: a.Permits, TotalPermits: a.TotalPermits, AdditionalLocks: a.AdditionalLocks,
+			Wait: a.Wait, Priority: a.Priority, LockDelay: a.LockDelay,
+			CheckVersion: pick(t, 5, "checked") == 0,
+		}
+		if pick(t, 12, "without end") != 11 {
+			c.Hold = w.span(t)
+		}
+		if c.Mode == Exclusive {
+			c.Data = "val"[:pick(t, 4, "bytes")]
+		}
+		w.leases = append(w.leases, c)
+		if pick(t, 10, "late") != 9 {
+			return &c
+		}
+	}
+	c := oneOf(t, w.leases[max(0, len(w.leases)-3):], "lease")
+	if pick(t, 6, "passed on") == 5 {
+		c.Principal = "q"
+	}
+	path := oneOf(t, []string{"", c.Path, c.Path, "/d"}, "condition")
+	adopter := oneOf(t, []uint64{0, 0, 1, 2}, "adopter")
+	switch pick(t, 4, "what") {
+	case 0:
+		return &ExtendLease{
+			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Hold: w.span(t), Nonce: uint64(pick(t, 3, "nonce")), Adopter: adopter,
+		}
+	case 1:
+		return &ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Adopter: adopter}
+	default:
+		return &c
+	}
+}
+
+// aclOne generates an ACL change. Most are permissive, because restrictive lists reduce coverage.
+func (w *world) aclOne(t *rapid.T) Command {
+	all, some := authz.Rule{Principal: "*", Path: "/", Permissions: authz.Admin},
+		authz.Rule{Principal: "p", Path: "/a", Permissions: authz.Acquire}
+	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Permissions: authz.Admin}, some}, {some}}
+	_, version := w.known.ACL()
+	c := &SetACL{Request: w.header(t), Version: version, AllowLockout: pick(t, 4, "sure") > 0}
+	c.ACL.Rules = lists[pick(t, len(lists), "list")]
+	if pick(t, 3, "quota") == 0 {
+		c.ACL.Quotas = []authz.Quota{{
+			Principal: "p", Sessions: uint32(pick(t, 4, "sessions")), Locks: 1 + uint32(pick(t, 4, "locks")), Waiters: uint32(pick(t, 3, "waiters")),
+		}}
+		if pick(t, 2, "namespace") == 0 {
+			c.ACL.Quotas = []authz.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
+		}
+	}
+	for _, s := range w.sessions() {
+		if w.known.PermissionsOf(s.client.Principal).Operator() && s.state != SessionExpired {
+			c.Request = w.goodHeader(s.id)
+			return c
+		}
+	}
+	return &OpenSession{SecretHash: [32]byte{201 + byte(pick(t, 9, "secret"))}, TTL: 3 * time.Second, Grace: time.Second, Principal: "q"}
+}
+
+// otherOne generates a revocation or its confirmation.
+func (w *world) otherOne(t *rapid.T) Command {
+	if pick(t, 7, "other") < 3 {
+		return w.revokeOne(t)
+	}
+	return w.seenOne(t)
+}
+
+// held returns all grants, including those without an owner.
+func (w *world) held() (all []Grant) {
+	for l := range w.known.View().Locks("", "") {
+		all = append(all, l.Holders...)
+	}
+	return all
+}
+
+func (w *world) revokeOne(t *rapid.T) Command {
+	c := &Revoke{
+		Request: w.header(t), Path: oneOf(t, propPaths, "path"), Token: w.known.lastToken + 1,
+		Immediate: pick(t, 4, "now") == 0, Reason: oneOf(t, []string{"", "it is stuck"}, "reason"),
+	}
+	if held := w.held(); len(held) > 0 && pick(t, 10, "wrong") > 0 {
+		g := oneOf(t, held, "grant")
+		if converting := w.converting(); len(converting) > 0 && pick(t, 2, "converting") == 0 {
+			g = oneOf(t, converting, "grant that waits for its conversion")
+		}
+		c.Path, c.Token = g.Path, g.Token
+	}
+	return c
+}
+
+// converting returns the grants with a waiting conversion.
+func (w *world) converting() (all []Grant) {
+	for _, waits := range w.waits() {
+		for _, g := range w.grants() {
+			if waits.ConvertingToken == g.Token {
+				all = append(all, g)
+			}
+		}
+	}
+	return all
+}
+
+func (w *world) seenOne(t *rapid.T) Command {
+	for _, g := range w.grants() {
+		if g.RevocationNumber != 0 && pick(t, 3, "responses") > 0 {
+			return &AckRevocation{Request: w.goodHeader(g.Session), RevocationNumber: g.RevocationNumber}
+		}
+	}
+	return &AckRevocation{Request: w.header(t), RevocationNumber: 1 + uint64(pick(t, 9, "number"))}
 }

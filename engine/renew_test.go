@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/engine/authz"
 )
 
 // renewed returns a copy of e restored into a new epoch.
@@ -123,4 +125,20 @@ func TestNewEpochHonorsPossibleGrants(t *testing.T) {
 		}
 		assert.Equal(t, map[string]time.Duration{"/timed": 10 * time.Second, "/extended": time.Hour, "/short": time.Minute}, left)
 	}
+}
+
+func TestDetachKeepsRulesButNoCredentialsOrRoutes(t *testing.T) {
+	e := New(DefaultConfig(1))
+	e.Attach("production", "a")
+	assert.False(t, e.Routes().Serves("/x"))
+	shop := authz.Rule{Principal: "shop", Path: "/shop", Permissions: authz.Acquire}
+	e.acl = &acl{List: authz.List{
+		Rules:     []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Read}, shop},
+		Revoked:   []authz.Revoked{{Principal: "operator"}},
+		Passwords: []authz.Password{{ID: "0123456789ab", Principal: "shop"}},
+	}}
+	e.Detach("operator")
+	assert.Nil(t, e.Routes())
+	list, _ := e.ACL()
+	assert.Equal(t, authz.List{Rules: []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Admin}, shop}}, list)
 }

@@ -1,6 +1,9 @@
 package engine
 
 import (
+	"cmp"
+	"slices"
+
 	"lockstep/engine/fingerprint"
 	"lockstep/internal/testprobe"
 )
@@ -86,4 +89,56 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 		return nil, kept.result
 	}
 	return s, nil
+}
+
+// findReply returns the index of the cached response for a sequence number, or the insertion point if
+// there is none.
+func (s *session) findReply(sequence uint64) (int, bool) {
+	last := len(s.replies) - 1
+	if last < 0 || s.replies[last].sequence < sequence {
+		return last + 1, false // the usual case: requests arrive in order
+	}
+	return slices.BinarySearchFunc(s.replies, sequence, func(r reply, q uint64) int {
+		return cmp.Compare(r.sequence, q)
+	})
+}
+
+// keep caches a response for retries.
+func (e *Engine) keep(s *session, sequence, fingerprint uint64, result Result) {
+	i, _ := s.findReply(sequence)
+	s.replies = slices.Insert(s.replies, i, reply{sequence, fingerprint, result})
+	s.lastSequence = max(s.lastSequence, sequence)
+	e.keeps(s, memoryOf(result))
+}
+
+// conclude stores a wait outcome until the client acknowledges it.
+func (e *Engine) conclude(s *session, o WaitOutcome) {
+	s.unshareClientState()
+	s.endedWaits = append(s.endedWaits, o)
+	e.keeps(s, outcomeBytes)
+}
+
+// forgetReplies deletes cached responses up to and including the given sequence number.
+func (e *Engine) forgetReplies(s *session, through uint64) {
+	i, memory := 0, 0
+	for i < len(s.replies) && s.replies[i].sequence <= through {
+		memory += memoryOf(s.replies[i].result)
+		i++
+	}
+	s.replies = slices.Delete(s.replies, 0, i)
+	e.keeps(s, -memory)
+}
+
+// acknowledge deletes the responses and outcomes that the client no longer needs.
+func (e *Engine) acknowledge(s *session, r *Request) {
+	if r.AckedThrough > s.ackedThrough {
+		s.ackedThrough = r.AckedThrough
+		e.forgetReplies(s, s.ackedThrough)
+	}
+	i := 0
+	for i < len(s.endedWaits) && s.endedWaits[i].Position.Compare(r.EventsSeenThrough) <= 0 {
+		i++
+	}
+	s.endedWaits = slices.Delete(s.endedWaits, 0, i)
+	e.keeps(s, -i*outcomeBytes)
 }

@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
-	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 	"lockstep/internal/testprobe"
@@ -175,147 +173,92 @@ func (e *Engine) serve(w *waiter) {
 	}
 }
 
-// fit reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
-// queued until they are cleaned up (see acquire).
-func (lr *lockReader) fit(s *session, w *waiter) bool {
-	if logtime.Passed(w.deadline, lr.time) {
-		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
-		return false // its client may already have given up
-	}
-	if s.state == SessionExpired {
-		testprobe.Reached(testprobe.EnginePassedOverADeadWaiter)
-		return false // its session has ended
-	}
-	if w.convert != 0 {
-		l, _ := lr.findLock(w.path())
-		g, _ := l.holders.get(w.convert)
-		return !logtime.Passed(g.terms().until, lr.time)
-	}
-	return true
+// stuck indexes the waiters that are blocked on a lock. The other waiters in its queue are blocked
+// elsewhere, so changes to this lock cannot unblock them. The index is only an optimization and does
+// not affect which requests are granted.
+type stuck struct {
+	lines []stuckLine
+	// dirty is set if the lock is in the engine's list of changed locks.
+	dirty bool
 }
 
-// firstBlockedSlot returns the index in w.places of a lock that blocks w, or 0 and false if w can be
-// granted. It checks the requested lock before its ancestors because most conflicts occur there.
-func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
-	for i := len(w.places) - 1; i >= 0; i-- {
-		if l, found := lr.findLock(w.places[i].path); found && !lr.admits(l, s, w, w.places[i].mode) {
-			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
-				testprobe.Reached(testprobe.EngineLockDelayAbove)
-			}
-			return i, true
+// class holds the attributes, other than queue position, that determine whether a request is blocked on a lock.
+type class struct {
+	mode Mode
+	// own holds the modes in which the owner holds the lock or something below it.
+	own mode.Set
+	// passes holds the modes of earlier waiters that this request is allowed to skip. See notKeptOut.
+	passes mode.Set
+	// again is set if the owner has an expired grant on the requested lock that has not been removed yet.
+	again bool
+	// parked is set if a drain prevents the request from being granted. The other fields are then zero.
+	parked bool
+}
+
+// stuckLine holds the waiters of one class in queue order. If the first is blocked, they all are. This
+// is true even if the blocking holder is itself one of these waiters, because owners in a class hold
+// the same modes and therefore block each other.
+type stuckLine struct {
+	class
+	tree cow.Tree[queue.Key, *waiter]
+	// unfit is the key at which to resume scanning. All earlier waiters are no longer eligible for a grant. This
+	// avoids rescanning them when many waiters time out together and are removed one at a time.
+	unfit queue.Key
+}
+
+// minQueueKey is smaller than the key of any request.
+var minQueueKey = queue.Key{Front: true}
+
+// line returns the list of waiters for a class, creating it if necessary.
+func (s *stuck) line(of class) *stuckLine {
+	empty := -1
+	for i := range s.lines {
+		switch {
+		case s.lines[i].class == of:
+			return &s.lines[i]
+		case cow.Len(&s.lines[i].tree) == 0:
+			empty = i
 		}
 	}
-	return 0, false
+	if empty < 0 {
+		s.lines = append(s.lines, stuckLine{tree: cow.New[queue.Key, *waiter](queue.Key.Compare)})
+		empty = len(s.lines) - 1
+	}
+	s.lines[empty].class, s.lines[empty].unfit = of, minQueueKey
+	return &s.lines[empty]
 }
 
-func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
-	_, blocked := lr.firstBlockedSlot(s, w)
-	return blocked
-}
-
-// admits reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
-func (lr *lockReader) admits(l *lock, s *session, w *waiter, m Mode) bool {
-	granted, ahead := l.granted.Set(), l.modesAhead(w.key)
-	if !queue.Admit(m, granted, ahead) && (w.inside == 0 || !lr.admitsInside(l, s, w, m, ahead)) {
-		return false
+// classOf returns the class of a request that is queued on l in mode m.
+func (lr *lockReader) classOf(w *waiter, l *lock, m Mode) class {
+	if w.parked {
+		return class{parked: true}
 	}
-	want := w.wanted(l.path)
-	switch {
-	case want == nil:
-		return true
-	case w.convert == 0 && w.inside > 0 && s.holdsAny(w.owner, l.path):
-		return false // the owner's expired grant must be removed first
-	default:
-		return want.Permits == 0 || l.taken+want.Permits <= want.TotalPermits
+	if w.inside == 0 {
+		return class{mode: m}
+	}
+	s, _ := cow.Get(&lr.sessions, w.session)
+	_, own := lr.splitModes(l, s, w.owner)
+	return class{
+		mode: m, own: own, passes: mode.All &^ lr.notKeptOut(l.path, s, w.owner, mode.All),
+		again: w.convert == 0 && w.wanted(l.path) != nil && s.holdsAny(w.owner, l.path),
 	}
 }
 
-func (l *lock) modesAhead(k queue.Key) mode.Set {
-	if l.line == nil {
-		return 0
+// stick records that w is blocked by the lock at w.places[at].
+func (e *Engine) stick(w *waiter, at int) {
+	w.stuck = w.places[at]
+	l, _ := e.findLock(w.stuck.path)
+	w.class = e.classOf(w, l, w.stuck.mode)
+	line := l.line.stuck.line(w.class)
+	if w.key.Compare(line.unfit) <= 0 {
+		line.unfit = minQueueKey
 	}
-	return queue.ModesAhead(&l.line.waiters, k)
+	cow.Insert(&line.tree, 0, w.key, w)
 }
 
-// admitsInside handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
-// with its own grants, although it does conflict with their lock delays. If it already has the requested access,
-// it bypasses the queue, because waiting behind requests that it is blocking would deadlock.
-func (lr *lockReader) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
-	others, own := lr.splitModes(l, s, w.owner)
-	if hasAlready(own, m) && mode.CompatibleWithAll(m, others) {
-		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
-		return true
-	}
-	return queue.Admit(m, others, lr.notKeptOut(l.path, s, w.owner, ahead))
-}
-
-// notKeptOut returns the modes in ahead that the owner must still wait behind. The owner may skip
-// earlier waiters that it is already blocking by holding an ancestor of path.
-func (lr *lockReader) notKeptOut(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
-	if ahead == 0 || !lr.rulesOf(path).Hierarchy {
-		return ahead
-	}
-	for up := range lockpath.Ancestors(path) {
-		l, found := lr.findLock(up)
-		if !found {
-			continue
-		}
-		g, held := l.ofOwner(s, owner)
-		if !held {
-			continue
-		}
-		for m := range ahead.All() {
-			if !mode.Compatible(mode.Intent(m), g.mode) {
-				ahead = ahead.Without(m)
-			}
-		}
-	}
-	return ahead
-}
-
-// hasAlready reports whether the owner already holds a mode that is at least as strong as m.
-func hasAlready(own mode.Set, m Mode) bool {
-	for has := range own.All() {
-		if mode.Covers(has, m) {
-			return true
-		}
-	}
-	return false
-}
-
-// splitModes splits the modes granted on l into those held by owner and those held by others.
-func (st *state) splitModes(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
-	counts := l.granted
-	if g, held := l.ofOwner(s, owner); held {
-		counts.Remove(g.mode)
-		own = own.With(g.mode)
-	}
-	if st.rulesOf(l.path).Hierarchy {
-		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
-			if counts.Of(intent) == 0 {
-				continue
-			}
-			if n := s.below(owner, intent, l.path); n > 0 {
-				counts.Less(intent, n)
-				own = own.With(intent)
-			}
-		}
-	}
-	return counts.Set(), own
-}
-
-// insideOf counts the owner's grants at or below each lock that w queues on, and returns the sum.
-func (st *state) insideOf(s *session, w *waiter) (n int) {
-	if !s.holdsAnything(w.owner) {
-		return 0
-	}
-	for _, p := range w.places {
-		if s.holdsAny(w.owner, p.path) {
-			n++
-		}
-		if st.rulesOf(p.path).Hierarchy {
-			n += int(s.below(w.owner, IntentShared, p.path) + s.below(w.owner, IntentExclusive, p.path))
-		}
-	}
-	return n
+// unstick removes w from the index of the lock that was blocking it.
+func (e *Engine) unstick(w *waiter) {
+	l, _ := e.findLock(w.stuck.path)
+	cow.Delete(&l.line.stuck.line(w.class).tree, 0, w.key)
+	w.stuck = place{}
 }

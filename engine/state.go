@@ -2,9 +2,12 @@ package engine
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"lockstep/engine/cow"
+	"lockstep/engine/logtime"
+	"lockstep/engine/mode"
 )
 
 // state is the replicated state. A View is a shallow copy of it, protected by incrementing the
@@ -121,4 +124,87 @@ type record struct {
 	generation uint64
 	// sum is the record's fingerprint in the digest. It is valid while dirty is 0.
 	sum uint64
+}
+
+// SessionID identifies a session within an epoch. IDs start at 1 and are never reused.
+type SessionID uint64
+
+// OwnerID identifies an owner within a session. It is chosen by the client and must be nonzero.
+type OwnerID uint64
+
+// WaiterID identifies a queued request within an epoch. IDs start at 1.
+type WaiterID uint64
+
+// Token is a fencing token. Tokens are nonzero, increase with every grant in the cluster, and are never reused.
+type Token uint64
+
+// LogTime is the highest entry timestamp applied so far, in nanoseconds. It never decreases, and it
+// does not advance while there is no leader.
+type LogTime = logtime.Time
+
+// Position identifies an event by its Raft index and its 1-based number within that entry. The zero
+// Position sorts before all others.
+type Position struct {
+	Index   uint64
+	Ordinal uint32
+}
+
+// Compare returns -1, 0 or +1 if p is before, at or after q.
+func (p Position) Compare(q Position) int {
+	switch {
+	case p.Index < q.Index || p.Index == q.Index && p.Ordinal < q.Ordinal:
+		return -1
+	case p == q:
+		return 0
+	default:
+		return 1
+	}
+}
+
+// String formats a position as index.n.
+func (p Position) String() string { return fmt.Sprintf("%d.%d", p.Index, p.Ordinal) }
+
+// Mode is a lock mode.
+type Mode = mode.Mode
+
+const (
+	// IntentShared (IS) signals the intent to acquire shared locks on descendants.
+	IntentShared = mode.IntentShared
+	// IntentExclusive (IX) signals the intent to acquire exclusive locks on descendants.
+	IntentExclusive = mode.IntentExclusive
+	// SharedIntentExclusive (SIX) combines Shared and IntentExclusive.
+	SharedIntentExclusive = mode.SharedIntentExclusive
+	// Shared (S) allows other shared holders.
+	Shared = mode.Shared
+	// Exclusive (X) allows no other holders.
+	Exclusive = mode.Exclusive
+)
+
+// ClusterVersion gates changes to engine behavior. During a rolling upgrade, nodes running different
+// releases must apply the log identically, so new behavior and new commands are enabled only at the
+// version that introduces them. A cluster starts at version 0, and the leader raises the version
+// through the log once all members support it. The version never decreases.
+type ClusterVersion uint32
+
+// MaxClusterVersion is the highest cluster version that this binary supports. Version 1 behaves like version 0. It exists so
+// that tests and the simulator can exercise an upgrade.
+const MaxClusterVersion ClusterVersion = 1
+
+// RaiseClusterVersion raises the cluster version to at least Version.
+//
+//lockstep:command 22
+type RaiseClusterVersion struct {
+	Term    uint64
+	Version ClusterVersion
+}
+
+// ClusterVersion returns the current cluster version.
+func (st *state) ClusterVersion() ClusterVersion { return st.clusterVersion }
+
+func (e *Engine) raiseClusterVersion(c *RaiseClusterVersion) Result {
+	if c.Term != e.term {
+		return e.late()
+	}
+	e.clusterVersion = max(e.clusterVersion, c.Version)
+	return &Done{Position: e.position()}
 }

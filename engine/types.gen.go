@@ -516,137 +516,6 @@ func (x codec) keptBody(v Result) codec {
 	}
 }
 
-// EventKind is the type of an Event. The comment on each kind lists the fields that are set in
-// addition to Position, Kind and Time.
-const (
-	// EventLeadershipBegan: A new leader has taken over. Sets Node and Term.
-	EventLeadershipBegan EventKind = 1
-	// EventSessionOpened: A session was opened. Sets Session and Principal.
-	EventSessionOpened EventKind = 2
-	// EventSessionJeopardy: A session has become unresponsive. Sets Session.
-	EventSessionJeopardy EventKind = 5
-	// EventSessionAlive: A session has recovered from jeopardy. Sets Session.
-	EventSessionAlive EventKind = 6
-	// EventSessionExpired: A session has expired, and the server is releasing its grants. Sets Session.
-	EventSessionExpired EventKind = 7
-	// EventSessionEnded: A session was closed, and the server is releasing its grants. Sets Session.
-	EventSessionEnded EventKind = 8
-	// EventSessionDeleted: A session was deleted after all of its grants were released. Sets Session.
-	EventSessionDeleted EventKind = 9
-	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and ExpiresAt (the wait
-	// deadline). Conversions also set Token.
-	EventQueued EventKind = 10
-	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, HoldCount and ExpiresAt.
-	// Waiter and Sequence are also set if the request waited.
-	EventGranted EventKind = 11
-	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and HoldCount.
-	EventReentered EventKind = 12
-	// EventReentryReleased: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
-	// Mode, Token and HoldCount (the number of remaining acquisitions).
-	EventReentryReleased EventKind = 13
-	// EventGrantEnded: A grant has ended. Sets Path, Session, Owner, Mode, Token and Reason.
-	EventGrantEnded EventKind = 14
-	// EventWaitEnded: A request left the queue without being granted. Sets Path, Session, Owner, Mode, Waiter,
-	// Sequence and Reason. Conversions also set Token.
-	EventWaitEnded EventKind = 15
-	// EventDelayStarted: A lock delay has started. Sets Path, Mode, ExpiresAt and Token, which identifies the grant that ended.
-	EventDelayStarted EventKind = 16
-	// EventDelayEnded: A lock delay has ended. Sets Path, Mode and Token.
-	EventDelayEnded EventKind = 17
-	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, PreviousToken,
-	// Floor, HoldCount and ExpiresAt. Waiter and Sequence are also set if the request waited.
-	EventConverted EventKind = 18
-	// EventValueSet: A value was written. Sets Path, Session (the writer), Token (0 for an unfenced write) and Value.
-	EventValueSet EventKind = 19
-	// EventValueCleared: A value was cleared. Sets Path, Session and Token. Reason is also set if the value was cleared
-	// because its grant ended.
-	EventValueCleared EventKind = 20
-	// EventRulesSet: A namespace's rules have changed. Sets Path. See admin.Client.SetRules.
-	EventRulesSet EventKind = 25
-	// EventACLSet: The access control list has changed. Sets Path ("/"), Session and Principal. See admin.Client.SetACL.
-	EventACLSet EventKind = 26
-	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, RevocationNumber and Reason.
-	EventRevoking EventKind = 21
-	// EventOrphaned: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
-	// Owner, Mode, Token and Reason.
-	EventOrphaned EventKind = 22
-	// EventExtended: A grant was extended. For a key, the expiry may also have been shortened or removed. Sets Path,
-	// Session, Owner, Mode, Token and ExpiresAt.
-	EventExtended EventKind = 27
-	// EventRoutesSet: The cluster's routing table has changed. Sets Path ("/" or a namespace), Session and Principal.
-	EventRoutesSet EventKind = 28
-)
-
-var eventKindNames = []string{
-	EventLeadershipBegan: "leadership began",
-	EventSessionOpened:   "session opened",
-	EventSessionJeopardy: "session jeopardy",
-	EventSessionAlive:    "session alive",
-	EventSessionExpired:  "session expired",
-	EventSessionEnded:    "session ended",
-	EventSessionDeleted:  "session deleted",
-	EventQueued:          "queued",
-	EventGranted:         "granted",
-	EventReentered:       "reentered",
-	EventReentryReleased: "reentry released",
-	EventGrantEnded:      "grant ended",
-	EventWaitEnded:       "wait ended",
-	EventDelayStarted:    "delay started",
-	EventDelayEnded:      "delay ended",
-	EventConverted:       "converted",
-	EventValueSet:        "value set",
-	EventValueCleared:    "value cleared",
-	EventRulesSet:        "rules set",
-	EventACLSet:          "permissions set",
-	EventRevoking:        "revoking",
-	EventOrphaned:        "orphaned",
-	EventExtended:        "extended",
-	EventRoutesSet:       "routes set",
-}
-
-const (
-	EndReleased       EndReason = 1
-	EndSessionExpired EndReason = 2
-	EndSessionEnded   EndReason = 3
-	EndHoldExpired    EndReason = 4
-	EndWaitTimedOut   EndReason = 5
-	EndCancelled      EndReason = 6
-	// EndGrantGone: A pending conversion was canceled because the grant being converted has ended.
-	EndGrantGone EndReason = 7
-	// EndDeadlock: A wait ended because it would have been part of a deadlock.
-	EndDeadlock EndReason = 11
-	// EndRevoked: The grant was revoked, and its holder acknowledged the revocation or no longer exists. Also used
-	// for a pending conversion of a revoked grant.
-	EndRevoked EndReason = 8
-	// EndBroken: An operator force-released the grant without waiting for its holder.
-	EndBroken EndReason = 9
-	// EndWounded: A grant was revoked, or a wait ended, because it blocked an older owner.
-	EndWounded EndReason = 10
-	// EndForbidden: A wait ended because the session's principal was revoked or lost the permission to acquire the lock.
-	EndForbidden EndReason = 12
-	// EndAbandoned: The caller stopped retrying a queued lease request before it received the grant.
-	EndAbandoned EndReason = 13
-	// EndMoved: A wait ended because this cluster no longer serves one of its locks. A new request is redirected.
-	EndMoved EndReason = 14
-)
-
-var endReasonNames = []string{
-	EndReleased:       "released",
-	EndSessionExpired: "session expired",
-	EndSessionEnded:   "session ended",
-	EndHoldExpired:    "hold expired",
-	EndWaitTimedOut:   "wait timed out",
-	EndCancelled:      "cancelled",
-	EndGrantGone:      "grant gone",
-	EndDeadlock:       "deadlock",
-	EndRevoked:        "revoked",
-	EndBroken:         "broken",
-	EndWounded:        "wounded",
-	EndForbidden:      "forbidden",
-	EndAbandoned:      "abandoned",
-	EndMoved:          "moved",
-}
-
 // The change that ChangeKeys applies to a key. A key without an action is used only as a precondition.
 const (
 	// KeyPut: Creates or replaces the key and issues a new token.
@@ -813,6 +682,137 @@ var reasonNames = []string{
 	ReasonRunTooOld:            "run too old",
 	ReasonRunActive:            "run active",
 	ReasonRunUnknown:           "run unknown",
+}
+
+// EventKind is the type of an Event. The comment on each kind lists the fields that are set in
+// addition to Position, Kind and Time.
+const (
+	// EventLeadershipBegan: A new leader has taken over. Sets Node and Term.
+	EventLeadershipBegan EventKind = 1
+	// EventSessionOpened: A session was opened. Sets Session and Principal.
+	EventSessionOpened EventKind = 2
+	// EventSessionJeopardy: A session has become unresponsive. Sets Session.
+	EventSessionJeopardy EventKind = 5
+	// EventSessionAlive: A session has recovered from jeopardy. Sets Session.
+	EventSessionAlive EventKind = 6
+	// EventSessionExpired: A session has expired, and the server is releasing its grants. Sets Session.
+	EventSessionExpired EventKind = 7
+	// EventSessionEnded: A session was closed, and the server is releasing its grants. Sets Session.
+	EventSessionEnded EventKind = 8
+	// EventSessionDeleted: A session was deleted after all of its grants were released. Sets Session.
+	EventSessionDeleted EventKind = 9
+	// EventQueued: A request was queued. Sets Path, Session, Owner, Mode, Waiter, Sequence and ExpiresAt (the wait
+	// deadline). Conversions also set Token.
+	EventQueued EventKind = 10
+	// EventGranted: A lock was granted. Sets Path, Session, Owner, Mode, Token, Floor, HoldCount and ExpiresAt.
+	// Waiter and Sequence are also set if the request waited.
+	EventGranted EventKind = 11
+	// EventReentered: An owner reacquired a lock that it already holds. Sets Path, Session, Owner, Mode, Token and HoldCount.
+	EventReentered EventKind = 12
+	// EventReentryReleased: An owner released a reentrant acquisition but still holds the lock. Sets Path, Session, Owner,
+	// Mode, Token and HoldCount (the number of remaining acquisitions).
+	EventReentryReleased EventKind = 13
+	// EventGrantEnded: A grant has ended. Sets Path, Session, Owner, Mode, Token and Reason.
+	EventGrantEnded EventKind = 14
+	// EventWaitEnded: A request left the queue without being granted. Sets Path, Session, Owner, Mode, Waiter,
+	// Sequence and Reason. Conversions also set Token.
+	EventWaitEnded EventKind = 15
+	// EventDelayStarted: A lock delay has started. Sets Path, Mode, ExpiresAt and Token, which identifies the grant that ended.
+	EventDelayStarted EventKind = 16
+	// EventDelayEnded: A lock delay has ended. Sets Path, Mode and Token.
+	EventDelayEnded EventKind = 17
+	// EventConverted: A grant was converted to a new mode. Sets Path, Session, Owner, Mode, Token, PreviousToken,
+	// Floor, HoldCount and ExpiresAt. Waiter and Sequence are also set if the request waited.
+	EventConverted EventKind = 18
+	// EventValueSet: A value was written. Sets Path, Session (the writer), Token (0 for an unfenced write) and Value.
+	EventValueSet EventKind = 19
+	// EventValueCleared: A value was cleared. Sets Path, Session and Token. Reason is also set if the value was cleared
+	// because its grant ended.
+	EventValueCleared EventKind = 20
+	// EventRulesSet: A namespace's rules have changed. Sets Path. See admin.Client.SetRules.
+	EventRulesSet EventKind = 25
+	// EventACLSet: The access control list has changed. Sets Path ("/"), Session and Principal. See admin.Client.SetACL.
+	EventACLSet EventKind = 26
+	// EventRevoking: A holder was asked to release its grant. Sets Path, Session, Owner, Mode, Token, RevocationNumber and Reason.
+	EventRevoking EventKind = 21
+	// EventOrphaned: A persistent grant's session has ended, leaving the grant without an owner. Sets Path, Session,
+	// Owner, Mode, Token and Reason.
+	EventOrphaned EventKind = 22
+	// EventExtended: A grant was extended. For a key, the expiry may also have been shortened or removed. Sets Path,
+	// Session, Owner, Mode, Token and ExpiresAt.
+	EventExtended EventKind = 27
+	// EventRoutesSet: The cluster's routing table has changed. Sets Path ("/" or a namespace), Session and Principal.
+	EventRoutesSet EventKind = 28
+)
+
+var eventKindNames = []string{
+	EventLeadershipBegan: "leadership began",
+	EventSessionOpened:   "session opened",
+	EventSessionJeopardy: "session jeopardy",
+	EventSessionAlive:    "session alive",
+	EventSessionExpired:  "session expired",
+	EventSessionEnded:    "session ended",
+	EventSessionDeleted:  "session deleted",
+	EventQueued:          "queued",
+	EventGranted:         "granted",
+	EventReentered:       "reentered",
+	EventReentryReleased: "reentry released",
+	EventGrantEnded:      "grant ended",
+	EventWaitEnded:       "wait ended",
+	EventDelayStarted:    "delay started",
+	EventDelayEnded:      "delay ended",
+	EventConverted:       "converted",
+	EventValueSet:        "value set",
+	EventValueCleared:    "value cleared",
+	EventRulesSet:        "rules set",
+	EventACLSet:          "permissions set",
+	EventRevoking:        "revoking",
+	EventOrphaned:        "orphaned",
+	EventExtended:        "extended",
+	EventRoutesSet:       "routes set",
+}
+
+const (
+	EndReleased       EndReason = 1
+	EndSessionExpired EndReason = 2
+	EndSessionEnded   EndReason = 3
+	EndHoldExpired    EndReason = 4
+	EndWaitTimedOut   EndReason = 5
+	EndCancelled      EndReason = 6
+	// EndGrantGone: A pending conversion was canceled because the grant being converted has ended.
+	EndGrantGone EndReason = 7
+	// EndDeadlock: A wait ended because it would have been part of a deadlock.
+	EndDeadlock EndReason = 11
+	// EndRevoked: The grant was revoked, and its holder acknowledged the revocation or no longer exists. Also used
+	// for a pending conversion of a revoked grant.
+	EndRevoked EndReason = 8
+	// EndBroken: An operator force-released the grant without waiting for its holder.
+	EndBroken EndReason = 9
+	// EndWounded: A grant was revoked, or a wait ended, because it blocked an older owner.
+	EndWounded EndReason = 10
+	// EndForbidden: A wait ended because the session's principal was revoked or lost the permission to acquire the lock.
+	EndForbidden EndReason = 12
+	// EndAbandoned: The caller stopped retrying a queued lease request before it received the grant.
+	EndAbandoned EndReason = 13
+	// EndMoved: A wait ended because this cluster no longer serves one of its locks. A new request is redirected.
+	EndMoved EndReason = 14
+)
+
+var endReasonNames = []string{
+	EndReleased:       "released",
+	EndSessionExpired: "session expired",
+	EndSessionEnded:   "session ended",
+	EndHoldExpired:    "hold expired",
+	EndWaitTimedOut:   "wait timed out",
+	EndCancelled:      "cancelled",
+	EndGrantGone:      "grant gone",
+	EndDeadlock:       "deadlock",
+	EndRevoked:        "revoked",
+	EndBroken:         "broken",
+	EndWounded:        "wounded",
+	EndForbidden:      "forbidden",
+	EndAbandoned:      "abandoned",
+	EndMoved:          "moved",
 }
 
 // The states of a run.

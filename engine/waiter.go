@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
 
@@ -120,4 +121,103 @@ func (w *waiter) info(path string, ahead int) Waiter {
 		info.AdditionalLocks = slices.Concat(w.requested[:i], w.requested[i+1:])
 	}
 	return info
+}
+
+// LockRequest is a requested lock and its mode.
+type LockRequest struct {
+	Path string
+	Mode Mode
+	// Permits is the number of permits requested, and Of is the semaphore size. Both are set only in Permit mode.
+	Permits      uint32
+	TotalPermits uint32
+}
+
+// place identifies a lock that a request or grant needs, and the mode that it needs there. A request has one
+// place for each requested lock. If hierarchy is on, it also has one for each ancestor, in an intent mode.
+type place struct {
+	path string
+	mode Mode
+}
+
+// places appends the places for the requested locks to dst in path order, merging places that have the
+// same path.
+func (st *state) places(dst []place, requested []LockRequest) []place {
+	for i := range requested {
+		w := &requested[i]
+		if st.rulesOf(w.Path).Hierarchy {
+			for above := range lockpath.Ancestors(w.Path) {
+				dst = append(dst, place{above, mode.Intent(w.Mode)})
+			}
+		}
+		dst = append(dst, place{w.Path, w.Mode})
+	}
+	if len(requested) == 1 {
+		return dst
+	}
+	slices.SortStableFunc(dst, func(a, b place) int { return strings.Compare(a.path, b.path) })
+	joined := dst[:0]
+	for _, p := range dst {
+		if last := len(joined) - 1; last >= 0 && joined[last].path == p.path {
+			joined[last].mode = mode.Join(joined[last].mode, p.mode)
+		} else {
+			joined = append(joined, p)
+		}
+	}
+	return joined
+}
+
+// ownerAge is the saved age of an owner that was chosen as a deadlock victim.
+type ownerAge struct {
+	owner OwnerID
+	age   uint64
+}
+
+// ageOf returns an owner's age, a sequence number assigned when it first requests a lock. Lower
+// numbers are older. A deadlock victim keeps its age until its next grant, so it eventually becomes
+// the oldest and cannot starve.
+func (e *Engine) ageOf(s *session, owner OwnerID) uint64 {
+	if g, holds := e.anyOf(s, owner); holds {
+		return g.age
+	}
+	for _, kept := range s.ages {
+		if kept.owner == owner {
+			return kept.age
+		}
+	}
+	e.lastAge++
+	return e.lastAge
+}
+
+// keepAge saves a deadlock victim's age. If the session already has AgesKept entries, the earliest is
+// evicted. s must be writable.
+func (s *session) keepAge(owner OwnerID, age uint64) {
+	s.unshareClientState()
+	s.forgetAge(owner)
+	if len(s.ages) == AgesKept {
+		s.ages = slices.Delete(s.ages, 0, 1)
+	}
+	s.ages = append(s.ages, ownerAge{owner, age})
+}
+
+// forgetAge discards an owner's saved age after it acquires a lock.
+func (s *session) forgetAge(owner OwnerID) {
+	if len(s.ages) == 0 {
+		return // avoid writing to the shared noClientState
+	}
+	s.ages = slices.DeleteFunc(s.ages, func(kept ownerAge) bool { return kept.owner == owner })
+}
+
+// anyOf returns an arbitrary grant held by owner. All of an owner's grants have the same age.
+func (lr *lockReader) anyOf(s *session, owner OwnerID) (*grant, bool) {
+	if s.grants == 0 {
+		return nil, false
+	}
+	for k, token := range s.ownedFrom(ownKey{owner: owner}) {
+		if k.owner != owner {
+			break
+		}
+		l, _ := lr.findLock(k.path)
+		return l.holders.get(token)
+	}
+	return nil, false
 }

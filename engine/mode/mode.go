@@ -28,7 +28,7 @@ const Last = 6
 // When adding a mode, update all of the following:
 //   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
 //     for seven modes.
-//   - package engine: the names in mode.go, and a ClusterVersion below which the engine rejects the mode.
+//   - package engine: the names in state.go, and a ClusterVersion below which the engine rejects the mode.
 //     Lock records store one token per mode, so snapshots need a new snapshotVersion.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
 //   - the client: the constants, modeNames, permissions, common and ParseMode in client/types.go, intent and excludes in
