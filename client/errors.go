@@ -320,8 +320,8 @@ var errReleased = &Error{Err: ErrLost, Reason: ReasonReleased}
 // CompactedError reports that a watch has missed events. It includes a snapshot of the watched locks,
 // from which the caller can rebuild its state. The watch resumes after Position.
 type CompactedError struct {
-	// Oldest is the oldest position that the watch could have resumed after.
-	Oldest Position
+	// OldestPosition is the oldest position that the watch could have resumed after.
+	OldestPosition Position
 	// Restored is true if events were missed because the cluster started a new epoch. In that case, the
 	// snapshot may be older than previously delivered events.
 	Restored bool
@@ -332,11 +332,11 @@ type CompactedError struct {
 	// Unavailable lists the clusters that are down, if the prefix spans several clusters. The state of their locks
 	// is unknown. The watch continues without them, and yields a new snapshot when one recovers.
 	Unavailable []string
-	// Position, Time and Clock are the snapshot's log position, log time and wall-clock time. Time and
+	// Position, Time and WallTime are the snapshot's log position, log time and wall-clock time. Time and
 	// Clock are zero if the snapshot is empty.
 	Position Position
 	Time     LogTime
-	Clock    time.Time
+	WallTime time.Time
 }
 
 // with copies the snapshot in an EventListing to the error.
@@ -344,7 +344,7 @@ func (e *CompactedError) with(listing Event) *CompactedError {
 	e.Locks = listing.Locks
 	e.Position = listing.Position
 	e.Time = listing.Time
-	e.Clock = listing.WallTime
+	e.WallTime = listing.WallTime
 	return e
 }
 
@@ -360,7 +360,7 @@ func (e *CompactedError) Error() string {
 		return fmt.Sprintf("%v; resuming from a fresh listing at %v", ReasonNewEpoch, e.Position)
 	}
 	return fmt.Sprintf("%v: oldest position is %v; resuming from a fresh listing of %d locks at %v",
-		ReasonCompacted, e.Oldest, len(e.Locks), e.Position)
+		ReasonCompacted, e.OldestPosition, len(e.Locks), e.Position)
 }
 
 // Unwrap returns an *Error with ErrUnavailable and ReasonCompacted.

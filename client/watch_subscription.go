@@ -277,7 +277,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 		h.originLocked().position(&oldest)
 		for w := range s.watches {
 			if !w.caughtUpLocked(oldest) {
-				w.gone, w.listing = &CompactedError{Oldest: oldest}, true
+				w.gone, w.listing = &CompactedError{OldestPosition: oldest}, true
 			}
 		}
 	case lockstepv1.WatchEnded_REASON_TOO_SLOW:

@@ -179,7 +179,7 @@ func TestWatchRelistsAfterCompaction(t *testing.T) {
 			if n == 1 {
 				var gone *CompactedError
 				require.ErrorAs(t, err, &gone)
-				assert.Equal(t, fakePosition(10), gone.Oldest)
+				assert.Equal(t, fakePosition(10), gone.OldestPosition)
 				assert.Len(t, gone.Locks, 2)
 				assert.Equal(t, fakePosition(20), gone.Position)
 				w.happen(1)

@@ -181,7 +181,7 @@ func measurePause(b *testing.B, first *harness.Cluster) {
 		}
 		out := first.Must(b, "routes", "move", "/idle", "--to", to, "-o", "json")
 		require.NoError(b, json.NewDecoder(strings.NewReader(out[strings.IndexByte(out, '{'):])).Decode(&moves))
-		pauses = append(pauses, moves.Steps[0].Paused)
+		pauses = append(pauses, moves.Steps[0].PauseTime)
 	}
 	slices.Sort(pauses)
 	b.ReportMetric(pauses[len(pauses)/2].Seconds()*1000, "median-pause-ms")

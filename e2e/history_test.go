@@ -44,7 +44,7 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 	require.Zero(t, code, "a lock can be freed although %s is down: %s", down.Name, out)
 	harness.Eventually(t, "the record to be written", func() bool {
 		h := history(t, c, "/stuck", "--action", "broken")
-		return len(h.Records) == 1 && strings.HasSuffix(h.Records[0].ByClient, "] release") && h.Records[0].Reason == "nobody needs it"
+		return len(h.Records) == 1 && strings.HasSuffix(h.Records[0].ActorClient, "] release") && h.Records[0].Reason == "nobody needs it"
 	})
 	down.Start(t)
 	c.WaitServing(t, c.Nodes...)
@@ -78,9 +78,9 @@ func TestHistoryRecordsLockBreaker(t *testing.T) {
 		require.Len(t, h.Records, 1, h)
 		r := h.Records[0]
 		assert.Equal(t, "the deployment is stuck", r.Reason)
-		assert.Contains(t, r.ByClient, "] release")
+		assert.Contains(t, r.ActorClient, "] release")
 		assert.Contains(t, r.Client, "] sh")
-		assert.NotEmpty(t, r.By)
+		assert.NotEmpty(t, r.Actor)
 		assert.NotEmpty(t, r.Host)
 		return r
 	}

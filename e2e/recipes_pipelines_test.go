@@ -131,7 +131,7 @@ func runGitHubWorkflow(t *testing.T, p *exampleEnv, code string) {
 type gitLabJob struct {
 	Stage, When string
 	Script      []string
-	After       []string `yaml:"after_script"`
+	AfterScript []string `yaml:"after_script"`
 	Artifacts   struct{ Reports struct{ Dotenv string } }
 }
 
@@ -145,8 +145,8 @@ func (l *pipeline) gitLab(t *testing.T, stages []string, jobs map[string]gitLabJ
 				continue
 			}
 			done := l.run(t, strings.Join(job.Script, "\n"))
-			if job.After != nil {
-				l.run(t, strings.Join(job.After, "\n"))
+			if job.AfterScript != nil {
+				l.run(t, strings.Join(job.AfterScript, "\n"))
 			}
 			if report := job.Artifacts.Reports.Dotenv; done && report != "" {
 				text, err := os.ReadFile(filepath.Join(l.dir, report))

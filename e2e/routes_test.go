@@ -99,7 +99,7 @@ func waitersFollowMove(t *testing.T, a, _ *harness.Cluster) {
 	watcher.Line(t, "")
 	holder := holdUntilStopped(t, a, "/moving/held")
 	exitsWith(t, a, 0, "routes move /moving --to b --dry-run", `on /moving/held`, "421")
-	exitsWith(t, a, 75, "routes move /moving --to b --pause 50ms -o json", `"busy": \{`, `on /moving/held`)
+	exitsWith(t, a, 75, "routes move /moving --to b --pause 50ms -o json", `"blocked_step": \{`, `on /moving/held`)
 	startMove := func() *harness.Process {
 		p := a.CLI(t, "routes", "move", "/moving", "--to", "b", "--pause", "1m")
 		p.Line(t, "lockstep: /moving: waiting for 1 lock")

@@ -105,7 +105,7 @@ func TestRevokingAPrincipalEndsItsQueuedRequests(t *testing.T) {
 }
 
 func TestRevokedWaitersAreNotGrantedBeforeTheirRemoval(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.Moves = 16 })
+	tr := newTrial(t, func(l *Limits) { l.WorkPerEntry = 16 })
 	ann := tr.open("ann")
 	token := tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/x", Mode: Exclusive}).(*Granted).Grant.Token
 	enqueue := func(owner OwnerID) {

@@ -27,7 +27,7 @@ func everyCommand() []Command {
 			{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9},
 		}},
 		&EndSession{r},
-		&Unresponsive{Term: 3, Session: 4, Observed: time.Second},
+		&Unresponsive{Term: 3, Session: 4, HeartbeatAge: time.Second},
 		&Alive{Term: 3, Session: 4},
 		&ExpireSession{Term: 3, Session: 4},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, LockDelay: time.Minute},

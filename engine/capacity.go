@@ -39,7 +39,7 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	}
 	freeWaits := int(e.limits.WaitsPerSession) - int(s.waiters) - len(s.endedWaits)
 	switch {
-	case int(s.grants+s.wanted)+len(w.requested) > int(e.limits.HoldingsPerSession):
+	case int(s.grants+s.wanted)+len(w.requested) > int(e.limits.LocksPerSession):
 		return e.exhausted(limitHoldings)
 	case waits && freeWaits <= 0:
 		return e.exhausted(limitWaits)
@@ -78,7 +78,7 @@ func (e *Engine) overQuota(s *session, w *waiter, waits bool) Result {
 	}
 	e.refreshPermissions(s.user)
 	switch u, q := s.user, &s.user.quota; {
-	case q.Locks > 0 && int(u.Grants+u.Wanted+u.OrphanedLocks)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
+	case q.Locks > 0 && int(u.Grants+u.RequestedLocks+u.OrphanedLocks)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
 		return e.quotaReached(q.Locks, "locks held or waited for by this principal")
 	case q.Waiters > 0 && waits && u.Waiters >= q.Waiters:
 		return e.quotaReached(q.Waiters, "waiting requests of this principal")
@@ -202,7 +202,7 @@ func (v *CapacityView) measurePrincipals(r capacity.Report) {
 		}
 		observe(capacity.WaitingLeases, u.unclaimed, v.limits.WaitingLeases())
 		observe(capacity.SessionQuota, u.Sessions, u.quota.Sessions)
-		observe(capacity.LockQuota, u.Grants+u.Wanted+u.OrphanedLocks, u.quota.Locks)
+		observe(capacity.LockQuota, u.Grants+u.RequestedLocks+u.OrphanedLocks, u.quota.Locks)
 		observe(capacity.WaiterQuota, u.Waiters, u.quota.Waiters)
 		observe(capacity.LimiterQuota, u.Limiters, keyedShare(u.quota.Limiters))
 		observe(capacity.RunQuota, u.Runs, u.quota.Runs)
@@ -265,7 +265,7 @@ func (v *CapacityView) measureSessions(r capacity.Report) {
 			r.ObserveShared(capacity.SessionWaiters, top(s, int64(hottest)), waits, maxWaits, 1)
 		}
 	}
-	r.Observe(capacity.SessionLocks, locks, int64(v.limits.HoldingsPerSession))
+	r.Observe(capacity.SessionLocks, locks, int64(v.limits.LocksPerSession))
 }
 
 func (v *CapacityView) measureACL(r capacity.Report) {

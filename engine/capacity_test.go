@@ -228,7 +228,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 		capacity.RateReceipts:          {fill: permits, limits: small},
 		capacity.RunRecords:            {fill: runs, limits: small},
 		capacity.LockRequests:          {fill: waiters, limits: func(l *Limits) { l.RequestsPerLock = 20 }, subject: "lock /a/held"},
-		capacity.SessionLocks:          {fill: locks, limits: func(l *Limits) { l.HoldingsPerSession = 20 }, subject: "session 3"},
+		capacity.SessionLocks:          {fill: locks, limits: func(l *Limits) { l.LocksPerSession = 20 }, subject: "session 3"},
 		capacity.SessionWaiters:        {fill: waiters, limits: func(l *Limits) { l.WaitsPerSession = 20 }, subject: "session 3"},
 		capacity.SessionQuota:          {fill: sessions, quota: authz.Quota{Principal: "*", Sessions: 20}},
 		capacity.LockQuota:             {fill: locks, quota: authz.Quota{Principal: "a", Locks: 20}},

@@ -30,7 +30,7 @@ func (c *BecomeLeader) check() error {
 }
 
 func (c *Unresponsive) check() error {
-	return cmp.Or(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
+	return cmp.Or(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.HeartbeatAge, 1, MaxTTL))
 }
 
 func (c *Release) check() error {

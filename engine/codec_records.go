@@ -46,7 +46,7 @@ func (x codec) header(st *state, n *recordCounts) codec {
 	for _, limit := range st.limits.all() {
 		x = x.uint32(limit)
 	}
-	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.Began)
+	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.StartedAt)
 	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocation).uint(&st.lastAge)
 	x = elements(x.allRules(st), &st.deadlocks, minDeadlockBytes)
 	for i := range st.deadlocks {

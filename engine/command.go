@@ -97,9 +97,9 @@ type EndSession struct{ Request }
 //
 //lockstep:command 7
 type Unresponsive struct {
-	Term     uint64
-	Session  SessionID
-	Observed time.Duration
+	Term         uint64
+	Session      SessionID
+	HeartbeatAge time.Duration
 }
 
 // Alive records that a session has resumed sending heartbeats.

@@ -102,7 +102,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, how search, budget int) sear
 	w, _ = cow.Get(&dd.waiting, w.id) // reload w, since settle may have replaced it with a parked copy
 	switch how {
 	case searchInline:
-		if dd.limits.DeferSearches {
+		if dd.limits.DeferDeadlockSearch {
 			return searchResult{}
 		}
 		budget /= inlineSearches

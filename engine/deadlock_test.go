@@ -146,7 +146,7 @@ func (c *randomOwners) twin(v *View) *randomOwners {
 // cmd, but before the deferred search, because Timeout rejects conversions that could deadlock.
 func (c *randomOwners) applyUndetected(cmd Command) {
 	c.apply(&SetRules{Request: c.request(1), Path: everything, DeadlockScheme: Detect})
-	c.e.limits.DeferSearches = true
+	c.e.limits.DeferDeadlockSearch = true
 	*cmd.header() = c.request(cmd.header().Session)
 	disable := &SetRules{Request: c.request(1), Path: everything, DeadlockScheme: Timeout}
 	c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd, disable}}})

@@ -47,7 +47,7 @@ type dueItem struct {
 // fireDue processes expired deadlines in order until the entry's budget is spent.
 func (e *Engine) fireDue() {
 	now := e.time
-	for range e.limits.DuePerEntry {
+	for range e.limits.DeadlinesPerEntry {
 		key, item, found := cow.Min(&e.due)
 		if !found || key.at > now || e.moves == 0 {
 			return

@@ -86,7 +86,7 @@ func newEngine(st state) *Engine {
 		due:           cow.New[dueKey, dueItem](dueKey.compare),
 		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
 		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
-		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
+		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.WorkPerEntry, MovesPerEntry))},
 	}
 	e.connectParts()
 	return e
@@ -111,8 +111,8 @@ type storeDeps struct {
 	digest *digest
 }
 
-// Apply applies a committed entry. It first fires up to Limits.DuePerEntry deadlines and removes up to
-// Limits.FreedPerEntry grants and waiters from ended sessions. It then executes the commands in order.
+// Apply applies a committed entry. It first fires up to Limits.DeadlinesPerEntry deadlines and removes up to
+// Limits.CleanupsPerEntry grants and waiters from ended sessions. It then executes the commands in order.
 //
 // Apply panics if entries arrive out of order, because continuing would corrupt the replica. The
 // contents of a batch returned by DecodeBatch never cause a panic.
@@ -226,7 +226,7 @@ type entryState struct {
 	runChanges []RunChange
 	// command is the 1-based index of the current command, or 0 before the first.
 	command uint32
-	// freeable and moves are what is left of Limits.FreedPerEntry and MovesPerEntry.
+	// freeable and moves are what is left of Limits.CleanupsPerEntry and MovesPerEntry.
 	freeable uint32
 	moves    int
 	// stepsUsed is the number of search steps that each principal has used in this entry.
@@ -243,7 +243,7 @@ func (es *entryState) reset(commands, moves int) {
 		es.events = make([]Event, 0, commands+1)
 	}
 	clear(es.stepsUsed)
-	*es = entryState{st: es.st, events: es.events[:0], freeable: es.st.limits.FreedPerEntry, moves: moves, stepsUsed: es.stepsUsed}
+	*es = entryState{st: es.st, events: es.events[:0], freeable: es.st.limits.CleanupsPerEntry, moves: moves, stepsUsed: es.stepsUsed}
 }
 
 // emit records an event and returns its position.

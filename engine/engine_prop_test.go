@@ -34,8 +34,8 @@ func TestProp_InvariantsHold(t *testing.T) {
 			rapid.Uint64().Draw(t, "skipped")
 		}
 		limits := smallLimits()
-		limits.DuePerEntry = rapid.SampledFrom([]uint32{1, 2, 100}).Draw(t, "due per entry")
-		limits.FreedPerEntry = rapid.SampledFrom([]uint32{1, 3, 100}).Draw(t, "freed per entry")
+		limits.DeadlinesPerEntry = rapid.SampledFrom([]uint32{1, 2, 100}).Draw(t, "due per entry")
+		limits.CleanupsPerEntry = rapid.SampledFrom([]uint32{1, 3, 100}).Draw(t, "freed per entry")
 		w := newWorld(limits)
 		w.federated = round%4 == 3
 		e := New(Config{Epoch: 1, Limits: limits})
@@ -203,7 +203,7 @@ func unplaced(t require.TestingT, out Outcome) (lines []string) {
 func TestProp_BatchingChangesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
-		limits.DuePerEntry, limits.FreedPerEntry = 1000, 1000
+		limits.DeadlinesPerEntry, limits.CleanupsPerEntry = 1000, 1000
 		w := newWorld(limits)
 		together, apart := New(Config{Epoch: 1, Limits: limits}), New(Config{Epoch: 1, Limits: limits})
 		for range 1 + pick(t, 30, "entries") {
@@ -236,7 +236,7 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 func TestProp_RetriesChangeNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
-		limits.DuePerEntry, limits.FreedPerEntry = 1000, 1000
+		limits.DeadlinesPerEntry, limits.CleanupsPerEntry = 1000, 1000
 		w := newWorld(limits)
 		e := New(Config{Epoch: 1, Limits: limits})
 		for range 1 + pick(t, 80, "entries") {

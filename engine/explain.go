@@ -199,12 +199,12 @@ const MaxNeighbors = 2000
 
 // Neighbors summarizes the ancestors and descendants that would block an exclusive request for a lock.
 type Neighbors struct {
-	// Held, Closed and Awaited list the paths with holders, lock delays and waiters.
-	Held, Closed, Awaited []string
+	// HeldPaths, DelayedPaths and AwaitedPaths list the paths with holders, lock delays and waiters.
+	HeldPaths, DelayedPaths, AwaitedPaths []string
 	// Holders lists the first few grants on the locks in Held.
 	Holders []Grant
-	// ClosedUntil is the log time by which all of the lock delays will have expired.
-	ClosedUntil LogTime
+	// DelayedUntil is the log time by which all of the lock delays will have expired.
+	DelayedUntil LogTime
 	// More is set if there are more than MaxNeighbors descendant locks.
 	More bool
 }
@@ -247,17 +247,17 @@ func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
 	for _, d := range info.LockDelays {
 		if blocks(d.Mode) {
 			closed = true
-			n.ClosedUntil = max(n.ClosedUntil, d.ExpiresAt)
+			n.DelayedUntil = max(n.DelayedUntil, d.ExpiresAt)
 		}
 	}
 	if held {
-		n.Held = append(n.Held, l.path)
+		n.HeldPaths = append(n.HeldPaths, l.path)
 	}
 	if closed {
-		n.Closed = append(n.Closed, l.path)
+		n.DelayedPaths = append(n.DelayedPaths, l.path)
 	}
 	if info.Waiters > 0 {
-		n.Awaited = append(n.Awaited, l.path)
+		n.AwaitedPaths = append(n.AwaitedPaths, l.path)
 	}
 }
 
@@ -265,11 +265,11 @@ func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
 type GrantDetails struct {
 	// LockDelay is how long the lock remains unavailable if the grant expires or is broken.
 	LockDelay time.Duration
-	// Key is set if the grant belongs to a key.
-	Key bool
-	// Final is set if the lease cannot be extended because it was restored from a backup, has lost a
+	// IsKey is set if the grant belongs to a key.
+	IsKey bool
+	// CannotExtend is set if the lease cannot be extended because it was restored from a backup, has lost a
 	// grant, or is being revoked.
-	Final bool
+	CannotExtend bool
 	// WaitsFor and NestedSessionWaits have the same meaning as in Blocker.
 	WaitsFor           string
 	NestedSessionWaits bool
@@ -299,10 +299,10 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 		d.WaitsFor, d.NestedSessionWaits = awaited, nested
 	}
 	if holder.lease != nil {
-		d.Key = holder.isKey()
-		d.Final = holder.lost != 0
+		d.IsKey = holder.isKey()
+		d.CannotExtend = holder.lost != 0
 		for _, other := range lr.grantsOf(holder) {
-			d.Final = d.Final || other.terms().revocation != 0
+			d.CannotExtend = d.CannotExtend || other.terms().revocation != 0
 		}
 	}
 	return d

@@ -140,8 +140,8 @@ type WaitOutcome struct {
 type Leadership struct {
 	Node string
 	Term uint64
-	// Began is the log time at which the node became leader.
-	Began LogTime
+	// StartedAt is the log time at which the node became leader.
+	StartedAt LogTime
 }
 
 // Client describes the client of a session or lease. It is immutable.

@@ -123,8 +123,8 @@ func wholeWithinLimits(e *Engine) error {
 
 // leadershipNotFromTheFuture checks that the leader's term and start time are not ahead of the last entry.
 func leadershipNotFromTheFuture(e *Engine) error {
-	if e.leadership.Began > e.time {
-		return violated("leadership began at %d, now %d", e.leadership.Began, e.time)
+	if e.leadership.StartedAt > e.time {
+		return violated("leadership began at %d, now %d", e.leadership.StartedAt, e.time)
 	}
 	if e.leadership.Term > e.term {
 		return violated("leadership of term %d in term %d", e.leadership.Term, e.term)

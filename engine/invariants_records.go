@@ -174,7 +174,7 @@ func (c *census) session(s *session) {
 	}
 	u.Grants += s.grants
 	u.Waiters += s.waiters
-	u.Wanted += s.wanted
+	u.RequestedLocks += s.wanted
 	memory := len(s.endedWaits) * outcomeBytes
 	for i := range s.replies {
 		memory += memoryOf(s.replies[i].result)

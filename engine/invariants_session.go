@@ -126,8 +126,8 @@ func sessionNotFromTheFuture(e *Engine, s *session) error {
 }
 
 func sessionWithinLimits(e *Engine, s *session) error {
-	if n := s.grants + s.wanted; n > e.limits.HoldingsPerSession {
-		return violated("%d holdings (maximum %d)", n, e.limits.HoldingsPerSession)
+	if n := s.grants + s.wanted; n > e.limits.LocksPerSession {
+		return violated("%d holdings (maximum %d)", n, e.limits.LocksPerSession)
 	}
 	if n := int(s.waiters) + len(s.endedWaits); n > int(e.limits.WaitsPerSession) {
 		return violated("%d waits (maximum %d)", n, e.limits.WaitsPerSession)

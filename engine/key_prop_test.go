@@ -44,7 +44,7 @@ func (w *world) keysOne(t *rapid.T) *ChangeKeys {
 func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
-		limits.Locks, limits.DuePerEntry, limits.FreedPerEntry = oneOf(t, []uint32{100, 4}, "locks"), 1000, 1000
+		limits.Locks, limits.DeadlinesPerEntry, limits.CleanupsPerEntry = oneOf(t, []uint32{100, 4}, "locks"), 1000, 1000
 		w, leader := newWorld(limits), New(Config{Epoch: 1, Limits: limits})
 		for range 1 + pick(t, 40, "entries") {
 			entry := w.entry(t, 1+pick(t, 3, "commands"))

@@ -112,7 +112,7 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 		bytes, fit int
 	}{
 		limitLocks:                 {limits: func(l *Limits) { l.Locks = 5 }, fit: 2},
-		limitHoldings:              {limits: func(l *Limits) { l.HoldingsPerSession = 2 }, fit: 2},
+		limitHoldings:              {limits: func(l *Limits) { l.LocksPerSession = 2 }, fit: 2},
 		limitMemory:                {limits: func(l *Limits) { l.Locks = 32 }, bytes: MaxValueBytes, fit: 3},
 		limitMemory + perPrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: authz.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
 		limitLocks + perPrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: authz.List{Rules: rules}, fit: 1},

@@ -119,32 +119,32 @@ type Limits struct {
 	Locks uint32
 	// RequestsPerLock limits the combined number of grants, waiters and lock delays on one lock.
 	RequestsPerLock uint32
-	// HoldingsPerSession limits the number of locks that a session is holding or waiting for.
-	HoldingsPerSession uint32
+	// LocksPerSession limits the number of locks that a session is holding or waiting for.
+	LocksPerSession uint32
 	// WaitsPerSession limits the combined number of waiters and unacknowledged wait outcomes in one session.
 	// A lock can use only half of what the session's other locks have left.
 	WaitsPerSession uint32
-	// DuePerEntry is the maximum number of deadlines processed per entry.
-	DuePerEntry uint32
-	// FreedPerEntry limits how many grants and waiters from ended sessions are cleaned up per entry.
-	FreedPerEntry uint32
+	// DeadlinesPerEntry is the maximum number of deadlines processed per entry.
+	DeadlinesPerEntry uint32
+	// CleanupsPerEntry limits how many grants and waiters from ended sessions are cleaned up per entry.
+	CleanupsPerEntry uint32
 	// ValueBytes is the maximum total size of all values.
 	ValueBytes uint32
 
 	// Tests use the next two fields to make small workloads defer work to later entries. They are not
 	// stored in snapshots, so Restore copies them from its Config.
 
-	// Moves overrides MovesPerEntry if it is nonzero. The minimum is 8.
-	Moves uint32
-	// DeferSearches defers all deadlock searches to later entries, as if earlier requests had used up the budget.
-	DeferSearches bool
+	// WorkPerEntry overrides MovesPerEntry if it is nonzero. The minimum is 8.
+	WorkPerEntry uint32
+	// DeferDeadlockSearch defers all deadlock searches to later entries, as if earlier requests had used up the budget.
+	DeferDeadlockSearch bool
 }
 
 // all returns the limits in the order in which they are encoded.
 func (l *Limits) all() [8]*uint32 {
 	return [...]*uint32{
-		&l.Sessions, &l.Locks, &l.RequestsPerLock, &l.HoldingsPerSession,
-		&l.WaitsPerSession, &l.DuePerEntry, &l.FreedPerEntry, &l.ValueBytes,
+		&l.Sessions, &l.Locks, &l.RequestsPerLock, &l.LocksPerSession,
+		&l.WaitsPerSession, &l.DeadlinesPerEntry, &l.CleanupsPerEntry, &l.ValueBytes,
 	}
 }
 
@@ -178,14 +178,14 @@ func (l Limits) scheduledRunsKept(runs int) int {
 // DefaultLimits returns limits suitable for a node with a few GB of memory.
 func DefaultLimits() Limits {
 	return Limits{
-		Sessions:           100_000,
-		Locks:              2_000_000,
-		RequestsPerLock:    131_072,
-		HoldingsPerSession: 100_000,
-		WaitsPerSession:    8_192,
-		DuePerEntry:        1_024,
-		FreedPerEntry:      1_024,
-		ValueBytes:         256 << 20,
+		Sessions:          100_000,
+		Locks:             2_000_000,
+		RequestsPerLock:   131_072,
+		LocksPerSession:   100_000,
+		WaitsPerSession:   8_192,
+		DeadlinesPerEntry: 1_024,
+		CleanupsPerEntry:  1_024,
+		ValueBytes:        256 << 20,
 	}
 }
 
@@ -200,12 +200,12 @@ func (l Limits) Validate() error {
 		{"sessions", l.Sessions, 1, 1 << 30},
 		{"locks", l.Locks, 1, 1 << 30},
 		{"requests per lock", l.RequestsPerLock, 1, 1 << 17},
-		{"locks held per session", l.HoldingsPerSession, 1, 1 << 30},
+		{"locks held per session", l.LocksPerSession, 1, 1 << 30},
 		{"waits per session", l.WaitsPerSession, 1, 1 << 18},
-		{"due per entry", l.DuePerEntry, 1, 1 << 20},
-		{"freed per entry", l.FreedPerEntry, 1, 1 << 20},
+		{"due per entry", l.DeadlinesPerEntry, 1, 1 << 20},
+		{"freed per entry", l.CleanupsPerEntry, 1, 1 << 20},
 		{"bytes of values", l.ValueBytes, 1, 1 << 30},
-		{"moves per entry", cmp.Or(l.Moves, MovesPerEntry), 8, MovesPerEntry},
+		{"moves per entry", cmp.Or(l.WorkPerEntry, MovesPerEntry), 8, MovesPerEntry},
 	} {
 		if f.value < f.low || f.value > f.high {
 			return fmt.Errorf("%w: limit %s is %d: must be between %d and %d", ErrConfig, f.name, f.value, f.low, f.high)

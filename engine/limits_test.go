@@ -134,7 +134,7 @@ func TestLimitMovesPerEntry(t *testing.T) {
 }
 
 func TestLimitGrantsPerSession(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.HoldingsPerSession = 2 })
+	tr := newTrial(t, func(l *Limits) { l.LocksPerSession = 2 })
 	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/b", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
@@ -171,7 +171,7 @@ func TestHotLockLeavesWaitsForOtherLocks(t *testing.T) {
 }
 
 func TestLimitDuePerEntry(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.DuePerEntry = 3 })
+	tr := newTrial(t, func(l *Limits) { l.DeadlinesPerEntry = 3 })
 	for i := range 7 {
 		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared, Hold: time.Second}))
 	}
@@ -182,7 +182,7 @@ func TestLimitDuePerEntry(t *testing.T) {
 }
 
 func TestLimitFreedPerEntry(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.FreedPerEntry = 3 })
+	tr := newTrial(t, func(l *Limits) { l.CleanupsPerEntry = 3 })
 	for i := range 7 {
 		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared}))
 	}
@@ -287,10 +287,10 @@ func TestCommandLimits(t *testing.T) {
 		{"no node name", &BecomeLeader{Term: 1}, "no node"},
 		{"no term", &BecomeLeader{Node: "n"}, "no term"},
 		{"tick without term", &Tick{}, "no term"},
-		{"unresponsive without a session", &Unresponsive{Term: 1, Observed: 1}, "no session"},
-		{"silence in no term", &Unresponsive{Session: 1, Observed: 1}, "no term"},
-		{"negative silence", &Unresponsive{Term: 1, Session: 1, Observed: -1}, "invalid observed silence"},
-		{"too much silence", &Unresponsive{Term: 1, Session: 1, Observed: MaxTTL + 1}, "invalid observed silence"},
+		{"unresponsive without a session", &Unresponsive{Term: 1, HeartbeatAge: 1}, "no session"},
+		{"silence in no term", &Unresponsive{Session: 1, HeartbeatAge: 1}, "no term"},
+		{"negative silence", &Unresponsive{Term: 1, Session: 1, HeartbeatAge: -1}, "invalid observed silence"},
+		{"too much silence", &Unresponsive{Term: 1, Session: 1, HeartbeatAge: MaxTTL + 1}, "invalid observed silence"},
 		{"alive without a session", &Alive{Term: 1}, "no session"},
 		{"expiry without a session", &ExpireSession{Term: 1}, "no session"},
 		{"ending without session", &EndSession{Request{Sequence: 1}}, "no session"},

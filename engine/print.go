@@ -179,7 +179,7 @@ func (u Usage) String() string {
 	p.number("leases", uint64(u.Leases))
 	p.number("grants", uint64(u.Grants))
 	p.number("waiters", uint64(u.Waiters))
-	p.number("wanted", uint64(u.Wanted))
+	p.number("wanted", uint64(u.RequestedLocks))
 	p.number("left", uint64(u.OrphanedLocks))
 	p.number("rules", uint64(u.Rules))
 	p.number("values", uint64(u.Values))

@@ -79,7 +79,7 @@ func (w *world) rivals() (all []Grant) {
 
 func smallLimits() Limits {
 	return Limits{
-		Sessions: 4, Locks: 4, RequestsPerLock: 5, HoldingsPerSession: 4, WaitsPerSession: 3, DuePerEntry: 2, FreedPerEntry: 2,
+		Sessions: 4, Locks: 4, RequestsPerLock: 5, LocksPerSession: 4, WaitsPerSession: 3, DeadlinesPerEntry: 2, CleanupsPerEntry: 2,
 		ValueBytes: 12,
 	}
 }
@@ -143,7 +143,7 @@ func (w *world) command(t *rapid.T) Command {
 	case kind < 76:
 		return &RaiseClusterVersion{Term: term, Version: MaxClusterVersion}
 	case kind < 80:
-		return &Unresponsive{Term: term, Session: w.someSession(t), Observed: w.span(t)}
+		return &Unresponsive{Term: term, Session: w.someSession(t), HeartbeatAge: w.span(t)}
 	case kind < 83:
 		return &Alive{Term: term, Session: w.someSession(t)}
 	case kind < 87:

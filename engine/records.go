@@ -241,9 +241,9 @@ func (rs *recordStore) setExpiry(r *keyedRecord, at LogTime) {
 	}
 }
 
-// expireRecords examines at most Limits.DuePerEntry records whose expiry has passed.
+// expireRecords examines at most Limits.DeadlinesPerEntry records whose expiry has passed.
 func (e *Engine) expireRecords() {
-	for range e.limits.DuePerEntry {
+	for range e.limits.DeadlinesPerEntry {
 		due, _, found := cow.Min(&e.recordStore.expiries)
 		if !found || due.at > e.time {
 			return

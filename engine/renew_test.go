@@ -78,7 +78,7 @@ func TestOldEpochSessionsCannotResume(t *testing.T) {
 	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
 		&OpenSession{SecretHash: secret, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
 		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive},
-		&Unresponsive{Term: 1, Session: 1, Observed: 9 * time.Second},
+		&Unresponsive{Term: 1, Session: 1, HeartbeatAge: 9 * time.Second},
 	}}})
 	next := renewed(t, e, 2)
 	s, found := next.Session(1)

@@ -51,7 +51,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
 		return nil, fmt.Errorf("%w: want %d, got %d", ErrEpoch, cfg.Epoch, st.epoch)
 	}
-	st.limits.Moves, st.limits.DeferSearches = cfg.Limits.Moves, cfg.Limits.DeferSearches
+	st.limits.WorkPerEntry, st.limits.DeferDeadlockSearch = cfg.Limits.WorkPerEntry, cfg.Limits.DeferDeadlockSearch
 	if cfg.Limits != (Limits{}) && cfg.Limits != st.limits {
 		return nil, fmt.Errorf("%w: want %+v, got %+v", ErrLimits, cfg.Limits, st.limits)
 	}
@@ -114,7 +114,7 @@ func (st *state) check() error {
 	if err := (Config{st.epoch, st.limits}).Validate(); err != nil {
 		return err
 	}
-	if len(st.leadership.Node) > MaxNodeBytes || st.leadership.Began > st.time {
+	if len(st.leadership.Node) > MaxNodeBytes || st.leadership.StartedAt > st.time {
 		return ErrCorrupt
 	}
 	for _, r := range []round{st.recheck, st.requeued} {

@@ -115,7 +115,7 @@ func (s *scenario) command(w words) Command {
 	case "open":
 		return s.open(w)
 	case "unresponsive":
-		return &Unresponsive{Term: w.number("term", s.term), Session: s.session(w).id, Observed: w.duration("for", time.Second)}
+		return &Unresponsive{Term: w.number("term", s.term), Session: s.session(w).id, HeartbeatAge: w.duration("for", time.Second)}
 	case "alive":
 		return &Alive{Term: w.number("term", s.term), Session: s.session(w).id}
 	case "expire":
@@ -429,7 +429,7 @@ func (s *scenario) read(w words) (string, bool) {
 	case "may-give":
 		return mayGive(e.View(), Token(w.number("number", 0))), true
 	case "leadership":
-		fmt.Fprintf(&b, "%s term=%d began=%v\n", e.Leadership().Node, e.Leadership().Term, time.Duration(e.Leadership().Began))
+		fmt.Fprintf(&b, "%s term=%d began=%v\n", e.Leadership().Node, e.Leadership().Term, time.Duration(e.Leadership().StartedAt))
 	default:
 		return "", false
 	}

@@ -52,7 +52,7 @@ type session struct {
 
 	// Invariant: the counts of grants, waiters and requested locks match the session's index, whose
 	// entries match the lock records (sessionsOwnWhatTheyHold). Held and requested locks number at most
-	// Limits.HoldingsPerSession (sessionWithinLimits).
+	// Limits.LocksPerSession (sessionWithinLimits).
 	grants uint32
 	// waiters is the number of waiting requests, and wanted is the total number of locks in them.
 	waiters uint32

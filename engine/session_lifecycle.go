@@ -85,7 +85,7 @@ func (e *Engine) becomeLeader(c *BecomeLeader) Result {
 	if e.lastToken == 0 {
 		e.lastToken = c.Token
 	}
-	e.leadership = Leadership{Node: c.Node, Term: c.Term, Began: e.time}
+	e.leadership = Leadership{Node: c.Node, Term: c.Term, StartedAt: e.time}
 	e.emit(Event{Kind: EventLeadershipBegan, Term: c.Term, Name: c.Node})
 	return &BecameLeader{Time: e.time}
 }
@@ -133,7 +133,7 @@ func (e *Engine) unresponsive(c *Unresponsive) Result {
 	}
 	s = e.touchSession(s)
 	// Cap the total at the TTL, since the session expires at that point anyway.
-	s.silence = min(s.silence+c.Observed, s.ttl)
+	s.silence = min(s.silence+c.HeartbeatAge, s.ttl)
 	if s.state == SessionAlive {
 		s.becomeJeopardy()
 		e.emit(Event{Kind: EventSessionJeopardy, Session: s.id})

@@ -27,7 +27,7 @@ import (
 // lived returns an engine populated with a variety of records.
 func lived(t require.TestingT) *Engine {
 	limits := smallLimits()
-	limits.Locks, limits.WaitsPerSession, limits.HoldingsPerSession = 10, 10, 10
+	limits.Locks, limits.WaitsPerSession, limits.LocksPerSession = 10, 10, 10
 	e := New(Config{Epoch: 7, Limits: limits})
 	q := map[SessionID]uint64{}
 	h := func(id SessionID) Request {
@@ -56,7 +56,7 @@ func lived(t require.TestingT) *Engine {
 		&Release{Request: h(2), Owner: 3, Path: "/b", Token: 3},
 		&Cancel{Request: h(2), TargetSequence: 40},
 		&Cancel{Request: h(2), TargetSequence: 2},
-		&Unresponsive{Term: 1, Session: 2, Observed: time.Second},
+		&Unresponsive{Term: 1, Session: 2, HeartbeatAge: time.Second},
 		&SetValue{Request: h(3), Path: "/v", Data: "kept"},
 	)
 	apply(2*time.Second, &Tick{Term: 1})

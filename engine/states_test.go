@@ -51,15 +51,15 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		reach  []Command
 	}{
 		"ALIVE":          {nil, nil},
-		"JEOPARDY":       {nil, []Command{&Unresponsive{Term: 1, Session: 1, Observed: time.Second}}},
-		"EXPIRED":        {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&ExpireSession{Term: 1, Session: 1}}},
-		"EXPIRED by end": {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&EndSession{header(9)}}},
+		"JEOPARDY":       {nil, []Command{&Unresponsive{Term: 1, Session: 1, HeartbeatAge: time.Second}}},
+		"EXPIRED":        {func(l *Limits) { l.CleanupsPerEntry = 1 }, []Command{&ExpireSession{Term: 1, Session: 1}}},
+		"EXPIRED by end": {func(l *Limits) { l.CleanupsPerEntry = 1 }, []Command{&EndSession{header(9)}}},
 		"gone":           {nil, []Command{&ExpireSession{Term: 1, Session: 1}}},
 	}
 	commands := map[string]Command{
 		"open":         openOf(1),
 		"end":          &EndSession{header(20)},
-		"unresponsive": &Unresponsive{Term: 1, Session: 1, Observed: time.Second},
+		"unresponsive": &Unresponsive{Term: 1, Session: 1, HeartbeatAge: time.Second},
 		"alive":        &Alive{Term: 1, Session: 1},
 		"expire":       &ExpireSession{Term: 1, Session: 1},
 		"acquire":      &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
@@ -221,7 +221,7 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 	for state, reach := range states {
 		for i, name := range order {
 			t.Run(state+"/"+name, func(t *testing.T) {
-				tr := newTrial(t, func(l *Limits) { l.DuePerEntry = 1 })
+				tr := newTrial(t, func(l *Limits) { l.DeadlinesPerEntry = 1 })
 				tr.fine(tr.do(openOf(3)))
 				for _, c := range reach {
 					now := time.Duration(0)

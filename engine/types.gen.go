@@ -282,7 +282,7 @@ func (x codec) body(v Command) codec {
 	case *EndSession:
 		return x
 	case *Unresponsive:
-		return x.uint(&v.Term).session(&v.Session).duration(&v.Observed)
+		return x.uint(&v.Term).session(&v.Session).duration(&v.HeartbeatAge)
 	case *Alive:
 		return x.uint(&v.Term).session(&v.Session)
 	case *ExpireSession:

@@ -13,7 +13,7 @@ type Usage struct {
 	Principal        string
 	Sessions, Leases uint32
 	// Grants is the number of held locks. Wanted is the total number of locks requested by Waiters.
-	Grants, Wanted, Waiters uint32
+	Grants, RequestedLocks, Waiters uint32
 	// OrphanedLocks counts lock delays and ownerless persistent grants. Values, ValueBytes and Rules count
 	// the data that the principal has written.
 	OrphanedLocks, Values, Rules uint32

@@ -18,7 +18,7 @@ import (
 // eachChange generates a log and calls check with each entry's events and the states before and after it.
 func eachChange(t *rapid.T, check func(before, after *View, events []Event)) {
 	limits := smallLimits()
-	limits.Locks, limits.HoldingsPerSession = 8, 9
+	limits.Locks, limits.LocksPerSession = 8, 9
 	w := newWorld(limits)
 	e := New(Config{Epoch: 1, Limits: limits})
 	for _, entry := range w.log(t, 100+pick(t, 200, "entries"), 2) {
@@ -204,7 +204,7 @@ func reads(l authz.List, principal, path string) bool {
 func TestProp_FilteredViewHidesUnreadableData(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
-		limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession = 8, 9, 9
+		limits.Locks, limits.RequestsPerLock, limits.LocksPerSession = 8, 9, 9
 		w := newWorld(limits)
 		w.log(t, 1+pick(t, 60, "entries"), 3)
 		list := authz.List{}

@@ -205,7 +205,7 @@ func TestDigestSeesEveryChange(t *testing.T) {
 	}
 	for i, change := range []func(){
 		func() { e.epoch++ }, func() { e.index++ }, func() { e.term++ }, func() { e.time++ },
-		func() { e.leadership.Node = "other" }, func() { e.leadership.Term++ }, func() { e.leadership.Began++ },
+		func() { e.leadership.Node = "other" }, func() { e.leadership.Term++ }, func() { e.leadership.StartedAt++ },
 		func() { e.lastSession++ }, func() { e.lastWaiter++ }, func() { e.lastToken++ },
 	} {
 		change()

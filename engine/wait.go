@@ -64,7 +64,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 	s.waiters--
 	s.wanted -= uint32(len(w.requested))
 	s.user.Waiters--
-	s.user.Wanted -= uint32(len(w.requested))
+	s.user.RequestedLocks -= uint32(len(w.requested))
 	e.charge(s.user, -totalShare(w.requested), -w.memory())
 	e.waiters--
 	if w.deadline != 0 {
@@ -141,7 +141,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 	s.waiters++
 	s.wanted += uint32(len(w.requested))
 	s.user.Waiters++
-	s.user.Wanted += uint32(len(w.requested))
+	s.user.RequestedLocks += uint32(len(w.requested))
 	e.charge(s.user, totalShare(w.requested), w.memory())
 	e.waiters++
 	if w.deadline != 0 {

@@ -28,7 +28,7 @@ const (
 // attempts started failing.
 type Poller struct {
 	LockRequest
-	Since LogTime
+	RejectedSince LogTime
 }
 
 // WaitQuery specifies which trees to include in a WaitGraph.
@@ -41,8 +41,8 @@ type WaitQuery struct {
 	Now     LogTime
 	Ignore  IgnoredPaths
 	Pollers []Poller
-	// Step is called after each small unit of work. It may block to throttle the query.
-	Step func()
+	// Throttle is called after each small unit of work. It may block to throttle the query.
+	Throttle func()
 }
 
 // WaitGraph is the wait-for graph, arranged as trees. See the corresponding lockstepv1 messages for
@@ -62,8 +62,8 @@ type BlockingLock struct {
 	OmittedRequests uint32
 	Waiters         uint32
 	WaitingSince    LogTime
-	// Polled is the path requested by the oldest poller that this lock blocks, if any.
-	Polled                    string
+	// PolledPath is the path requested by the oldest poller that this lock blocks, if any.
+	PolledPath                string
 	InDeadlock, AlreadyListed bool
 	Stuck, LongWaitExpected   bool
 }
@@ -79,7 +79,7 @@ type BlockedRequest struct {
 // WaitGraph returns one tree per root blocker or deadlock. The cost is proportional to the number of
 // waiters, their owners' grants, and the holders of contended locks.
 func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
-	builder := newWaitGraphBuilder(s, q.Pollers, q.Step)
+	builder := newWaitGraphBuilder(s, q.Pollers, q.Throttle)
 	f := forest{waitGraphBuilder: builder, query: &q, byKey: map[branchKey]*branch{}, byHeld: map[*vertex]*branch{}}
 	f.addOwners()
 	f.resolve()
@@ -123,7 +123,7 @@ func (t *treeLister) lock(b *branch, depth int) BlockingLock {
 		if r.id != 0 {
 			waiters = append(waiters, r)
 		} else if r.sinceTime < polledSince {
-			out.Polled, polledSince = r.path(), r.sinceTime
+			out.PolledPath, polledSince = r.path(), r.sinceTime
 		}
 	}
 	slices.SortFunc(waiters, (*requestNode).compare)
@@ -180,22 +180,22 @@ func (t *treeLister) holders(out *BlockingLock, b *branch) {
 	out.OmittedHolders = uint32(max(total, len(grants)) - len(out.Holders))
 }
 
-// Begun records when a wait or grant on a path started.
-type Begun struct {
-	Path  string
-	Since LogTime
+// PathStart records when a wait or grant on a path started.
+type PathStart struct {
+	Path      string
+	StartedAt LogTime
 }
 
 // Blocked returns all waits, including pollers, and the oldest grants that block them. It checks only
 // the first 1,000 descendants of each requested lock.
-func (v *View) Blocked(pollers []Poller) (waits, grants []Begun) {
+func (v *View) Blocked(pollers []Poller) (waits, grants []PathStart) {
 	b := newWaitGraphBuilder(v.Unfiltered(), pollers, func() {})
 	for _, r := range b.requests {
-		waits = append(waits, Begun{r.waiter.path(), r.since})
+		waits = append(waits, PathStart{r.waiter.path(), r.since})
 	}
 	for _, held := range b.vertices {
 		if held.kind == vertexHeld && b.oldest(held) != nil {
-			grants = append(grants, Begun{held.grants.lock.path, held.since})
+			grants = append(grants, PathStart{held.grants.lock.path, held.since})
 		}
 	}
 	return waits, grants

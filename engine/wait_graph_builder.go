@@ -122,7 +122,7 @@ func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *wai
 	for _, p := range pollers {
 		if view.Reads(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.reader.places(nil, requested), sinceTime: p.Since})
+			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.reader.places(nil, requested), sinceTime: p.RejectedSince})
 		}
 	}
 	for _, v := range b.requests {

@@ -18,7 +18,7 @@ import (
 )
 
 func waitGraphOf(v *FilteredView, prefix string, pollers ...Poller) WaitGraph {
-	return v.WaitGraph(WaitQuery{Prefix: prefix, Limit: 500, Now: v.Time() + 1, Pollers: pollers, Step: func() {}})
+	return v.WaitGraph(WaitQuery{Prefix: prefix, Limit: 500, Now: v.Time() + 1, Pollers: pollers, Throttle: func() {}})
 }
 
 func wholeView(e *Engine) *FilteredView { return &FilteredView{view: e.View()} }
@@ -47,8 +47,8 @@ func sketch(trees []BlockingLock) string {
 		for _, r := range l.Requests {
 			requests = append(requests, strings.TrimSuffix(fmt.Sprintf("%d(%s)", r.Waiter.Session, sketch(r.HeldLocks)), "()"))
 		}
-		if l.Polled != "" {
-			requests = append(requests, "polls "+l.Polled)
+		if l.PolledPath != "" {
+			requests = append(requests, "polls "+l.PolledPath)
 		}
 		if l.InDeadlock {
 			l.Path += "!"
@@ -148,8 +148,8 @@ func TestBlockedPollersRankAsWaiters(t *testing.T) {
 	require.EqualValues(t, 1, g.TotalWaiters)
 	require.Equal(t, "/a=1[polls /a/key]", sketch(waitGraphOf(wholeView(d.e), "/a/key", pollers...).Roots))
 	waits, grants := d.e.View().Blocked(pollers)
-	require.ElementsMatch(t, []Begun{{"/a/key", d.now - 5}, {"/b", d.now}}, waits)
-	require.Contains(t, grants, Begun{"/a", d.now - LogTime(2*time.Second)})
+	require.ElementsMatch(t, []PathStart{{"/a/key", d.now - 5}, {"/b", d.now}}, waits)
+	require.Contains(t, grants, PathStart{"/a", d.now - LogTime(2*time.Second)})
 }
 
 func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
@@ -159,7 +159,7 @@ func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
 		d.acquire(1, OwnerID(i+1), fmt.Sprint("/wide/", i%300), WaitForever)
 	}
 	steps := 0
-	query := WaitQuery{Limit: 250, Step: func() { steps++ }}
+	query := WaitQuery{Limit: 250, Throttle: func() { steps++ }}
 	g := wholeView(d.e).WaitGraph(query)
 	require.Equal(t, []uint32{301, 4700, 1000}, []uint32{g.TotalRoots, g.TotalWaiters, g.Roots[0].Waiters})
 	require.Len(t, g.Roots, 250)
@@ -207,7 +207,7 @@ func TestProp_WaitGraphShowsCurrentDeadlocks(t *testing.T) {
 func TestProp_WaitGraphHasEachVisibleWaiterAndNothingHidden(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
-		limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession = 8, 9, 9
+		limits.Locks, limits.RequestsPerLock, limits.LocksPerSession = 8, 9, 9
 		w := newWorld(limits)
 		for range 40 {
 			w.log(t, 2, 3)
@@ -288,7 +288,7 @@ func BenchmarkWaitGraph(b *testing.B) {
 func TestWaitGraphRanksStuckLocksFirstAndStandbysLast(t *testing.T) {
 	d := newTestDriver(t, 9, SetRules{DeadlockScheme: Timeout, Hierarchy: On})
 	roots := func(now LogTime, limit int) (paths []string) {
-		q := WaitQuery{Prefix: "/", Limit: limit, Now: now, Ignore: IgnoredPaths{"/elections"}, Step: func() {}}
+		q := WaitQuery{Prefix: "/", Limit: limit, Now: now, Ignore: IgnoredPaths{"/elections"}, Throttle: func() {}}
 		for _, l := range wholeView(d.e).WaitGraph(q).Roots {
 			if l.Stuck {
 				l.Path += " stuck"
@@ -325,7 +325,7 @@ func TestDeadlockOnIgnoredPathsIsNotExpected(t *testing.T) {
 	d.want(2, "/elections/b", Exclusive)
 	d.want(1, "/elections/b", Exclusive)
 	d.want(2, "/elections/a", Exclusive)
-	q := WaitQuery{Prefix: "/", Limit: 9, Now: d.now, Ignore: IgnoredPaths{"/elections"}, Step: func() {}}
+	q := WaitQuery{Prefix: "/", Limit: 9, Now: d.now, Ignore: IgnoredPaths{"/elections"}, Throttle: func() {}}
 	roots := wholeView(d.e).WaitGraph(q).Roots
 	require.Len(t, roots, 1)
 	require.True(t, roots[0].InDeadlock)

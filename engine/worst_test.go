@@ -285,9 +285,11 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"expire old":                 func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstOld + 1} },
 	"expire a session with many": func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstMany + 1} },
 	"end":                        func(c *loaded) Command { return &EndSession{Request: c.header(worstMany)} },
-	"unresponsive":               func(c *loaded) Command { return &Unresponsive{Term: 1, Session: worstMany + 1, Observed: time.Second} },
-	"alive":                      func(c *loaded) Command { return &Alive{Term: 1, Session: worstMany + 1} },
-	"raise cluster version":      func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
+	"unresponsive": func(c *loaded) Command {
+		return &Unresponsive{Term: 1, Session: worstMany + 1, HeartbeatAge: time.Second}
+	},
+	"alive":                 func(c *loaded) Command { return &Alive{Term: 1, Session: worstMany + 1} },
+	"raise cluster version": func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
 	"open": func(c *loaded) Command {
 		return &OpenSession{SecretHash: [32]byte{9: 9}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p"}
 	},

@@ -103,7 +103,7 @@ func TestHandleChecksPermissionsAndRecordsRejections(t *testing.T) {
 		var noted []string
 		for _, r := range notes.Take(audit.Rejected) {
 			noted = append(noted, r.Principal+" "+r.Path)
-			assert.True(t, r.Host == "door:1" || r.Relay == node, "%+v", r)
+			assert.True(t, r.Host == "door:1" || r.RelayNode == node, "%+v", r)
 		}
 		assert.Equal(t, []string{"stranger /victim/2", "stranger /victim", "nobody "}, noted)
 		assert.Len(t, h.must(listLocks(nil, "/", "", 0)).GetLockList().GetLocks(), 1)

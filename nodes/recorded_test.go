@@ -108,9 +108,9 @@ func TestRejectionsRecordClientHost(t *testing.T) {
 		}
 		direct, relayed := rejected(leader), rejected(follower)
 		assert.Equal(t, host, direct.Host)
-		assert.Empty(t, direct.Relay)
+		assert.Empty(t, direct.RelayNode)
 		assert.Empty(t, relayed.Host, "the leader knows the address of the follower only")
-		assert.Equal(t, follower, relayed.Relay)
+		assert.Equal(t, follower, relayed.RelayNode)
 	})
 }
 

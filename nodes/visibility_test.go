@@ -32,7 +32,7 @@ func (*privateAudit) Search(ctx context.Context, q audit.Query) (audit.Found, er
 		{Action: audit.Rejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
 		{Action: audit.PermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
 		{Action: audit.ConnectionRejected, Reason: "the password private-serial has expired"},
-		{Action: audit.Gap, Of: audit.Use, Principal: "hidden-principal", Lost: 7, After: &audit.Position{Epoch: 1, Index: 2}},
+		{Action: audit.Gap, GapAction: audit.Use, Principal: "hidden-principal", LostRecords: 7, GapAfter: &audit.Position{Epoch: 1, Index: 2}},
 	} {
 		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
 		text = audit.AppendLine(text, &r)

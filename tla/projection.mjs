@@ -7,13 +7,15 @@ const clients = 'the oracles linearizability, reference-model and exclusion judg
 const nodes = 'the later log shows the effect of what happens to nodes';
 export const lines = {
   header: 'clock rates are read from it', entry: 'nearly all steps come from the log',
-  sent: 'an acknowledged heartbeat is a step of SessionView', fault: 'its kind is counted',
-  call: clients, return: clients, request: clients, response: clients, valid: clients, act: clients, session: clients, watch: clients,
-  applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, transfer: nodes,
-  disk: 'the single-history oracle checks who may take part with which disk', part: 'the single-history oracle checks who may take part with which disk',
-  loss: 'only federations have it, and their runs are not traced',
+  'heartbeat-ack': 'an acknowledged heartbeat is a step of SessionView', fault: 'its kind is counted',
+  call: clients, return: clients, request: clients, response: clients, session: clients, watch: clients,
+  'validity-check': clients, 'resource-write': clients,
+  applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, 'leader-transfer': nodes,
+  'disk-swap': 'the single-history oracle checks who may take part with which disk',
+  participation: 'the single-history oracle checks who may take part with which disk',
+  'data-loss': 'only federations have it, and their runs are not traced',
   epoch: 'the traces end there: the specifications describe one epoch',
-  clock: 'the retention oracle checks how clients react to a wall clock that was set',
+  'clock-jump': 'the retention oracle checks how clients react to a wall clock that was set',
 };
 
 // Changes that are not steps of LockEngine, with the reason.

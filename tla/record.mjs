@@ -52,8 +52,8 @@ export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` 
 export function allKinds(sim) {
   const told = spawnSync(sim, ['kinds', '-o', 'json'], { encoding: 'utf8' });
   if (told.status !== 0) throw new Error(`${sim} kinds: ${told.stderr ?? told.error}`);
-  const ofOneCluster = JSON.parse(told.stdout).filter(({ needs }) => !needs.includes('federate'));
-  return ofOneCluster.map(({ name, needs }) => ({ name, datagrams: /\b(mangle|block)\b/.test(needs) }));
+  const ofOneCluster = JSON.parse(told.stdout).filter(({ requirements }) => !requirements.includes('federate'));
+  return ofOneCluster.map(({ name, requirements }) => ({ name, datagrams: /\b(mangle|block)\b/.test(requirements) }));
 }
 
 // look returns a run's injected fault types and trace event count.

@@ -15,7 +15,7 @@ function stepOf(command, result, session, at) {
   const rejected = result.kind === 'rejected';
   switch (command.kind) {
     case 'unresponsive': return rejected ? { action: 'CommitRejected', term: command.term, at }
-      : { action: 'CommitSilent', term: command.term, observed: command.observed_ns ?? 0 };
+      : { action: 'CommitSilent', term: command.term, observed: command.heartbeat_age_ns ?? 0 };
     case 'alive': return { action: rejected ? 'CommitRejected' : 'CommitAlive', term: command.term, at };
     case 'expire-session': return { action: rejected ? 'CommitRejected' : 'CommitExpire', term: command.term, at };
     default: return null; // see changed
@@ -39,10 +39,10 @@ function eventsOf(lines, session, opened) {
   let past = false;
   let over = false; // leader changes do not affect an ended session
   for (const line of lines) {
-    if (line.kind === 'sent' && line.session === session) {
+    if (line.kind === 'heartbeat-ack' && line.session === session) {
       if (!past) continue; // this is the request that opened the session
       pass(line);
-      events.push({ action: 'Acknowledge', sent: line.sending_ns });
+      events.push({ action: 'Acknowledge', sent: line.sent_at_ns });
     }
     if (line.kind !== 'entry') continue;
     if (line.index < opened.index) continue;
@@ -91,7 +91,7 @@ function withClock(lines) {
 export function tracesOf(recorded) {
   const lines = withClock(recorded);
   const header = lines.find((l) => l.kind === 'header');
-  const drift = Math.ceil(Math.max(header.rate_percent, header.drift_percent ?? 0) * perMille / 100);
+  const drift = Math.ceil(Math.max(header.max_drift_percent, header.drift_percent ?? 0) * perMille / 100);
   const list = [];
   let leadership = null;
   for (const line of lines) {
@@ -124,6 +124,6 @@ export function tracesOf(recorded) {
 // openedAt returns when the request that opened the session was sent. If the client never received
 // the response, it returns when the request was committed.
 function openedAt(lines, session, opened) {
-  const sent = lines.find((l) => l.kind === 'sent' && l.session === session && l.what === 'open');
-  return sent ? Math.min(sent.sending_ns, opened.at) : opened.at;
+  const sent = lines.find((l) => l.kind === 'heartbeat-ack' && l.session === session && l.source === 'open');
+  return sent ? Math.min(sent.sent_at_ns, opened.at) : opened.at;
 }

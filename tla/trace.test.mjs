@@ -9,7 +9,7 @@ import test from 'node:test';
 import { allKinds, record } from './record.mjs';
 import { here } from './specs.mjs';
 
-const header = { kind: 'header', rate_percent: 1 };
+const header = { kind: 'header', max_drift_percent: 1 };
 const entry = (more) => ({ kind: 'entry', at: 1, index: 1, term: 1, time_ns: 1, commands: [], results: [], changes: [], ...more });
 const lock = { session: 1, owner: 1, path: '/a', mode: 'exclusive' };
 const reader = { session: 1, owner: 1, path: '/a', mode: 'intent-shared' };
@@ -194,7 +194,7 @@ function fakeSimulator(t, script) {
 }
 
 test('a fault that needs UDP and another capability is recorded over UDP', (t) => {
-  const { sim } = fakeSimulator(t, `echo '[{"name": "lower-mtu", "needs": "mangle drop-large"}]'`);
+  const { sim } = fakeSimulator(t, `echo '[{"name": "lower-mtu", "requirements": "mangle drop-large"}]'`);
   assert.deepEqual(allKinds(sim), [{ name: 'lower-mtu', datagrams: true }]);
 });
 

@@ -5,8 +5,8 @@ type Promise struct {
 	// Guarantee is the guarantee number in the document.
 	Guarantee int    `json:"guarantee"`
 	Oracle    string `json:"oracle"`
-	// Sentence is an exact quote, with emphasis and links removed.
-	Sentence string `json:"sentence"`
+	// Quote is an exact quote, with emphasis and links removed.
+	Quote string `json:"quote"`
 }
 
 // Guarantees exercised by the fault kinds.

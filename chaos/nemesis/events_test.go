@@ -47,7 +47,7 @@ func TestFaultsBeginAtEvents(t *testing.T) {
 				target := newFake(p.Settings, 2)
 				n := New(p, target, recorder(func(e history.Event) {
 					f := e.(history.Fault)
-					assert.Equal(t, []string{"n2"}, f.Injected, "the leader is the one of the event")
+					assert.Equal(t, []string{"n2"}, f.Targets, "the leader is the one of the event")
 					got = append(got, fmt.Sprint(target.Now(), " ", f.Edge))
 				}))
 				report(n, c.events...)

@@ -163,7 +163,7 @@ func (n *Nemesis) recordEdge(a active, edge history.FaultEdge) {
 		parameters = "in=" + plan.ClusterName(int(a.In)%len(n.clusters)) + " " + parameters
 	}
 	n.record.Record(history.Fault{
-		ID: uint64(a.ID), Name: a.Kind(), Edge: edge, Parameters: parameters, Injected: a.injection.Affected(),
+		ID: uint64(a.ID), Name: a.Kind(), Edge: edge, Parameters: parameters, Targets: a.injection.Affected(),
 	})
 }
 

@@ -92,7 +92,7 @@ func TestAimsAreResolvedWhenTheFaultBegins(t *testing.T) {
 	`, nil, nil)
 	injected := map[uint64][]string{}
 	for _, f := range news {
-		injected[f.ID] = f.Injected
+		injected[f.ID] = f.Targets
 	}
 	assert.Equal(t, []string{"n1"}, injected[1])
 	assert.NotContains(t, injected[4], "n3")
@@ -107,7 +107,7 @@ func TestFastFollowerHasNoDiskFault(t *testing.T) {
 			fault 1 at=1s for=9s slow-disk who=`+c.slow+`
 			fault 2 at=3s for=1s crash who=fast-follower
 		`, nil, nil)
-		assert.Equal(t, []string{c.fast}, news[1].Injected)
+		assert.Equal(t, []string{c.fast}, news[1].Targets)
 	}
 }
 

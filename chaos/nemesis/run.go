@@ -20,31 +20,31 @@ type Outcome struct {
 	Core   Core    `json:"core"`
 	// Victims counts the processes that the faults hit.
 	Victims Victims `json:"victims,omitempty"`
-	// Unfinished lists the healed clients that did not finish in time, and Behind lists the healed nodes
+	// UnfinishedClients lists the healed clients that did not finish in time, and Behind lists the healed nodes
 	// that did not catch up. An entry in either list is a liveness violation.
-	Unfinished []string `json:"unfinished,omitempty"`
-	Behind     []string `json:"behind,omitempty"`
-	// Left is the state remaining on the leader after all clients have exited. Any leftover is a
+	UnfinishedClients []string `json:"unfinished_clients,omitempty"`
+	LaggingNodes      []string `json:"lagging_nodes,omitempty"`
+	// Remaining is the state remaining on the leader after all clients have exited. Any leftover is a
 	// liveness violation.
-	Left history.Left `json:"left,omitzero"`
-	// Settled is how long the clients and nodes took to finish after the faults were healed.
-	Settled time.Duration `json:"settled_ns"`
-	// Virtual is the elapsed true time, and Entries is the last log index. Both are set by the target.
-	Virtual time.Duration `json:"virtual_ns"`
-	Entries uint64        `json:"entries"`
+	Remaining history.RemainingCounts `json:"remaining,omitzero"`
+	// SettleTime is how long the clients and nodes took to finish after the faults were healed.
+	SettleTime time.Duration `json:"settle_time_ns"`
+	// VirtualTime is the elapsed true time, and Entries is the last log index. Both are set by the target.
+	VirtualTime time.Duration `json:"virtual_time_ns"`
+	Entries     uint64        `json:"entries"`
 }
 
 // Quiet reports whether the healed clients have finished, the healed nodes have caught up, and no
 // state has leaked.
 func (o Outcome) Quiet() bool {
-	return len(o.Unfinished) == 0 && len(o.Behind) == 0 && o.Left == history.Left{}
+	return len(o.UnfinishedClients) == 0 && len(o.LaggingNodes) == 0 && o.Remaining == history.RemainingCounts{}
 }
 
 // Run executes the plan on a running cluster. It injects the faults, heals the core and then calls
 // settle, which must notify the clients, wait for the core, and fill in Unfinished, Behind and Left.
 // An error indicates a broken run.
 func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome) error) (o Outcome, err error) {
-	n.record.Record(history.Phase{Name: history.PhaseSafety, GrantWithin: n.plan.Settings.GrantWithin})
+	n.record.Record(history.Phase{Name: history.PhaseSafety, MaxGrantInterval: n.plan.Settings.GrantWithin})
 	if err := n.Orchestrate(ctx); err != nil {
 		return o, err
 	}
@@ -64,12 +64,12 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	n.record.Record(history.Phase{Name: history.PhaseHealed, Nodes: core.Nodes, Clients: core.Clients})
 	healed := n.target.Now()
 	err = settle(ctx, &o)
-	o.Settled = n.target.Now() - healed
+	o.SettleTime = n.target.Now() - healed
 	enough()
 	if err := errors.Join(err, <-kept); err != nil {
 		return o, err
 	}
-	n.record.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.Behind, Clients: o.Unfinished, Left: o.Left})
+	n.record.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.LaggingNodes, Clients: o.UnfinishedClients, Remaining: o.Remaining})
 	n.record.Record(history.Phase{Name: history.PhaseEnd})
 	return o, nil
 }
@@ -78,8 +78,8 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 func Header(p plan.Plan, target string, limits history.Limits, mutants []string) history.Header {
 	h := history.Header{
 		Version: history.Version, Seed: p.Seed, Target: target, Plan: p.String(), Clients: p.Clients(),
-		RatePercent: 1, DriftPercent: float64(p.Drift()) / 1e6 * 100, Tick: time.Second, MutexDelay: p.Settings.MutexDelay,
-		RequestTimeout: p.Settings.RequestTimeout, SettleWithin: p.Settings.LiveWithin, Limits: limits, Mutants: mutants,
+		MaxDriftPercent: 1, DriftPercent: float64(p.Drift()) / 1e6 * 100, Tick: time.Second, MutexDelay: p.Settings.MutexDelay,
+		RequestTimeout: p.Settings.RequestTimeout, SettleTimeout: p.Settings.LiveWithin, Limits: limits, Mutants: mutants,
 	}
 	for _, n := range p.Settings.Nodes() {
 		h.Nodes = append(h.Nodes, n.Name)
@@ -87,8 +87,9 @@ func Header(p plan.Plan, target string, limits history.Limits, mutants []string)
 	if s := p.Settings; target == history.TargetSim && !s.Federated() && slices.Contains(h.Clients, plan.Canary) {
 		const commandBytes, minRecovery = 256, 5 * time.Second
 		h.Canary = history.Canary{
-			Client: plan.Canary, WriteTime: s.WriteTime(), MaxOutage: s.MaxOutage(), Recovery: max(s.IdleTimeout, s.HandshakeTimeout, minRecovery),
-			FullEntry: min(s.BatchCommands, s.ProposalQueue, s.BatchBytes/commandBytes),
+			Client: plan.Canary, WriteTime: s.WriteTime(), MaxOutage: s.MaxOutage(),
+			RecoveryTime:     max(s.IdleTimeout, s.HandshakeTimeout, minRecovery),
+			CommandsPerEntry: min(s.BatchCommands, s.ProposalQueue, s.BatchBytes/commandBytes),
 		}
 	}
 	if p.Settings.Federated() {

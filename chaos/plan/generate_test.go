@@ -70,8 +70,8 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs)
 		cfg.Limits = engine.Limits{
 			Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
-			HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-			DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
+			DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
 		}
 		cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
 		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
@@ -113,8 +113,8 @@ func TestDefaultsMatchProduction(t *testing.T) {
 		[]any{s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout, s.BackoffMin, s.BackoffMax})
 	assert.Equal(t, n.Limits, engine.Limits{
 		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
-		HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-		DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+		LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
+		DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
 	})
 }
 

@@ -83,7 +83,9 @@ func (w *Cluster) readApplied() (*appliedLog, error) {
 func (t *appliedLog) begins(node string, line []byte) {
 	if l, err := history.ParseLine(line); err == nil {
 		e := l.Event.(history.Entry)
-		t.events = append(t.events, timedEvent{l.At, history.Part{Name: node, As: history.PartApplies, Term: e.Term, Index: e.Index}})
+		t.events = append(t.events, timedEvent{
+			l.At, history.Participation{Name: node, Activity: history.ParticipationApply, Term: e.Term, Index: e.Index},
+		})
 	}
 }
 

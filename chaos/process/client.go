@@ -65,8 +65,8 @@ func (c *clientProcess) start() error {
 	s := &session{client: c, book: &eventLog{now: w.Now}, acts: map[uint64]*act{}}
 	w.sessions = append(w.sessions, s)
 	begin := encoded(agent.Begin{
-		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Healed: w.healed,
-		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
+		Plan: w.planText, Client: c.name, ClientNumber: uint64(c.number), Incarnation: c.incarnation, Healed: w.healed,
+		StartTime: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
 		Transport: w.transportOf(c.number, c.incarnation), Redis: w.redisAddresses(),
 	})
 	ready := make(chan struct{})
@@ -172,13 +172,13 @@ func (s *session) handleRequest(say agent.Request) {
 	board := &s.client.world.board
 	response := agent.Response{ID: say.ID}
 	switch {
-	case say.Publish != nil:
-		board.Publish(say.Publish.Worker, say.Publish.Credential)
-	case say.Find != "":
-		response.Credential, response.Found = board.Find(say.Find)
-	case say.Act != nil:
-		s.decide(say.ID, *say.Act)
-	case say.Still:
+	case say.PublishSession != nil:
+		board.Publish(say.PublishSession.Worker, say.PublishSession.Credential)
+	case say.FindSession != "":
+		response.Credential, response.Found = board.Find(say.FindSession)
+	case say.ResourceWrite != nil:
+		s.decide(say.ID, *say.ResourceWrite)
+	case say.StillValid:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if a := s.acts[say.ID]; a != nil {
@@ -195,7 +195,7 @@ func (s *session) handleRequest(say agent.Request) {
 }
 
 // decide submits a write to the guarded resource and records when it was accepted or rejected.
-func (s *session) decide(id uint64, e history.Act) {
+func (s *session) decide(id uint64, e history.ResourceWrite) {
 	w := s.client.world
 	write := w.resources.Act(func(e history.Event) {
 		s.mu.Lock()
@@ -213,8 +213,8 @@ func (s *session) reportedEvents() []timedEvent {
 	defer s.mu.Unlock()
 	events := s.book.all()
 	for _, a := range s.acts {
-		e := a.event.(history.Act)
-		e.Valid = a.still
+		e := a.event.(history.ResourceWrite)
+		e.GrantValid = a.still
 		events = append(events, timedEvent{a.at, e})
 	}
 	return events

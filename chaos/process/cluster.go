@@ -247,8 +247,8 @@ func (w *Cluster) onLink(from, to string, do func(from, to string)) error {
 }
 
 // recordLifecycle records a process lifecycle event.
-func (w *Cluster) recordLifecycle(name string, fate history.ProcessFate, reason string) {
-	e := history.Process{Name: name, Fate: fate, Reason: reason}
+func (w *Cluster) recordLifecycle(name string, fate history.ProcessTransition, reason string) {
+	e := history.Process{Name: name, Transition: fate, Reason: reason}
 	if fault.IsClient(name) {
 		e.Principal = localcluster.Principal
 	}

@@ -50,17 +50,17 @@ func (w *Cluster) Exchange(name string, with fault.Contents) error {
 			}
 		}
 		err := os.RemoveAll(n.data())
-		holds := history.HoldsNothing
+		holds := history.DiskEmpty
 		switch with {
 		case fault.ContentsOwn:
-			holds = history.HoldsOwn
+			holds = history.DiskOriginal
 			err = errors.Join(err, os.Rename(n.data()+ownSuffix, n.data()))
 		case fault.ContentsOld:
-			holds = history.HoldsOldCopy
+			holds = history.DiskStaleCopy
 			err = errors.Join(err, copyDir(n.data()+copySuffix, n.data()))
 		case fault.ContentsNone:
 		}
-		w.own.Record(history.Disk{Name: name, Holds: holds})
+		w.own.Record(history.DiskSwap{Name: name, Contents: holds})
 		return err
 	})
 }
@@ -72,7 +72,7 @@ func (w *Cluster) Intrude(s fault.Intruder) error {
 			return fmt.Errorf("process: %w", err)
 		}
 		n.id, n.members = s.Name, s.Members
-		holds := history.HoldsNothing
+		holds := history.DiskEmpty
 		if s.CopyOf != "" {
 			original, err := w.node(s.CopyOf)
 			if err != nil {
@@ -80,12 +80,12 @@ func (w *Cluster) Intrude(s fault.Intruder) error {
 			}
 			n.id = s.CopyOf
 			n.members = original.members
-			holds = history.HoldsCopy
+			holds = history.DiskClone
 			if err := original.copyTo(n.data()); err != nil {
 				return fmt.Errorf("process: %w", err)
 			}
 		}
-		w.own.Record(history.Disk{Name: s.Name, Holds: holds})
+		w.own.Record(history.DiskSwap{Name: s.Name, Contents: holds})
 		return n.start()
 	})
 }

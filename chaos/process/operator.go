@@ -68,7 +68,7 @@ func (n *node) loseOwn() error {
 	if _, err := os.Stat(n.data() + ownSuffix); err != nil {
 		return nil //nolint:nilerr // already lost
 	}
-	n.world.own.Record(history.Disk{Name: n.name, Holds: history.HoldsOwn})
+	n.world.own.Record(history.DiskSwap{Name: n.name, Contents: history.DiskOriginal})
 	return os.RemoveAll(n.data() + ownSuffix)
 }
 

@@ -52,7 +52,7 @@ func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
 	r := RunResult{Outcome: o}
 	enough()
 	asking.Wait()
-	r.Virtual = w.Now()
+	r.VirtualTime = w.Now()
 	w.stopAll()
 	w.End()
 	w.mu.Lock()
@@ -130,25 +130,25 @@ func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 // lookAtEnd records any unfinished work in r.
 func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
 	unfinished, running := r.Core.Unfinished(w.Clients())
-	r.Unfinished, r.Left = unfinished, history.Left{}
+	r.UnfinishedClients, r.Remaining = unfinished, history.RemainingCounts{}
 	nodes := w.Nodes()
 	var last uint64
 	for _, n := range nodes {
 		last = max(last, n.Applied)
 	}
-	r.Behind = r.Core.Behind(nodes, last, w.Leader(), w.relay.Apart)
+	r.LaggingNodes = r.Core.Behind(nodes, last, w.Leader(), w.relay.Apart)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	leader := w.leader()
 	if leader == nil {
 		// Leftover state cannot be checked without the leader's status, so keep waiting.
-		r.Behind = append(r.Behind, "the leader")
+		r.LaggingNodes = append(r.LaggingNodes, "the leader")
 		return
 	}
 	if !running {
 		s := leader.asked.status
 		// Values are expected to outlive their clients.
-		r.Left = history.Left{Sessions: s.GetSessions(), Locks: lockRecords(s) - s.GetValues(), Waiters: s.GetWaiters()}
+		r.Remaining = history.RemainingCounts{Sessions: s.GetSessions(), Locks: lockRecords(s) - s.GetValues(), Waiters: s.GetWaiters()}
 	}
 }
 

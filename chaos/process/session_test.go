@@ -36,16 +36,16 @@ func sendRequest(t *testing.T, s *session, m agent.Request) {
 
 func TestActsAreDecidedInOnePlace(t *testing.T) {
 	s, w, told := newTestSession()
-	sendRequest(t, s, agent.Request{ID: 1, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
-	sendRequest(t, s, agent.Request{ID: 2, Act: &history.Act{Path: "/a", Token: 9, Floor: 5}})
-	sendRequest(t, s, agent.Request{ID: 3, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
-	sendRequest(t, s, agent.Request{ID: 2, Still: true})
+	sendRequest(t, s, agent.Request{ID: 1, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 5, Floor: 3}})
+	sendRequest(t, s, agent.Request{ID: 2, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 9, Floor: 5}})
+	sendRequest(t, s, agent.Request{ID: 3, ResourceWrite: &history.ResourceWrite{Path: "/a", Token: 5, Floor: 3}})
+	sendRequest(t, s, agent.Request{ID: 2, StillValid: true})
 	require.NoError(t, w.isBroken())
 	accepted, valid := map[uint64][]bool{}, map[uint64]bool{}
 	for _, p := range s.reportedEvents() {
-		a := p.event.(history.Act)
+		a := p.event.(history.ResourceWrite)
 		accepted[a.Token] = append(accepted[a.Token], a.Accepted)
-		valid[a.Token] = a.Valid
+		valid[a.Token] = a.GrantValid
 	}
 	assert.ElementsMatch(t, []bool{true, false}, accepted[5], "after the floor 5 token 5 is rejected")
 	assert.Equal(t, []bool{true}, accepted[9])

@@ -56,7 +56,7 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 		n.last.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
 			n.told = true
-			w.own.Record(history.Part{Name: n.name, As: history.PartServes, Cluster: id})
+			w.own.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
 		}
 	}
 }

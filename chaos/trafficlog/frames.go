@@ -132,7 +132,7 @@ func lockWithPaths(m *lockstepv1.Lock) history.Lock {
 func sessionStateOf(r *lockstepv1.SessionState) history.View {
 	v := history.View{
 		Position: positionOf(r.GetPosition()), Linearizable: true,
-		Waiters: each(r.GetWaiters(), waiterOf), Ended: each(r.GetWaitOutcomes(), waitOutcomeOf),
+		Waiters: each(r.GetWaiters(), waiterOf), WaitOutcomes: each(r.GetWaitOutcomes(), waitOutcomeOf),
 	}
 	if r.GetSession() != nil {
 		v.Sessions = []history.SessionInfo{sessionInfoOf(r.GetSession())}

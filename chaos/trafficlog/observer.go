@@ -32,7 +32,7 @@ func New(process string, incarnation uint64, record history.Recorder, now func()
 func (o *Observer) Dialed(cluster string) clientapi.Observer {
 	const shift = 48
 	inner := *o
-	inner.record = history.RecorderIn{Cluster: cluster, Next: o.record}
+	inner.record = history.ClusterRecorder{Cluster: cluster, Next: o.record}
 	inner.base = o.base%(1<<shift) + o.dialed.Add(1)<<shift
 	return &inner
 }
@@ -57,9 +57,9 @@ func (o *Observer) Response(s clientapi.Sending, f *lockstepv1.NodeFrame) {
 
 // Acknowledged records when the client sent the message that extended a session.
 func (o *Observer) Acknowledged(a clientapi.Acknowledgement) {
-	o.record.Record(history.Sent{
-		Client: o.process, Session: a.Session, What: history.Beat(a.What),
-		Sending: a.Sent, TTL: a.TTL, Grace: a.Grace, Behind: a.Behind,
+	o.record.Record(history.HeartbeatAck{
+		Client: o.process, Session: a.Session, Source: history.HeartbeatKind(a.What),
+		SentAt: a.Sent, TTL: a.TTL, Grace: a.Grace, GrantsOutdated: a.Behind,
 	})
 }
 

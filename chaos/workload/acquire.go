@@ -100,7 +100,7 @@ func (v lockRequest) call(worker string, owner uint64) history.Call {
 	c := in(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, LockDelay: v.Delay, Priority: uint32(v.Priority),
-		Timeout: v.Timeout, Yield: v.Yield,
+		Timeout: v.Timeout, YieldDelay: v.Yield,
 	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.TotalPermits = uint32(v.Permits), v.of()

@@ -23,7 +23,7 @@ func (w *world) exclusive() {
 // held returns the first and last times that a client reported holding path in the given mode.
 func (w *world) held(client, path string, mode history.Mode) (first, last time.Duration) {
 	for _, l := range w.lines() {
-		if v, is := l.Event.(history.Valid); is && v.Held && v.Client == client && v.Path == path && v.Mode == mode {
+		if v, is := l.Event.(history.ValidityCheck); is && v.Held && v.Client == client && v.Path == path && v.Mode == mode {
 			if first == 0 {
 				first = l.At
 			}

@@ -79,7 +79,7 @@ func (p *process) newHTTPClient(life context.Context, cluster int) *httpClient {
 			c.nodes = append(c.nodes, n.Name)
 		}
 	}
-	c.record = history.RecorderIn{Cluster: c.cluster, Next: p.record}
+	c.record = history.ClusterRecorder{Cluster: c.cluster, Next: p.record}
 	return c
 }
 

@@ -195,7 +195,7 @@ func (s *httpSession) readStream(ctx context.Context) history.Return {
 		return r
 	}
 	defer stream.Close()
-	var all []history.Followed
+	var all []history.FollowMessage
 	for stream.Receive() {
 		s.mono.Now() // blocks while the simulated process is paused
 		m := stream.Msg()
@@ -204,16 +204,16 @@ func (s *httpSession) readStream(ctx context.Context) history.Return {
 			r.Outcome, r.View.Position = history.OutcomeOK, positionOf(state.GetPosition())
 		}
 		if answer := m.GetResponse(); answer != nil {
-			all = append(all, history.Followed{Sequence: answer.GetSequence()})
+			all = append(all, history.FollowMessage{Sequence: answer.GetSequence()})
 		}
 		for _, e := range m.GetSessionEvents().GetEvents() {
-			all = append(all, history.Followed{Position: positionOf(e.GetPosition())})
+			all = append(all, history.FollowMessage{Position: positionOf(e.GetPosition())})
 			select {
 			case s.news <- struct{}{}:
 			default:
 			}
 		}
 	}
-	r.Followed = history.ListOf(all...)
+	r.FollowMessages = history.ListOf(all...)
 	return r
 }

@@ -112,13 +112,13 @@ func (w *worker) openHTTPSession(ctx context.Context, a *plan.HTTPSession) *http
 	}
 	s.id = response.GetSessionOpened().GetSession()
 	s.neighbour = s.http.newest.Swap(s.id)
-	s.acknowledged(history.BeatOpen, sent)
+	s.acknowledged(history.HeartbeatOpenSession, sent)
 	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
 	return s
 }
 
-func (s *httpSession) acknowledged(what history.Beat, sent time.Duration) {
-	s.http.record.Record(history.Sent{Client: s.cfg.Client, Session: s.id, What: what, Sending: sent, TTL: s.ttl, Grace: s.grace})
+func (s *httpSession) acknowledged(what history.HeartbeatKind, sent time.Duration) {
+	s.http.record.Record(history.HeartbeatAck{Client: s.cfg.Client, Session: s.id, Source: what, SentAt: sent, TTL: s.ttl, Grace: s.grace})
 }
 
 // take acquires the lock. After a failure the caller must end the session, which withdraws the request.
@@ -177,7 +177,7 @@ func (s *httpSession) heartbeat(ctx context.Context) (changed history.Position, 
 		}
 		changed, alive = positionOf(result.GetLastGrantChange()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
 		if alive {
-			s.acknowledged(history.BeatHeartbeat, sent)
+			s.acknowledged(history.HeartbeatRegular, sent)
 		}
 		return nil
 	})

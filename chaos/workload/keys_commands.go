@@ -54,9 +54,9 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	case reply[0] == 0:
 		r.Outcome, r.Error = history.OutcomeRejected, "ErrNotHeld"
 	case returnsTokens:
-		var and []history.Told
+		var and []history.TokenAndFloor
 		for _, token := range reply[1:] {
-			and = append(and, history.Told{Token: token})
+			and = append(and, history.TokenAndFloor{Token: token})
 		}
 		r.Token, r.AdditionalGrants = reply[0], history.ListOf(and...)
 	}

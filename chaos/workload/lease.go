@@ -245,14 +245,14 @@ func (t leaseUse) about(operation history.Operation) history.Call {
 // buildReturn builds a result from the handle's grants.
 func (t leaseUse) buildReturn() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
-	var and []history.Told
+	var and []history.TokenAndFloor
 	for i, g := range t.handle.Grants() {
 		if i == 0 {
 			r.Session = uint64(g.Session)
 			r.Token = uint64(g.Token)
 			r.Floor = uint64(g.Floor)
 		} else {
-			and = append(and, history.Told{Token: uint64(g.Token), Floor: uint64(g.Floor)})
+			and = append(and, history.TokenAndFloor{Token: uint64(g.Token), Floor: uint64(g.Floor)})
 		}
 	}
 	r.AdditionalGrants = history.ListOf(and...)

@@ -33,10 +33,10 @@ func (w *worker) holdLease(ctx context.Context, t leaseUse, keep, every time.Dur
 }
 
 // acts returns one write for each of the handle's grants.
-func (w *worker) acts(t leaseUse) (all []history.Act) {
+func (w *worker) acts(t leaseUse) (all []history.ResourceWrite) {
 	parts := t.Call.Parts()
 	for i, g := range t.handle.Grants() {
-		all = append(all, history.Act{
+		all = append(all, history.ResourceWrite{
 			Client: w.cfg.Client, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwner,
 			Path: parts[i].Path, Mode: parts[i].Mode, Token: uint64(g.Token), Floor: uint64(g.Floor),
 		})
@@ -49,9 +49,9 @@ func (w *worker) askLease(t leaseUse) time.Duration {
 	acts, asked := w.acts(t), w.validities.moment()
 	_, st, left := w.validities.sample(t)
 	for _, a := range acts {
-		said := history.Valid{
+		said := history.ValidityCheck{
 			Client: a.Client, Worker: a.Worker, Session: a.Session, Owner: a.Owner, Path: a.Path, Mode: a.Mode, Token: a.Token,
-			Held: left > 0, For: left,
+			Held: left > 0, ValidFor: left,
 		}
 		switch {
 		case left > 0 && w.backdating != nil:
@@ -70,7 +70,7 @@ func (w *worker) writeUnder(ctx context.Context, t leaseUse) {
 		return left > 0
 	}
 	for _, act := range w.acts(t) {
-		act.Valid = valid()
+		act.GrantValid = valid()
 		_ = w.deps.Act(ctx, act, valid) // do not record an unknown outcome
 	}
 }

@@ -28,7 +28,7 @@ func TestLeaseHandoffAndSecretReuse(t *testing.T) {
 		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 2}, w.outcomes(history.OpExtendLease),
 			"the second adoption and the late extension are rejected")
 		late := 0
-		for _, act := range of[history.Act](w) {
+		for _, act := range of[history.ResourceWrite](w) {
 			if !act.Accepted {
 				late++
 			}

@@ -87,9 +87,9 @@ func sourceOf(script []history.Statement) (source string, keys, args []string) {
 		if s.Protected {
 			function = "pcall"
 		}
-		if s.If {
+		if s.IfPrevious {
 			condition = "last and last ~= 0"
-		} else if s.Unless {
+		} else if s.UnlessPrevious {
 			condition = "not last or last == 0"
 		}
 		source += fmt.Sprintf("if %s then last = redis.%s(%s) all[#all+1] = last end\n", condition, function, strings.Join(words, ","))

@@ -131,7 +131,7 @@ func (a programBuilder) script(length int) []history.Statement {
 	var all []history.Statement
 	for range length {
 		next, condition := a.atomic(), a.draw(5)
-		next[0].If, next[0].Unless = condition == 0, condition == 1
+		next[0].IfPrevious, next[0].UnlessPrevious = condition == 0, condition == 1
 		next[0].Protected = a.draw(3) == 0
 		all = slices.Concat(all, next, a.sometimes(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}

@@ -57,7 +57,7 @@ func pages[T any](w *worker, call history.Call, size int, rows *client.List[T], 
 			w.failed(op, call.Operation, err)
 			return false
 		}
-		call.After = add(&page, row)
+		call.AfterPath = add(&page, row)
 		n++
 		if n == size && rows.Read().More {
 			w.returnPage(op, rows.Read(), page)

@@ -93,12 +93,12 @@ type resources struct {
 }
 
 // act is a workload.Act.
-func (r resources) act(ctx context.Context, act history.Act, still func() bool) error {
+func (r resources) act(ctx context.Context, act history.ResourceWrite, still func() bool) error {
 	var decided time.Duration
-	if err := r.Act(func(e history.Event) { act, decided = e.(history.Act), r.record.Moment() })(ctx, act, nil); err != nil {
+	if err := r.Act(func(e history.Event) { act, decided = e.(history.ResourceWrite), r.record.Moment() })(ctx, act, nil); err != nil {
 		return err
 	}
-	act.Valid = act.Valid && still()
+	act.GrantValid = act.GrantValid && still()
 	r.record.RecordAt(decided, act)
 	return nil
 }
@@ -107,12 +107,12 @@ func (r resources) act(ctx context.Context, act history.Act, still func() bool) 
 func TestRecorderOrdersByTime(t *testing.T) {
 	r := &recorder{now: func() time.Duration { return time.Second }}
 	checked := r.Moment()
-	r.Record(history.Valid{Client: "c1", Token: 1})
-	r.Record(history.Valid{Client: "c2", Token: 2, Held: true})
-	r.RecordAt(checked, history.Valid{Client: "c1", Token: 1, Held: true})
+	r.Record(history.ValidityCheck{Client: "c1", Token: 1})
+	r.Record(history.ValidityCheck{Client: "c2", Token: 2, Held: true})
+	r.RecordAt(checked, history.ValidityCheck{Client: "c1", Token: 1, Held: true})
 	assert.Equal(t, []history.Line{
-		{Seq: 1, At: time.Second, Event: history.Valid{Client: "c1", Token: 1, Held: true}},
-		{Seq: 2, At: time.Second + 1, Event: history.Valid{Client: "c1", Token: 1}},
-		{Seq: 3, At: time.Second + 2, Event: history.Valid{Client: "c2", Token: 2, Held: true}},
+		{Seq: 1, At: time.Second, Event: history.ValidityCheck{Client: "c1", Token: 1, Held: true}},
+		{Seq: 2, At: time.Second + 1, Event: history.ValidityCheck{Client: "c1", Token: 1}},
+		{Seq: 3, At: time.Second + 2, Event: history.ValidityCheck{Client: "c2", Token: 2, Held: true}},
 	}, r.history().Lines)
 }

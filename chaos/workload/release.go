@@ -162,10 +162,10 @@ func (p *process) write(ctx context.Context, h *heldLock, resource string) {
 		return // intent modes do not lock descendants
 	}
 	g := h.grant
-	act := history.Act{
+	act := history.ResourceWrite{
 		Client: p.cfg.Client, Worker: h.worker, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
 		Path: g.Path(), Resource: resource, Mode: history.Mode(st.Mode), Token: uint64(st.Token), Floor: uint64(st.Floor),
-		Valid: left > 0,
+		GrantValid: left > 0,
 	}
 	_ = p.deps.Act(ctx, act, func() bool {
 		_, now, left := p.validities.sample(g)

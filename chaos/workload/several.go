@@ -84,14 +84,14 @@ func (w *worker) acquireSet(ctx context.Context, v lockRequest, requests []lockR
 // it records an unknown outcome instead.
 func (w *worker) gotAll(op uint64, grants *client.Grants, requests []lockRequest) {
 	r := history.Return{Outcome: history.OutcomeOK, Session: uint64(grants.Session().ID())}
-	var and []history.Told
+	var and []history.TokenAndFloor
 	for i, g := range grants.All() {
 		now := g.State()
 		if now.Mode != requests[i].mode {
 			w.returned(op, history.Return{Outcome: history.OutcomeUnknown, Detail: g.Path() + " was converted meanwhile"})
 			return
 		}
-		told := history.Told{Token: uint64(now.Token), Floor: uint64(now.Floor)}
+		told := history.TokenAndFloor{Token: uint64(now.Token), Floor: uint64(now.Floor)}
 		if i == 0 {
 			r.Token, r.Floor = told.Token, told.Floor
 		} else {

@@ -199,12 +199,12 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 // listen records a session's state changes and the cancellation of its context.
 func (p *process) listen(session *client.Session) {
 	c, events := clientapi.Of(session).Credential(), session.Events()
-	record := history.RecorderIn{Cluster: c.Cluster, Next: p.record}
+	record := history.ClusterRecorder{Cluster: c.Cluster, Next: p.record}
 	context.AfterFunc(session.Context(), func() {
 		p.mono.Now() // blocks while the simulated process is paused
 		record.Record(history.Session{
 			Client: p.cfg.Client, Session: c.Session, State: history.SessionExpired,
-			Cause: context.Cause(session.Context()).Error(), Told: true,
+			Cause: context.Cause(session.Context()).Error(), IsNotification: true,
 		})
 	})
 	p.listening.Go(func() {
@@ -217,7 +217,7 @@ func (p *process) listen(session *client.Session) {
 			p.mu.Unlock()
 			news := history.Session{
 				Client: p.cfg.Client, Session: c.Session, State: state,
-				TTL: session.TTL(), Grace: session.Grace(), Told: true,
+				TTL: session.TTL(), Grace: session.Grace(), IsNotification: true,
 			}
 			if e.Cause != nil {
 				news.Cause = e.Cause.Error()

@@ -241,8 +241,8 @@ func (b *validities) noteLocked(h *heldLock, asked, boot time.Duration, st clien
 	}
 	h.told = left <= 0
 	said := b.validityRecord(h, st)
-	said.Held, said.For = left > 0, left
-	said.Boot = boot
+	said.Held, said.ValidFor = left > 0, left
+	said.BootTime = boot
 	if b.p.backdating != nil && left > 0 && st.Token == h.token && st.Mode == h.mode {
 		b.p.backdating.RecordAt(asked, said)
 		return
@@ -251,9 +251,9 @@ func (b *validities) noteLocked(h *heldLock, asked, boot time.Duration, st clien
 }
 
 // validityRecord builds the history record for a check, with the result left blank.
-func (b *validities) validityRecord(h *heldLock, st client.GrantState) history.Valid {
+func (b *validities) validityRecord(h *heldLock, st client.GrantState) history.ValidityCheck {
 	g := h.grant
-	return history.Valid{
+	return history.ValidityCheck{
 		Client: b.p.cfg.Client, Worker: h.worker, Session: uint64(g.Session().ID()),
 		Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(st.Mode), Token: uint64(st.Token),
 	}

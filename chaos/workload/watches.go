@@ -36,7 +36,7 @@ func (w *worker) watch(ctx context.Context, a *plan.Watch) {
 		before.end()
 		if a.Resume && before.last != (client.Position{}) {
 			options = append(options, client.WatchAfter(before.last))
-			begin.Resumed, begin.After = true, position(before.last)
+			begin.Resumed, begin.AfterPosition = true, position(before.last)
 		}
 	}
 	if a.Exact {
@@ -93,7 +93,7 @@ func (w *worker) consume(ctx context.Context, a *plan.Watch, s *activeWatch, nam
 		switch {
 		case errors.As(err, &gone):
 			next.Step = history.WatchHistoryGone
-			next.After = position(gone.Position)
+			next.AfterPosition = position(gone.Position)
 			next.Locks = locks(gone.Locks)
 			s.seen(gone.Position, 0)
 		case err != nil:
@@ -101,7 +101,7 @@ func (w *worker) consume(ctx context.Context, a *plan.Watch, s *activeWatch, nam
 			continue
 		case e.Kind == client.EventListing:
 			next.Step = history.WatchListing
-			next.After = position(e.Position)
+			next.AfterPosition = position(e.Position)
 			next.Locks = locks(e.Locks)
 			s.seen(e.Position, 0)
 		default:

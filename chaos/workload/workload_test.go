@@ -80,10 +80,10 @@ func TestEveryStep(t *testing.T) {
 		}
 		assert.NotZero(t, states[history.SessionAlive])
 		assert.NotZero(t, states[history.SessionEnded])
-		for _, a := range of[history.Act](w) {
-			assert.True(t, a.Valid && a.Accepted, "%+v", a)
+		for _, a := range of[history.ResourceWrite](w) {
+			assert.True(t, a.GrantValid && a.Accepted, "%+v", a)
 		}
-		assert.Greater(t, len(of[history.Act](w)), 40)
+		assert.Greater(t, len(of[history.ResourceWrite](w)), 40)
 	})
 }
 
@@ -110,11 +110,11 @@ func TestValidityPolledUntilExpiry(t *testing.T) {
 		var last, no, other time.Duration
 		var left time.Duration
 		for _, l := range w.lines() {
-			b, is := l.Event.(history.Valid)
+			b, is := l.Event.(history.ValidityCheck)
 			switch {
 			case !is || b.Path != "/a":
 			case b.Client == "c1" && b.Held && no == 0:
-				last, left = l.At, b.For
+				last, left = l.At, b.ValidFor
 			case b.Client == "c1" && no == 0:
 				no = l.At
 			case b.Client == "c2" && other == 0:
@@ -149,11 +149,11 @@ func TestZombieIsRejected(t *testing.T) {
 		w.finish()
 		w.whole()
 		rejected := 0
-		for _, a := range of[history.Act](w) {
+		for _, a := range of[history.ResourceWrite](w) {
 			if !a.Accepted {
 				rejected++
 				assert.Equal(t, "c1", a.Client)
-				assert.False(t, a.Valid)
+				assert.False(t, a.GrantValid)
 			}
 		}
 		assert.Equal(t, 1, rejected)

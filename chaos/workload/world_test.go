@@ -213,7 +213,7 @@ func (w *world) whole() {
 	assert.Empty(t, open, "what never returned")
 	w.exclusive()
 	floors := map[string]uint64{}
-	for _, a := range of[history.Act](w) {
+	for _, a := range of[history.ResourceWrite](w) {
 		if a.Accepted {
 			assert.Greater(t, a.Token, floors[a.Path], "%+v", a)
 			floors[a.Path] = max(floors[a.Path], a.Floor)

@@ -58,30 +58,30 @@ type HistoryRecord struct {
 	Lease   bool             `json:"lease,omitempty"`
 	Mode    string           `json:"mode,omitempty"`
 	Token   client.Token     `json:"token,omitempty"`
-	// Previous is the token before a conversion.
-	Previous client.Token `json:"previous,omitempty"`
+	// PreviousToken is the token before a conversion.
+	PreviousToken client.Token `json:"previous_token,omitempty"`
 	// Link is the job URL supplied by the holder. It is only set for grants and conversions.
 	Link string `json:"link,omitempty"`
 	// HeldMS is how long the lock was held, in milliseconds. It is set when a grant ends.
 	HeldMS int64 `json:"held_ms,omitempty"`
-	// By is the operator who performed the action, or the principal that released another principal's
-	// lease. ByClient is that client's self-reported name.
-	By       string `json:"by,omitempty"`
-	ByClient string `json:"by_client,omitempty"`
-	Reason   string `json:"reason,omitempty"`
-	// Relay is the node that forwarded the request, if its client was not connected to the
+	// Actor is the operator who performed the action, or the principal that released another principal's
+	// lease. ActorClient is that client's self-reported name.
+	Actor       string `json:"actor,omitempty"`
+	ActorClient string `json:"actor_client,omitempty"`
+	Reason      string `json:"reason,omitempty"`
+	// RelayNode is the node that forwarded the request, if its client was not connected to the
 	// leader. It is set for sessions, and for privileged requests.
-	Relay string `json:"relay,omitempty"`
+	RelayNode string `json:"relay_node,omitempty"`
 	// Address and Credential describe the connection as seen by the node. Unlike Client and Host, they are not
 	// self-reported. Credential is a certificate serial number, or "password:" followed by a password ID.
 	Address    string `json:"address,omitempty"`
 	Credential string `json:"credential,omitempty"`
-	// Lost is the number of similar records dropped before this one.
-	Lost uint64 `json:"lost,omitempty"`
-	// Epoch, Index and N are the record's position in the replicated log.
-	Epoch uint64 `json:"epoch"`
-	Index uint64 `json:"index"`
-	N     uint32 `json:"n"`
+	// LostRecords is the number of similar records dropped before this one.
+	LostRecords uint64 `json:"lost_records,omitempty"`
+	// Epoch, Index and Ordinal are the record's position in the replicated log.
+	Epoch   uint64 `json:"epoch"`
+	Index   uint64 `json:"index"`
+	Ordinal uint32 `json:"ordinal"`
 	// Node is set if only this node has the record.
 	Node string `json:"node,omitempty"`
 	// Cluster is left empty by History. Callers can set it when merging results from several clusters.

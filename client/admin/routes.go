@@ -142,8 +142,8 @@ func (a *Client) InitRoutes(ctx context.Context, federation string) error {
 type ClusterUpdate struct {
 	Federation string
 	Clusters   routes.Clusters
-	// Expected, if not empty, must match the table's current cluster list.
-	Expected routes.Clusters
+	// ExpectedClusters, if not empty, must match the table's current cluster list.
+	ExpectedClusters routes.Clusters
 	// AboveToken is a lower bound for all fencing tokens that the cluster issues from now on.
 	AboveToken uint64
 }
@@ -155,7 +155,7 @@ func (a *Client) SetClusters(ctx context.Context, u ClusterUpdate) error {
 		m := &lockstepv1.SetClusters{
 			Header: h, Federation: u.Federation, AboveToken: u.AboveToken,
 			Clusters:         wireTable(&routes.Table{Clusters: u.Clusters}).GetClusters(),
-			ExpectedClusters: wireTable(&routes.Table{Clusters: u.Expected}).GetClusters(),
+			ExpectedClusters: wireTable(&routes.Table{Clusters: u.ExpectedClusters}).GetClusters(),
 		}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: m}}
 	})

@@ -39,8 +39,8 @@ type Run struct {
 	Token     client.Token `json:"token"`
 	Principal string       `json:"principal"`
 	Host      string       `json:"host"`
-	// Start comes from the server's wall clock, and is for display only.
-	Start time.Time `json:"start_time"`
+	// StartTime comes from the server's wall clock, and is for display only.
+	StartTime time.Time `json:"start_time"`
 	// Duration is how long the run took, excluding any time without a leader. It is 0 while the run is
 	// in progress.
 	Duration  time.Duration `json:"duration_ns"`
@@ -50,7 +50,7 @@ type Run struct {
 func runOf(m *lockstepv1.Run) Run {
 	return Run{
 		Path: m.GetPath(), ID: m.GetId(), State: states[m.GetState()], Attempts: int(m.GetAttempts()),
-		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), Start: timeOf(m.GetStartTime()),
+		Token: client.Token(m.GetToken()), Principal: m.GetPrincipal(), Host: m.GetHost(), StartTime: timeOf(m.GetStartTime()),
 		Duration:  time.Duration(m.GetDurationMs()) * time.Millisecond,
 		Retention: time.Duration(m.GetRetentionMs()) * time.Millisecond,
 	}
@@ -71,7 +71,7 @@ func (r Run) err() error {
 		problem = ErrFailed
 	}
 	return fmt.Errorf("not running %q of %s: %w (attempt %d, started at %s on %s)",
-		r.ID, r.Path, problem, r.Attempts, r.Start.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
+		r.ID, r.Path, problem, r.Attempts, r.StartTime.Format(time.RFC3339), cmp.Or(r.Host, "an unknown host"))
 }
 
 // Schedule describes when a scheduler starts a job.

@@ -42,23 +42,23 @@ type measurement struct {
 	Name string `json:"name"`
 	Unit string `json:"unit"`
 	// Ratio is Figure divided by Target.
-	Figure float64 `json:"figure"`
+	Value  float64 `json:"value"`
 	Target float64 `json:"target"`
 	Ratio  float64 `json:"ratio"`
-	// Oracles is the fraction of wall time spent in oracles. ByOracle breaks it down by oracle.
-	Oracles    float64            `json:"oracles_share"`
-	ByOracle   map[string]float64 `json:"share_by_oracle,omitempty"`
-	Operations int                `json:"operations"`
-	Virtual    time.Duration      `json:"virtual_ns"`
-	Wall       time.Duration      `json:"wall_ns"`
+	// OraclesShare is the fraction of wall time spent in oracles. ShareByOracle breaks it down by oracle.
+	OraclesShare  float64            `json:"oracles_share"`
+	ShareByOracle map[string]float64 `json:"share_by_oracle,omitempty"`
+	Operations    int                `json:"operations"`
+	VirtualTime   time.Duration      `json:"virtual_time_ns"`
+	WallTime      time.Duration      `json:"wall_time_ns"`
 }
 
 // benchmark holds all results and a description of the machine.
 type benchmark struct {
-	CPUs    int           `json:"cpus"`
-	Go      string        `json:"go"`
-	Runs    int           `json:"runs"`
-	Figures []measurement `json:"figures"`
+	CPUs         int           `json:"cpus"`
+	Go           string        `json:"go"`
+	Runs         int           `json:"runs"`
+	Measurements []measurement `json:"measurements"`
 }
 
 func (a *app) benchCommand() *cobra.Command {
@@ -109,28 +109,28 @@ func measure(cmd *cobra.Command, play swarm.Simulate, runs int) (benchmark, erro
 			m := figure(j, t.scene)
 			m.Name = t.name
 			m.Target = t.least
-			m.Ratio = m.Figure / t.least
+			m.Ratio = m.Value / t.least
 			all = append(all, m)
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.Figure, m.Unit)
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.Value, m.Unit)
 		}
-		slices.SortFunc(all, func(x, y measurement) int { return int(x.Wall - y.Wall) })
-		b.Figures = append(b.Figures, all[len(all)/2])
+		slices.SortFunc(all, func(x, y measurement) int { return int(x.WallTime - y.WallTime) })
+		b.Measurements = append(b.Measurements, all[len(all)/2])
 	}
 	return b, nil
 }
 
 func figure(j *checker.Result, scene plan.Scene) measurement {
 	m := measurement{
-		Unit: "operations/s", Operations: j.Counts.Operations, Virtual: j.Result.World.Virtual, Wall: j.Wall,
-		ByOracle: map[string]float64{},
+		Unit: "operations/s", Operations: j.Counts.Operations, VirtualTime: j.Result.World.VirtualTime, WallTime: j.Wall,
+		ShareByOracle: map[string]float64{},
 	}
-	m.Figure = float64(m.Operations) / j.Wall.Seconds()
+	m.Value = float64(m.Operations) / j.Wall.Seconds()
 	if scene == plan.SceneIdle {
-		m.Unit, m.Figure = "virtual s/s", j.Result.World.Virtual.Seconds()/j.Wall.Seconds()
+		m.Unit, m.Value = "virtual s/s", j.Result.World.VirtualTime.Seconds()/j.Wall.Seconds()
 	}
 	for name, o := range j.Oracles {
-		m.ByOracle[name] = o.Took.Seconds() / j.Wall.Seconds()
-		m.Oracles += m.ByOracle[name]
+		m.ShareByOracle[name] = o.WallTime.Seconds() / j.Wall.Seconds()
+		m.OraclesShare += m.ShareByOracle[name]
 	}
 	return m
 }
@@ -139,9 +139,9 @@ func (b benchmark) write(out io.Writer) error {
 	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.Go, b.Runs)
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "BENCHMARK\tRESULT\tUNIT\tTARGET\tRATIO\tORACLES\tMODEL\t")
-	for _, m := range b.Figures {
+	for _, m := range b.Measurements {
 		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n",
-			m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle[history.OracleReferenceModel])
+			m.Name, m.Value, m.Unit, m.Target, m.Ratio, 100*m.OraclesShare, 100*m.ShareByOracle[history.OracleReferenceModel])
 	}
 	if err := w.Flush(); err != nil {
 		return err

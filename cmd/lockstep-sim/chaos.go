@@ -171,13 +171,13 @@ func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config
 	known := runner.RunResult{World: played.Outcome}
 	known.Monitors = monitors.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
 	for _, says := range played.Disagreements {
-		known.Monitors.Findings = append(known.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Says: says})
+		known.Monitors.Findings = append(known.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: says})
 	}
 	if len(played.Unexpected) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(played.Unexpected, "; ")))
 	}
 	if err != nil {
-		known.Broken = err.Error()
+		known.SimulatorError = err.Error()
 	}
 	return checker.Check(played.History, p, known, checker.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
 }
@@ -186,7 +186,7 @@ func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config
 func writeChaosReport(w io.Writer, j *checker.Result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := j.Result.World
-	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.Settled.Round(100*time.Millisecond), r.Entries)
+	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.SettleTime.Round(100*time.Millisecond), r.Entries)
 	fmt.Fprintf(w, "clients acquired %d leases, %d of them over HTTP\n", j.Counts.Leases, j.Counts.OverHTTP)
 	fmt.Fprintf(w, "Redis clients acquired keys %d times\n\n", j.Counts.OverRedis)
 	fmt.Fprintln(t, "FAULT\tPLANNED\tFIRED\tMISSED")

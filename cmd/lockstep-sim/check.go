@@ -23,7 +23,7 @@ const standardInput = "-"
 type checkOutput struct {
 	File string `json:"file"`
 	checker.Report
-	Page string `json:"page,omitempty"`
+	Timeline string `json:"timeline,omitempty"`
 }
 
 func (a *app) checkCommand() *cobra.Command {
@@ -96,7 +96,7 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 			return err
 		}
 	}
-	result := checkOutput{File: file, Report: j.Report(), Page: page}
+	result := checkOutput{File: file, Report: j.Report(), Timeline: page}
 	if err := a.show(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
 		return err
 	}

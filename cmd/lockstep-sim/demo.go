@@ -92,7 +92,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 func requireTwoHolders(simulate swarm.Simulate) swarm.Simulate {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		result, err := simulate(ctx, p, opts)
-		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.Stale == 0) {
+		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.RejectedWrites == 0) {
 			result.Verdict, result.Findings = checker.OK, nil
 		}
 		return result, err

@@ -35,13 +35,13 @@ func (a *app) list(use, short, long string, table func(w io.Writer), document an
 
 // kind is the JSON or YAML output for one kind of fault.
 type kind struct {
-	Name   string        `json:"name"`
-	Family string        `json:"family"`
-	Does   string        `json:"does"`
-	Heals  string        `json:"heals"`
-	Needs  string        `json:"needs"`
-	Least  time.Duration `json:"least_ns"`
-	Tests  fault.Promise `json:"tests"`
+	Name          string        `json:"name"`
+	Family        string        `json:"family"`
+	Description   string        `json:"description"`
+	Healing       string        `json:"healing"`
+	Requirements  string        `json:"requirements"`
+	MinDuration   time.Duration `json:"min_duration_ns"`
+	TestedPromise fault.Promise `json:"tested_promise"`
 }
 
 func (a *app) kindsCommand() *cobra.Command {
@@ -58,7 +58,8 @@ guarantee's text and the required target capabilities.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "KIND\tFAMILY\tMIN\tTESTS\tDESCRIPTION")
 			for _, k := range all {
-				fmt.Fprintf(w, "%s\t%s\t%v\t%d %s\t%s\n", k.Name, k.Family, k.Least, k.Tests.Guarantee, k.Tests.Oracle, k.Does)
+				fmt.Fprintf(w, "%s\t%s\t%v\t%d %s\t%s\n", k.Name, k.Family, k.MinDuration, k.TestedPromise.Guarantee,
+					k.TestedPromise.Oracle, k.Description)
 			}
 		}, all)
 }
@@ -70,7 +71,7 @@ To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "MUTANT\tCAUGHT BY\tDESCRIPTION")
 			for _, m := range catalog.All() {
-				fmt.Fprintf(w, "%s\t%s\t%s\n", m.Name, m.Check, m.Does)
+				fmt.Fprintf(w, "%s\t%s\t%s\n", m.Name, m.CaughtBy, m.Description)
 			}
 		}, catalog.All())
 }

@@ -61,8 +61,8 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 }
 
 func verdictOf(r mutants.Report) error {
-	if len(r.Broken) > 0 {
-		return fmt.Errorf("%w: %d runs failed without any mutant", errCheckFailed, len(r.Broken))
+	if len(r.BaselineFailures) > 0 {
+		return fmt.Errorf("%w: %d runs failed without any mutant", errCheckFailed, len(r.BaselineFailures))
 	}
 	if alive := r.Survivors(); len(alive) > 0 {
 		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(alive, ", "))

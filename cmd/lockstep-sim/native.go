@@ -57,7 +57,7 @@ func (a *app) fastRun(ctx context.Context) (swarm.Simulate, error) {
 	idle.Settings.Duration = trialTime
 	j, err := play(ctx, idle, checker.Options{Timeout: trialTimeout})
 	if err == nil && j.Verdict == checker.Crash {
-		reason, _, _ := strings.Cut(j.Findings[0].Says, "\n")
+		reason, _, _ := strings.Cut(j.Findings[0].Message, "\n")
 		err = errors.New(reason)
 	}
 	if err != nil {

@@ -185,8 +185,8 @@ func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) er
 		r.Checks[name] = o.Checks
 	}
 	for _, m := range j.Result.Marks {
-		if m.Times > 0 {
-			r.Marks[m.Mark] = m.Times
+		if m.Hits > 0 {
+			r.Marks[m.Mark] = m.Hits
 		}
 	}
 	if err := a.show(format, r, r.writeSummary); err != nil {

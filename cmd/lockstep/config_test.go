@@ -75,8 +75,8 @@ func TestConfigIsWrittenAndShown(t *testing.T) {
 	out, _ = runLockstep(t, cli.ExitOK, "config --endpoints a:1 -o json")
 	var shown render.Config
 	require.NoError(t, json.Unmarshal([]byte(out), &shown))
-	assert.Equal(t, render.Endpoints{Value: []string{"a:1"}, From: "--endpoints"}, shown.Used.Endpoints)
-	assert.Equal(t, "orders", shown.Used.Cluster.Value)
+	assert.Equal(t, render.Endpoints{Value: []string{"a:1"}, Source: "--endpoints"}, shown.Effective.Endpoints)
+	assert.Equal(t, "orders", shown.Effective.Cluster.Value)
 	assert.Len(t, shown.Clusters, 2)
 	key, err := os.ReadFile("certs/client-key.pem")
 	require.NoError(t, err)

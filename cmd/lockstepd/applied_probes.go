@@ -54,7 +54,7 @@ func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken && tracker.Node == w.node {
-			w.take(a.Entry.Index, at, history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Leadership: true})
+			w.take(a.Entry.Index, at, history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Serving: true})
 		}
 	}
 	w.applied(at, e)

@@ -324,7 +324,7 @@ Before clients reconnect:
   - Check "lockstep runs". Runs started after the backup were lost, so run-once jobs may run again.
   - If a resource has seen a higher fencing token, empty the directory and restore again with --above-token.
 
-` + begun.Kept.Explain(keepLeases) + render.RestoredLeases(h.Leases)
+` + begun.LockRetention.Explain(keepLeases) + render.RestoredLeases(h.Leases)
 }
 
 // replaceHint points to the right procedure for a single lost node.

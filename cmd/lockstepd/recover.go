@@ -157,7 +157,7 @@ What to do next:
   2. On every other node, move the data directory aside. The cluster rejects the old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(*o.keepLeases), configFlag(file))
+`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.LockRetention.Explain(*o.keepLeases), configFlag(file))
 	if err == nil && federated {
 		_, err = fmt.Fprintf(out, "\n%s%sAfter step 3, publish the new addresses:  lockstep routes sync\n",
 			rangesText(savedRanges(have.Engine.Routes())), activationText(s.Cluster, address))

@@ -38,7 +38,7 @@ func (f *Found) hideText() error {
 			*file.data = []byte(strings.ReplaceAll(given, `\n`, "\n")) // many platforms escape newlines in variables
 			file.name.Value = AsText
 		} else if _, err := os.Stat(given); err != nil && looksEncoded(given) {
-			return withOrigin(file.name.From, fmt.Errorf("the %s is neither a file nor PEM text, which begins with -----BEGIN", file.is))
+			return withOrigin(file.name.Source, fmt.Errorf("the %s is neither a file nor PEM text, which begins with -----BEGIN", file.is))
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func (f *Found) Read() (p PEM, err error) {
 		}
 		*file.data, err = configfile.Read(file.name.Value)
 		if err != nil {
-			return PEM{}, fmt.Errorf("cannot read the %s (from %s): %w", file.is, file.name.From, err)
+			return PEM{}, fmt.Errorf("cannot read the %s (from %s): %w", file.is, file.name.Source, err)
 		}
 	}
 	return p, nil

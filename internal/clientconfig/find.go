@@ -109,13 +109,13 @@ func (f *finder) checked() (*Found, error) {
 		}
 	}
 	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
-		return nil, withOrigin(f.found.Transport.From, err)
+		return nil, withOrigin(f.found.Transport.Source, err)
 	}
 	if err := checkServerName(f.found.ServerName.Value); err != nil {
-		return nil, withOrigin(f.found.ServerName.From, err)
+		return nil, withOrigin(f.found.ServerName.Source, err)
 	}
 	if err := checkBoolean(f.found.OnlyEndpoints.Value); err != nil {
-		return nil, withOrigin(f.found.OnlyEndpoints.From, err)
+		return nil, withOrigin(f.found.OnlyEndpoints.Source, err)
 	}
 	if err := f.found.hideText(); err != nil {
 		return nil, err

@@ -44,8 +44,8 @@ const Option = "option"
 
 // Value is a setting and its source: Option, an environment variable name, or a file location.
 type Value struct {
-	Value string `json:"value"`
-	From  string `json:"from"`
+	Value  string `json:"value"`
+	Source string `json:"source"`
 }
 
 // Found holds the resolved connection settings.
@@ -79,8 +79,8 @@ func (f *Found) Origins() string {
 	if f.EndpointsFrom != Option {
 		parts = append(parts, "endpoints"+of+" from "+f.EndpointsFrom)
 	}
-	if f.Cert.Value != "" && f.Cert.From != Option {
-		parts = append(parts, "certificate"+of+" from "+f.Cert.From)
+	if f.Cert.Value != "" && f.Cert.Source != Option {
+		parts = append(parts, "certificate"+of+" from "+f.Cert.Source)
 	}
 	if f.both != "" {
 		return "endpoints and certificate" + of + " from " + f.both

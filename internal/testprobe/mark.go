@@ -25,6 +25,6 @@ func AllCoverage() []Mark {
 
 // Count is the number of times a mark was reached.
 type Count struct {
-	Mark  string `json:"mark"`
-	Times uint64 `json:"times"`
+	Mark string `json:"mark"`
+	Hits uint64 `json:"hits"`
 }

@@ -67,7 +67,7 @@ func Listen(m Mark, f func()) { listeners[m].Store(&f) }
 func Coverage() []Count {
 	all := make([]Count, 0, lastMark)
 	for m := range lastMark {
-		all = append(all, Count{Mark: m.String(), Times: counts[m].Load()})
+		all = append(all, Count{Mark: m.String(), Hits: counts[m].Load()})
 	}
 	return all
 }

@@ -22,10 +22,10 @@ func TestOnlyActivatedMutantsAct(t *testing.T) {
 }
 
 func TestMarksCount(t *testing.T) {
-	before := Coverage()[EngineReentered].Times
+	before := Coverage()[EngineReentered].Hits
 	Reached(EngineReentered)
 	Reached(EngineReentered)
-	require.Equal(t, before+2, Coverage()[EngineReentered].Times)
+	require.Equal(t, before+2, Coverage()[EngineReentered].Hits)
 	require.Len(t, Coverage(), int(lastMark))
 }
 

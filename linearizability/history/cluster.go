@@ -12,9 +12,9 @@ type Entry struct {
 	Commands []Command     `json:"commands,omitempty"`
 	// Results contains one result per command, and Changes lists the resulting state changes. If Unknown
 	// is set, the log was read without being applied, so neither is available.
-	Results []Result `json:"results,omitempty"`
-	Changes []Change `json:"changes,omitempty"`
-	Unknown bool     `json:"unknown,omitzero"`
+	Results    []Result `json:"results,omitempty"`
+	Changes    []Change `json:"changes,omitempty"`
+	NotApplied bool     `json:"not_applied,omitzero"`
 	// Table is the routing table after the entry. It is set only when it changes and in the first entry
 	// of an epoch.
 	Table RouteTable `json:"table,omitzero"`
@@ -41,8 +41,8 @@ type Role struct {
 	Node string `json:"node"`
 	Term uint64 `json:"term"`
 	// Leader is set if the node is the Raft leader. Leadership is set once it is also ready to serve.
-	Leader     bool `json:"leader,omitzero"`
-	Leadership bool `json:"leadership,omitzero"`
+	Leader  bool `json:"leader,omitzero"`
+	Serving bool `json:"serving,omitzero"`
 }
 
 // Fault records that a fault was injected or healed.
@@ -53,8 +53,8 @@ type Fault struct {
 	Edge FaultEdge `json:"edge"`
 	// Parameters describes the fault's parameters.
 	Parameters string `json:"parameters,omitzero"`
-	// Injected lists the nodes and client processes into which the fault was injected.
-	Injected []string `json:"injected,omitempty"`
+	// Targets lists the nodes and client processes into which the fault was injected.
+	Targets []string `json:"targets,omitempty"`
 }
 
 // FaultEdge indicates whether a fault is being injected or healed.
@@ -69,42 +69,42 @@ const (
 
 var faultEdgeNames = names{FaultBegins: "begin", FaultHeals: "heal"}
 
-// Clock records a wall clock jump, which is backward if By is negative. It is recorded before the
+// ClockJump records a wall clock jump, which is backward if By is negative. It is recorded before the
 // process can observe the new time.
-type Clock struct {
-	Name string        `json:"name"`
-	By   time.Duration `json:"by_ns"`
+type ClockJump struct {
+	Name   string        `json:"name"`
+	Offset time.Duration `json:"offset_ns"`
 }
 
 // Process records what happened to a node or client process.
 type Process struct {
-	Name string      `json:"name"`
-	Fate ProcessFate `json:"fate"`
+	Name       string            `json:"name"`
+	Transition ProcessTransition `json:"transition"`
 	// Principal is the client's certificate name. It may be omitted if the run has a single principal or no ACL.
 	Principal string `json:"principal,omitzero"`
 	// Reason is a human-readable explanation.
 	Reason string `json:"reason,omitzero"`
 }
 
-// ProcessFate is a process lifecycle event.
-type ProcessFate uint8
+// ProcessTransition is a process lifecycle event.
+type ProcessTransition uint8
 
 const (
 	// ProcessStarted means that a new process started on the existing disk.
-	ProcessStarted ProcessFate = 1
+	ProcessStarted ProcessTransition = 1
 	// ProcessCrashed means that the process was terminated abruptly.
-	ProcessCrashed ProcessFate = 2
+	ProcessCrashed ProcessTransition = 2
 	// ProcessPaused means that the process was suspended.
-	ProcessPaused ProcessFate = 3
+	ProcessPaused ProcessTransition = 3
 	// ProcessResumed means that the process resumed after a pause.
-	ProcessResumed ProcessFate = 4
+	ProcessResumed ProcessTransition = 4
 	// ProcessHalted means that the process terminated itself for the given Reason.
-	ProcessHalted ProcessFate = 5
+	ProcessHalted ProcessTransition = 5
 	// ProcessStopped means that the process shut down cleanly.
-	ProcessStopped ProcessFate = 6
+	ProcessStopped ProcessTransition = 6
 )
 
-var processFateNames = names{
+var processTransitionNames = names{
 	ProcessStarted: "started", ProcessCrashed: "crashed", ProcessPaused: "paused",
 	ProcessResumed: "resumed", ProcessHalted: "halted", ProcessStopped: "stopped",
 }

@@ -17,6 +17,6 @@ type Epoch struct {
 	Term  uint64 `json:"term"`
 	// FirstToken is the first token that the cluster will issue.
 	FirstToken uint64 `json:"first_token,string"`
-	// Hold is the minimum time to keep each lease, as requested by the operator.
-	Hold time.Duration `json:"hold,omitempty"`
+	// MinLeaseHold is the minimum time to keep each lease, as requested by the operator.
+	MinLeaseHold time.Duration `json:"min_lease_hold,omitempty"`
 }

@@ -39,16 +39,16 @@ type Finding struct {
 	Oracle string `json:"oracle"`
 	// Rule is the violated rule. It is set only by oracles that inspect node internals.
 	Rule string `json:"rule,omitempty"`
-	// Says describes the violation.
-	Says string `json:"says"`
+	// Message describes the violation.
+	Message string `json:"message"`
 	// Seqs lists the sequence numbers of the relevant events in order. From and To are the timestamps of
 	// the first and last of these events.
-	Seqs []uint64      `json:"seqs,omitempty"`
-	From time.Duration `json:"from_ns,omitzero"`
-	To   time.Duration `json:"to_ns,omitzero"`
-	// After is the sequence number of the last event recorded before the violation was detected. It is
+	Seqs      []uint64      `json:"seqs,omitempty"`
+	StartTime time.Duration `json:"start_time_ns,omitzero"`
+	EndTime   time.Duration `json:"end_time_ns,omitzero"`
+	// AfterSeq is the sequence number of the last event recorded before the violation was detected. It is
 	// set only by oracles that inspect node internals.
-	After uint64 `json:"after,omitzero"`
+	AfterSeq uint64 `json:"after_seq,omitzero"`
 	// Liveness is set for liveness violations, as opposed to safety violations.
 	Liveness bool `json:"liveness,omitzero"`
 	// Undecided means that the oracle hit its search limit. The check is not considered passed.
@@ -56,4 +56,4 @@ type Finding struct {
 }
 
 // String returns the finding as one line.
-func (f Finding) String() string { return f.Oracle + ": " + f.Says }
+func (f Finding) String() string { return f.Oracle + ": " + f.Message }

@@ -23,16 +23,16 @@ type Header struct {
 	Clients []string `json:"clients,omitempty"`
 	// Clusters is empty unless the nodes form a federation.
 	Clusters []Cluster `json:"clusters,omitempty"`
-	// RatePercent is the clock drift bound r. Monotonic clocks are assumed to run at between 1-r and 1+r
+	// MaxDriftPercent is the clock drift bound r. Monotonic clocks are assumed to run at between 1-r and 1+r
 	// times the true rate.
-	RatePercent float64 `json:"rate_percent"`
-	// DriftPercent is the largest actual clock drift in the run. If it exceeds RatePercent, conflicting
+	MaxDriftPercent float64 `json:"max_drift_percent"`
+	// DriftPercent is the largest actual clock drift in the run. If it exceeds MaxDriftPercent, conflicting
 	// grants may be valid at the same time.
 	DriftPercent float64 `json:"drift_percent,omitzero"`
 	// Tick is the maximum interval at which the leader checks for expired deadlines.
 	Tick time.Duration `json:"tick_ns"`
-	// SettleWithin is the time allowed for outstanding work to finish after PhaseHealed.
-	SettleWithin time.Duration `json:"settle_within_ns,omitzero"`
+	// SettleTimeout is the time allowed for outstanding work to finish after PhaseHealed.
+	SettleTimeout time.Duration `json:"settle_timeout_ns,omitzero"`
 	// RequestTimeout is how long clients wait for a response. It is 0 if there is no timeout or the
 	// timeout is unknown.
 	RequestTimeout time.Duration `json:"request_timeout_ns,omitzero"`
@@ -52,10 +52,10 @@ type Canary struct {
 	// WriteTime is the maximum write latency without faults. MaxOutage is the maximum write latency during a fault.
 	WriteTime time.Duration `json:"write_time_ns"`
 	MaxOutage time.Duration `json:"max_outage_ns"`
-	// Recovery is how long a node or link is still considered impaired after a fault heals.
-	Recovery time.Duration `json:"recovery_ns"`
-	// FullEntry is the smallest number of commands that can fill a log entry.
-	FullEntry int `json:"full_entry"`
+	// RecoveryTime is how long a node or link is still considered impaired after a fault heals.
+	RecoveryTime time.Duration `json:"recovery_time_ns"`
+	// CommandsPerEntry is the smallest number of commands that can fill a log entry.
+	CommandsPerEntry int `json:"commands_per_entry"`
 }
 
 // Limits caps the state machine's size and the work done per log entry.
@@ -66,29 +66,29 @@ type Limits struct {
 	Locks uint32 `json:"locks,omitzero"`
 	// RequestsPerLock limits the combined number of grants, waiters and lock delays on one lock.
 	RequestsPerLock uint32 `json:"requests_per_lock,omitzero"`
-	// HoldingsPerSession limits a session's combined number of grants and waiters.
-	HoldingsPerSession uint32 `json:"holdings_per_session,omitzero"`
+	// LocksPerSession limits a session's combined number of grants and waiters.
+	LocksPerSession uint32 `json:"locks_per_session,omitzero"`
 	// WaitsPerSession limits a session's combined number of waiters and unacknowledged wait outcomes.
 	WaitsPerSession uint32 `json:"waits_per_session,omitzero"`
-	// DuePerEntry is the maximum number of deadlines processed per entry.
-	DuePerEntry uint32 `json:"due_per_entry,omitzero"`
-	// FreedPerEntry limits how many grants and waiters one entry cleans up after their sessions end.
-	FreedPerEntry uint32 `json:"freed_per_entry,omitzero"`
+	// DeadlinesPerEntry is the maximum number of deadlines processed per entry.
+	DeadlinesPerEntry uint32 `json:"deadlines_per_entry,omitzero"`
+	// CleanupsPerEntry limits how many grants and waiters one entry cleans up after their sessions end.
+	CleanupsPerEntry uint32 `json:"cleanups_per_entry,omitzero"`
 	// ValueBytes is the maximum total size of all lock values.
 	ValueBytes uint32 `json:"value_bytes,omitzero"`
-	// MovesPerEntry limits the amount of queue processing done for each log entry.
-	MovesPerEntry uint32 `json:"moves_per_entry,omitzero"`
-	// DeferSearches defers deadlock detection to later entries.
-	DeferSearches bool `json:"defer_searches,omitzero"`
+	// WorkPerEntry limits the amount of queue processing done for each log entry.
+	WorkPerEntry uint32 `json:"work_per_entry,omitzero"`
+	// DeferDeadlockSearch defers deadlock detection to later entries.
+	DeferDeadlockSearch bool `json:"defer_deadlock_search,omitzero"`
 
 	// The following limits are constants in production, but the simulator can lower them.
-	MaxCount       int `json:"max_count,omitzero"`
-	AgesKept       int `json:"ages_kept,omitzero"`
-	MaxLinks       int `json:"max_links,omitzero"`
-	DeadlocksKept  int `json:"deadlocks_kept,omitzero"`
-	MaxRateWaiters int `json:"max_rate_waiters,omitzero"`
-	RequeuedAtOnce int `json:"requeued_at_once,omitzero"`
-	RequeuedLater  int `json:"requeued_later,omitzero"`
+	MaxHoldCount     int `json:"max_hold_count,omitzero"`
+	MaxOwnerAges     int `json:"max_owner_ages,omitzero"`
+	MaxDeadlockLinks int `json:"max_deadlock_links,omitzero"`
+	MaxDeadlocks     int `json:"max_deadlocks,omitzero"`
+	MaxRateWaiters   int `json:"max_rate_waiters,omitzero"`
+	RequeuedAtOnce   int `json:"requeued_at_once,omitzero"`
+	RequeuedLater    int `json:"requeued_later,omitzero"`
 }
 
 // Phase records the start of a test phase.
@@ -99,15 +99,15 @@ type Phase struct {
 	// up and the core clients that have not finished.
 	Nodes   []string `json:"nodes,omitempty"`
 	Clients []string `json:"clients,omitempty"`
-	// GrantWithin is the maximum time between a client's grants during PhaseSafety. It is 0 unless the
+	// MaxGrantInterval is the maximum time between a client's grants during PhaseSafety. It is 0 unless the
 	// workload continuously acquires uncontended locks.
-	GrantWithin time.Duration `json:"grant_within_ns,omitzero"`
-	// Left counts the state remaining after all clients have exited. It is set for PhaseSettled.
-	Left Left `json:"left,omitzero"`
+	MaxGrantInterval time.Duration `json:"max_grant_interval_ns,omitzero"`
+	// Remaining counts the state remaining after all clients have exited. It is set for PhaseSettled.
+	Remaining RemainingCounts `json:"remaining,omitzero"`
 }
 
-// Left counts leftover sessions, locks and waiters.
-type Left struct {
+// RemainingCounts counts leftover sessions, locks and waiters.
+type RemainingCounts struct {
 	Sessions uint64 `json:"sessions,omitzero"`
 	Locks    uint64 `json:"locks,omitzero"`
 	Waiters  uint64 `json:"waiters,omitzero"`

@@ -6,19 +6,19 @@ import "fmt"
 // link. It appears only in simulated runs.
 type Impairment struct {
 	// Name is the affected machine. For a link, Name is the sender and To is the receiver.
-	Name string `json:"name"`
-	To   string `json:"to,omitzero"`
-	// What is the kind of impairment, such as "cut" or "bad disk".
-	What string `json:"what"`
-	Over bool   `json:"over,omitzero"`
-	// Deposes is set if the impairment can trigger an election but does not otherwise slow down the leader.
-	Deposes bool `json:"deposes,omitzero"`
-	// Usable is set if the link can still be used at full speed by sending smaller packets or switching
+	Name     string `json:"name"`
+	Receiver string `json:"receiver,omitzero"`
+	// Type is the kind of impairment, such as "cut" or "bad disk".
+	Type  string `json:"type"`
+	Ended bool   `json:"ended,omitzero"`
+	// CausesElection is set if the impairment can trigger an election but does not otherwise slow down the leader.
+	CausesElection bool `json:"causes_election,omitzero"`
+	// LinkUsable is set if the link can still be used at full speed by sending smaller packets or switching
 	// transports.
-	Usable bool `json:"usable,omitzero"`
+	LinkUsable bool `json:"link_usable,omitzero"`
 }
 
-// These values of Impairment.What receive special handling in the oracles.
+// These values of Impairment.Type receive special handling in the oracles.
 const (
 	Cut = "cut"
 	// SlowDisk is a disk slow enough that a leader must step down.
@@ -30,13 +30,13 @@ const (
 // String implements Event.
 func (i Impairment) String() string {
 	where := i.Name
-	if i.To != "" {
-		where += " to " + i.To
+	if i.Receiver != "" {
+		where += " to " + i.Receiver
 	}
-	if i.Over {
-		return fmt.Sprintf("%s: %s ends", where, i.What)
+	if i.Ended {
+		return fmt.Sprintf("%s: %s ends", where, i.Type)
 	}
-	return fmt.Sprintf("%s: %s begins", where, i.What)
+	return fmt.Sprintf("%s: %s begins", where, i.Type)
 }
 
 // Members records the leader's Raft configuration after each election or membership change. It appears
@@ -52,26 +52,26 @@ func (m Members) String() string {
 	return fmt.Sprintf("the leader of term %d has voters %v and non-voters %v", m.Term, m.Voters, m.Nonvoters)
 }
 
-// Transfer records the start or end of a leadership transfer. It appears only in simulated runs.
-type Transfer struct {
-	From string `json:"from"`
-	// To is empty if the leader picks its successor, as it does during a graceful shutdown.
-	To   string `json:"to,omitzero"`
-	Over bool   `json:"over,omitzero"`
+// LeaderTransfer records the start or end of a leadership transfer. It appears only in simulated runs.
+type LeaderTransfer struct {
+	OldLeader string `json:"old_leader"`
+	// NewLeader is empty if the leader picks its successor, as it does during a graceful shutdown.
+	NewLeader string `json:"new_leader,omitzero"`
+	Ended     bool   `json:"ended,omitzero"`
 	// Error is set if the attempt has failed.
 	Error string `json:"error,omitzero"`
 }
 
 // String implements Event.
-func (t Transfer) String() string {
-	what := "leadership transfer from " + t.From
-	if t.To != "" {
-		what += " to " + t.To
+func (t LeaderTransfer) String() string {
+	what := "leadership transfer from " + t.OldLeader
+	if t.NewLeader != "" {
+		what += " to " + t.NewLeader
 	}
 	switch {
 	case t.Error != "":
 		return what + " fails: " + t.Error
-	case t.Over:
+	case t.Ended:
 		return what + " ends"
 	}
 	return what + " begins"

@@ -20,10 +20,10 @@ func samples(t testing.TB) []Event {
 		Return{},
 		Request{},
 		Response{},
-		Valid{},
-		Act{},
+		ValidityCheck{},
+		ResourceWrite{},
 		Session{},
-		Sent{},
+		HeartbeatAck{},
 		Watch{},
 		Entry{},
 		Applied{},
@@ -31,14 +31,14 @@ func samples(t testing.TB) []Event {
 		Fault{},
 		Process{},
 		Phase{},
-		Clock{},
-		Disk{},
-		Part{},
+		ClockJump{},
+		DiskSwap{},
+		Participation{},
 		Epoch{},
 		Impairment{},
 		Members{},
-		Transfer{},
-		Loss{},
+		LeaderTransfer{},
+		DataLoss{},
 	}
 	require.Len(t, zero, len(kindNames)-1)
 	all := make([]Event, len(zero))
@@ -100,11 +100,11 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[Reply]:
 			v.SetString(string(filled[Reply](t, n)))
 			return
-		case List[Followed]:
-			v.SetString(string(filled[Followed](t, n)))
+		case List[FollowMessage]:
+			v.SetString(string(filled[FollowMessage](t, n)))
 			return
 		case List[Statement]: // the type is recursive
-			v.SetString(string(ListOf(Statement{Command: "EVAL", Script: []Statement{{Command: "GET k", If: true}}})))
+			v.SetString(string(ListOf(Statement{Command: "EVAL", Script: []Statement{{Command: "GET k", IfPrevious: true}}})))
 			return
 		case List[FederatedCluster]:
 			v.SetString(string(filled[FederatedCluster](t, n)))
@@ -121,8 +121,8 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[RateLimit]:
 			v.SetString(string(filled[RateLimit](t, n)))
 			return
-		case List[Told]:
-			v.SetString(string(filled[Told](t, n)))
+		case List[TokenAndFloor]:
+			v.SetString(string(filled[TokenAndFloor](t, n)))
 			return
 		}
 		v.SetString("/a\"<&>\u2028" + strings.Repeat("b", int(*n%5)))
@@ -170,7 +170,7 @@ func TestReadWriteRoundTrip(t *testing.T) {
 	for _, e := range samples(t) {
 		r.Record(e)
 	}
-	RecorderIn{"a", r}.Record(In{"b", Loss{}})
+	ClusterRecorder{"a", r}.Record(ClusterEvent{"b", DataLoss{}})
 	require.Equal(t, "b", log.Lines[len(log.Lines)-1].Cluster)
 	require.NoError(t, r.Err())
 	text := write(t, log.Lines...)
@@ -184,9 +184,10 @@ func TestReadWriteRoundTrip(t *testing.T) {
 }
 
 func TestLineIsOneFlatObject(t *testing.T) {
-	text := write(t, Line{Seq: 3, At: 5, Event: Act{Client: "c1", Path: "/a", Token: 1 << 60, Floor: 7, Accepted: true}})
+	text := write(t, Line{Seq: 3, At: 5, Event: ResourceWrite{Client: "c1", Path: "/a", Token: 1 << 60, Floor: 7, Accepted: true}})
 	require.Equal(t,
-		`{"seq":3,"at":5,"kind":"act","client":"c1","path":"/a","token":"1152921504606846976","floor":"7","valid":false,"accepted":true}`+"\n",
+		`{"seq":3,"at":5,"kind":"resource-write","client":"c1","path":"/a","token":"1152921504606846976","floor":"7",`+
+			`"grant_valid":false,"accepted":true}`+"\n",
 		string(text))
 }
 
@@ -207,9 +208,9 @@ func TestKeysMayComeInAnyOrder(t *testing.T) {
 
 func TestEnumNamesRoundTrip(t *testing.T) {
 	for _, n := range []names{
-		kindNames, phaseNameNames, operationNames, outcomeNames, modeNames, sessionStateNames, beatNames, commandKindNames,
+		kindNames, phaseNameNames, operationNames, outcomeNames, modeNames, sessionStateNames, heartbeatKindNames, commandKindNames,
 		resultKindNames, cancelOutcomeNames, reasonNames, codeNames, changeKindNames, endReasonNames, watchStepNames,
-		faultEdgeNames, processFateNames,
+		faultEdgeNames, processTransitionNames,
 	} {
 		words := 0
 		for i := range 256 {
@@ -239,7 +240,7 @@ func TestEnumNamesRoundTrip(t *testing.T) {
 }
 
 func TestCorruptionIsReported(t *testing.T) {
-	header := `{"seq":1,"at":0,"kind":"header","version":2,"seed":"4","target":"sim","rate_percent":1,"tick_ns":0}` + "\n"
+	header := `{"seq":1,"at":0,"kind":"header","version":2,"seed":"4","target":"sim","max_drift_percent":1,"tick_ns":0}` + "\n"
 	cases := map[string]struct {
 		text string
 		line int
@@ -255,7 +256,7 @@ func TestCorruptionIsReported(t *testing.T) {
 		"a field of wrong type": {header + `{"seq":2,"at":1,"kind":"role","term":"x"}`, 2, ErrSyntax},
 		"an unknown kind":       {header + `{"seq":2,"at":1,"kind":"phrase"}`, 2, ErrValue},
 		"an unknown word":       {header + `{"seq":2,"at":1,"kind":"phase","name":"dawn"}`, 2, ErrValue},
-		"no position":           {header + `{"seq":2,"at":1,"kind":"watch","after":"7"}`, 2, ErrValue},
+		"no position":           {header + `{"seq":2,"at":1,"kind":"watch","after_position":"7"}`, 2, ErrValue},
 		"a gap":                 {header + `{"seq":3,"at":1,"kind":"phase"}`, 2, ErrOrder},
 		"a line twice":          {header + header, 2, ErrOrder},
 		"two headers":           {header + strings.Replace(header, `"seq":1`, `"seq":2`, 1), 2, ErrOrder},

@@ -1,32 +1,32 @@
 package history
 
-// Disk records that a node's disk contents were replaced. The change takes effect at the next start.
-type Disk struct {
+// DiskSwap records that a node's disk contents were replaced. The change takes effect at the next start.
+type DiskSwap struct {
 	// Name identifies the machine rather than the node, because two processes may use the same node ID.
-	Name  string    `json:"name"`
-	Holds DiskHolds `json:"holds"`
+	Name     string       `json:"name"`
+	Contents DiskContents `json:"contents"`
 }
 
-// DiskHolds describes what a disk contains.
-type DiskHolds uint8
+// DiskContents describes what a disk contains.
+type DiskContents uint8
 
 const (
-	// HoldsOwn is the node's original disk, or a replacement approved by an operator.
-	HoldsOwn DiskHolds = 1
-	// HoldsNothing is an empty disk that has not been added to the cluster.
-	HoldsNothing DiskHolds = 2
-	// HoldsOldCopy is an earlier state of the node's own disk.
-	HoldsOldCopy DiskHolds = 3
-	// HoldsCopy is a clone of a running node's disk.
-	HoldsCopy DiskHolds = 4
+	// DiskOriginal is the node's original disk, or a replacement approved by an operator.
+	DiskOriginal DiskContents = 1
+	// DiskEmpty is an empty disk that has not been added to the cluster.
+	DiskEmpty DiskContents = 2
+	// DiskStaleCopy is an earlier state of the node's own disk.
+	DiskStaleCopy DiskContents = 3
+	// DiskClone is a clone of a running node's disk.
+	DiskClone DiskContents = 4
 )
 
-var diskHoldsNames = names{HoldsOwn: "own", HoldsNothing: "nothing", HoldsOldCopy: "old-copy", HoldsCopy: "copy"}
+var diskContentsNames = names{DiskOriginal: "own", DiskEmpty: "nothing", DiskStaleCopy: "old-copy", DiskClone: "copy"}
 
-// Part records that a process participated in a cluster. It is recorded once per kind of participation.
-type Part struct {
-	Name string  `json:"name"`
-	As   PartsAs `json:"as"`
+// Participation records that a process participated in a cluster. It is recorded once per kind of participation.
+type Participation struct {
+	Name     string            `json:"name"`
+	Activity ParticipationKind `json:"activity"`
 	// Cluster is the cluster ID. It is empty if the test did not ask the node for it.
 	Cluster string `json:"cluster,omitzero"`
 	// Term is the term of the vote or entry. Index is the entry's index.
@@ -34,16 +34,16 @@ type Part struct {
 	Index uint64 `json:"index,omitzero"`
 }
 
-// PartsAs is a kind of cluster participation.
-type PartsAs uint8
+// ParticipationKind is a kind of cluster participation.
+type ParticipationKind uint8
 
 const (
-	// PartVotes means that the node granted a vote.
-	PartVotes PartsAs = 1
-	// PartApplies means that the node applied a committed entry.
-	PartApplies PartsAs = 2
-	// PartServes means that the node reported itself ready for clients.
-	PartServes PartsAs = 3
+	// ParticipationVote means that the node granted a vote.
+	ParticipationVote ParticipationKind = 1
+	// ParticipationApply means that the node applied a committed entry.
+	ParticipationApply ParticipationKind = 2
+	// ParticipationServe means that the node reported itself ready for clients.
+	ParticipationServe ParticipationKind = 3
 )
 
-var partsAsNames = names{PartVotes: "votes", PartApplies: "applies", PartServes: "serves"}
+var participationKindNames = names{ParticipationVote: "votes", ParticipationApply: "applies", ParticipationServe: "serves"}

@@ -34,8 +34,8 @@ type Call struct {
 	LockDelay time.Duration `json:"lock_delay_ns,omitzero"`
 	// Timeout is the timeout of the caller's context; 0 means none.
 	Timeout time.Duration `json:"timeout_ns,omitzero"`
-	// Yield is how long the caller waits before releasing a revoked grant.
-	Yield time.Duration `json:"yield_ns,omitzero"`
+	// YieldDelay is how long the caller waits before releasing a revoked grant.
+	YieldDelay time.Duration `json:"yield_delay_ns,omitzero"`
 	// Token is the token of the grant to release, validate or convert.
 	Token uint64 `json:"token,omitzero,string"`
 	// Data is the value to write, or empty to clear it. Checked makes the write conditional on Version.
@@ -53,9 +53,9 @@ type Call struct {
 	MaxStaleness time.Duration `json:"max_staleness_ns,omitzero"`
 	// Cached is set if the read goes through a client-side cache.
 	Cached bool `json:"cached,omitzero"`
-	// Limit and After paginate list operations. If Limit is 0, all rows are returned.
-	Limit uint32 `json:"limit,omitzero"`
-	After string `json:"after,omitzero"`
+	// Limit and AfterPath paginate list operations. If Limit is 0, all rows are returned.
+	Limit     uint32 `json:"limit,omitzero"`
+	AfterPath string `json:"after_path,omitzero"`
 	// TTL and Grace are the settings of a new session.
 	TTL   time.Duration `json:"ttl_ns,omitzero"`
 	Grace time.Duration `json:"grace_ns,omitzero"`
@@ -88,7 +88,7 @@ type Return struct {
 	Token   uint64 `json:"token,omitzero,string"`
 	Floor   uint64 `json:"floor,omitzero,string"`
 	// AdditionalGrants contains the results for the locks in Call.AdditionalLocks, in the same order.
-	AdditionalGrants List[Told] `json:"additional_grants,omitzero"`
+	AdditionalGrants List[TokenAndFloor] `json:"additional_grants,omitzero"`
 	// Waited and ValidFor are the durations reported by the HTTP API when it grants or extends a lease.
 	Waited   time.Duration `json:"waited_ns,omitzero"`
 	ValidFor time.Duration `json:"valid_for_ns,omitzero"`
@@ -99,8 +99,8 @@ type Return struct {
 	// Replies contains the Redis replies that were received. If the call was interrupted, there may be
 	// fewer replies than commands.
 	Replies List[Reply] `json:"replies,omitzero"`
-	// Followed lists the stream messages received after the initial session state.
-	Followed List[Followed] `json:"followed,omitzero"`
+	// FollowMessages lists the stream messages received after the initial session state.
+	FollowMessages List[FollowMessage] `json:"follow_messages,omitzero"`
 }
 
 // Operation identifies a client API method. The comment on each value lists the Call and Return fields

@@ -1,7 +1,7 @@
 package history
 
-// Told holds the fencing token and floor that an acquire call returned for one lock.
-type Told struct {
+// TokenAndFloor holds the fencing token and floor that an acquire call returned for one lock.
+type TokenAndFloor struct {
 	Token uint64 `json:"token,string"`
 	Floor uint64 `json:"floor,string"`
 }

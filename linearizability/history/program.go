@@ -9,10 +9,10 @@ type Statement struct {
 	// Script is the script body for EVAL, EVALSHA and SCRIPT LOAD. The script returns the replies to the
 	// statements that it executes.
 	Script []Statement `json:"script,omitzero"`
-	// If and Unless make a script statement conditional. When If is set, the statement runs only if the
+	// IfPrevious and UnlessPrevious make a script statement conditional. When If is set, the statement runs only if the
 	// previous reply was neither null nor 0. Unless inverts that condition.
-	If     bool `json:"if,omitzero"`
-	Unless bool `json:"unless,omitzero"`
+	IfPrevious     bool `json:"if_previous,omitzero"`
+	UnlessPrevious bool `json:"unless_previous,omitzero"`
 	// Protected is set if an error should be returned as the statement's reply instead of aborting the script.
 	Protected bool `json:"protected,omitzero"`
 }
@@ -32,8 +32,8 @@ func (r Reply) Failure() string {
 	return r[0][1:]
 }
 
-// Followed is a Follow stream message: either the event at Position or the response to request Sequence.
-type Followed struct {
+// FollowMessage is a Follow stream message: either the event at Position or the response to request Sequence.
+type FollowMessage struct {
 	Position Position `json:"position,omitzero"`
 	Sequence uint64   `json:"sequence,omitzero"`
 }

@@ -57,7 +57,7 @@ func (r Return) String() string {
 	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session,
 		"token", r.Token, "floor", r.Floor, "and", r.AdditionalGrants, "value", r.Value.Data, "version", r.Value.Version,
 		"held", r.View.Held, "as of", r.View.Position, "locks", len(r.View.Locks),
-		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters), "", r.Replies, "", r.Followed))
+		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters), "", r.Replies, "", r.FollowMessages))
 }
 
 // String implements Event.
@@ -149,27 +149,27 @@ func (c Change) String() string {
 }
 
 // String implements Event.
-func (b Valid) String() string {
+func (b ValidityCheck) String() string {
 	who, what := cmp.Or(b.Worker, b.Client), b.Path+set("", b.Mode, "session", b.Session, "owner", b.Owner, "token", b.Token)
 	switch {
 	case b.Ended:
 		return who + " is notified that its grant has ended: " + what
 	case !b.Held:
 		return who + " may no longer act on " + what
-	case b.For == 0:
+	case b.ValidFor == 0:
 		return who + " may act on " + what
 	}
-	return fmt.Sprintf("%s may act for another %s on %s", who, b.For.Round(time.Millisecond), what)
+	return fmt.Sprintf("%s may act for another %s on %s", who, b.ValidFor.Round(time.Millisecond), what)
 }
 
 // String implements Event.
-func (a Act) String() string {
+func (a ResourceWrite) String() string {
 	verdict := "accepted"
 	if !a.Accepted {
 		verdict = "rejected by the fence"
 	}
 	return fmt.Sprintf("%s writes to %s%s: %s",
-		cmp.Or(a.Worker, a.Client), a.To(), set("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
+		cmp.Or(a.Worker, a.Client), a.ResourcePath(), set("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
 }
 
 // String implements Event.
@@ -178,9 +178,9 @@ func (s Session) String() string {
 }
 
 // String implements Event.
-func (s Sent) String() string {
+func (s HeartbeatAck) String() string {
 	return fmt.Sprintf("%s receives an ack for its %v sent at %s: session %d is valid until %s",
-		s.Client, s.What, clock(s.Sending), s.Session, clock(s.Sending+s.TTL-s.Grace))
+		s.Client, s.Source, clock(s.SentAt), s.Session, clock(s.SentAt+s.TTL-s.Grace))
 }
 
 // String implements Event.
@@ -189,7 +189,7 @@ func (w Watch) String() string {
 	if w.Step == WatchChange {
 		return s + ": " + w.Change.String()
 	}
-	return s + set("prefix", w.Prefix, "after", w.After, "locks", len(w.Locks), "", w.Detail)
+	return s + set("prefix", w.Prefix, "after", w.AfterPosition, "locks", len(w.Locks), "", w.Detail)
 }
 
 // String implements Event. It shortens large entries.
@@ -224,11 +224,13 @@ func (r Role) String() string {
 
 // String implements Event.
 func (f Fault) String() string {
-	return fmt.Sprintf("fault %d %vs: %s%s", f.ID, f.Edge, f.Name, set("on", strings.Join(f.Injected, " "), "", f.Parameters))
+	return fmt.Sprintf("fault %d %vs: %s%s", f.ID, f.Edge, f.Name, set("on", strings.Join(f.Targets, " "), "", f.Parameters))
 }
 
 // String implements Event.
-func (p Process) String() string { return fmt.Sprintf("%s %v%s", p.Name, p.Fate, set("", p.Reason)) }
+func (p Process) String() string {
+	return fmt.Sprintf("%s %v%s", p.Name, p.Transition, set("", p.Reason))
+}
 
 // phaseWords describe what changes when a phase begins.
 var phaseWords = names{
@@ -239,14 +241,18 @@ var phaseWords = names{
 // String implements Event.
 func (p Phase) String() string {
 	return phaseWords.print(uint8(p.Name)) + set("nodes", strings.Join(p.Nodes, " "), "clients", strings.Join(p.Clients, " "),
-		"sessions left", p.Left.Sessions, "locks left", p.Left.Locks, "waiters left", p.Left.Waiters)
+		"sessions left", p.Remaining.Sessions, "locks left", p.Remaining.Locks, "waiters left", p.Remaining.Waiters)
 }
 
 // String implements Event.
-func (c Clock) String() string { return fmt.Sprintf("the wall clock on %s jumps by %v", c.Name, c.By) }
+func (c ClockJump) String() string {
+	return fmt.Sprintf("the wall clock on %s jumps by %v", c.Name, c.Offset)
+}
 
 // String implements Event.
-func (d Disk) String() string { return fmt.Sprintf("the disk on %s contains: %v", d.Name, d.Holds) }
+func (d DiskSwap) String() string {
+	return fmt.Sprintf("the disk on %s contains: %v", d.Name, d.Contents)
+}
 
 // String implements Event.
 func (e Epoch) String() string {
@@ -255,6 +261,6 @@ func (e Epoch) String() string {
 }
 
 // String implements Event.
-func (p Part) String() string {
-	return fmt.Sprintf("%s %v%s", p.Name, p.As, set("cluster", p.Cluster, "term", p.Term, "index", p.Index))
+func (p Participation) String() string {
+	return fmt.Sprintf("%s %v%s", p.Name, p.Activity, set("cluster", p.Cluster, "term", p.Term, "index", p.Index))
 }

@@ -30,16 +30,18 @@ func TestEventString(t *testing.T) {
 		"a node responds to request c1.2: rejected (held)": Response{
 			Client: "c1", Call: 2, Result: Result{Kind: ResultRejected, Reason: ReasonHeld},
 		},
-		"c1 may act for another 1.5s on /a (exclusive, token 7)": Valid{
-			Client: "c1", Path: "/a", Mode: Exclusive, Token: 7, Held: true, For: 1500 * time.Millisecond,
+		"c1 may act for another 1.5s on /a (exclusive, token 7)": ValidityCheck{
+			Client: "c1", Path: "/a", Mode: Exclusive, Token: 7, Held: true, ValidFor: 1500 * time.Millisecond,
 		},
-		"c1 may no longer act on /a (token 7)":                        Valid{Client: "c1", Path: "/a", Token: 7},
-		"c1 writes to /a/b (token 7, floor 5): rejected by the fence": Act{Client: "c1", Path: "/a", Resource: "/a/b", Token: 7, Floor: 5},
+		"c1 may no longer act on /a (token 7)": ValidityCheck{Client: "c1", Path: "/a", Token: 7},
+		"c1 writes to /a/b (token 7, floor 5): rejected by the fence": ResourceWrite{
+			Client: "c1", Path: "/a", Resource: "/a/b", Token: 7, Floor: 5,
+		},
 		"c1 considers session 3 jeopardy (no answer)": Session{
 			Client: "c1", Session: 3, State: SessionJeopardy, Cause: "no answer",
 		},
-		"c1 receives an ack for its heartbeat sent at 1.000s: session 3 is valid until 4.000s": Sent{
-			Client: "c1", Session: 3, What: BeatHeartbeat, Sending: time.Second, TTL: 4 * time.Second, Grace: time.Second,
+		"c1 receives an ack for its heartbeat sent at 1.000s: session 3 is valid until 4.000s": HeartbeatAck{
+			Client: "c1", Session: 3, Source: HeartbeatRegular, SentAt: time.Second, TTL: 4 * time.Second, Grace: time.Second,
 		},
 		"watch c1/1: change: session 3 is granted /a (exclusive, owner 1, token 7, floor 5, at entry 6/1)": Watch{
 			Watcher: "c1/1", Step: WatchChange, Change: grant,
@@ -47,14 +49,14 @@ func TestEventString(t *testing.T) {
 		"watch c1/1: begin (prefix /a)":    Watch{Watcher: "c1/1", Step: WatchBegin, Prefix: "/a"},
 		"n1 has applied entry 6":           Applied{Node: "n1", Index: 6},
 		"n1 is not the leader in term 2":   Role{Node: "n1", Term: 2},
-		"fault 1 begins: split (on n1 n2)": Fault{ID: 1, Name: "split", Edge: FaultBegins, Injected: []string{"n1", "n2"}},
-		"n1 halted (no space)":             Process{Name: "n1", Fate: ProcessHalted, Reason: "no space"},
+		"fault 1 begins: split (on n1 n2)": Fault{ID: 1, Name: "split", Edge: FaultBegins, Targets: []string{"n1", "n2"}},
+		"n1 halted (no space)":             Process{Name: "n1", Transition: ProcessHalted, Reason: "no space"},
 		"the recovery period ends (clients c1, locks left 2)": Phase{
-			Name: PhaseSettled, Clients: []string{"c1"}, Left: Left{Locks: 2},
+			Name: PhaseSettled, Clients: []string{"c1"}, Remaining: RemainingCounts{Locks: 2},
 		},
-		"the wall clock on n1 jumps by -2s": Clock{Name: "n1", By: -2 * time.Second},
-		"the disk on n1 contains: nothing":  Disk{Name: "n1", Holds: HoldsNothing},
-		"n1 votes (cluster x, term 2)":      Part{Name: "n1", As: PartVotes, Cluster: "x", Term: 2},
+		"the wall clock on n1 jumps by -2s": ClockJump{Name: "n1", Offset: -2 * time.Second},
+		"the disk on n1 contains: nothing":  DiskSwap{Name: "n1", Contents: DiskEmpty},
+		"n1 votes (cluster x, term 2)":      Participation{Name: "n1", Activity: ParticipationVote, Cluster: "x", Term: 2},
 	} {
 		assert.Equal(t, want, event.String())
 	}

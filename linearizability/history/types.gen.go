@@ -102,8 +102,8 @@ type Command struct {
 	Cluster string `json:"cluster,omitzero"`
 	// Term is the Raft term in which the server generated the command.
 	Term uint64 `json:"term,omitzero"`
-	// Observed is how long the leader has gone without a heartbeat from the session.
-	Observed time.Duration `json:"observed_ns,omitzero"`
+	// HeartbeatAge is how long the leader has gone without a heartbeat from the session.
+	HeartbeatAge time.Duration `json:"heartbeat_age_ns,omitzero"`
 	// SecretHash is the hex-encoded hash of the secret. For sessions, it is only set in log entries.
 	SecretHash string `json:"secret_hash,omitzero"`
 	// RequestHash replaces RequestID in the log.
@@ -1101,57 +1101,57 @@ func (v *SessionState) UnmarshalText(text []byte) error {
 type Kind uint8
 
 const (
-	KindHeader     Kind = 1
-	KindCall       Kind = 2
-	KindReturn     Kind = 3
-	KindRequest    Kind = 4
-	KindResponse   Kind = 5
-	KindValid      Kind = 6
-	KindAct        Kind = 7
-	KindSession    Kind = 8
-	KindSent       Kind = 9
-	KindWatch      Kind = 10
-	KindEntry      Kind = 11
-	KindApplied    Kind = 12
-	KindRole       Kind = 13
-	KindFault      Kind = 14
-	KindProcess    Kind = 15
-	KindPhase      Kind = 16
-	KindClock      Kind = 17
-	KindDisk       Kind = 18
-	KindPart       Kind = 19
-	KindEpoch      Kind = 20
-	KindImpairment Kind = 21
-	KindMembers    Kind = 22
-	KindTransfer   Kind = 23
-	KindLoss       Kind = 24
+	KindHeader         Kind = 1
+	KindCall           Kind = 2
+	KindReturn         Kind = 3
+	KindRequest        Kind = 4
+	KindResponse       Kind = 5
+	KindValidityCheck  Kind = 6
+	KindResourceWrite  Kind = 7
+	KindSession        Kind = 8
+	KindHeartbeatAck   Kind = 9
+	KindWatch          Kind = 10
+	KindEntry          Kind = 11
+	KindApplied        Kind = 12
+	KindRole           Kind = 13
+	KindFault          Kind = 14
+	KindProcess        Kind = 15
+	KindPhase          Kind = 16
+	KindClockJump      Kind = 17
+	KindDiskSwap       Kind = 18
+	KindParticipation  Kind = 19
+	KindEpoch          Kind = 20
+	KindImpairment     Kind = 21
+	KindMembers        Kind = 22
+	KindLeaderTransfer Kind = 23
+	KindDataLoss       Kind = 24
 )
 
 var kindNames = names{
-	KindHeader:     "header",
-	KindCall:       "call",
-	KindReturn:     "return",
-	KindRequest:    "request",
-	KindResponse:   "response",
-	KindValid:      "valid",
-	KindAct:        "act",
-	KindSession:    "session",
-	KindSent:       "sent",
-	KindWatch:      "watch",
-	KindEntry:      "entry",
-	KindApplied:    "applied",
-	KindRole:       "role",
-	KindFault:      "fault",
-	KindProcess:    "process",
-	KindPhase:      "phase",
-	KindClock:      "clock",
-	KindDisk:       "disk",
-	KindPart:       "part",
-	KindEpoch:      "epoch",
-	KindImpairment: "impairment",
-	KindMembers:    "members",
-	KindTransfer:   "transfer",
-	KindLoss:       "loss",
+	KindHeader:         "header",
+	KindCall:           "call",
+	KindReturn:         "return",
+	KindRequest:        "request",
+	KindResponse:       "response",
+	KindValidityCheck:  "validity-check",
+	KindResourceWrite:  "resource-write",
+	KindSession:        "session",
+	KindHeartbeatAck:   "heartbeat-ack",
+	KindWatch:          "watch",
+	KindEntry:          "entry",
+	KindApplied:        "applied",
+	KindRole:           "role",
+	KindFault:          "fault",
+	KindProcess:        "process",
+	KindPhase:          "phase",
+	KindClockJump:      "clock-jump",
+	KindDiskSwap:       "disk-swap",
+	KindParticipation:  "participation",
+	KindEpoch:          "epoch",
+	KindImpairment:     "impairment",
+	KindMembers:        "members",
+	KindLeaderTransfer: "leader-transfer",
+	KindDataLoss:       "data-loss",
 }
 
 // String returns the value's name.
@@ -1179,16 +1179,16 @@ func (Request) Kind() Kind { return KindRequest }
 func (Response) Kind() Kind { return KindResponse }
 
 // Kind implements Event.
-func (Valid) Kind() Kind { return KindValid }
+func (ValidityCheck) Kind() Kind { return KindValidityCheck }
 
 // Kind implements Event.
-func (Act) Kind() Kind { return KindAct }
+func (ResourceWrite) Kind() Kind { return KindResourceWrite }
 
 // Kind implements Event.
 func (Session) Kind() Kind { return KindSession }
 
 // Kind implements Event.
-func (Sent) Kind() Kind { return KindSent }
+func (HeartbeatAck) Kind() Kind { return KindHeartbeatAck }
 
 // Kind implements Event.
 func (Watch) Kind() Kind { return KindWatch }
@@ -1212,13 +1212,13 @@ func (Process) Kind() Kind { return KindProcess }
 func (Phase) Kind() Kind { return KindPhase }
 
 // Kind implements Event.
-func (Clock) Kind() Kind { return KindClock }
+func (ClockJump) Kind() Kind { return KindClockJump }
 
 // Kind implements Event.
-func (Disk) Kind() Kind { return KindDisk }
+func (DiskSwap) Kind() Kind { return KindDiskSwap }
 
 // Kind implements Event.
-func (Part) Kind() Kind { return KindPart }
+func (Participation) Kind() Kind { return KindParticipation }
 
 // Kind implements Event.
 func (Epoch) Kind() Kind { return KindEpoch }
@@ -1230,10 +1230,10 @@ func (Impairment) Kind() Kind { return KindImpairment }
 func (Members) Kind() Kind { return KindMembers }
 
 // Kind implements Event.
-func (Transfer) Kind() Kind { return KindTransfer }
+func (LeaderTransfer) Kind() Kind { return KindLeaderTransfer }
 
 // Kind implements Event.
-func (Loss) Kind() Kind { return KindLoss }
+func (DataLoss) Kind() Kind { return KindDataLoss }
 
 func decodeEvent(kind Kind, text []byte) (Event, error) {
 	switch kind {
@@ -1247,14 +1247,14 @@ func decodeEvent(kind Kind, text []byte) (Event, error) {
 		return decode[Request](text)
 	case KindResponse:
 		return decode[Response](text)
-	case KindValid:
-		return decode[Valid](text)
-	case KindAct:
-		return decode[Act](text)
+	case KindValidityCheck:
+		return decode[ValidityCheck](text)
+	case KindResourceWrite:
+		return decode[ResourceWrite](text)
 	case KindSession:
 		return decode[Session](text)
-	case KindSent:
-		return decode[Sent](text)
+	case KindHeartbeatAck:
+		return decode[HeartbeatAck](text)
 	case KindWatch:
 		return decode[Watch](text)
 	case KindEntry:
@@ -1269,22 +1269,22 @@ func decodeEvent(kind Kind, text []byte) (Event, error) {
 		return decode[Process](text)
 	case KindPhase:
 		return decode[Phase](text)
-	case KindClock:
-		return decode[Clock](text)
-	case KindDisk:
-		return decode[Disk](text)
-	case KindPart:
-		return decode[Part](text)
+	case KindClockJump:
+		return decode[ClockJump](text)
+	case KindDiskSwap:
+		return decode[DiskSwap](text)
+	case KindParticipation:
+		return decode[Participation](text)
 	case KindEpoch:
 		return decode[Epoch](text)
 	case KindImpairment:
 		return decode[Impairment](text)
 	case KindMembers:
 		return decode[Members](text)
-	case KindTransfer:
-		return decode[Transfer](text)
-	case KindLoss:
-		return decode[Loss](text)
+	case KindLeaderTransfer:
+		return decode[LeaderTransfer](text)
+	case KindDataLoss:
+		return decode[DataLoss](text)
 	}
 	return nil, fmt.Errorf("%w: kind is missing", ErrSyntax)
 }
@@ -1310,13 +1310,15 @@ func (v Outcome) MarshalText() ([]byte, error) { return outcomeNames.marshal(uin
 func (v *Outcome) UnmarshalText(text []byte) error { return outcomeNames.unmarshal((*uint8)(v), text) }
 
 // String returns the value's name.
-func (v Beat) String() string { return beatNames.print(uint8(v)) }
+func (v HeartbeatKind) String() string { return heartbeatKindNames.print(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (v Beat) MarshalText() ([]byte, error) { return beatNames.marshal(uint8(v)) }
+func (v HeartbeatKind) MarshalText() ([]byte, error) { return heartbeatKindNames.marshal(uint8(v)) }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (v *Beat) UnmarshalText(text []byte) error { return beatNames.unmarshal((*uint8)(v), text) }
+func (v *HeartbeatKind) UnmarshalText(text []byte) error {
+	return heartbeatKindNames.unmarshal((*uint8)(v), text)
+}
 
 // String returns the value's name.
 func (v WatchStep) String() string { return watchStepNames.print(uint8(v)) }
@@ -1352,32 +1354,38 @@ func (v *FaultEdge) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v ProcessFate) String() string { return processFateNames.print(uint8(v)) }
+func (v ProcessTransition) String() string { return processTransitionNames.print(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (v ProcessFate) MarshalText() ([]byte, error) { return processFateNames.marshal(uint8(v)) }
+func (v ProcessTransition) MarshalText() ([]byte, error) {
+	return processTransitionNames.marshal(uint8(v))
+}
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (v *ProcessFate) UnmarshalText(text []byte) error {
-	return processFateNames.unmarshal((*uint8)(v), text)
+func (v *ProcessTransition) UnmarshalText(text []byte) error {
+	return processTransitionNames.unmarshal((*uint8)(v), text)
 }
 
 // String returns the value's name.
-func (v DiskHolds) String() string { return diskHoldsNames.print(uint8(v)) }
+func (v DiskContents) String() string { return diskContentsNames.print(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (v DiskHolds) MarshalText() ([]byte, error) { return diskHoldsNames.marshal(uint8(v)) }
+func (v DiskContents) MarshalText() ([]byte, error) { return diskContentsNames.marshal(uint8(v)) }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (v *DiskHolds) UnmarshalText(text []byte) error {
-	return diskHoldsNames.unmarshal((*uint8)(v), text)
+func (v *DiskContents) UnmarshalText(text []byte) error {
+	return diskContentsNames.unmarshal((*uint8)(v), text)
 }
 
 // String returns the value's name.
-func (v PartsAs) String() string { return partsAsNames.print(uint8(v)) }
+func (v ParticipationKind) String() string { return participationKindNames.print(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (v PartsAs) MarshalText() ([]byte, error) { return partsAsNames.marshal(uint8(v)) }
+func (v ParticipationKind) MarshalText() ([]byte, error) {
+	return participationKindNames.marshal(uint8(v))
+}
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (v *PartsAs) UnmarshalText(text []byte) error { return partsAsNames.unmarshal((*uint8)(v), text) }
+func (v *ParticipationKind) UnmarshalText(text []byte) error {
+	return participationKindNames.unmarshal((*uint8)(v), text)
+}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Valid records that a process checked whether a grant is valid.
-type Valid struct {
+// ValidityCheck records that a process checked whether a grant is valid.
+type ValidityCheck struct {
 	Client  string `json:"client"`
 	Worker  string `json:"worker,omitzero"`
 	Session uint64 `json:"session"`
@@ -15,18 +15,18 @@ type Valid struct {
 	Mode    Mode   `json:"mode"`
 	Token   uint64 `json:"token,string"`
 	// Held is the result of the check. For is the remaining validity on the client's clock.
-	Held bool          `json:"held"`
-	For  time.Duration `json:"for_ns,omitzero"`
-	// Boot is the client's boot clock reading just before the check, or 0 if unknown. The event may be
+	Held     bool          `json:"held"`
+	ValidFor time.Duration `json:"valid_for_ns,omitzero"`
+	// BootTime is the client's boot clock reading just before the check, or 0 if unknown. The event may be
 	// recorded later.
-	Boot time.Duration `json:"boot_ns,omitzero"`
+	BootTime time.Duration `json:"boot_time_ns,omitzero"`
 	// Ended is set if this event reports a canceled grant context rather than a check. The cancellation
 	// may have happened earlier.
 	Ended bool `json:"ended,omitzero"`
 }
 
-// Act records a write to a resource protected by the lock at Path.
-type Act struct {
+// ResourceWrite records a write to a resource protected by the lock at Path.
+type ResourceWrite struct {
 	Client  string `json:"client"`
 	Worker  string `json:"worker,omitzero"`
 	Session uint64 `json:"session,omitzero"`
@@ -37,14 +37,14 @@ type Act struct {
 	Mode     Mode   `json:"mode,omitzero"`
 	Token    uint64 `json:"token,string"`
 	Floor    uint64 `json:"floor,string"`
-	// Valid is set if the client considered the grant valid at the time of the write.
-	Valid bool `json:"valid"`
+	// GrantValid is set if the client considered the grant valid at the time of the write.
+	GrantValid bool `json:"grant_valid"`
 	// Accepted means that the resource's fence accepted the write.
 	Accepted bool `json:"accepted"`
 }
 
-// To returns the path of the resource that was written to.
-func (a Act) To() string { return cmp.Or(a.Resource, a.Path) }
+// ResourcePath returns the path of the resource that was written to.
+func (a ResourceWrite) ResourcePath() string { return cmp.Or(a.Resource, a.Path) }
 
 // Session records a session state change as seen by the client.
 type Session struct {
@@ -55,34 +55,34 @@ type Session struct {
 	Grace   time.Duration `json:"grace_ns,omitzero"`
 	// Cause is a human-readable explanation.
 	Cause string `json:"cause,omitzero"`
-	// Told is set if the event records the application being notified, which can lag behind the state
+	// IsNotification is set if the event records the application being notified, which can lag behind the state
 	// change itself.
-	Told bool `json:"told,omitzero"`
+	IsNotification bool `json:"is_notification,omitzero"`
 }
 
-// Sent records an acknowledged heartbeat or open request, along with the time that the client sent it.
-type Sent struct {
-	Client  string `json:"client"`
-	Session uint64 `json:"session"`
-	What    Beat   `json:"what"`
-	// Sending is the true time at which the message was sent. Line.At is when it was acknowledged.
-	Sending time.Duration `json:"sending_ns"`
+// HeartbeatAck records an acknowledged heartbeat or open request, along with the time that the client sent it.
+type HeartbeatAck struct {
+	Client  string        `json:"client"`
+	Session uint64        `json:"session"`
+	Source  HeartbeatKind `json:"source"`
+	// SentAt is the true time at which the message was sent. Line.At is when it was acknowledged.
+	SentAt time.Duration `json:"sent_at_ns"`
 	// TTL and Grace are the values in the acknowledgement.
 	TTL   time.Duration `json:"ttl_ns"`
 	Grace time.Duration `json:"grace_ns"`
-	// Behind is set if the session's grants have changed and the client has not received the change yet.
+	// GrantsOutdated is set if the session's grants have changed and the client has not received the change yet.
 	// The client does not extend their validity until it has caught up.
-	Behind bool `json:"behind,omitzero"`
+	GrantsOutdated bool `json:"grants_outdated,omitzero"`
 }
 
-// Beat is a kind of message that extends a session.
-type Beat uint8
+// HeartbeatKind is a kind of message that extends a session.
+type HeartbeatKind uint8
 
 const (
-	// BeatHeartbeat is a regular session heartbeat.
-	BeatHeartbeat Beat = 1
-	// BeatOpen is the request that opened the session.
-	BeatOpen Beat = 2
+	// HeartbeatRegular is a regular session heartbeat.
+	HeartbeatRegular HeartbeatKind = 1
+	// HeartbeatOpenSession is the request that opened the session.
+	HeartbeatOpenSession HeartbeatKind = 2
 )
 
-var beatNames = names{BeatHeartbeat: "heartbeat", BeatOpen: "open"}
+var heartbeatKindNames = names{HeartbeatRegular: "heartbeat", HeartbeatOpenSession: "open"}

@@ -24,7 +24,7 @@ type View struct {
 	Held bool `json:"held,omitzero"`
 	// Grants is set by get-session and validate. Remaining contains the time until each grant's hold limit expires, measured on the
 	// leader's clock.
-	Grants    []Grant         `json:"grants,omitempty"`
-	Remaining []time.Duration `json:"remaining_ns,omitempty"`
-	Ended     []WaitOutcome   `json:"ended,omitempty"`
+	Grants       []Grant         `json:"grants,omitempty"`
+	Remaining    []time.Duration `json:"remaining_ns,omitempty"`
+	WaitOutcomes []WaitOutcome   `json:"wait_outcomes,omitempty"`
 }

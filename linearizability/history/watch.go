@@ -11,10 +11,10 @@ type Watch struct {
 	Prefix string `json:"prefix,omitzero"`
 	// Exact is set on a WatchBegin event if the watch excludes the path's descendants.
 	Exact bool `json:"exact,omitzero"`
-	// After is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryGone and
+	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryGone and
 	// WatchListing, it is the position of the snapshot.
-	After   Position `json:"after,omitzero"`
-	Resumed bool     `json:"resumed,omitzero"`
+	AfterPosition Position `json:"after_position,omitzero"`
+	Resumed       bool     `json:"resumed,omitzero"`
 	// Change is the delivered change if Step is WatchChange.
 	Change Change `json:"change,omitzero"`
 	// Locks is the delivered snapshot if Step is WatchHistoryGone or WatchListing.

@@ -89,7 +89,7 @@ func (s *Service) ageOf(x *session, c *history.Command) uint64 {
 func (s *Service) gaveWay(x *session, owner, age uint64) {
 	x.forgetAge(owner)
 	x.ages = append(x.ages, ownerAge{owner, age})
-	x.ages = x.ages[max(0, len(x.ages)-s.limits.AgesKept):]
+	x.ages = x.ages[max(0, len(x.ages)-s.limits.MaxOwnerAges):]
 }
 
 func (x *session) forgetAge(owner uint64) {
@@ -125,7 +125,7 @@ func (s *Service) limit(w *waiter, waits bool) history.Result {
 		holdings += len(o.requested)
 	}
 	switch {
-	case holdings > int(s.limits.HoldingsPerSession):
+	case holdings > int(s.limits.LocksPerSession):
 		return s.exhausted(limitHoldings)
 	case waits && len(x.waits)+len(x.outcomes) >= int(s.limits.WaitsPerSession):
 		return s.exhausted(limitWaits)
@@ -149,7 +149,7 @@ func (x *session) hasHotLock(w *waiter, limit int) bool {
 }
 
 func (s *Service) reenter(g *grant) history.Result {
-	if int(g.count) >= s.limits.MaxCount {
+	if int(g.count) >= s.limits.MaxHoldCount {
 		return s.exhausted(limitCount)
 	}
 	g.count++

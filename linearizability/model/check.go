@@ -22,7 +22,7 @@ func invalid(c *history.Command) bool {
 	case history.CommandRaiseClusterVersion:
 		return c.Term == 0 || c.Version == 0
 	case history.CommandUnresponsive:
-		return c.Term == 0 || c.Session == 0 || c.Observed < 1 || c.Observed > maxTTL
+		return c.Term == 0 || c.Session == 0 || c.HeartbeatAge < 1 || c.HeartbeatAge > maxTTL
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:

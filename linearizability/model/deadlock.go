@@ -18,7 +18,7 @@ func (s *Service) breakDeadlock(w *waiter) (links history.List[history.Link], wa
 	s.endWait(victim, history.EndDeadlock)
 	broken.Position = s.position()
 	s.deadlocks = append(s.deadlocks, broken)
-	if len(s.deadlocks) > s.limits.DeadlocksKept {
+	if len(s.deadlocks) > s.limits.MaxDeadlocks {
 		s.forgetDeadlock()
 	}
 	s.settle()
@@ -62,7 +62,9 @@ func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 			Session: l.at.session.id, Owner: l.at.owner, Path: l.at.requested[0].Path, Mode: l.at.requested[0].Mode, Token: l.token,
 		})
 	}
-	return victim, history.Deadlock{Links: history.ListOf(links[:min(len(links), s.limits.MaxLinks)]...), CycleLength: uint32(len(links))}
+	return victim, history.Deadlock{
+		Links: history.ListOf(links[:min(len(links), s.limits.MaxDeadlockLinks)]...), CycleLength: uint32(len(links)),
+	}
 }
 
 // detects reports whether a scheme uses deadlock detection. Wait-die and wound-wait need it too,

@@ -26,7 +26,7 @@ type due struct {
 // fireDue processes expired deadlines in order, up to the per-entry limits. Equal deadlines are
 // processed in the order in which they were created.
 func (s *Service) fireDue() {
-	for n := uint32(0); s.soonest != 0 && s.soonest <= s.now && n < s.limits.DuePerEntry && s.moves > 0; n++ {
+	for n := uint32(0); s.soonest != 0 && s.soonest <= s.now && n < s.limits.DeadlinesPerEntry && s.moves > 0; n++ {
 		d := s.nextDue()
 		s.soonest = d.at
 		switch {

@@ -35,7 +35,7 @@ func (s *Service) Renew(e history.Epoch) {
 	for _, x := range s.leases {
 		x.loses(history.EndBroken)
 		x.lease.claimBy = 0
-		s.keepHolds(x, max(x.ttl, x.lease.longest, e.Hold))
+		s.keepHolds(x, max(x.ttl, x.lease.longest, e.MinLeaseHold))
 	}
 	for _, r := range s.records {
 		r.pollers = nil

@@ -101,8 +101,8 @@ const (
 // DefaultLimits returns the limits to use when a history does not specify any.
 func DefaultLimits() history.Limits {
 	return history.Limits{
-		Sessions: 100_000, Locks: 2_000_000, RequestsPerLock: 131_072, HoldingsPerSession: 100_000,
-		WaitsPerSession: 8_192, DuePerEntry: 1_024, FreedPerEntry: 1_024, ValueBytes: 256 << 20, MovesPerEntry: 4_096,
+		Sessions: 100_000, Locks: 2_000_000, RequestsPerLock: 131_072, LocksPerSession: 100_000,
+		WaitsPerSession: 8_192, DeadlinesPerEntry: 1_024, CleanupsPerEntry: 1_024, ValueBytes: 256 << 20, WorkPerEntry: 4_096,
 	}
 }
 
@@ -112,16 +112,16 @@ func withDefaults(l history.Limits) history.Limits {
 	l.Sessions = cmp.Or(l.Sessions, d.Sessions)
 	l.Locks = cmp.Or(l.Locks, d.Locks)
 	l.RequestsPerLock = cmp.Or(l.RequestsPerLock, d.RequestsPerLock)
-	l.HoldingsPerSession = cmp.Or(l.HoldingsPerSession, d.HoldingsPerSession)
+	l.LocksPerSession = cmp.Or(l.LocksPerSession, d.LocksPerSession)
 	l.WaitsPerSession = cmp.Or(l.WaitsPerSession, d.WaitsPerSession)
-	l.DuePerEntry = cmp.Or(l.DuePerEntry, d.DuePerEntry)
-	l.FreedPerEntry = cmp.Or(l.FreedPerEntry, d.FreedPerEntry)
+	l.DeadlinesPerEntry = cmp.Or(l.DeadlinesPerEntry, d.DeadlinesPerEntry)
+	l.CleanupsPerEntry = cmp.Or(l.CleanupsPerEntry, d.CleanupsPerEntry)
 	l.ValueBytes = cmp.Or(l.ValueBytes, d.ValueBytes)
-	l.MovesPerEntry = cmp.Or(l.MovesPerEntry, d.MovesPerEntry)
-	l.MaxCount = cmp.Or(l.MaxCount, maxCount)
-	l.AgesKept = cmp.Or(l.AgesKept, agesKept)
-	l.MaxLinks = cmp.Or(l.MaxLinks, maxLinks)
-	l.DeadlocksKept = cmp.Or(l.DeadlocksKept, deadlocksKept)
+	l.WorkPerEntry = cmp.Or(l.WorkPerEntry, d.WorkPerEntry)
+	l.MaxHoldCount = cmp.Or(l.MaxHoldCount, maxCount)
+	l.MaxOwnerAges = cmp.Or(l.MaxOwnerAges, agesKept)
+	l.MaxDeadlockLinks = cmp.Or(l.MaxDeadlockLinks, maxLinks)
+	l.MaxDeadlocks = cmp.Or(l.MaxDeadlocks, deadlocksKept)
 	l.MaxRateWaiters = cmp.Or(l.MaxRateWaiters, maxPollers)
 	l.RequeuedAtOnce = cmp.Or(l.RequeuedAtOnce, requeuedAtOnce)
 	l.RequeuedLater = cmp.Or(l.RequeuedLater, requeuedLater)

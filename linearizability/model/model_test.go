@@ -152,7 +152,7 @@ func TestLockDelayFollowsAnUngracefulEnd(t *testing.T) {
 }
 
 func TestExpiredSessionIsFreedInBatches(t *testing.T) {
-	s := begin(t, history.Limits{FreedPerEntry: 1})
+	s := begin(t, history.Limits{CleanupsPerEntry: 1})
 	a, b := s.open("a"), s.open("b")
 	s.acquire(a, 1, "/x", history.Exclusive, 0)
 	s.acquire(a, 1, "/y", history.Exclusive, 0)
@@ -171,11 +171,11 @@ func TestDecisionsOfAnotherLeadershipAreRejected(t *testing.T) {
 	for _, k := range []history.CommandKind{
 		history.CommandTick, history.CommandUnresponsive, history.CommandAlive, history.CommandExpireSession,
 	} {
-		r := s.do(history.Command{Kind: k, Term: 2, Session: a, Observed: time.Second})
+		r := s.do(history.Command{Kind: k, Term: 2, Session: a, HeartbeatAge: time.Second})
 		require.Equal(t, history.ReasonStaleTerm, r.Reason, "%v", k)
 	}
 	require.Equal(t, history.ResultDone,
-		s.do(history.Command{Kind: history.CommandUnresponsive, Term: 1, Session: a, Observed: time.Second}).Kind)
+		s.do(history.Command{Kind: history.CommandUnresponsive, Term: 1, Session: a, HeartbeatAge: time.Second}).Kind)
 	require.Equal(t, []history.ChangeKind{history.ChangeSessionJeopardy}, s.kinds())
 }
 

@@ -29,7 +29,7 @@ const (
 // step runs one phase of applying a log entry. Each phase gets at least an eighth of the work budget,
 // even if earlier phases have used it up.
 func (s *Service) step(run func()) {
-	s.moves = max(s.moves, int(s.limits.MovesPerEntry)/8)
+	s.moves = max(s.moves, int(s.limits.WorkPerEntry)/8)
 	run()
 }
 

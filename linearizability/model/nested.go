@@ -43,7 +43,7 @@ func (s *Service) deferChecksFrom(x *session, owner, id uint64) {
 // searchInline checks whether w caused a deadlock. If DeferSearches is set, the check is deferred to
 // runPendingChecks.
 func (s *Service) searchInline(w *waiter) (links history.List[history.Link], waits bool) {
-	if !s.limits.DeferSearches {
+	if !s.limits.DeferDeadlockSearch {
 		return s.breakDeadlock(w)
 	}
 	s.deferChecksFrom(w.session, w.owner, w.id)

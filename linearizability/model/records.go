@@ -110,7 +110,7 @@ func (s *Service) expireRecords() {
 	}
 	due := those(s.records, func(r *record) bool { return r.checkAt != 0 && r.checkAt <= s.now })
 	slices.SortStableFunc(due, func(a, b *record) int { return cmp.Compare(a.checkAt, b.checkAt) })
-	for _, r := range due[:min(len(due), int(s.limits.DuePerEntry))] {
+	for _, r := range due[:min(len(due), int(s.limits.DeadlinesPerEntry))] {
 		switch {
 		case r.kind == history.RecordLimiter:
 			s.checkLimiter(r)

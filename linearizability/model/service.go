@@ -92,7 +92,7 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.told = 0
 	s.freed = 0
 	s.changes = nil
-	s.moves = int(s.limits.MovesPerEntry)
+	s.moves = int(s.limits.WorkPerEntry)
 	s.lapseDrain()
 	s.step(s.settle)
 	s.step(s.fireDue)
@@ -194,7 +194,7 @@ func (s *Service) decision(c *history.Command) history.Result {
 	}
 	switch c.Kind { //nolint:exhaustive // commands without a session are handled above
 	case history.CommandUnresponsive:
-		x.silence = min(x.silence+c.Observed, x.ttl)
+		x.silence = min(x.silence+c.HeartbeatAge, x.ttl)
 		if x.state == history.SessionAlive {
 			x.state = history.SessionJeopardy
 			s.change(history.Change{Kind: history.ChangeSessionJeopardy, Session: x.id})

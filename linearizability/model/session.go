@@ -91,7 +91,7 @@ func (s *Service) end(x *session, why history.EndReason) {
 }
 
 // mayFree reports whether the entry has cleanup budget left.
-func (s *Service) mayFree() bool { return s.freed < s.limits.FreedPerEntry && s.moves > 0 }
+func (s *Service) mayFree() bool { return s.freed < s.limits.CleanupsPerEntry && s.moves > 0 }
 
 // freeEnded cleans up terminated sessions in ID order, up to the per-entry limits.
 func (s *Service) freeEnded() {

@@ -18,9 +18,9 @@ func (r *run) restore(number uint64) {
 		FirstToken: number * history.TokensPerEpoch,
 	}
 	r.service.Renew(e)
-	r.record(history.Process{Name: "n1", Fate: history.ProcessStopped})
+	r.record(history.Process{Name: "n1", Transition: history.ProcessStopped})
 	r.record(e)
-	r.record(history.Process{Name: "n1", Fate: history.ProcessStarted})
+	r.record(history.Process{Name: "n1", Transition: history.ProcessStarted})
 	r.part("sim-" + string(rune('0'+number)))
 	r.reader().list("/") // reads the state before the next entry
 	r.term++
@@ -33,7 +33,7 @@ func (r *run) reader() *testClient {
 }
 
 func (r *run) part(cluster string) {
-	r.record(history.Part{Name: "n1", As: history.PartServes, Cluster: cluster})
+	r.record(history.Participation{Name: "n1", Activity: history.ParticipationServe, Cluster: cluster})
 }
 
 // restored returns a run in which the cluster was restored while one client was holding a lock and
@@ -171,7 +171,7 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 	arrives := func(restored bool) *run {
 		r := newRun(t)
 		p := &testClient{run: r, name: "c1"}
-		r.record(history.Process{Name: "c1", Fate: history.ProcessStarted, Principal: "c1"})
+		r.record(history.Process{Name: "c1", Transition: history.ProcessStarted, Principal: "c1"})
 		op := p.call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
 		sending := r.at
 		p.session = r.commit(history.Command{
@@ -180,7 +180,9 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 		if restored {
 			r.restore(2)
 		}
-		r.record(history.Sent{Client: "c1", Session: p.session, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
+		r.record(history.HeartbeatAck{
+			Client: "c1", Session: p.session, Source: history.HeartbeatOpenSession, SentAt: sending, TTL: ttl, Grace: grace,
+		})
 		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
 		p.sees(history.SessionExpired)
 		return r
@@ -190,7 +192,7 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 	arrives(false).breaks(oracle.Held, "considers session 1 lost, although it is alive")
 
 	dies := func(r *run) *run {
-		r.record(history.Process{Name: "c1", Fate: history.ProcessCrashed})
+		r.record(history.Process{Name: "c1", Transition: history.ProcessCrashed})
 		r.churn(1, 20*time.Second)
 		return r
 	}
@@ -214,7 +216,7 @@ func TestListingArrivesInTheNextEpoch(t *testing.T) {
 		}
 		r.index += unrecorded // membership changes
 		r.restore(2)
-		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchListing, After: at, Locks: locks})
+		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchListing, AfterPosition: at, Locks: locks})
 		return r
 	}
 	for unrecorded := range uint64(2) {

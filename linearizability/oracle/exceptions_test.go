@@ -40,7 +40,7 @@ func TestTimeExemptsOnlyLateHeartbeatFaults(t *testing.T) {
 	}{
 		"a link of the dead client":      {joined("c3", "n1"), true},
 		"a link between nodes":           {joined("n2", "n1"), true},
-		"a node that resumes":            {history.Process{Name: "n2", Fate: history.ProcessResumed}, true},
+		"a node that resumes":            {history.Process{Name: "n2", Transition: history.ProcessResumed}, true},
 		"an attempt to bind":             {history.Request{Command: history.Command{Kind: history.CommandBindSession, Session: 3}}, false},
 		"a link of another client":       {joined("c1", "n1"), false},
 		"a fault that impaired nothing":  {history.Fault{Edge: history.FaultHeals}, false},
@@ -92,8 +92,8 @@ func TestSpareExemptionRequiresDiskMajority(t *testing.T) {
 	r := newRun(t, func(h *history.Header) { h.Nodes = []string{"n1", "n2", "n3", "n4", "n5"} })
 	r.record(threeVoters)
 	c := r.join("c1")
-	r.record(history.Disk{Name: "n1", Holds: history.HoldsNothing})
-	r.record(history.Disk{Name: "n2", Holds: history.HoldsNothing})
+	r.record(history.DiskSwap{Name: "n1", Contents: history.DiskEmpty})
+	r.record(history.DiskSwap{Name: "n2", Contents: history.DiskEmpty})
 	c.acquire(1, "/x", history.Exclusive)
 	r.breaks(oracle.One, "lost their disks")
 }

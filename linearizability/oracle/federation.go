@@ -43,7 +43,7 @@ func forEachLog(o Oracle) Oracle {
 				all.Checks += v.Checks
 				all.Broken += v.Broken
 				for _, f := range v.Findings[:min(len(v.Findings), MaxFindings-len(all.Findings))] {
-					f.Says = "in cluster " + c.Name + ": " + f.Says
+					f.Message = "in cluster " + c.Name + ": " + f.Message
 					all.Findings = append(all.Findings, f)
 				}
 			}
@@ -70,7 +70,7 @@ func logsOf(log *history.Log, c history.Cluster) []*history.Log {
 		case history.Header:
 			e.Nodes, e.Clusters = c.Nodes, nil
 			l.Event = e
-		case history.Loss:
+		case history.DataLoss:
 			if own {
 				all = append(all, afterLoss(all, e))
 				clear(callers)
@@ -79,7 +79,7 @@ func logsOf(log *history.Log, c history.Cluster) []*history.Log {
 				}
 			}
 		case history.Process:
-			outlived[e.Name] = outlived[e.Name] && e.Fate != history.ProcessStarted
+			outlived[e.Name] = outlived[e.Name] && e.Transition != history.ProcessStarted
 		case history.Call:
 			own = own || l.Cluster == "" // the client has yet to find the cluster
 			if own && !outlived[e.Client] {
@@ -99,22 +99,22 @@ func logsOf(log *history.Log, c history.Cluster) []*history.Log {
 
 // afterLoss returns the history that a cluster starts with after a data loss. It consists of the
 // machine events, the client requests and the log entries in the backup.
-func afterLoss(earlier []*history.Log, e history.Loss) *history.Log {
+func afterLoss(earlier []*history.Log, e history.DataLoss) *history.Log {
 	lines := slices.Clone(earlier[len(earlier)-1].Lines)
 	for i, l := range lines {
 		if !ofMachines(l.Event) && l.Kind() != history.KindRequest { // an HTTP request may still be connecting
 			lines[i].Event = omitted{}
 		}
 	}
-	if e.Index == 0 || e.Log < 0 || e.Log >= len(earlier) {
+	if e.BackupIndex == 0 || e.LogNumber < 0 || e.LogNumber >= len(earlier) {
 		return &history.Log{Lines: lines}
 	}
-	for i, l := range earlier[e.Log].Lines {
+	for i, l := range earlier[e.LogNumber].Lines {
 		switch l.Event.(type) {
 		case history.Entry, history.Epoch:
 			lines[i] = l
 		}
-		if entry, is := l.Event.(history.Entry); is && entry.Index >= e.Index {
+		if entry, is := l.Event.(history.Entry); is && entry.Index >= e.BackupIndex {
 			break
 		}
 	}
@@ -125,7 +125,7 @@ func afterLoss(earlier []*history.Log, e history.Loss) *history.Log {
 // run as a whole.
 func ofMachines(e history.Event) bool {
 	switch e.(type) {
-	case history.Header, history.Phase, history.Fault, history.Process, history.Impairment, history.Clock:
+	case history.Header, history.Phase, history.Fault, history.Process, history.Impairment, history.ClockJump:
 		return true
 	}
 	return false
@@ -138,13 +138,13 @@ func observingClient(event history.Event) string {
 		return e.Client
 	case history.Response:
 		return e.Client
-	case history.Valid:
+	case history.ValidityCheck:
 		return e.Client
-	case history.Act:
+	case history.ResourceWrite:
 		return e.Client
 	case history.Session:
 		return e.Client
-	case history.Sent:
+	case history.HeartbeatAck:
 		return e.Client
 	}
 	return ""
@@ -171,7 +171,7 @@ func lostGrantsOf(log *history.Log) lostGrants {
 					granted[l.Cluster] = append(granted[l.Cluster], pathToken{c.Path, c.Token})
 				}
 			}
-		case history.Loss:
+		case history.DataLoss:
 			for _, g := range granted[l.Cluster] {
 				lost[g] = l.Seq
 			}

@@ -33,7 +33,7 @@ func newFederation() *federation {
 }
 
 func (f *federation) in(cluster string, e history.Event) {
-	f.recorder.Record(history.In{Cluster: cluster, Event: e})
+	f.recorder.Record(history.ClusterEvent{Cluster: cluster, Event: e})
 }
 
 func (f *federation) routes(cluster, owner string) {
@@ -63,7 +63,7 @@ func (f *federation) value(operation history.Operation, v history.Value) {
 
 // overlap records a client relying on grants from both clusters that have the same session and owner IDs.
 func (f *federation) overlap() {
-	valid := history.Valid{Client: "c1", Path: "/x", Mode: history.Exclusive, Token: 5, Held: true}
+	valid := history.ValidityCheck{Client: "c1", Path: "/x", Mode: history.Exclusive, Token: 5, Held: true}
 	other := valid
 	other.Token = 9
 	f.in("a", valid)
@@ -74,7 +74,7 @@ func (f *federation) overlap() {
 // forget writes a value, wipes a cluster and then records an empty read.
 func (f *federation) forget(cluster string) {
 	f.value(history.OpSetValue, history.Value{Data: "v", Version: 6})
-	f.in(cluster, history.Loss{})
+	f.in(cluster, history.DataLoss{})
 	f.value(history.OpReadValue, history.Value{})
 }
 
@@ -89,12 +89,12 @@ func (f *federation) forgetInMove(cluster string, step int) {
 			Commands: []history.Command{{Kind: kind, DrainNumber: 7, RouteVersion: 7}}, Table: history.RouteTable{Active: true, Routes: all},
 		}
 	}
-	events := []history.In{
+	events := []history.ClusterEvent{
 		{Cluster: "a", Event: entry(history.CommandTransferRange, "a", 8)},
 		{Cluster: "b", Event: entry(history.CommandAcceptRange, "", 9)},
 		{Cluster: "a", Event: entry(history.CommandSetRoutes, "", 9)},
 	}
-	for _, e := range slices.Insert(events, step, history.In{Cluster: cluster, Event: history.Loss{}}) {
+	for _, e := range slices.Insert(events, step, history.ClusterEvent{Cluster: cluster, Event: history.DataLoss{}}) {
 		f.recorder.Record(e)
 	}
 	f.value(history.OpReadValue, history.Value{})
@@ -147,8 +147,8 @@ func TestOraclesCheckAcrossClusters(t *testing.T) {
 		{"a low floor", "fencing", "below token 5", func(f *federation) { f.change("b", history.ChangeGranted, 9, 4) }},
 		{"the same token", "fencing", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
 		{"two holders", "exclusion", "both consider it valid", (*federation).overlap},
-		{"a lost grant", "exclusion", "", func(f *federation) { f.in("a", history.Loss{}); f.overlap() }},
-		{"loss elsewhere exempts no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
+		{"a lost grant", "exclusion", "", func(f *federation) { f.in("a", history.DataLoss{}); f.overlap() }},
+		{"loss elsewhere exempts no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.DataLoss{}); f.overlap() }},
 		{"a lost value", "linearizability", "", func(f *federation) { f.forget("a") }},
 		{"loss elsewhere exempts no value", "linearizability", "reads no value", func(f *federation) { f.forget("b") }},
 		{"target restored before the transfer", "linearizability", "reads no value", func(f *federation) { f.forgetInMove("b", 0) }},

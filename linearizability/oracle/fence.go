@@ -44,7 +44,7 @@ func checkFence(log *history.Log) Assessment {
 			f.called(l, e)
 		case history.Return:
 			f.returned(l, e)
-		case history.Act:
+		case history.ResourceWrite:
 			f.act(l.Seq, e)
 		}
 	}
@@ -247,8 +247,8 @@ func (f *fences) maxTokenBefore(seq uint64) seenFloor {
 }
 
 // act checks that resources reject stale writes and that holders use the tokens they were granted.
-func (f *fences) act(seq uint64, a history.Act) {
-	to := a.To()
+func (f *fences) act(seq uint64, a history.ResourceWrite) {
+	to := a.ResourcePath()
 	seen := f.floors[to]
 	f.checked()
 	switch {
@@ -276,8 +276,8 @@ func (f *fences) act(seq uint64, a history.Act) {
 
 // pastIsShutOut checks that a stale holder cannot write after a later conflicting holder has. It compares tokens
 // and ignores floors. Grants from the same request are exempt because they share an owner.
-func (f *fences) pastIsShutOut(seq uint64, a history.Act) {
-	to := a.To()
+func (f *fences) pastIsShutOut(seq uint64, a history.ResourceWrite) {
+	to := a.ResourcePath()
 	if f.writes[to] == nil {
 		f.writes[to] = map[history.Mode]write{}
 	}

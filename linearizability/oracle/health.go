@@ -46,21 +46,21 @@ func (h *health) line(l history.Line) (changed impairment) {
 	}
 	switch e := l.Event.(type) {
 	case history.Impairment:
-		set(impairment{e.Name, e.To, e.What}, e.Over)
-	case history.Transfer:
-		set(impairment{name: e.From, what: transferring}, e.Over)
+		set(impairment{e.Name, e.Receiver, e.Type}, e.Ended)
+	case history.LeaderTransfer:
+		set(impairment{name: e.OldLeader, what: transferring}, e.Ended)
 	case history.Process:
-		if l.At == 0 && e.Fate == history.ProcessStarted {
+		if l.At == 0 && e.Transition == history.ProcessStarted {
 			break // initial startup is not a fault
 		}
-		if e.Fate == history.ProcessStarted {
+		if e.Transition == history.ProcessStarted {
 			end(impairment{name: e.Name, what: transferring})
 		}
-		set(impairment{name: e.Name, what: notRunning}, e.Fate == history.ProcessStarted || e.Fate == history.ProcessResumed)
-	case history.Disk:
+		set(impairment{name: e.Name, what: notRunning}, e.Transition == history.ProcessStarted || e.Transition == history.ProcessResumed)
+	case history.DiskSwap:
 		set(impairment{name: e.Name, what: withoutData}, false /* over */)
-	case history.Part:
-		if e.As == history.PartApplies {
+	case history.Participation:
+		if e.Activity == history.ParticipationApply {
 			end(impairment{name: e.Name, what: withoutData})
 		}
 	case history.Members:

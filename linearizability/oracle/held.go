@@ -18,7 +18,7 @@ var Held = Oracle{history.OracleRetention, "Clients never abandon a session, gra
 func checkHeld(log *history.Log) Assessment {
 	h := log.Header()
 	k := validityTracker{
-		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, requestTimeout: h.RequestTimeout,
+		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
 		walls: map[string]*wall{}, lives: map[uint64]*sessionState{}, tenants: map[clientSession]*keptSession{},
 		grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{}, leases: map[string]*keptLease{},
 		calls: map[uint64]history.Line{}, asked: map[callName]firstAttempt{}, closed: map[string][]time.Duration{},
@@ -97,10 +97,10 @@ func (k *validityTracker) line(l history.Line) {
 	k.quiet.line(l)
 	k.leaseLine(l)
 	switch e := l.Event.(type) {
-	case history.Clock:
-		made(k.walls, e.Name).set(l.At, e.By)
+	case history.ClockJump:
+		made(k.walls, e.Name).set(l.At, e.Offset)
 	case history.Process:
-		if e.Fate == history.ProcessStarted {
+		if e.Transition == history.ProcessStarted {
 			k.forget(e.Name)
 		}
 	case history.Call:
@@ -120,7 +120,7 @@ func (k *validityTracker) line(l history.Line) {
 		}
 	case history.Response:
 		k.responded(l, e)
-	case history.Sent:
+	case history.HeartbeatAck:
 		k.acknowledged(l, e)
 	case history.Entry:
 		k.entry(l, e)
@@ -128,7 +128,7 @@ func (k *validityTracker) line(l history.Line) {
 		k.epoch()
 	case history.Session:
 		k.sees(l, e)
-	case history.Valid:
+	case history.ValidityCheck:
 		k.onValid(l, e)
 	}
 }
@@ -164,7 +164,7 @@ func (k *validityTracker) epoch() {
 
 // entry applies an entry's session and grant changes.
 func (k *validityTracker) entry(l history.Line, e history.Entry) {
-	if e.Unknown {
+	if e.NotApplied {
 		clear(k.tenants)
 	}
 	for _, c := range e.Changes {

@@ -55,7 +55,7 @@ func (k *validityTracker) got(l history.Line, c history.Call, e history.Return) 
 	case history.OpAcquire, history.OpTry:
 		for i := range 1 + len(e.AdditionalGrants.Items()) {
 			g := k.grant(e.Part(i).Token)
-			g.had[c.Worker], g.yields[c.Worker] = l.At, c.Yield
+			g.had[c.Worker], g.yields[c.Worker] = l.At, c.YieldDelay
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (k *validityTracker) extended(g *keptGrant, client string, v validity, unti
 }
 
 // onValid verifies the result of a client's validity check.
-func (k *validityTracker) onValid(l history.Line, e history.Valid) {
+func (k *validityTracker) onValid(l history.Line, e history.ValidityCheck) {
 	s := k.tenants[clientSession{e.Client, e.Session}]
 	g := k.grant(e.Token)
 	worker := e.Worker
@@ -142,15 +142,15 @@ func (k *validityTracker) onValid(l history.Line, e history.Valid) {
 		k.broke([]uint64{v.seq, l.Seq},
 			"%s: the context for token %d was canceled in %s, but the grant never lapsed and is valid for another %v",
 			e.Path, e.Token, e.Worker, left)
-	case e.For < left-k.lag:
+	case e.ValidFor < left-k.lag:
 		k.broke([]uint64{v.seq, l.Seq}, "%s: %s considers token %d valid for %v at %v, expected %v (request sent at %v, valid for %v)",
-			e.Path, e.Worker, e.Token, e.For, l.At, left, v.sent, v.length)
+			e.Path, e.Worker, e.Token, e.ValidFor, l.At, left, v.sent, v.length)
 	}
 }
 
 // exempt reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
 // grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
-func (k *validityTracker) exempt(l history.Line, e history.Valid, s *keptSession, g *keptGrant, worker string) bool {
+func (k *validityTracker) exempt(l history.Line, e history.ValidityCheck, s *keptSession, g *keptGrant, worker string) bool {
 	if e.Ended && (g.lapsed || s.lapsed >= g.had[worker]-k.lag) {
 		return true
 	}

@@ -45,7 +45,7 @@ func (k *validityTracker) leaseLine(l history.Line) {
 				}
 			}
 		}
-	case history.Clock:
+	case history.ClockJump:
 		for _, kept := range k.leases {
 			if kept.number == 0 && kept.call.Client == e.Name {
 				kept.clockSets = append(kept.clockSets, l.At)
@@ -57,12 +57,12 @@ func (k *validityTracker) leaseLine(l history.Line) {
 				kept.number = e.Session
 			}
 		}
-	case history.Valid:
+	case history.ValidityCheck:
 		if kept := k.leases[e.Worker]; kept != nil && kept.number == e.Session && e.Session != 0 {
 			k.checked()
-			if left := k.leaseLeft(kept, l.At); e.For < left-k.lag {
+			if left := k.leaseLeft(kept, l.At); e.ValidFor < left-k.lag {
 				k.broke([]uint64{kept.seq, l.Seq}, "%s: %s considers the lease with token %d valid for %v at %v, expected %v",
-					e.Path, e.Worker, e.Token, e.For, l.At, left)
+					e.Path, e.Worker, e.Token, e.ValidFor, l.At, left)
 			}
 		}
 	}

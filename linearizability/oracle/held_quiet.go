@@ -28,7 +28,7 @@ func (q *quiet) line(l history.Line) {
 	q.health.line(l)
 	switch e := l.Event.(type) {
 	case history.Header:
-		q.judged = e.Target != history.TargetProcess && e.DriftPercent <= e.RatePercent
+		q.judged = e.Target != history.TargetProcess && e.DriftPercent <= e.MaxDriftPercent
 		q.clockSet, q.lastFate = map[string]time.Duration{}, map[string]time.Duration{}
 	case history.Role:
 		q.elected, q.leader = l.At, e.Node
@@ -40,7 +40,7 @@ func (q *quiet) line(l history.Line) {
 		q.elected = l.At
 	case history.Process:
 		q.lastFate[e.Name] = l.At
-	case history.Clock:
+	case history.ClockJump:
 		q.clockSet[e.Name] = l.At
 	}
 }

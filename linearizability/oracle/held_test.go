@@ -49,16 +49,16 @@ func TestHeldAcceptsValidHistory(t *testing.T) {
 			p.onValid(g, 0)
 		},
 		"doubt because of a clock that was set forward": func(r *run, p *testClient, g history.Grant) {
-			r.record(history.Clock{Name: "c1", By: time.Minute})
+			r.record(history.ClockJump{Name: "c1", Offset: time.Minute})
 			p.sees(history.SessionJeopardy)
-			r.record(history.Clock{Name: "c1", By: -time.Minute})
+			r.record(history.ClockJump{Name: "c1", Offset: -time.Minute})
 			p.onValid(g, 0)
 		},
 		"a grant of a client that is behind": func(r *run, p *testClient, g history.Grant) {
 			p.acquire(1, "/q", history.Exclusive)
 			p.pass(4 * time.Second)
-			r.record(history.Sent{
-				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+			r.record(history.HeartbeatAck{
+				Client: "c1", Session: p.session, Source: history.HeartbeatRegular, SentAt: r.at, TTL: ttl, Grace: grace, GrantsOutdated: true,
 			})
 			p.pass(2 * time.Second)
 			p.onValid(g, 0)
@@ -66,8 +66,8 @@ func TestHeldAcceptsValidHistory(t *testing.T) {
 		"a grant of a client that is behind on a new connection": func(r *run, p *testClient, g history.Grant) {
 			p.pass(4500 * time.Millisecond)
 			p.ask(history.Command{Kind: history.CommandBindSession, Session: p.session})
-			r.record(history.Sent{
-				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+			r.record(history.HeartbeatAck{
+				Client: "c1", Session: p.session, Source: history.HeartbeatRegular, SentAt: r.at, TTL: ttl, Grace: grace, GrantsOutdated: true,
 			})
 			p.pass(3 * time.Second)
 			p.onValid(g, 0)
@@ -125,12 +125,12 @@ func TestHeldUsesEarliestExpiryOnClientClock(t *testing.T) {
 func TestHeldUsesEarliestExpiryAfterClockJump(t *testing.T) {
 	r := newRun(t)
 	p := r.join("c1")
-	p.record(history.Clock{Name: p.name, By: 200 * time.Millisecond})
+	p.record(history.ClockJump{Name: p.name, Offset: 200 * time.Millisecond})
 	c := acquireOf(1, "/p", history.Exclusive, -1)
 	c.Hold = 5 * time.Second
 	g := p.acquireAs(c)
 	p.pass(time.Second)
-	p.record(history.Clock{Name: p.name, By: -200 * time.Millisecond})
+	p.record(history.ClockJump{Name: p.name, Offset: -200 * time.Millisecond})
 	p.pass(100 * time.Millisecond)
 	call := p.ask(history.Command{Kind: history.CommandGetSession, Session: p.session})
 	p.record(history.Response{
@@ -139,7 +139,7 @@ func TestHeldUsesEarliestExpiryAfterClockJump(t *testing.T) {
 	})
 	p.beat()
 	p.pass(time.Second)
-	p.record(history.Clock{Name: p.name, By: 200 * time.Millisecond})
+	p.record(history.ClockJump{Name: p.name, Offset: 200 * time.Millisecond})
 	p.onValid(g, 2600*time.Millisecond)
 	r.keeps(oracle.Held)
 }
@@ -164,11 +164,11 @@ func TestHeldCatches(t *testing.T) {
 		}, "considers token 1 valid for 0s"},
 		"a context that ends early": {nil, func(_ *run, p *testClient, g history.Grant) { p.ends(g) }, "context for token 1 was canceled"},
 		"a step of a clock that is taken for more": {nil, func(r *run, p *testClient, _ history.Grant) {
-			r.record(history.Clock{Name: "c1", By: 10 * time.Millisecond})
+			r.record(history.ClockJump{Name: "c1", Offset: 10 * time.Millisecond})
 			p.sees(history.SessionJeopardy)
 		}, "in jeopardy at"},
 		"a clock that is set back": {nil, func(r *run, p *testClient, _ history.Grant) {
-			r.record(history.Clock{Name: "c1", By: -time.Minute})
+			r.record(history.ClockJump{Name: "c1", Offset: -time.Minute})
 			p.sees(history.SessionJeopardy)
 		}, "in jeopardy at"},
 		"a session that is lost early": {
@@ -185,15 +185,15 @@ func TestHeldCatches(t *testing.T) {
 		}, "got ErrSessionExpired"},
 		"a client that is behind although nothing has happened": {nil, func(r *run, p *testClient, g history.Grant) {
 			p.pass(4500 * time.Millisecond)
-			r.record(history.Sent{
-				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+			r.record(history.HeartbeatAck{
+				Client: "c1", Session: p.session, Source: history.HeartbeatRegular, SentAt: r.at, TTL: ttl, Grace: grace, GrantsOutdated: true,
 			})
 			p.pass(3 * time.Second)
 			p.onValid(g, 0)
 		}, "considers token 1 valid for 0s"},
 		"a TTL that is shorter than the session's": {nil, func(r *run, p *testClient, g history.Grant) {
-			r.record(history.Sent{
-				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl / 2, Grace: grace / 2,
+			r.record(history.HeartbeatAck{
+				Client: "c1", Session: p.session, Source: history.HeartbeatRegular, SentAt: r.at, TTL: ttl / 2, Grace: grace / 2,
 			})
 			p.pass(4 * time.Second)
 			p.onValid(g, 0)
@@ -231,7 +231,7 @@ func TestHeldCatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, p, g := holder(t, c.change)
 			if name == "a holder that takes less time to yield than it asked for" {
-				mutateEvent(r, 0, func(c *history.Call) bool { c.Yield = 2 * time.Second; return c.Operation == history.OpAcquire })
+				mutateEvent(r, 0, func(c *history.Call) bool { c.YieldDelay = 2 * time.Second; return c.Operation == history.OpAcquire })
 			}
 			r.keeps(oracle.Held)
 			c.spoil(r, p, g)
@@ -253,16 +253,16 @@ func TestWaitsEndWithTheirProcess(t *testing.T) {
 
 // onValid records the result of a validity check.
 func (p *testClient) onValid(g history.Grant, left time.Duration) {
-	p.record(history.Valid{
+	p.record(history.ValidityCheck{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session,
 		Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
-		Held: left > 0, For: left,
+		Held: left > 0, ValidFor: left,
 	})
 }
 
 // ends records that a grant's context was canceled.
 func (p *testClient) ends(g history.Grant) {
-	p.record(history.Valid{
+	p.record(history.ValidityCheck{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Ended: true,
 	})
 }

@@ -88,7 +88,7 @@ const maxValidities = 4
 
 // acknowledged extends a session after a heartbeat. Grants are extended only if the client has
 // received all changes to them.
-func (k *validityTracker) acknowledged(l history.Line, e history.Sent) {
+func (k *validityTracker) acknowledged(l history.Line, e history.HeartbeatAck) {
 	now := k.life(e.Session)
 	if now.over {
 		return // an outdated acknowledgement
@@ -102,14 +102,14 @@ func (k *validityTracker) acknowledged(l history.Line, e history.Sent) {
 	if _, left := k.surely(e.Client, s.grants, l.At); left <= k.lag {
 		s.lapsed = l.At
 	}
-	v := validity{seq: l.Seq, known: l.At, sent: e.Sending, length: max(e.TTL-e.Grace, now.minValidity)}
+	v := validity{seq: l.Seq, known: l.At, sent: e.SentAt, length: max(e.TTL-e.Grace, now.minValidity)}
 	s.session = extend(s.session, v)
 	// A client can be behind after reconnecting even if nothing changed. It also reconnects when it
 	// discovers a new leader.
 	rebound := now.bound != 0 && now.bound+recoveryTime >= l.At
-	v.unsure = e.Behind && (now.changed+k.lag >= s.heard || rebound || !k.quiet.around(e.Client, l.At, recoveryTime))
+	v.unsure = e.GrantsOutdated && (now.changed+k.lag >= s.heard || rebound || !k.quiet.around(e.Client, l.At, recoveryTime))
 	if !v.unsure {
-		s.heard = e.Sending
+		s.heard = e.SentAt
 	}
 	s.grants = extend(s.grants, v)
 }
@@ -145,7 +145,7 @@ func (k *validityTracker) sees(l history.Line, e history.Session) {
 		k.checked()
 		k.broke([]uint64{l.Seq}, "%s considers session %d lost, although it is alive: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
-		if e.Told {
+		if e.IsNotification {
 			return // this state may be outdated
 		}
 		k.checked()

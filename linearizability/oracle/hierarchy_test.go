@@ -166,9 +166,9 @@ func TestValidityOverlapInNamespaces(t *testing.T) {
 
 func TestFencesCoverSubtree(t *testing.T) {
 	write := func(p *testClient, g history.Grant, to string, accepted bool) {
-		p.record(history.Act{
+		p.record(history.ResourceWrite{
 			Client: p.name, Session: p.session, Owner: g.Owner, Path: g.Path, Resource: to, Mode: g.Mode, Token: g.Token,
-			Floor: g.Floor, Valid: accepted, Accepted: accepted,
+			Floor: g.Floor, GrantValid: accepted, Accepted: accepted,
 		})
 	}
 	r, a, b := inNamespaces(t)

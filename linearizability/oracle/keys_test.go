@@ -39,7 +39,7 @@ func (p *testClient) holdKey(hold time.Duration) {
 }
 
 func (p *testClient) actOnKey() {
-	p.record(history.Act{Client: p.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, Valid: true, Accepted: true})
+	p.record(history.ResourceWrite{Client: p.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, GrantValid: true, Accepted: true})
 }
 
 func (r *run) tickAfter(d time.Duration) {

@@ -39,9 +39,9 @@ func leasing(t *testing.T) *run {
 	both.Path = "/x"
 	a.governs(0, operator, both)
 	g := a.lease("a", time.Second)
-	r.record(history.Valid{
+	r.record(history.ValidityCheck{
 		Client: "c1", Worker: "c1/w1", Session: g.Session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
-		Held: true, For: 976 * time.Millisecond,
+		Held: true, ValidFor: 976 * time.Millisecond,
 	})
 	b.onLease(history.OpExtendLease, "a", history.Command{Kind: history.CommandExtendLease})
 	b.onLease(history.OpReleaseLease, "a", history.Command{Kind: history.CommandReleaseLease, Token: g.Token})
@@ -72,8 +72,8 @@ func TestAdoptionCancelsEarlierValidity(t *testing.T) {
 		for _, hold := range []time.Duration{time.Second, time.Millisecond} { // only the first one shortens the lease
 			b.onLease(history.OpExtendLease, "a", history.Command{Kind: history.CommandExtendLease, Hold: hold, Adopter: 1})
 		}
-		r.record(history.Valid{
-			Client: "c2", Worker: "c2/w1", Session: g.Session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: true, For: d,
+		r.record(history.ValidityCheck{
+			Client: "c2", Worker: "c2/w1", Session: g.Session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: true, ValidFor: d,
 		})
 		r.pass(time.Second)
 		r.tick()
@@ -128,7 +128,7 @@ func TestWitnessFollowsGeneratedSecrets(t *testing.T) {
 
 func TestOraclesCatchWrongLeases(t *testing.T) {
 	relies := func(d time.Duration) func(*run) {
-		return func(r *run) { mutateEvent(r, 0, func(e *history.Valid) bool { e.For = d; return true }) }
+		return func(r *run) { mutateEvent(r, 0, func(e *history.ValidityCheck) bool { e.ValidFor = d; return true }) }
 	}
 	told := func(instead history.Return) func(*run) {
 		return func(r *run) {
@@ -190,16 +190,16 @@ func TestHeldAllowsLeaseStartAtRetry(t *testing.T) {
 		op := p.call(history.Call{Operation: history.OpAcquireLease, SecretHash: c.SecretHash, Path: c.Path, Mode: c.Mode})
 		r.pass(time.Second)
 		if duringCall {
-			r.record(history.Clock{Name: p.name, By: -time.Hour})
+			r.record(history.ClockJump{Name: p.name, Offset: -time.Hour})
 		}
 		g := p.commit(c)[0].Grant
 		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: g.Session, Token: g.Token})
 		if !duringCall {
-			r.record(history.Clock{Name: p.name, By: -time.Hour})
+			r.record(history.ClockJump{Name: p.name, Offset: -time.Hour})
 		}
 		r.pass(time.Second)
-		r.record(history.Clock{Name: p.name, By: time.Hour})
-		r.record(history.Valid{Client: p.name, Worker: "c1/w1", Session: g.Session, Path: g.Path, Token: g.Token})
+		r.record(history.ClockJump{Name: p.name, Offset: time.Hour})
+		r.record(history.ValidityCheck{Client: p.name, Worker: "c1/w1", Session: g.Session, Path: g.Path, Token: g.Token})
 		return r
 	}
 	doubted(true /* duringCall */).keeps(oracle.Held)

@@ -16,14 +16,14 @@ var Live = Oracle{
 }
 
 // minStall is the lower bound on how long recovery may stall before it is reported. Workers may have to wait for
-// a reconnect and then for an abandoned lock to expire. SettleWithin allows for four such waits.
+// a reconnect and then for an abandoned lock to expire. SettleTimeout allows for four such waits.
 const minStall = 20 * time.Second
 
 // checkLive reports work that the healed nodes and clients have not finished by the end of the run.
 func checkLive(log *history.Log) Assessment {
-	l := livenessState{open: map[uint64]opened{}, granted: map[string]history.Line{}, sessions: map[uint64]history.Sent{}}
+	l := livenessState{open: map[uint64]opened{}, granted: map[string]history.Line{}, sessions: map[uint64]history.HeartbeatAck{}}
 	if h := log.Header(); h.Target == history.TargetSim {
-		l.maxStall = max(h.SettleWithin/4, minStall)
+		l.maxStall = max(h.SettleTimeout/4, minStall)
 	}
 	for _, line := range log.Lines {
 		l.checkStall(line)
@@ -33,7 +33,7 @@ func checkLive(log *history.Log) Assessment {
 		case history.Return:
 			l.grant(line, e)
 			delete(l.open, e.Op)
-		case history.Sent:
+		case history.HeartbeatAck:
 			l.sessions[e.Session] = e
 		case history.Entry:
 			l.checkExpiries(line, e)
@@ -60,7 +60,7 @@ type livenessState struct {
 	within  time.Duration
 	granted map[string]history.Line
 	// sessions holds the latest acknowledgment for each session whose client has not crashed.
-	sessions map[uint64]history.Sent
+	sessions map[uint64]history.HeartbeatAck
 	// progress is the last event at which the recovery made progress or no healed client was waiting.
 	progress history.Line
 	maxStall time.Duration
@@ -99,11 +99,11 @@ type opened struct {
 
 // fate discards pending operations when their process crashes or restarts.
 func (l *livenessState) fate(e history.Process) {
-	if e.Fate != history.ProcessCrashed && e.Fate != history.ProcessStarted {
+	if e.Transition != history.ProcessCrashed && e.Transition != history.ProcessStarted {
 		return
 	}
 	delete(l.granted, e.Name)
-	maps.DeleteFunc(l.sessions, func(_ uint64, s history.Sent) bool { return s.Client == e.Name })
+	maps.DeleteFunc(l.sessions, func(_ uint64, s history.HeartbeatAck) bool { return s.Client == e.Name })
 	maps.DeleteFunc(l.open, func(_ uint64, o opened) bool { return o.call.Client == e.Name })
 }
 
@@ -141,7 +141,7 @@ func (l *livenessState) gap(client string, now history.Line) {
 func (l *livenessState) phase(line history.Line, e history.Phase) {
 	switch {
 	case e.Name == history.PhaseSafety:
-		l.within = e.GrantWithin
+		l.within = e.MaxGrantInterval
 	case e.Name == history.PhaseHealed:
 		for _, client := range slices.Sorted(maps.Keys(l.granted)) {
 			l.gap(client, line)
@@ -176,7 +176,7 @@ func (l *livenessState) settled(line history.Line, e history.Phase) {
 	for _, n := range e.Nodes {
 		l.broke(seqs, "%s has not caught up within %v of healing %v", n, took, l.core.Nodes)
 	}
-	if left := e.Left; left != (history.Left{}) {
+	if left := e.Remaining; left != (history.RemainingCounts{}) {
 		l.broke(seqs, "all clients have exited, but %v after healing, %d sessions, %d locks and %d waiters remain",
 			took, left.Sessions, left.Locks, left.Waiters)
 	}

@@ -90,17 +90,17 @@ func (c *canary) trackFaults(l history.Line) {
 		if e.Name == history.PhaseSafety {
 			clear(c.until) // the first start of a process is not a fault
 		}
-	case history.Transfer:
+	case history.LeaderTransfer:
 		c.allowPause(l)
 	case history.Impairment:
-		if e.Usable {
-			if !e.Over {
+		if e.LinkUsable {
+			if !e.Ended {
 				c.allowPause(l)
 			}
-			if c.until[impairment{e.Name, e.To, e.What}] != forever {
+			if c.until[impairment{e.Name, e.Receiver, e.Type}] != forever {
 				return
 			}
-			e.Over = true
+			e.Ended = true
 			l.Event = e
 		}
 	}
@@ -125,7 +125,7 @@ func (c *canary) trackCluster(l history.Line) {
 			c.voters = c.members.Voters
 		}
 		c.committed = e.Index
-		if len(e.Commands) >= c.FullEntry { // the canary may be queued behind these commands
+		if len(e.Commands) >= c.CommandsPerEntry { // the canary may be queued behind these commands
 			c.stalled.At = min(l.At, c.stalled.At+c.WriteTime/2)
 		}
 	}
@@ -142,14 +142,14 @@ func (c *canary) trackClient(l history.Line) {
 			c.waiting = false
 			c.checkLeaderDisk(l)
 		}
-	case history.Clock:
+	case history.ClockJump:
 		if e.Name == c.Client { // a clock jump may end the validity of its session
 			c.previousFault, c.lastFault = l.At, l.At
 		}
 	case history.Session:
-		lost := e.Client == c.Client && e.State == history.SessionJeopardy && !e.Told && !c.closing
+		lost := e.Client == c.Client && e.State == history.SessionJeopardy && !e.IsNotification && !c.closing
 		oneFault := c.previousFault < l.At-(e.TTL-e.Grace)
-		if lost && oneFault && c.countMajorities(l.At-c.Recovery) > 0 {
+		if lost && oneFault && c.countMajorities(l.At-c.RecoveryTime) > 0 {
 			c.broke([]uint64{l.Seq}, "the session of %s lost its validity, although a majority was healthy", c.Client)
 		}
 	}
@@ -179,7 +179,7 @@ func (c *canary) allowPause(l history.Line) {
 
 func (c *canary) sample(l history.Line) {
 	before, elapsed := c.majorities, l.At-c.sampled
-	c.majorities, c.sampled = c.countMajorities(l.At-c.Recovery), l.At
+	c.majorities, c.sampled = c.countMajorities(l.At-c.RecoveryTime), l.At
 	if c.faults > 0 {
 		c.faulty += elapsed
 	}

@@ -19,8 +19,10 @@ func TestLiveChecksTheCanary(t *testing.T) {
 	failed := history.Return{Op: 1, Error: "ErrUnavailable"}
 	behind := history.Applied{Node: "n2", Index: 1}
 	jeopardy := history.Session{Client: "c1", State: history.SessionJeopardy, TTL: 10 * time.Second}
-	badDisk := func(node string) history.Event { return history.Impairment{Name: node, What: history.SlowDisk} }
-	lowerMTU := func(node string) history.Event { return history.Impairment{Name: "c1", To: node, Usable: true} }
+	badDisk := func(node string) history.Event { return history.Impairment{Name: node, Type: history.SlowDisk} }
+	lowerMTU := func(node string) history.Event {
+		return history.Impairment{Name: "c1", Receiver: node, LinkUsable: true}
+	}
 	// n1 is the leader. Each case records its faults and then repeats its loop 30 times, with half a
 	// second between events.
 	for name, c := range map[string]struct {
@@ -44,7 +46,9 @@ func TestLiveChecksTheCanary(t *testing.T) {
 		"jeopardy without quorum":   {events{crash("n1"), crash("n2")}, events{jeopardy}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			header := history.Header{Canary: history.Canary{Client: "c1", MaxOutage: 2 * time.Second, Recovery: time.Second, FullEntry: 10}}
+			header := history.Header{
+				Canary: history.Canary{Client: "c1", MaxOutage: 2 * time.Second, RecoveryTime: time.Second, CommandsPerEntry: 10},
+			}
 			begin := events{header, threeVoters, history.Role{Node: "n1"}, history.Entry{}}
 			var log history.Log
 			for i, e := range slices.Concat(begin, c.faults, slices.Repeat(c.loop, 30)) {
@@ -56,7 +60,7 @@ func TestLiveChecksTheCanary(t *testing.T) {
 				return
 			}
 			require.NotEmpty(t, findings)
-			assert.Contains(t, findings[0].Says, c.says)
+			assert.Contains(t, findings[0].Message, c.says)
 		})
 	}
 }

@@ -18,8 +18,8 @@ func ended(t *testing.T) (r *run, c *testClient) {
 	other := r.join("c2")
 	held := other.acquire(1, "/x", history.Exclusive)
 	c.queue(1, "/x", history.Exclusive) // never returns because c1 is killed and restarted
-	r.record(history.Process{Name: "c1", Fate: history.ProcessCrashed})
-	r.record(history.Process{Name: "c1", Fate: history.ProcessStarted})
+	r.record(history.Process{Name: "c1", Transition: history.ProcessCrashed})
+	r.record(history.Process{Name: "c1", Transition: history.ProcessStarted})
 	r.record(history.Phase{Name: history.PhaseHealed, Nodes: []string{"n1"}, Clients: []string{"c1"}})
 	r.pass(time.Second)
 	c.validate(held)
@@ -48,7 +48,7 @@ func TestLiveCatches(t *testing.T) {
 		},
 		"a node that does not catch up": {settled(func(e *history.Phase) { e.Nodes = []string{"n1"} }), "n1 has not caught up"},
 		"a leaked session": {
-			settled(func(e *history.Phase) { e.Left.Sessions = 1 }), "1 sessions, 0 locks and 0 waiters remain",
+			settled(func(e *history.Phase) { e.Remaining.Sessions = 1 }), "1 sessions, 0 locks and 0 waiters remain",
 		},
 		"an operation that never returned": {
 			func(r *run) { drop(r, func(history.Return) bool { return true }); forget(r) }, "has never returned",
@@ -64,7 +64,7 @@ func TestLiveCatches(t *testing.T) {
 
 // forget removes the kill and restart events, so that the process's operations appear to be stuck.
 func forget(r *run) {
-	drop(r, func(e history.Process) bool { return e.Fate == history.ProcessCrashed })
+	drop(r, func(e history.Process) bool { return e.Transition == history.ProcessCrashed })
 	started := 0
 	drop(r, func(e history.Process) bool {
 		if e.Name == "c1" {
@@ -103,7 +103,7 @@ func TestLiveChecksTimeToNextGrant(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRun(t)
-			r.record(history.Phase{Name: history.PhaseSafety, GrantWithin: c.within})
+			r.record(history.Phase{Name: history.PhaseSafety, MaxGrantInterval: c.within})
 			asks := r.join("c1")
 			asks.acquire(1, "/a", history.Exclusive)
 			r.pass(2 * time.Second)
@@ -122,7 +122,7 @@ func TestLiveChecksTimeToNextGrant(t *testing.T) {
 // A stall at the end of the run must be detected even though no grant follows it.
 func TestLiveChecksTimeAfterLastGrant(t *testing.T) {
 	r := newRun(t)
-	r.record(history.Phase{Name: history.PhaseSafety, GrantWithin: time.Second})
+	r.record(history.Phase{Name: history.PhaseSafety, MaxGrantInterval: time.Second})
 	r.join("c1").acquire(1, "/a", history.Exclusive)
 	r.pass(2 * time.Second)
 	r.record(history.Phase{Name: history.PhaseHealed, Nodes: []string{"n1"}, Clients: []string{"c1"}})
@@ -131,7 +131,7 @@ func TestLiveChecksTimeAfterLastGrant(t *testing.T) {
 }
 
 func TestLiveChecksThatSessionsSurvive(t *testing.T) {
-	opened := history.Sent{Client: "c1", Session: 7, TTL: 10 * time.Second}
+	opened := history.HeartbeatAck{Client: "c1", Session: 7, TTL: 10 * time.Second}
 	expired := history.Entry{Changes: []history.Change{{Kind: history.ChangeSessionExpired, Session: 7}}}
 	for name, c := range map[string]struct {
 		within   time.Duration
@@ -144,7 +144,7 @@ func TestLiveChecksThatSessionsSurvive(t *testing.T) {
 		"no bound is set":           {0, "n1", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			safety := history.Phase{Name: history.PhaseSafety, GrantWithin: c.within}
+			safety := history.Phase{Name: history.PhaseSafety, MaxGrantInterval: c.within}
 			var log history.Log
 			for i, e := range []history.Event{history.Header{}, safety, opened, crash(c.crashed), expired} {
 				log.Lines = append(log.Lines, history.Line{Seq: uint64(i + 1), Event: e})

@@ -23,14 +23,14 @@ func checkOne(log *history.Log) Assessment {
 	o.voters.Voters = o.members
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
-		case history.Disk:
+		case history.DiskSwap:
 			o.disk(l.Seq, e)
 		case history.Members:
 			if e.Term >= o.voters.Term {
 				o.voters = e
 				o.countDisks(l.Seq)
 			}
-		case history.Part:
+		case history.Participation:
 			o.part(l.Seq, e)
 		case history.Request:
 			if r := (request{e.Command.Session, e.Command.Sequence}); o.asked[r] == 0 {
@@ -72,7 +72,7 @@ type ones struct {
 
 type contents struct {
 	seq   uint64
-	holds history.DiskHolds
+	holds history.DiskContents
 }
 
 type termRecord struct{ seq, term uint64 }
@@ -80,14 +80,14 @@ type termRecord struct{ seq, term uint64 }
 // applied is the first entry that a process applied.
 type applied struct {
 	seq uint64
-	history.Part
+	history.Participation
 }
 
-func (o *ones) disk(seq uint64, e history.Disk) {
-	if e.Holds == history.HoldsOwn {
+func (o *ones) disk(seq uint64, e history.DiskSwap) {
+	if e.Contents == history.DiskOriginal {
 		delete(o.disks, e.Name)
 	} else {
-		o.disks[e.Name] = contents{seq, e.Holds}
+		o.disks[e.Name] = contents{seq, e.Contents}
 	}
 	o.countDisks(seq)
 }
@@ -108,21 +108,21 @@ func (o *ones) countDisks(seq uint64) {
 	}
 }
 
-var doings = map[history.PartsAs]string{
-	history.PartVotes: "votes", history.PartApplies: "applies entries", history.PartServes: "serves clients",
+var doings = map[history.ParticipationKind]string{
+	history.ParticipationVote: "votes", history.ParticipationApply: "applies entries", history.ParticipationServe: "serves clients",
 }
 
-var disksHold = map[history.DiskHolds]string{
-	history.HoldsNothing: "an empty disk", history.HoldsOldCopy: "an old copy of its disk",
-	history.HoldsCopy: "a copy of a running node's disk",
+var disksHold = map[history.DiskContents]string{
+	history.DiskEmpty: "an empty disk", history.DiskStaleCopy: "an old copy of its disk",
+	history.DiskClone: "a copy of a running node's disk",
 }
 
-func (o *ones) part(seq uint64, e history.Part) {
+func (o *ones) part(seq uint64, e history.Participation) {
 	o.checked()
 	if d, is := o.disks[e.Name]; is {
-		o.broke([]uint64{d.seq, seq}, "%s %s with %s", e.Name, doings[e.As], disksHold[d.holds])
+		o.broke([]uint64{d.seq, seq}, "%s %s with %s", e.Name, doings[e.Activity], disksHold[d.holds])
 	}
-	if e.As == history.PartApplies {
+	if e.Activity == history.ParticipationApply {
 		o.applied = append(o.applied, applied{seq, e})
 	}
 	member := slices.Contains(o.members, e.Name)

@@ -13,9 +13,9 @@ func three(t *testing.T) *run {
 	r := newRun(t, func(h *history.Header) { h.Nodes = []string{"n1", "n2", "n3"} })
 	r.tick()
 	r.tick()
-	r.record(history.Part{Name: "n1", As: history.PartVotes, Term: 1})
+	r.record(history.Participation{Name: "n1", Activity: history.ParticipationVote, Term: 1})
 	for _, name := range []string{"n1", "n2", "n3"} {
-		r.record(history.Part{Name: name, As: history.PartApplies, Cluster: "aa", Term: 1, Index: 1})
+		r.record(history.Participation{Name: name, Activity: history.ParticipationApply, Cluster: "aa", Term: 1, Index: 1})
 	}
 	return r
 }
@@ -24,44 +24,46 @@ func TestOneAcceptsValidHistory(t *testing.T) {
 	r := three(t)
 	c := r.join("c1")
 	// A minority is wiped, rejected, and replaced.
-	r.record(history.Disk{Name: "n3", Holds: history.HoldsNothing})
+	r.record(history.DiskSwap{Name: "n3", Contents: history.DiskEmpty})
 	c.acquire(1, "/x", history.Exclusive)
-	r.record(history.Disk{Name: "n3", Holds: history.HoldsOwn})
-	r.record(history.Part{Name: "n3", As: history.PartApplies, Cluster: "aa", Term: 1, Index: 2})
+	r.record(history.DiskSwap{Name: "n3", Contents: history.DiskOriginal})
+	r.record(history.Participation{Name: "n3", Activity: history.ParticipationApply, Cluster: "aa", Term: 1, Index: 2})
 	// An entry that is already committed may still be applied after a majority of disks are lost.
 	call := history.Command{Kind: history.CommandAcquire, Session: c.session, Sequence: 9, Owner: 2, Path: "/y", Mode: history.Exclusive}
 	c.ask(call)
-	r.record(history.Disk{Name: "n1", Holds: history.HoldsNothing})
-	r.record(history.Disk{Name: "n2", Holds: history.HoldsNothing})
+	r.record(history.DiskSwap{Name: "n1", Contents: history.DiskEmpty})
+	r.record(history.DiskSwap{Name: "n2", Contents: history.DiskEmpty})
 	r.commit(call)
-	r.record(history.Disk{Name: "n1", Holds: history.HoldsOwn})
-	r.record(history.Disk{Name: "n2", Holds: history.HoldsOwn})
+	r.record(history.DiskSwap{Name: "n1", Contents: history.DiskOriginal})
+	r.record(history.DiskSwap{Name: "n2", Contents: history.DiskOriginal})
 	c.acquire(3, "/z", history.Exclusive)
 	// Non-members may belong to a different cluster.
-	r.record(history.Part{Name: "x1", As: history.PartApplies, Cluster: "bb", Term: 7, Index: 1})
+	r.record(history.Participation{Name: "x1", Activity: history.ParticipationApply, Cluster: "bb", Term: 7, Index: 1})
 	r.keeps(oracle.One)
 }
 
 func TestOneCatches(t *testing.T) {
-	holds := func(name string, h history.DiskHolds) history.Disk { return history.Disk{Name: name, Holds: h} }
-	applies := func(name, cluster string, term uint64) history.Part {
-		return history.Part{Name: name, As: history.PartApplies, Cluster: cluster, Term: term, Index: 2}
+	holds := func(name string, h history.DiskContents) history.DiskSwap {
+		return history.DiskSwap{Name: name, Contents: h}
+	}
+	applies := func(name, cluster string, term uint64) history.Participation {
+		return history.Participation{Name: name, Activity: history.ParticipationApply, Cluster: cluster, Term: term, Index: 2}
 	}
 	for name, c := range map[string]struct {
 		happens func(r *run)
 		says    string
 	}{
 		"an empty disk that votes": {func(r *run) {
-			r.record(holds("n2", history.HoldsNothing))
-			r.record(history.Part{Name: "n2", As: history.PartVotes, Term: 2})
+			r.record(holds("n2", history.DiskEmpty))
+			r.record(history.Participation{Name: "n2", Activity: history.ParticipationVote, Term: 2})
 		}, "n2 votes with an empty disk"},
 		"an old copy that applies": {func(r *run) {
-			r.record(holds("n2", history.HoldsOldCopy))
+			r.record(holds("n2", history.DiskStaleCopy))
 			r.record(applies("n2", "aa", 1))
 		}, "n2 applies entries with an old copy of its disk"},
 		"a copy that serves": {func(r *run) {
-			r.record(holds("x1", history.HoldsCopy))
-			r.record(history.Part{Name: "x1", As: history.PartServes})
+			r.record(holds("x1", history.DiskClone))
+			r.record(history.Participation{Name: "x1", Activity: history.ParticipationServe})
 		}, "x1 serves clients with a copy of a running node's disk"},
 		"a second cluster": {func(r *run) { r.record(applies("n2", "bb", 1)) }, "n2 joined cluster bb, but n1 joined aa"},
 		"a non-member": {
@@ -78,8 +80,8 @@ func TestOneCatches(t *testing.T) {
 		}, "the log went backward: entry 5 of term 2 comes after entry 4 of term 4"},
 		"a grant without a majority": {func(r *run) {
 			c := r.join("c1")
-			r.record(holds("n1", history.HoldsNothing))
-			r.record(holds("n3", history.HoldsNothing))
+			r.record(holds("n1", history.DiskEmpty))
+			r.record(holds("n3", history.DiskEmpty))
 			c.acquire(1, "/x", history.Exclusive)
 		}, "a majority of nodes lost their disks"},
 	} {

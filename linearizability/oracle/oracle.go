@@ -23,8 +23,8 @@ type Assessment struct {
 	// Broken is the total number of violations. Findings lists up to MaxFindings of them in history order.
 	Broken   uint64            `json:"broken"`
 	Findings []history.Finding `json:"findings,omitempty"`
-	// Took is the duration of the check. The caller of Check sets it.
-	Took time.Duration `json:"took_ns"`
+	// WallTime is the duration of the check. The caller of Check sets it.
+	WallTime time.Duration `json:"wall_time_ns"`
 }
 
 // MaxFindings is the maximum number of findings reported per oracle.
@@ -43,7 +43,7 @@ func (v *Assessment) checked() { v.Checks++ }
 func (v *Assessment) broke(seqs []uint64, format string, args ...any) {
 	v.Broken++
 	if len(v.Findings) < MaxFindings {
-		v.Findings = append(v.Findings, history.Finding{Says: fmt.Sprintf(format, args...), Seqs: seqs})
+		v.Findings = append(v.Findings, history.Finding{Message: fmt.Sprintf(format, args...), Seqs: seqs})
 	}
 }
 
@@ -51,18 +51,18 @@ func (v *Assessment) broke(seqs []uint64, format string, args ...any) {
 func (v *Assessment) undecided(steps int, operations string, args ...any) {
 	v.Broken++
 	says := fmt.Sprintf("linearizability of the %s could not be decided in %d steps", fmt.Sprintf(operations, args...), steps)
-	v.Findings = append(v.Findings, history.Finding{Says: says, Undecided: true})
+	v.Findings = append(v.Findings, history.Finding{Message: says, Undecided: true})
 }
 
 // drift returns the maximum clock drift as a fraction. It is the documented limit or the run's actual
 // drift, whichever is greater.
-func drift(h history.Header) float64 { return max(h.RatePercent, h.DriftPercent) / 100 }
+func drift(h history.Header) float64 { return max(h.MaxDriftPercent, h.DriftPercent) / 100 }
 
 // hasLog reports whether a history includes log entries and their state changes.
 func hasLog(log *history.Log) bool {
 	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
 		e, is := l.Event.(history.Entry)
-		return is && !e.Unknown
+		return is && !e.NotApplied
 	})
 }
 

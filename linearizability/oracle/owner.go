@@ -22,7 +22,7 @@ type owners map[string]model.Routes
 // follow updates the routes if the event changes a cluster's routing table.
 func (o owners) follow(l history.Line) {
 	switch e := l.Event.(type) {
-	case history.Epoch, history.Loss:
+	case history.Epoch, history.DataLoss:
 		delete(o, l.Cluster)
 	case history.Entry:
 		if e.Table.Active {
@@ -62,7 +62,7 @@ func checkOwner(log *history.Log) Assessment {
 		case history.Epoch:
 			o.follow(l)
 			o.busy[l.Cluster] = slices.DeleteFunc(o.busy[l.Cluster], func(g grantRecord) bool { return g.change.Kind == history.ChangeQueued })
-		case history.Loss:
+		case history.DataLoss:
 			o.follow(l)
 			delete(o.busy, l.Cluster)
 		case history.Phase:

@@ -93,7 +93,7 @@ func (r *permissions) listed(seq uint64, client string, locks []history.Lock, in
 func (r *permissions) watched(seq uint64, e history.Watch) {
 	switch e.Step { //nolint:exhaustive // the other steps show nothing
 	case history.WatchListing, history.WatchHistoryGone:
-		r.listed(seq, e.Client, e.Locks, e.After.Index)
+		r.listed(seq, e.Client, e.Locks, e.AfterPosition.Index)
 	case history.WatchChange:
 		if e.Change.Kind != history.ChangeLeadershipBegan {
 			r.shows(seq, e.Client, e.Change.Path, e.Change.Position.Index)

@@ -36,7 +36,7 @@ func (p *testClient) watches() (yields func()) {
 	from := len(p.log.Lines)
 	p.record(history.Watch{
 		Watcher: p.name + "/watch", Client: p.name, Step: history.WatchBegin, Prefix: "/",
-		Resumed: true, After: history.Position{Index: p.index, Ordinal: ^uint32(0)},
+		Resumed: true, AfterPosition: history.Position{Index: p.index, Ordinal: ^uint32(0)},
 	})
 	return func() {
 		acl := p.service.ACL()

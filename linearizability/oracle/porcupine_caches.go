@@ -24,7 +24,7 @@ func withoutCaches(log *history.Log, all []*operation) (plain []*operation) {
 			written[op.call.Data] = op.seq
 		}
 	}
-	promised := log.Header().DriftPercent <= log.Header().RatePercent
+	promised := log.Header().DriftPercent <= log.Header().MaxDriftPercent
 	for _, op := range all {
 		c, told := op.call, op.result.Value
 		if c.Cached && !promised {

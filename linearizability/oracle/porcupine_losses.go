@@ -45,7 +45,7 @@ func lossesOf(log *history.Log) (all []loss) {
 			if e.Table.Active {
 				newest = newest.Merge(serving[l.Cluster])
 			}
-		case history.Loss:
+		case history.DataLoss:
 			all = append(all, loss{l.Seq, l.Cluster, maps.Clone(serving), newest})
 		}
 	}

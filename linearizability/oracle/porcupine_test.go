@@ -265,7 +265,7 @@ func TestPorcupineUndecidedIsNotPass(t *testing.T) {
 	v := oracle.Porcupine{Steps: 10_000}.Check(&r.log)
 	require.False(t, v.OK())
 	require.Len(t, v.Findings, 1)
-	require.True(t, v.Findings[0].Undecided, "%v", v.Findings[0].Says)
+	require.True(t, v.Findings[0].Undecided, "%v", v.Findings[0].Message)
 }
 
 // undecidable records a non-linearizable history that exceeds the search limit.

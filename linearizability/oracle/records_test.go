@@ -62,7 +62,7 @@ func TestRateCatches(t *testing.T) {
 		{"reset", "", func(p *testClient) { p.succeed(reset(p)); take(p) }},
 		{"rejected reset", "allows 4 permits", func(p *testClient) { p.fail(reset(p)); take(p) }},
 		{"earlier reset", "allows 4 permits", func(p *testClient) { p.succeed(reset(p)); p.pass(time.Hour); take(p); take(p) }},
-		{"data loss", "", func(p *testClient) { p.record(history.Loss{}); take(p) }},
+		{"data loss", "", func(p *testClient) { p.record(history.DataLoss{}); take(p) }},
 		{"restore without loss", "allows 4 permits", func(p *testClient) { p.record(history.Epoch{}); take(p) }},
 		{"slow response", "", func(p *testClient) {
 			op := p.callLimiters(history.OpTakePermits, "a")
@@ -111,7 +111,7 @@ func TestOnceCatches(t *testing.T) {
 		{"rejected deletion", "runs twice", func(p *testClient) { p.fail(p.callRun(history.OpDeleteRun, done)); do(p, done) }},
 		{"expired", "", func(p *testClient) { p.pass(time.Minute); do(p, done) }},
 		{"expired scheduled time", "runs twice", func(p *testClient) { p.pass(time.Hour); do(p, scheduled) }},
-		{"data loss", "", func(p *testClient) { p.record(history.Loss{}); do(p, done) }},
+		{"data loss", "", func(p *testClient) { p.record(history.DataLoss{}); do(p, done) }},
 		{"restore without loss", "runs twice", func(p *testClient) { p.record(history.Epoch{}); do(p, done) }},
 		{"skip", "", func(p *testClient) { p.succeed(p.callRun(history.OpRunOnce, done)) }},
 		{"skip of a failure", "the job did not succeed", func(p *testClient) { p.succeed(p.callRun(history.OpRunOnce, failed)) }},
@@ -119,7 +119,7 @@ func TestOnceCatches(t *testing.T) {
 		{"overlap", "runs a and b of /job overlap", func(p *testClient) {
 			token := do(p, call{Data: "a"})
 			do(p, call{Data: "b"})
-			p.record(history.Valid{Path: "/job", Token: token, Held: true})
+			p.record(history.ValidityCheck{Path: "/job", Token: token, Held: true})
 		}},
 	})
 }

@@ -32,15 +32,15 @@ type run struct {
 func newRun(t *testing.T, change ...func(*history.Header)) *run {
 	t.Helper()
 	h := history.Header{
-		Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, RatePercent: 1, Tick: time.Second,
-		SettleWithin: 30 * time.Second,
+		Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1, Tick: time.Second,
+		SettleTimeout: 30 * time.Second,
 	}
 	for _, f := range change {
 		f(&h)
 	}
 	r := &run{t: t, service: model.New(h.Limits), term: 1}
 	r.record(h)
-	r.record(history.Process{Name: "n1", Fate: history.ProcessStarted})
+	r.record(history.Process{Name: "n1", Transition: history.ProcessStarted})
 	r.record(history.Phase{Name: history.PhaseSafety})
 	r.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: 1})
 	return r
@@ -85,7 +85,7 @@ type testClient struct {
 // join starts a client and opens its session.
 func (r *run) join(name string) *testClient {
 	p := &testClient{run: r, name: name}
-	r.record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: name})
+	r.record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
 	op := p.call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
 	sending := r.at
 	c := history.Command{Kind: history.CommandOpenSession, TTL: ttl, Grace: grace}
@@ -96,7 +96,9 @@ func (r *run) join(name string) *testClient {
 	told := result
 	told.Position.Ordinal = ^uint32(0)
 	p.told(call, told)
-	r.record(history.Sent{Client: name, Session: p.session, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
+	r.record(history.HeartbeatAck{
+		Client: name, Session: p.session, Source: history.HeartbeatOpenSession, SentAt: sending, TTL: ttl, Grace: grace,
+	})
 	r.record(history.Session{Client: name, Session: p.session, State: history.SessionAlive, TTL: ttl, Grace: grace})
 	p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
 	return p
@@ -135,8 +137,8 @@ func (p *testClient) toldOf(call uint64, attempt uint32, r history.Result) {
 func (p *testClient) beat() {
 	sending := p.at
 	p.pass(time.Millisecond)
-	p.record(history.Sent{
-		Client: p.name, Session: p.session, What: history.BeatHeartbeat, Sending: sending, TTL: ttl, Grace: grace,
+	p.record(history.HeartbeatAck{
+		Client: p.name, Session: p.session, Source: history.HeartbeatRegular, SentAt: sending, TTL: ttl, Grace: grace,
 	})
 }
 
@@ -245,19 +247,19 @@ func (p *testClient) release(g history.Grant) {
 }
 
 func (p *testClient) valid(g history.Grant, held bool) {
-	e := history.Valid{
+	e := history.ValidityCheck{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token, Held: held,
 	}
 	if held {
-		e.For = ttl - grace
+		e.ValidFor = ttl - grace
 	}
 	p.record(e)
 }
 
 func (p *testClient) act(g history.Grant, accepted bool) {
-	p.record(history.Act{
+	p.record(history.ResourceWrite{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
-		Floor: g.Floor, Valid: true, Accepted: accepted,
+		Floor: g.Floor, GrantValid: true, Accepted: accepted,
 	})
 }
 
@@ -334,7 +336,7 @@ func (r *run) breaks(o oracle.Oracle, says string) {
 	require.NotEmpty(r.t, v.Findings, "vacuous")
 	var all []string
 	for _, f := range v.Findings {
-		all = append(all, f.Says)
+		all = append(all, f.Message)
 		for _, seq := range f.Seqs {
 			assert.True(r.t, seq >= 1 && seq <= uint64(len(r.log.Lines)), "finding about event %d", seq)
 		}

@@ -22,9 +22,9 @@ func together(c history.Command, and ...history.LockRequest) history.Command {
 // multiGrantReturn returns the result of an acquire with several grants.
 func multiGrantReturn(session uint64, grants []history.Grant) history.Return {
 	e := history.Return{Outcome: history.OutcomeOK, Session: session, Token: grants[0].Token, Floor: grants[0].Floor}
-	var and []history.Told
+	var and []history.TokenAndFloor
 	for _, g := range grants[1:] {
-		and = append(and, history.Told{Token: g.Token, Floor: g.Floor})
+		and = append(and, history.TokenAndFloor{Token: g.Token, Floor: g.Floor})
 	}
 	e.AdditionalGrants = history.ListOf(and...)
 	return e

@@ -62,13 +62,13 @@ func (s *steadiness) line(l history.Line) {
 	case history.Entry:
 		s.entry(l, e)
 	case history.Impairment:
-		if e.What == history.SlowSnapshot { // a slow snapshot may make a transfer fail, but must not cause an election
+		if e.Type == history.SlowSnapshot { // a slow snapshot may make a transfer fail, but must not cause an election
 			s.asked, s.installingUntil = 0, l.At+aftermath
 			return
 		}
 	case history.Applied:
 		s.follows[e.Node] = s.follows[e.Node] || s.began != 0 && e.Index >= s.began
-	case history.Transfer:
+	case history.LeaderTransfer:
 		s.transfer(l, e)
 	}
 	before := s.members
@@ -144,22 +144,22 @@ func (s *steadiness) elected(l history.Line, c history.Change) {
 	clear(s.follows)
 }
 
-func (s *steadiness) transfer(l history.Line, e history.Transfer) {
-	if e.Over {
-		if s.asked != 0 && e.From == s.leader && e.Error != "" {
+func (s *steadiness) transfer(l history.Line, e history.LeaderTransfer) {
+	if e.Ended {
+		if s.asked != 0 && e.OldLeader == s.leader && e.Error != "" {
 			s.broke([]uint64{s.asked, l.Seq}, "in a healthy cluster, %v", e)
 		}
-		if e.From == s.leader && e.To != "" && e.Error != "" {
+		if e.OldLeader == s.leader && e.NewLeader != "" && e.Error != "" {
 			// The target skips pre-vote, so it may have a higher term now. Earlier contact does not rule that out.
-			s.follows[e.To], s.began = false, 0
+			s.follows[e.NewLeader], s.began = false, 0
 		}
 		return
 	}
 	s.asked = 0
 	healthy := s.secure != 0 && s.sound(l.At-aftermath, s.nodes()...) && s.linked(l.At-reconnecting, s.nodes()...)
-	eligible := func(voter string) bool { return voter != e.From && (e.To == "" || e.To == voter) }
-	if healthy && l.At >= s.installingUntil && e.From == s.leader && slices.ContainsFunc(s.members.Voters, eligible) {
+	eligible := func(voter string) bool { return voter != e.OldLeader && (e.NewLeader == "" || e.NewLeader == voter) }
+	if healthy && l.At >= s.installingUntil && e.OldLeader == s.leader && slices.ContainsFunc(s.members.Voters, eligible) {
 		s.checked()
-		s.asked, s.successor = l.Seq, e.To
+		s.asked, s.successor = l.Seq, e.NewLeader
 	}
 }

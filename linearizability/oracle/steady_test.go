@@ -13,14 +13,16 @@ import (
 var threeVoters = history.Members{Voters: []string{"n1", "n2", "n3"}}
 
 func crash(name string) history.Event {
-	return history.Process{Name: name, Fate: history.ProcessCrashed}
+	return history.Process{Name: name, Transition: history.ProcessCrashed}
 }
 
 func start(name string) history.Event {
-	return history.Process{Name: name, Fate: history.ProcessStarted}
+	return history.Process{Name: name, Transition: history.ProcessStarted}
 }
-func cut(from, to string) history.Event    { return history.Impairment{Name: from, To: to} }
-func joined(from, to string) history.Event { return history.Impairment{Name: from, To: to, Over: true} }
+func cut(from, to string) history.Event { return history.Impairment{Name: from, Receiver: to} }
+func joined(from, to string) history.Event {
+	return history.Impairment{Name: from, Receiver: to, Ended: true}
+}
 
 func TestSteadyCatches(t *testing.T) {
 	type events = []history.Event
@@ -32,7 +34,9 @@ func TestSteadyCatches(t *testing.T) {
 	entry, wait := history.Entry{}, history.Call{}
 	// An entry from term 1 commits after the leader of term 2 has been elected.
 	reelected, inherited := history.Members{Term: 2, Voters: threeVoters.Voters}, history.Entry{Term: 1}
-	asked, failed := history.Transfer{From: "n1", To: "n2"}, history.Transfer{From: "n1", To: "n2", Over: true, Error: "no"}
+	asked, failed := history.LeaderTransfer{OldLeader: "n1", NewLeader: "n2"}, history.LeaderTransfer{
+		OldLeader: "n1", NewLeader: "n2", Ended: true, Error: "no",
+	}
 	// n1 starts as the leader. The events are recorded three seconds apart, and then n2 becomes the leader.
 	for name, c := range map[string]struct {
 		events events
@@ -40,7 +44,7 @@ func TestSteadyCatches(t *testing.T) {
 	}{
 		"no cause":                        {nil, 1},
 		"a fault of a client":             {events{cut("c1", "n1"), crash("c1")}, 1},
-		"a fault that impairs nothing":    {events{history.Fault{Edge: history.FaultBegins, Injected: []string{"n1"}}}, 1},
+		"a fault that impairs nothing":    {events{history.Fault{Edge: history.FaultBegins, Targets: []string{"n1"}}}, 1},
 		"an intruder":                     {events{start("x1")}, 1},
 		"a crash of one follower":         {events{crash("n3")}, 1},
 		"a follower that returns":         {events{cut("n3", "n1"), joined("n3", "n1")}, 1},
@@ -53,9 +57,9 @@ func TestSteadyCatches(t *testing.T) {
 		"an entry of a deposed leader":    {events{crash("n1"), start("n1"), entry, reelected, inherited}, 0},
 		"a stable leader's last entry":    {events{reelected, inherited}, 1},
 		"a node that missed the election": {events{cut("n3", "n1"), start("n1"), leads("n1"), entry, entry, joined("n3", "n1")}, 0},
-		"a slow snapshot":                 {events{crash("n3"), history.Impairment{Name: "n2", What: history.SlowSnapshot, Over: true}}, 1},
+		"a slow snapshot":                 {events{crash("n3"), history.Impairment{Name: "n2", Type: history.SlowSnapshot, Ended: true}}, 1},
 		"a transfer":                      {events{asked}, 0},
-		"a transfer to another node":      {events{history.Transfer{From: "n1", To: "n3"}}, 1},
+		"a transfer to another node":      {events{history.LeaderTransfer{OldLeader: "n1", NewLeader: "n3"}}, 1},
 		"a transfer that fails":           {events{asked, failed}, 1},
 		"a transfer that is disturbed":    {events{asked, cut("n2", "n3"), failed}, 0},
 		"a transfer target that returns":  {events{asked, crash("n2"), failed, entry, entry, start("n2")}, 0},

@@ -23,14 +23,14 @@ func checkTime(log *history.Log) Assessment {
 		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{}, places: map[uint64]deadline{},
 	}
 	d, s := newDelays(log, &t.Assessment), newSilences(log, &t.Assessment)
-	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
-	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
+	d.limit = int(cmp.Or(log.Header().Limits.DeadlinesPerEntry, model.DefaultLimits().DeadlinesPerEntry))
+	if moves := log.Header().Limits.WorkPerEntry; moves != 0 && moves < model.DefaultLimits().WorkPerEntry {
 		d.limit = 1 // one deadline can use up an entry's budget, which the reference model checks
 	}
 	promised := newPromises()
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
-		case history.Sent:
+		case history.HeartbeatAck:
 			t.recordAck(l, e)
 		case history.Request:
 			r := request{e.Command.Session, e.Command.Sequence}
@@ -92,14 +92,14 @@ type deadline struct {
 func (t *times) true(d time.Duration) time.Duration { return time.Duration(float64(d) / t.rate) }
 
 // recordAck records a heartbeat acknowledgment. The client may receive it after the session has already expired.
-func (t *times) recordAck(l history.Line, e history.Sent) {
+func (t *times) recordAck(l history.Line, e history.HeartbeatAck) {
 	h := t.alive[e.Session]
 	if h.expired != 0 {
-		t.neverEarly(e.Session, ackRecord{l.Seq, e.Sending, e.TTL, h.expired, h.at})
+		t.neverEarly(e.Session, ackRecord{l.Seq, e.SentAt, e.TTL, h.expired, h.at})
 	}
-	if e.Sending+e.TTL >= h.sending+h.ttl {
+	if e.SentAt+e.TTL >= h.sending+h.ttl {
 		h.seq = l.Seq
-		h.sending = e.Sending
+		h.sending = e.SentAt
 		h.ttl = e.TTL
 	}
 	t.alive[e.Session] = h

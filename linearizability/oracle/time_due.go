@@ -41,7 +41,7 @@ func newDelays(log *history.Log, v *Assessment) *delays {
 
 func (d *delays) entry(l history.Line, e history.Entry) {
 	d.now = max(d.now, e.Time)
-	if e.Unknown {
+	if e.NotApplied {
 		return
 	}
 	for i, c := range e.Commands {

@@ -49,7 +49,7 @@ func (p *promises) epoch(e history.Epoch) map[uint64]time.Duration {
 		if ttl, isSession := p.ttls[holder]; isSession {
 			kept[token] = p.now + ttl
 		} else {
-			kept[token] = p.now + max(p.longest[holder], e.Hold)
+			kept[token] = p.now + max(p.longest[holder], e.MinLeaseHold)
 		}
 	}
 	return kept

@@ -56,7 +56,7 @@ func (s *silences) line(l history.Line) {
 	switch e := l.Event.(type) {
 	case history.Session:
 		s.recordActivity(e.Client, e.Session, e.TTL)
-	case history.Sent:
+	case history.HeartbeatAck:
 		s.recordActivity(e.Client, e.Session, e.TTL)
 	case history.Process:
 		s.process(l, e)
@@ -65,8 +65,8 @@ func (s *silences) line(l history.Line) {
 			s.disturbed(l.Seq)
 		}
 	case history.Impairment:
-		if e.Over && !e.Deposes {
-			s.recovered(l.Seq, e.Name, e.To)
+		if e.Ended && !e.CausesElection {
+			s.recovered(l.Seq, e.Name, e.Receiver)
 		}
 	case history.Entry:
 		s.entry(l, e)
@@ -98,7 +98,7 @@ func (s *silences) recordActivity(client string, session uint64, ttl time.Durati
 }
 
 func (s *silences) process(l history.Line, e history.Process) {
-	switch e.Fate {
+	switch e.Transition {
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
 		s.begin(e.Name, l.Seq)
 	case history.ProcessStarted, history.ProcessResumed:

@@ -155,7 +155,7 @@ func TestTimeCatchesSessionsThatNeverExpire(t *testing.T) {
 			r, a, _ := timed(t)
 			c3 := r.join("c3")
 			_ = a
-			r.record(history.Process{Name: "c3", Fate: history.ProcessCrashed})
+			r.record(history.Process{Name: "c3", Transition: history.ProcessCrashed})
 			r.churn(c.changes, c.leadership)
 			v := oracle.Time.Check(&r.log)
 			if !c.breaks {

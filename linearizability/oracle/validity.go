@@ -16,7 +16,7 @@ var Validity = Oracle{history.OracleExclusion, "No two clients consider incompat
 
 func checkValidity(log *history.Log) Assessment {
 	var v Assessment
-	bound := log.Header().DriftPercent <= log.Header().RatePercent
+	bound := log.Header().DriftPercent <= log.Header().MaxDriftPercent
 	for _, o := range overlaps(log, &v) {
 		if bound {
 			v.broke(o.seqs(), "%s between events %d and %d", o, o.from, o.to)
@@ -33,7 +33,7 @@ func checkValidity(log *history.Log) Assessment {
 // checkValidityAcross checks mutual exclusion within each cluster of a federation, and then across clusters.
 func checkValidityAcross(log *history.Log) Assessment {
 	v := forEachLog(Validity).Check(log)
-	if v.Broken == 0 && log.Header().DriftPercent <= log.Header().RatePercent {
+	if v.Broken == 0 && log.Header().DriftPercent <= log.Header().MaxDriftPercent {
 		for _, o := range overlaps(log, &v) {
 			v.broke(o.seqs(), "%s between events %d and %d", o, o.from, o.to)
 		}
@@ -121,12 +121,12 @@ func Validities(log *history.Log) []*Valid {
 					broken[grantID{c.Session, c.Owner, c.Token, c.Path}] = true
 				}
 			}
-		case history.Valid:
+		case history.ValidityCheck:
 			if e.Held {
 				note(l.Seq, l.Cluster, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
 			}
-		case history.Act:
-			if e.Valid {
+		case history.ResourceWrite:
+			if e.GrantValid {
 				note(l.Seq, l.Cluster, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
 			}
 		}
@@ -196,12 +196,12 @@ func checkUseAfterEnd(log *history.Log, v *Assessment, bound bool) {
 					ends[grantID{c.Session, c.Owner, c.Token, c.Path}] = end{l.Seq, c.Reason}
 				}
 			}
-		case history.Valid:
+		case history.ValidityCheck:
 			if e.Held {
 				look(l.Seq, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path})
 			}
-		case history.Act:
-			if e.Valid {
+		case history.ResourceWrite:
+			if e.GrantValid {
 				look(l.Seq, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path})
 			}
 		}

@@ -13,7 +13,7 @@ func checkUseAfterForceRelease(log *history.Log, v *Assessment) {
 	ttls, breaks := map[uint64]time.Duration{}, map[grantID]deadline{}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
-		case history.Sent:
+		case history.HeartbeatAck:
 			ttls[e.Session] = max(ttls[e.Session], e.TTL)
 		case history.Entry:
 			for _, c := range e.Changes {
@@ -21,7 +21,7 @@ func checkUseAfterForceRelease(log *history.Log, v *Assessment) {
 					breaks[grantID{c.Session, c.Owner, c.Token, c.Path}] = deadline{l.Seq, l.At}
 				}
 			}
-		case history.Valid:
+		case history.ValidityCheck:
 			grant := grantID{e.Session, e.Owner, e.Token, e.Path}
 			broken, is := breaks[grant]
 			if !is || !e.Held || ttls[e.Session] == 0 {

@@ -11,7 +11,7 @@ import (
 // also finds callers that rely on a lease after attempting to release it. A lease's first adoption
 // cancels the validity in all earlier responses, because it may shorten the lease.
 func checkLeaseValidity(log *history.Log, v *Assessment) {
-	r := log.Header().RatePercent / 100
+	r := log.Header().MaxDriftPercent / 100
 	// slowest converts true time to the slowest clock's time, which is used for the expiry times in promised.
 	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
 	type grant struct{ lease, token uint64 }
@@ -44,7 +44,7 @@ func checkLeaseValidity(log *history.Log, v *Assessment) {
 			if e.Operation == history.OpReleaseLease {
 				released[use{e.Worker, e.Path, e.Token}] = l.Seq
 			}
-		case history.Valid:
+		case history.ValidityCheck:
 			end, leased := promised[grant{e.Session, e.Token}]
 			if !leased || !e.Held {
 				continue
@@ -53,9 +53,9 @@ func checkLeaseValidity(log *history.Log, v *Assessment) {
 			if release, found := released[use{e.Worker, e.Path, e.Token}]; found {
 				v.broke([]uint64{release, l.Seq}, "%s: %s relies on token %d after it has tried to release its lease", e.Path, e.Worker, e.Token)
 			}
-			if left := end.at - slowest(l.At); e.For > left+time.Microsecond {
+			if left := end.at - slowest(l.At); e.ValidFor > left+time.Microsecond {
 				v.broke([]uint64{end.seq, l.Seq}, "%s: %s relies on token %d for another %v, but its lease is guaranteed for at most %v",
-					e.Path, e.Worker, e.Token, e.For, left)
+					e.Path, e.Worker, e.Token, e.ValidFor, left)
 			}
 		}
 	}

@@ -83,14 +83,14 @@ func (w *watches) step(seq uint64, e history.Watch) {
 	}
 	switch e.Step {
 	case history.WatchBegin:
-		w.watchers[e.Watcher] = &watcher{client: e.Client, prefix: e.Prefix, exact: e.Exact, after: e.After, seq: seq, known: e.Resumed}
+		w.watchers[e.Watcher] = &watcher{client: e.Client, prefix: e.Prefix, exact: e.Exact, after: e.AfterPosition, seq: seq, known: e.Resumed}
 	case history.WatchListing, history.WatchHistoryGone:
 		w.checked()
-		if one.known && e.After.Compare(one.after) < 0 {
+		if one.known && e.AfterPosition.Compare(one.after) < 0 {
 			w.broke([]uint64{one.seq, seq}, "watch %s received a listing at %v after already reaching %v",
-				e.Watcher, e.After, one.after)
+				e.Watcher, e.AfterPosition, one.after)
 		}
-		one.after = e.After
+		one.after = e.AfterPosition
 		one.seq = seq
 		one.known = true
 	case history.WatchChange:

@@ -10,7 +10,7 @@ import (
 
 // fate discards a process's watches when it exits.
 func (w *watches) fate(e history.Process) {
-	if e.Fate == history.ProcessPaused || e.Fate == history.ProcessResumed {
+	if e.Transition == history.ProcessPaused || e.Transition == history.ProcessResumed {
 		return
 	}
 	for _, one := range w.watchers {
@@ -25,7 +25,7 @@ func (w *watches) phase(log *history.Log, l history.Line, e history.Phase) {
 		w.healed, w.core = l.At, e.Clients
 	case history.PhaseSettled:
 		// Allow a delivery delay of up to a quarter of the settle time.
-		late := log.Header().SettleWithin / 4
+		late := log.Header().SettleTimeout / 4
 		for _, name := range slices.Sorted(maps.Keys(w.watchers)) {
 			if one := w.watchers[name]; !one.over && late > 0 && slices.Contains(w.core, one.client) {
 				w.silent(log, l, name, w.healed+late, l.At-late)

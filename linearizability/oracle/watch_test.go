@@ -10,7 +10,7 @@ import (
 
 // follow records a watch that delivers all matching changes after the given position.
 func (r *run) follow(watcher, prefix string, after history.Position) {
-	r.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchBegin, Prefix: prefix, After: after, Resumed: true})
+	r.record(history.Watch{Watcher: watcher, Client: "c1", Step: history.WatchBegin, Prefix: prefix, AfterPosition: after, Resumed: true})
 	for _, l := range r.log.Lines {
 		e, is := l.Event.(history.Entry)
 		if !is {
@@ -30,7 +30,7 @@ func watched(t *testing.T) *run {
 	r.follow("w1", "/", history.Position{})
 	r.follow("w2", "/x", history.Position{Index: 4, Ordinal: 1})
 	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchBegin, Prefix: "/"})
-	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchListing, After: history.Position{Index: 6}})
+	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchListing, AfterPosition: history.Position{Index: 6}})
 	r.record(history.Watch{Watcher: "w3", Client: "c1", Step: history.WatchEnd})
 	return r
 }
@@ -83,7 +83,7 @@ func TestWatchCatches(t *testing.T) {
 			r.record(history.Entry{Index: r.index + 1, Changes: []history.Change{c}})
 		}, "before it was committed"},
 		"a listing of the past": {func(r *run) {
-			r.record(history.Watch{Watcher: "w1", Step: history.WatchHistoryGone, After: history.Position{Index: 2}})
+			r.record(history.Watch{Watcher: "w1", Step: history.WatchHistoryGone, AfterPosition: history.Position{Index: 2}})
 		}, "received a listing at entry 2/0"},
 		"a gap after a listing": {func(r *run) {
 			r.record(history.Watch{Watcher: "w3", Step: history.WatchChange, Change: r.lastChange()})
@@ -121,7 +121,7 @@ func TestWatchCatchesSilence(t *testing.T) {
 			r.record(history.Watch{Watcher: "late", Client: "c9", Step: history.WatchEnd})
 		},
 		"a watch of a process that is no more": func(r *run) {
-			r.record(history.Process{Name: "c9", Fate: history.ProcessCrashed})
+			r.record(history.Process{Name: "c9", Transition: history.ProcessCrashed})
 		},
 		"a watch that has told of the last change": func(r *run) {
 			r.record(history.Watch{Watcher: "late", Client: "c9", Step: history.WatchChange, Change: r.lastChange()})

@@ -189,7 +189,7 @@ func newWitness(log *history.Log) *witness {
 		keys:     keyWitness{all: map[uint64]*keyOperation{}, values: map[uint64]string{}},
 		programs: programWitness{all: map[uint64]*program{}, open: map[string]*program{}},
 		secrets:  secretWitness{unknown: map[string]*sentRequest{}, released: map[string]bool{}},
-		rate:     log.Header().RatePercent / 100,
+		rate:     log.Header().MaxDriftPercent / 100,
 	}
 	w.collectReads(log)
 	return w
@@ -247,7 +247,7 @@ func (w *witness) replay(l history.Line, e history.Entry) ([]history.Result, []h
 		return e.Results, e.Changes
 	}
 	results, changes := w.model.Apply(e)
-	if e.Unknown {
+	if e.NotApplied {
 		return results, changes
 	}
 	if len(e.Results) != len(e.Commands) {

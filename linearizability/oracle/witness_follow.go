@@ -10,9 +10,9 @@ import (
 // followReturned checks that a Follow stream delivered its session's responses and events in log
 // order, without gaps. The stream may close at any time.
 func (w *witness) followReturned(l history.Line, op *operation) {
-	got := op.result.Followed.Items()
+	got := op.result.FollowMessages.Items()
 	first := sort.Search(len(w.entries), func(i int) bool { return w.entries[i].index > op.result.View.Position.Index })
-	var events, responses []history.Followed
+	var events, responses []history.FollowMessage
 	for _, f := range got {
 		if f.Sequence == 0 {
 			events = append(events, f)
@@ -24,10 +24,10 @@ func (w *witness) followReturned(l history.Line, op *operation) {
 	var missed *history.Change
 	for _, at := range w.entries[first:] {
 		e := at.line.Event.(history.Entry)
-		if e.Unknown {
+		if e.NotApplied {
 			return
 		}
-		if missed != nil && slices.ContainsFunc(responses, func(f history.Followed) bool { return w.firstIndex(op, f) == e.Index }) {
+		if missed != nil && slices.ContainsFunc(responses, func(f history.FollowMessage) bool { return w.firstIndex(op, f) == e.Index }) {
 			w.broke([]uint64{op.seq, l.Seq}, "%s received a response from entry %d, but missed %s", op.call.Worker, e.Index, *missed)
 			return
 		}
@@ -48,7 +48,7 @@ func (w *witness) followReturned(l history.Line, op *operation) {
 }
 
 // firstIndex returns the index of the entry that produced a response, or 0.
-func (w *witness) firstIndex(op *operation, response history.Followed) uint64 {
+func (w *witness) firstIndex(op *operation, response history.FollowMessage) uint64 {
 	if all := w.executions[requestName{session: op.call.Session, number: response.Sequence}]; len(all) > 0 {
 		return all[0].index
 	}

@@ -68,7 +68,7 @@ func (w *witness) collectReads(log *history.Log) {
 				w.reads = append(w.reads, read{
 					line: l, client: e.Client, listing: true, exact: begun.Exact,
 					command: history.Command{Kind: history.CommandListLocks, Path: begun.Prefix, Limit: ^uint32(0)},
-					view:    history.View{Position: e.After, Locks: e.Locks},
+					view:    history.View{Position: e.AfterPosition, Locks: e.Locks},
 				})
 			}
 		}

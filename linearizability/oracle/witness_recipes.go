@@ -40,7 +40,7 @@ func checkRecipes(log *history.Log, v *Assessment) {
 		case history.Epoch:
 			w.firstToken = e.FirstToken
 		case history.Entry:
-			if e.Unknown {
+			if e.NotApplied {
 				return
 			}
 			for _, c := range e.Changes {

@@ -98,7 +98,7 @@ func (w *witness) listingReturned(l history.Line, op *operation) {
 	}
 	w.checked()
 	began := op.seq
-	if c.After != "" {
+	if c.AfterPath != "" {
 		began = cmp.Or(w.lastPage[c.Worker], began)
 	}
 	w.lastPage[c.Worker] = op.seq
@@ -112,7 +112,7 @@ func (w *witness) listingReturned(l history.Line, op *operation) {
 			}
 		}
 	}
-	rows, _ := w.model.For(w.aclHistory.principals[c.Client]).Locks(c.Path, c.After, page(c.Limit))
+	rows, _ := w.model.For(w.aclHistory.principals[c.Client]).Locks(c.Path, c.AfterPath, page(c.Limit))
 	for _, row := range rows {
 		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
 		if onLaterPage || !w.aclHistory.always(c.Client, row.Path, w.aclHistory.known(began), l.Seq) {

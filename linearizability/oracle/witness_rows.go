@@ -122,7 +122,7 @@ func (w *witness) sessionShown(r *read) {
 	}
 	compareRows(w, r, r.view.Sessions, []history.SessionInfo{info}, false, equal)
 	compareRows(w, r, r.view.Waiters, waits, false, equal)
-	compareRows(w, r, r.view.Ended, ended, false, equal)
+	compareRows(w, r, r.view.WaitOutcomes, ended, false, equal)
 	if len(r.view.Grants) != len(grants) {
 		w.broke([]uint64{r.line.Seq}, "%s: session %d is shown with %d grants at %v, where the log has %d",
 			r.client, r.command.Session, len(r.view.Grants), r.view.Position, len(grants))

@@ -284,7 +284,7 @@ func TestWitnessChecksLogWithoutResults(t *testing.T) {
 	r := ordinary(t)
 	for i, l := range r.log.Lines {
 		if e, is := l.Event.(history.Entry); is {
-			e.Results, e.Changes, e.Unknown = nil, nil, true
+			e.Results, e.Changes, e.NotApplied = nil, nil, true
 			r.log.Lines[i].Event = e
 		}
 	}

@@ -131,7 +131,7 @@ func (ks *Keys) script(db string, script []history.Statement) Reply {
 	var replies []Reply
 	last := null
 	for _, s := range script {
-		if no := slices.Equal(last, null) || slices.Equal(last, integer(0)); s.If && no || s.Unless && !no {
+		if no := slices.Equal(last, null) || slices.Equal(last, integer(0)); s.IfPrevious && no || s.UnlessPrevious && !no {
 			continue
 		}
 		db = selected(db, s)

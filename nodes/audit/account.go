@@ -19,28 +19,28 @@ const Use Action = "use"
 // account for routine lock activity and one for each rare action, so a flood can only evict that
 // principal's records of the same kind. Revocations are charged to the operator.
 type Account struct {
-	// Of is the action whose records are charged to this account, or Use for routine lock activity.
-	Of        Action
+	// Action is the action whose records are charged to this account, or Use for routine lock activity.
+	Action    Action
 	Principal string
 }
 
 // Account returns the account that r is charged to.
-func (r *Record) Account() Account { return accountOf(r.Action, r.Principal, r.By) }
+func (r *Record) Account() Account { return accountOf(r.Action, r.Principal, r.Actor) }
 
 // AccountOf returns the account for an encoded record, leaving the principal JSON-escaped. For a Gap it returns
 // the account whose records are missing, or the zero Account if the gap affects all accounts.
 func AccountOf(line []byte) (a Account, gap bool) {
 	action, principal := Action(field(line, `"action":"`)), string(field(line, `"principal":"`))
 	if action == Gap {
-		return Account{Of: Action(field(line, `"of":"`)), Principal: principal}, true
+		return Account{Action: Action(field(line, `"gap_action":"`)), Principal: principal}, true
 	}
-	return accountOf(action, principal, string(field(line, `"by":"`))), false
+	return accountOf(action, principal, string(field(line, `"actor":"`))), false
 }
 
 func accountOf(action Action, principal, by string) Account {
-	a := Account{Of: Use, Principal: cmp.Or(by, principal)}
+	a := Account{Action: Use, Principal: cmp.Or(by, principal)}
 	if by != "" && action != KeyDropped || slices.Contains(rare, action) {
-		a.Of = action
+		a.Action = action
 	}
 	return a
 }

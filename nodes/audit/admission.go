@@ -72,11 +72,11 @@ func (r *admission) leaveOut(a Account, after Position, now time.Time) {
 	r.lost++
 	if r.gaps[a] == nil {
 		r.gaps[a] = &Record{
-			Action: Gap, Of: a.Of, Principal: a.Principal, After: &after, Since: stamp(now),
+			Action: Gap, GapAction: a.Action, Principal: a.Principal, GapAfter: &after, GapSince: stamp(now),
 			Reason: "records arrived faster than this node could write them",
 		}
 	}
-	r.gaps[a].Lost++
+	r.gaps[a].LostRecords++
 }
 
 // leftOut removes and returns the pending gap records. Unless all is set, it skips gaps newer than gapPause.
@@ -84,13 +84,13 @@ func (r *admission) leftOut(now time.Time, all bool) (gaps []*Record) {
 	clear(r.shares)
 	maps.DeleteFunc(r.rejected, func(_ Account, b *ratelimit.TokenBucket) bool { return b.Full(rejectionLimit, now) })
 	for a, gap := range r.gaps {
-		if all || now.Sub(gap.Since).Abs() >= gapPause {
+		if all || now.Sub(gap.GapSince).Abs() >= gapPause {
 			gaps = append(gaps, gap)
 			delete(r.gaps, a)
 		}
 	}
 	slices.SortFunc(gaps, func(a, b *Record) int {
-		return cmp.Or(strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Of, b.Of))
+		return cmp.Or(strings.Compare(a.Principal, b.Principal), cmp.Compare(a.GapAction, b.GapAction))
 	})
 	return gaps
 }

@@ -98,7 +98,7 @@ func (c *Collector) enter(epoch uint64) {
 		c.through = c.applied.Index
 	}
 	if last := c.written; last.Epoch == epoch {
-		c.seen = engine.Position{Index: last.Index, Ordinal: last.N}
+		c.seen = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
 		if last.Node != "" {
 			c.seen.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
 		}
@@ -216,7 +216,7 @@ func (c *Collector) collectRuns(a *replica.Applied, at time.Time) {
 			continue
 		}
 		r.Time = stamp(at)
-		r.Position = Position{Epoch: c.epoch, Index: position.Index, N: position.Ordinal}
+		r.Position = Position{Epoch: c.epoch, Index: position.Index, Ordinal: position.Ordinal}
 		r.setOrigin(a.Origins[change.Command])
 		c.next().record = r
 	}
@@ -276,7 +276,7 @@ func (c *Collector) Restored(e *engine.Engine) {
 		after = Position{Epoch: last.Epoch, Index: last.Index}
 	}
 	if c.admit(Account{}, c.through) {
-		c.put(&Record{Action: Gap, After: &after, Reason: "this node caught up from a snapshot, which does not include events"})
+		c.put(&Record{Action: Gap, GapAfter: &after, Reason: "this node caught up from a snapshot, which does not include events"})
 	}
 }
 
@@ -305,7 +305,7 @@ func (c *Collector) Note(r Record) {
 			return
 		}
 		if gap := c.admission.gaps[account]; gap != nil {
-			r.Lost = gap.Lost
+			r.LostRecords = gap.LostRecords
 			delete(c.admission.gaps, account)
 		}
 	}
@@ -329,9 +329,9 @@ func clip(text string) string {
 
 // put adds a node-local record.
 func (c *Collector) put(r *Record) {
-	next := Position{Epoch: c.epoch, Index: c.through, N: 1, Node: c.node}
+	next := Position{Epoch: c.epoch, Index: c.through, Ordinal: 1, Node: c.node}
 	if c.local.Node != "" && c.local.Epoch == next.Epoch && c.local.Index == next.Index {
-		next.N = c.local.N + 1
+		next.Ordinal = c.local.Ordinal + 1
 	}
 	c.local = next
 	r.Position = next

@@ -21,7 +21,7 @@ type Encoder struct {
 // AppendLine is like the package-level AppendLine. It produces the same bytes as encode but avoids
 // reflection, because every node writes two lines per acquire/release cycle.
 func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
-	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
+	if r.LostRecords != 0 || r.GapAction != "" || r.GapAfter != nil || !r.GapSince.IsZero() {
 		return encode(dst, r)
 	}
 	if s.when == nil || r.Time != s.at { // avoid Equal, because the time zone affects the encoding
@@ -41,14 +41,15 @@ func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.Lease {
 		l = append(l, `,"lease":true`...)
 	}
-	l = l.anyText(`,"mode":`, r.Mode).anyToken(`,"token":"`, r.Token).anyToken(`,"previous":"`, r.Previous)
+	l = l.anyText(`,"mode":`, r.Mode).anyToken(`,"token":"`, r.Token).anyToken(`,"previous_token":"`, r.PreviousToken)
 	l = l.anyText(`,"link":`, r.Link)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
 	}
-	l = l.anyText(`,"by":`, r.By).anyText(`,"by_client":`, r.ByClient).anyText(`,"reason":`, r.Reason).anyText(`,"relay":`, r.Relay)
+	l = l.anyText(`,"actor":`, r.Actor).anyText(`,"actor_client":`, r.ActorClient).anyText(`,"reason":`,
+		r.Reason).anyText(`,"relay_node":`, r.RelayNode)
 	l = l.anyText(`,"address":`, r.Address).anyText(`,"credential":`, r.Credential)
-	l = l.number(`,"epoch":`, r.Epoch).number(`,"index":`, r.Index).number(`,"n":`, uint64(r.N)).anyText(`,"node":`, r.Node)
+	l = l.number(`,"epoch":`, r.Epoch).number(`,"index":`, r.Index).number(`,"ordinal":`, uint64(r.Ordinal)).anyText(`,"node":`, r.Node)
 	return append(l, "}\n"...)
 }
 

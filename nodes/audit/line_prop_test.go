@@ -14,7 +14,7 @@ func anyRecord(t *rapid.T) *Record {
 	at := time.UnixMilli(rapid.Int64Range(0, 2000).Draw(t, "time")).UTC()
 	r := &Record{Time: at}
 	texts := rapid.OneOf(rapid.String(),
-		rapid.SampledFrom([]string{"/a/b", "/a/c", "/d/b", "gap", "broken", `","by":"x`, `\`, "<\x7f", "\xff"}))
+		rapid.SampledFrom([]string{"/a/b", "/a/c", "/d/b", "gap", "broken", `","actor":"x`, `\`, "<\x7f", "\xff"}))
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Record]()) {
 		switch v := reflect.ValueOf(r).Elem().FieldByIndex(f.Index); {
 		case f.Anonymous || rapid.IntRange(0, 2).Draw(t, "set") != 1:
@@ -50,7 +50,7 @@ func TestProp_LineCodecMatchesReference(t *testing.T) {
 				s.Scan(line)
 				s.Keys(func(key []byte) { keys[string(key)] = true })
 				first.Keys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
-				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "by": s.by} {
+				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "actor": s.by} {
 					require.Equal(t, field(line, `"`+key+`":"`), got, key)
 				}
 				account, gap := AccountOf(line)

@@ -9,7 +9,7 @@ import (
 var everyday = Record{
 	Time: time.Unix(1_767_225_600, 123e6).UTC(), Action: Released, Path: "/bench/lock-17", Principal: "deploy", Host: "web-3",
 	Client: "lockstep lock on web-3, pid 4711", Session: 4242, Mode: "exclusive", Token: 1<<40 + 7, HeldMS: 12,
-	Position: Position{Epoch: 1, Index: 1_000_000, N: 3},
+	Position: Position{Epoch: 1, Index: 1_000_000, Ordinal: 3},
 }
 
 func BenchmarkAppendLine(b *testing.B) {

@@ -148,8 +148,10 @@ func TestDroppingOwnKeysIsRoutine(t *testing.T) {
 		account, _ := audit.AccountOf([]byte(line))
 		accounts = append(accounts, account)
 	}
-	web := audit.Account{Of: audit.Use, Principal: "web"}
-	assert.Equal(t, []audit.Account{web, web, web, {Of: audit.Broken, Principal: "alice"}, {Of: audit.Use, Principal: "alice"}}, accounts)
+	web := audit.Account{Action: audit.Use, Principal: "web"}
+	assert.Equal(t, []audit.Account{
+		web, web, web, {Action: audit.Broken, Principal: "alice"}, {Action: audit.Use, Principal: "alice"},
+	}, accounts)
 }
 
 // The line format is documented and consumed by external tools.
@@ -252,13 +254,13 @@ func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 	all := first.lines()
 	require.NotEmpty(t, all)
 
-	again := newServer(t, audit.Position{Epoch: 1, Index: 4, N: 1}, audit.Position{Epoch: 1, Index: 4})
+	again := newServer(t, audit.Position{Epoch: 1, Index: 4, Ordinal: 1}, audit.Position{Epoch: 1, Index: 4})
 	run(again)
 	rest := again.lines()
 	assert.Equal(t, 1, len(splitLines(rest)), rest)
 	assert.True(t, len(all) > len(rest) && all[len(all)-len(rest):] == rest, "the last record was not written before")
 
-	other := newServer(t, audit.Position{Epoch: 0, Index: 4, N: 1}, audit.Position{Epoch: 0, Index: 40})
+	other := newServer(t, audit.Position{Epoch: 0, Index: 4, Ordinal: 1}, audit.Position{Epoch: 0, Index: 40})
 	run(other)
 	assert.Equal(t, all, other.lines(), "positions of another epoch say nothing")
 }
@@ -285,7 +287,7 @@ func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 		require.NoError(t, err)
 		assert.EqualValues(t, 7, r.Epoch, line)
 	}
-	assert.Empty(t, join(audit.Position{Epoch: 7, Index: 41, N: 1}, audit.Position{Epoch: 7, Index: 41}), "recorded before a restart")
+	assert.Empty(t, join(audit.Position{Epoch: 7, Index: 41, Ordinal: 1}, audit.Position{Epoch: 7, Index: 41}), "recorded before a restart")
 }
 
 // If a restore keeps the node's audit log, that log already has the events leading up to the restored state.
@@ -300,7 +302,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})
 	restored := func(through uint64, entries int) []string {
-		s := newServer(t, audit.Position{Epoch: 1, Index: through, N: 1}, audit.Position{Epoch: 1, Index: through})
+		s := newServer(t, audit.Position{Epoch: 1, Index: through, Ordinal: 1}, audit.Position{Epoch: 1, Index: through})
 		s.lines()
 		require.NoError(t, s.replica.Restore(old.index, 3, bytes.NewReader(snapshot.Bytes())))
 		s.index = old.index
@@ -314,7 +316,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	require.Len(t, lines, 1, "the backup is newer than the log")
 	gap, err := audit.ParseLine([]byte(lines[0]))
 	require.NoError(t, err)
-	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.index - 1}, gap.After)
+	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.index - 1}, gap.GapAfter)
 }
 
 // A principal that overflows the buffer only loses its own events.
@@ -325,14 +327,14 @@ func TestDroppedEventsAreCounted(t *testing.T) {
 		s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
 	}
 	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "ci"})
-	s.collector.Note(audit.Record{Action: audit.Revoked, Principal: "ci", By: "mallory"})
+	s.collector.Note(audit.Record{Action: audit.Revoked, Principal: "ci", Actor: "mallory"})
 	lines := splitLines(s.lines())
 	assert.Len(t, lines, most+3)
 	last, err := audit.ParseLine([]byte(lines[len(lines)-1]))
 	require.NoError(t, err)
 	assert.Equal(t, audit.Gap, last.Action)
 	assert.Equal(t, "mallory", last.Principal)
-	assert.EqualValues(t, more, last.Lost)
+	assert.EqualValues(t, more, last.LostRecords)
 	assert.EqualValues(t, more, s.collector.Dropped())
 	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
 	assert.Len(t, splitLines(s.lines()), 1, "capacity is available again")
@@ -360,12 +362,12 @@ func TestRejectionsAreLimited(t *testing.T) {
 	c.Note(audit.Record{Action: audit.ConnectionRejected})
 	next := take()
 	require.Len(t, next, 1)
-	assert.EqualValues(t, 980, next[0].Lost)
+	assert.EqualValues(t, 980, next[0].LostRecords)
 	now = now.Add(time.Minute)
 	rest := take()
 	require.Len(t, rest, 1, "no further rejection tells of the last one")
 	assert.Equal(t, audit.Gap, rest[0].Action)
-	assert.EqualValues(t, 1, rest[0].Lost)
+	assert.EqualValues(t, 1, rest[0].LostRecords)
 	now = now.Add(-24 * 365 * time.Hour) // simulate a clock correction
 	c.Note(audit.Record{Action: audit.ConnectionRejected})
 	require.Len(t, take(), 1)
@@ -395,7 +397,7 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 	for _, line := range splitLines(s.lines()) {
 		r, err := audit.ParseLine([]byte(line))
 		require.NoError(t, err)
-		relays = append(relays, string(r.Action)+" "+r.Relay)
+		relays = append(relays, string(r.Action)+" "+r.RelayNode)
 	}
 	assert.Equal(t, []string{
 		"session-opened n2", "session-opened ", "session-opened n3", "granted ", "granted ",
@@ -407,7 +409,9 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 func TestLineAccountsMatchRecords(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "lines.jsonl"))
 	require.NoError(t, err)
-	text = audit.AppendLine(text, &audit.Record{Action: audit.Granted, Time: noon, Path: `/,"by":"x"`, Principal: "ci", Client: `\","by":"x"`})
+	text = audit.AppendLine(text, &audit.Record{
+		Action: audit.Granted, Time: noon, Path: `/,"actor":"x"`, Principal: "ci", Client: `\","actor":"x"`,
+	})
 	// A future version may add keys that have an existing key as a suffix.
 	text = append(text, `{"time":"2026-01-01T12:00:00Z","reaction":"broken","action":"granted","held_by":"x","principal":"ci"}`+"\n"...)
 	for line := range bytes.Lines(text) {

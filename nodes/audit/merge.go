@@ -26,7 +26,7 @@ func Merge(responses []Found, limit int) Found {
 		if c := b.Compare(a.Position); c != 0 {
 			return c
 		}
-		return len(b.By) - len(a.By) // after a restart, a node may no longer know who revoked a grant
+		return len(b.Actor) - len(a.Actor) // after a restart, a node may no longer know who revoked a grant
 	})
 	all.Hits = slices.CompactFunc(all.Hits, func(a, b Hit) bool { return a.Position == b.Position })
 	all.Hits = slices.DeleteFunc(all.Hits, func(h Hit) bool { return h.Compare(all.Next) < 0 })

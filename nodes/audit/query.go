@@ -50,7 +50,7 @@ func (q *Query) Matches(r *Record) bool {
 	switch {
 	case r.Action == Gap, q.Before != Position{} && r.Compare(q.Before) >= 0, r.Time.Before(q.Since):
 		return false
-	case q.Principal != "" && q.Principal != r.Principal && q.Principal != r.By:
+	case q.Principal != "" && q.Principal != r.Principal && q.Principal != r.Actor:
 		return false
 	case len(q.Actions) > 0 && !slices.Contains(q.Actions, r.Action):
 		return false

@@ -108,32 +108,32 @@ type Record struct {
 	Lease bool   `json:"lease,omitempty"`
 	Mode  string `json:"mode,omitempty"`
 	Token uint64 `json:"token,string,omitempty"`
-	// Previous is the token before a conversion.
-	Previous uint64 `json:"previous,string,omitempty"`
+	// PreviousToken is the token before a conversion.
+	PreviousToken uint64 `json:"previous_token,string,omitempty"`
 	// Link is the job URL supplied by the holder. It is only set for grants and conversions.
 	Link string `json:"link,omitempty"`
 	// HeldMS is the time in milliseconds since the lock was granted or last converted.
 	HeldMS int64 `json:"held_ms,omitempty"`
-	// By and ByClient are the principal and client label of the operator who caused the event.
-	By       string `json:"by,omitempty"`
-	ByClient string `json:"by_client,omitempty"`
-	Reason   string `json:"reason,omitempty"`
-	// Relay is the node that forwarded the request to the leader, if any. It is recorded for rare
+	// Actor and ActorClient are the principal and client label of the operator who caused the event.
+	Actor       string `json:"actor,omitempty"`
+	ActorClient string `json:"actor_client,omitempty"`
+	Reason      string `json:"reason,omitempty"`
+	// RelayNode is the node that forwarded the request to the leader, if any. It is recorded for rare
 	// actions, sessions and leases, because a compromised node could forge requests.
-	Relay string `json:"relay,omitempty"`
+	RelayNode string `json:"relay_node,omitempty"`
 	// Address and Credential describe the request's connection. Unlike Client and Host, they are
 	// observed by the node and cannot be spoofed. Credential is a certificate serial number, or
 	// "password:" followed by a password ID.
 	Address    string `json:"address,omitempty"`
 	Credential string `json:"credential,omitempty"`
-	// Lost is the number of records missing in a Gap, if known. For Rejected and ConnectionRejected, it
+	// LostRecords is the number of records missing in a Gap, if known. For Rejected and ConnectionRejected, it
 	// is the number of similar records suppressed before this one.
-	Lost uint64 `json:"lost,omitempty"`
-	// Of is set if a Gap affects only one Account. Low-volume principals share an account with an empty Principal.
-	Of Action `json:"of,omitempty"`
-	// After is the position before a Gap.
-	After *Position `json:"after,omitempty"`
-	Since time.Time `json:"since,omitzero"`
+	LostRecords uint64 `json:"lost_records,omitempty"`
+	// GapAction is set if a Gap affects only one Account. Low-volume principals share an account with an empty Principal.
+	GapAction Action `json:"gap_action,omitempty"`
+	// GapAfter is the position before a Gap.
+	GapAfter *Position `json:"gap_after,omitempty"`
+	GapSince time.Time `json:"gap_since,omitzero"`
 	Position
 }
 
@@ -141,16 +141,17 @@ type Record struct {
 type Position struct {
 	Epoch uint64 `json:"epoch"`
 	Index uint64 `json:"index"`
-	// N is the sequence number within the log entry: events first, then run changes. Node-local records
+	// Ordinal is the sequence number within the log entry: events first, then run changes. Node-local records
 	// are numbered separately.
-	N uint32 `json:"n"`
+	Ordinal uint32 `json:"ordinal"`
 	// Node is set for node-local records.
 	Node string `json:"node,omitempty"`
 }
 
 // Compare orders positions. The zero position comes first.
 func (p Position) Compare(q Position) int {
-	return cmp.Or(cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Index, q.Index), strings.Compare(p.Node, q.Node), cmp.Compare(p.N, q.N))
+	return cmp.Or(cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Index, q.Index), strings.Compare(p.Node, q.Node),
+		cmp.Compare(p.Ordinal, q.Ordinal))
 }
 
 // MaxLine is an upper bound on the length of a line, even if every character is escaped.

@@ -41,7 +41,7 @@ func (s *Scanner) Scan(line []byte) {
 	action := next(`"action":"`)
 	path := next(`"path":"`)
 	principal := next(`"principal":"`)
-	by := field(rest, `"by":"`)
+	by := field(rest, `"actor":"`)
 	s.repeats = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.by)
 	s.lastParent = parent(s.path)
 	s.action = action
@@ -51,7 +51,7 @@ func (s *Scanner) Scan(line []byte) {
 	s.Gap = Action(action) == Gap
 	switch {
 	case s.Gap:
-		s.Account = Account{Of: Action(field(line, `"of":"`)), Principal: string(principal)}
+		s.Account = Account{Action: Action(field(line, `"gap_action":"`)), Principal: string(principal)}
 	case !s.repeats && s.Account != accountOf(Action(action), string(principal), string(by)): // these strings stay on the stack
 		s.Account = accountOf(Action(action), string(principal), string(by))
 	}

@@ -85,8 +85,10 @@ func (s *search) part(text []byte) (full bool) {
 // take adds a record to the response if the query selects it. It returns true if the response is full.
 func (s *search) take(r *Record, line []byte) (full bool) {
 	seen := s.query.Before != Position{} && r.Compare(s.query.Before) >= 0
-	if r.Action == Gap && r.After != nil && !seen && s.query.Concerns(r.Of, "" /* principal */) {
-		s.miss(Span{After: *r.After, Through: r.Position, Until: r.Time, Of: r.Of, Principal: r.Principal, Lost: r.Lost, Since: r.Since})
+	if r.Action == Gap && r.GapAfter != nil && !seen && s.query.Concerns(r.GapAction, "" /* principal */) {
+		s.miss(Span{
+			After: *r.GapAfter, Through: r.Position, Until: r.Time, Of: r.GapAction, Principal: r.Principal, Lost: r.LostRecords, Since: r.GapSince,
+		})
 	}
 	if !s.query.Matches(r) {
 		return false

@@ -32,10 +32,10 @@ func fileOf(from, to uint64) string {
 	for index := from; index <= to; index++ {
 		r := audit.Record{
 			Time: noon.Add(time.Duration(index) * time.Minute), Action: audit.Granted, Path: "/a", Principal: "ci", Token: index,
-			Position: audit.Position{Epoch: 1, Index: index, N: 1},
+			Position: audit.Position{Epoch: 1, Index: index, Ordinal: 1},
 		}
 		if index%2 == 0 {
-			r.Path, r.By = "/a/bc", "alice"
+			r.Path, r.Actor = "/a/bc", "alice"
 		}
 		text = audit.AppendLine(text, &r)
 	}
@@ -115,8 +115,8 @@ func TestMergeFillsGaps(t *testing.T) {
 	}
 	gap := func(after, through uint64) string {
 		return string(audit.AppendLine(nil, &audit.Record{
-			Time: noon, Action: audit.Gap, After: &audit.Position{Epoch: 1, Index: after},
-			Position: audit.Position{Epoch: 1, Index: through, N: 1, Node: "n1"},
+			Time: noon, Action: audit.Gap, GapAfter: &audit.Position{Epoch: 1, Index: after},
+			Position: audit.Position{Epoch: 1, Index: through, Ordinal: 1, Node: "n1"},
 		}))
 	}
 	down := search(100, fileOf(7, 9), fileOf(1, 2)+gap(2, 6))
@@ -152,8 +152,9 @@ func TestMergeFillsGaps(t *testing.T) {
 func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 	gap := func(of audit.Action, principal string, after, through, lost uint64) string {
 		return string(audit.AppendLine(nil, &audit.Record{
-			Time: noon, Action: audit.Gap, Of: of, Principal: principal, Lost: lost, Since: noon.Add(time.Duration(after) * time.Minute),
-			After: &audit.Position{Epoch: 1, Index: after}, Position: audit.Position{Epoch: 1, Index: through, N: 1},
+			Time: noon, Action: audit.Gap, GapAction: of, Principal: principal, LostRecords: lost,
+			GapSince: noon.Add(time.Duration(after) * time.Minute),
+			GapAfter: &audit.Position{Epoch: 1, Index: after}, Position: audit.Position{Epoch: 1, Index: through, Ordinal: 1},
 		}))
 	}
 	files := []string{
@@ -194,12 +195,12 @@ func TestMissingRecordsCountedPerPrincipal(t *testing.T) {
 // A restarted node may have lost track of who revoked a grant, while another node still has that information.
 func TestMergePrefersTheRecordThatNamesTheOperator(t *testing.T) {
 	hit := func(by string) audit.Found {
-		return audit.Found{Hits: []audit.Hit{{Record: audit.Record{By: by, Position: audit.Position{Epoch: 1, Index: 3}}}}}
+		return audit.Found{Hits: []audit.Hit{{Record: audit.Record{Actor: by, Position: audit.Position{Epoch: 1, Index: 3}}}}}
 	}
 	for _, responses := range [][]audit.Found{{hit(""), hit("alice")}, {hit("alice"), hit("")}} {
 		all := audit.Merge(responses, 10)
 		require.Len(t, all.Hits, 1)
-		assert.Equal(t, "alice", all.Hits[0].By)
+		assert.Equal(t, "alice", all.Hits[0].Actor)
 	}
 }
 
@@ -208,10 +209,10 @@ func TestMergeOrdersLocalRecordsByTime(t *testing.T) {
 	hit := func(node string, n uint32, second int) audit.Hit {
 		return audit.Hit{Record: audit.Record{
 			Time: noon.Add(time.Duration(second) * time.Second), Action: audit.Rejected,
-			Position: audit.Position{Epoch: 1, Index: 3, N: n, Node: node},
+			Position: audit.Position{Epoch: 1, Index: 3, Ordinal: n, Node: node},
 		}}
 	}
-	logged := audit.Hit{Record: audit.Record{Time: noon.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, N: 1}}}
+	logged := audit.Hit{Record: audit.Record{Time: noon.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, Ordinal: 1}}}
 	responses := []audit.Found{
 		{Hits: []audit.Hit{hit("n1", 2, 41), hit("n1", 1, 39), logged}},
 		{Hits: []audit.Hit{hit("n2", 2, 42), hit("n2", 1, 40), logged}},
@@ -231,7 +232,7 @@ func TestMergeOrdersLocalRecordsByTime(t *testing.T) {
 
 func FuzzSearch(f *testing.F) {
 	f.Add([]byte(fileOf(1, 3)), "/a", uint64(2))
-	f.Add([]byte("{}\n{\"time\":\"2026-03-01T12:00:00Z\",\"action\":\"gap\",\"after\":{}}\n\x00\xff"), "/", uint64(0))
+	f.Add([]byte("{}\n{\"time\":\"2026-03-01T12:00:00Z\",\"action\":\"gap\",\"gap_after\":{}}\n\x00\xff"), "/", uint64(0))
 	f.Add(bytes.Repeat([]byte("x"), 3*audit.MaxLine), "/", uint64(0))
 	f.Fuzz(func(t *testing.T, text []byte, prefix string, before uint64) {
 		good := fileOf(1<<40, 1<<40+2)

@@ -42,8 +42,8 @@ func (t *Translator) Records(b Batch, yield func(*Record)) {
 
 func (t *Translator) record(ev *item) Record {
 	r := Record{
-		Time: stamp(time.Unix(0, ev.at)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), Previous: uint64(ev.previous),
-		Position: Position{Index: ev.index, N: ev.n},
+		Time: stamp(time.Unix(0, ev.at)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), PreviousToken: uint64(ev.previous),
+		Position: Position{Index: ev.index, Ordinal: ev.n},
 	}
 	r.setOrigin(ev.origin)
 	if ev.source != nil {
@@ -126,7 +126,7 @@ func (r *Record) caused(by *engine.Revoker) {
 	if by == nil {
 		return
 	}
-	r.By, r.ByClient = by.Principal, by.Label
+	r.Actor, r.ActorClient = by.Principal, by.Label
 	if r.Action != Expired {
 		r.Reason = by.Reason
 	}
@@ -144,7 +144,7 @@ func describe(r engine.Rules) string {
 // setOrigin copies the request's origin into the record. It does nothing if o is nil.
 func (r *Record) setOrigin(o *replica.Origin) {
 	if o != nil {
-		r.Relay, r.Address, r.Credential = o.Relay, o.Address, o.Credential
+		r.RelayNode, r.Address, r.Credential = o.Relay, o.Address, o.Credential
 	}
 }
 

@@ -87,9 +87,9 @@ func position(p Position) *lockstepv1.HistoryPosition {
 	if p == (Position{}) {
 		return nil
 	}
-	return &lockstepv1.HistoryPosition{Epoch: p.Epoch, Index: p.Index, Ordinal: p.N, Node: p.Node}
+	return &lockstepv1.HistoryPosition{Epoch: p.Epoch, Index: p.Index, Ordinal: p.Ordinal, Node: p.Node}
 }
 
 func fromPosition(p *lockstepv1.HistoryPosition) Position {
-	return Position{Epoch: p.GetEpoch(), Index: p.GetIndex(), N: p.GetOrdinal(), Node: p.GetNode()}
+	return Position{Epoch: p.GetEpoch(), Index: p.GetIndex(), Ordinal: p.GetOrdinal(), Node: p.GetNode()}
 }

@@ -40,13 +40,13 @@ func (k *Keeper) beginMove() error {
 		if stored != "" {
 			k.formerAddress = k.record.Address
 		}
-		k.record.Address, k.record.MovedFrom = k.cfg.Address, stored
+		k.record.Address, k.record.OldAddress = k.cfg.Address, stored
 	}
 	if stored == k.cfg.Address {
-		k.record.MovedFrom = ""
+		k.record.OldAddress = ""
 	}
-	k.formerAddress = cmp.Or(k.record.MovedFrom, k.formerAddress)
-	if k.record.MovedFrom != "" || stored != "" && stored != k.cfg.Address {
+	k.formerAddress = cmp.Or(k.record.OldAddress, k.formerAddress)
+	if k.record.OldAddress != "" || stored != "" && stored != k.cfg.Address {
 		k.addressCheck = awaitingProbes
 	}
 	return nil
@@ -69,7 +69,7 @@ func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	// For example, the node was added under a DNS name and advertises its IP address.
-	isAtStoredAddress := k.record.MovedFrom == "" && probed[k.cfg.Node].GetProcessId() == k.process
+	isAtStoredAddress := k.record.OldAddress == "" && probed[k.cfg.Node].GetProcessId() == k.process
 	switch {
 	case k.addressCheck != awaitingProbes:
 	case isAtStoredAddress, k.hasNewerLogWithAddress(probed):
@@ -124,13 +124,13 @@ func (k *Keeper) unconfirmedAddress() *lockstepv1.Problem {
 		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
 		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		k.cfg.Node, cmp.Or(k.storedAddress(), k.record.MovedFrom), k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
+		k.cfg.Node, cmp.Or(k.storedAddress(), k.record.OldAddress), k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
 }
 
 // finishMove clears the move once the cluster has committed another address. k.mu must be held.
 func (k *Keeper) finishMove() {
-	if k.record.MovedFrom != "" && k.storedAddress() != k.record.MovedFrom && k.settled() {
-		k.record.MovedFrom = ""
+	if k.record.OldAddress != "" && k.storedAddress() != k.record.OldAddress && k.settled() {
+		k.record.OldAddress = ""
 		save(k.deps.Raft, recordKey, k.record)
 	}
 }
@@ -141,7 +141,7 @@ func (k *Keeper) storedAddress() string { return find(k.own().GetMembers(), k.cf
 func (k *Keeper) MovedFrom() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.record.MovedFrom
+	return k.record.OldAddress
 }
 
 // RequestedAddresses returns the pending address changes by member. The result may be stale, because a
@@ -152,7 +152,7 @@ func (k *Keeper) RequestedAddresses() map[string]string {
 	requested := make(map[string]string)
 	for _, m := range k.deps.Raft.Members() {
 		switch intro := k.heard[m.Node]; {
-		case m.Node == k.cfg.Node && k.record.MovedFrom == m.Address:
+		case m.Node == k.cfg.Node && k.record.OldAddress == m.Address:
 			requested[m.Node] = k.cfg.Address
 		case intro.GetOldAddress() == m.Address:
 			requested[m.Node] = intro.GetNewAddress()
@@ -181,7 +181,7 @@ func (k *Keeper) Process(node string) uint64 {
 	if node == k.cfg.Node {
 		return k.process
 	}
-	return k.memories[node].Process
+	return k.memories[node].ProcessID
 }
 
 // MarkCopy permanently disables this data directory. It is called when the node that it was copied
@@ -189,7 +189,7 @@ func (k *Keeper) Process(node string) uint64 {
 func (k *Keeper) MarkCopy() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.record.Outdated = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
+	k.record.DisabledReason = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
 		"use the original, and delete the copy once the original is serving; "+
 		"if the original is gone, keep the copy and see docs/troubleshoot/disaster-recovery.md; "+
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",

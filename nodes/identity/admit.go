@@ -118,7 +118,8 @@ func (k *Keeper) join(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.
 		return k.form()
 	}
 	if k.record.Cluster != "" {
-		if intro.GetClusterId() != k.record.Cluster || !slices.ContainsFunc(k.record.Charter, func(m member) bool { return m.Node == node }) {
+		if intro.GetClusterId() != k.record.Cluster ||
+			!slices.ContainsFunc(k.record.InitialMembers, func(m member) bool { return m.Node == node }) {
 			return k.foreign(node, intro)
 		}
 		return k.bootstrap() // the other members have finished bootstrapping

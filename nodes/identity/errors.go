@@ -48,7 +48,7 @@ func errorOf(p *lockstepv1.Problem) error {
 // outdatedError returns the ErrOutdated for a disk that has been disabled.
 func (r record) outdatedError() error {
 	if r.RolledBack {
-		return detailedError{ErrRolledBack, r.Outdated}
+		return detailedError{ErrRolledBack, r.DisabledReason}
 	}
-	return detailedError{ErrOutdated, r.Outdated}
+	return detailedError{ErrOutdated, r.DisabledReason}
 }

@@ -56,7 +56,7 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		return notYet("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
 			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
 	}
-	if k.record.Outdated != "" {
+	if k.record.DisabledReason != "" {
 		return k.record.outdatedProblem()
 	}
 	if node := k.peerWithData(); node != "" {
@@ -79,7 +79,7 @@ func (k *Keeper) form() *lockstepv1.Problem {
 // abandonCreation permanently disables the disk, because node has shown that the cluster already exists.
 // Creation would otherwise resume after a restart at which that node is unreachable.
 func (k *Keeper) abandonCreation(node string) *lockstepv1.Problem {
-	k.record.Outdated = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
+	k.record.DisabledReason = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
 		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
 		k.cfg.Node, k.cfg.Cluster, node)
 	save(k.deps.Raft, recordKey, k.record)
@@ -155,7 +155,7 @@ func (k *Keeper) agree(charter []member) *lockstepv1.Problem {
 		}
 	}
 	if k.record.Cluster == "" {
-		k.record.Cluster, k.record.Charter = id, charter
+		k.record.Cluster, k.record.InitialMembers = id, charter
 		save(k.deps.Raft, recordKey, k.record)
 		k.deps.Changed() // the other members are waiting for this
 		undecided = slices.DeleteFunc(undecided, func(node string) bool { return node == k.cfg.Node })

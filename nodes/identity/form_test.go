@@ -22,7 +22,7 @@ func TestInitDoesNotRelyOnEarlierHandshakes(t *testing.T) {
 	introducePair(n1, n3)
 	assert.Contains(t, n1.initWith(n2).GetDetail(), "cannot reach n3")
 	introducePair(n1, n3)
-	assert.Empty(t, n1.record.Charter, "a rejected request must not take effect later")
+	assert.Empty(t, n1.record.InitialMembers, "a rejected request must not take effect later")
 }
 
 func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
@@ -30,7 +30,7 @@ func TestInitDoesNotApplyToReplacedDisks(t *testing.T) {
 	n2, n3 := start(t, "n2", nil), start(t, "n3", nil)
 	introducePair(n2, n3)
 	introducePair(n1, n2)
-	assert.Empty(t, n2.record.Charter)
+	assert.Empty(t, n2.record.InitialMembers)
 	assert.ErrorContains(t, n2.NotReadyReason(), "cannot be formed")
 }
 

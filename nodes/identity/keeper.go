@@ -141,13 +141,13 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 	if _, err := load(deps.Raft, memoriesKey, &k.memories); err != nil {
 		return nil, err
 	}
-	if k.record.Outdated != "" {
+	if k.record.DisabledReason != "" {
 		return nil, fmt.Errorf("%w: %w", ErrOutdated, k.record.outdatedError())
 	}
-	if !k.record.Silent {
-		k.record.Start++
+	if !k.record.NoPeerContact {
+		k.record.StartCount++
 	}
-	k.record.Silent = true
+	k.record.NoPeerContact = true
 	if err := k.beginMove(); err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (k *Keeper) belongs() bool { return k.record.Cluster != "" && !k.forming() 
 // forming reports whether bootstrap is in progress, meaning that the initial member list has been
 // stored but the Raft log is still empty. k.mu must be held.
 func (k *Keeper) forming() bool {
-	return len(k.record.Charter) > 0 && k.deps.Raft.LastIndex() == 0
+	return len(k.record.InitialMembers) > 0 && k.deps.Raft.LastIndex() == 0
 }
 
 // ClusterID returns the disk's cluster ID, or "" if it has not joined a cluster yet.
@@ -203,19 +203,19 @@ func (k *Keeper) Disk(node string) string {
 func (k *Keeper) Introduce(node string) *lockstepv1.PeerHandshake {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record.Silent && node != k.cfg.Node { // probing its own address is not contact with a peer
-		k.record.Silent = false
+	if k.record.NoPeerContact && node != k.cfg.Node { // probing its own address is not contact with a peer
+		k.record.NoPeerContact = false
 		save(k.deps.Raft, recordKey, k.record)
 	}
 	intro := &lockstepv1.PeerHandshake{
 		DiskId: k.record.Disk, ClusterId: k.record.Cluster, Bootstrapping: k.forming(),
-		StartCount: k.record.Start, ProcessId: k.process,
+		StartCount: k.record.StartCount, ProcessId: k.process,
 		Term:    k.deps.Raft.Term(),
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
 		ReceiverDiskState: k.memories[node].message(), RecoveryStage: k.alone(), Epoch: k.epoch(), QuorumUncertain: !k.settled(),
 	}
-	if k.record.MovedFrom != "" {
-		intro.OldAddress, intro.NewAddress = k.record.MovedFrom, k.cfg.Address
+	if k.record.OldAddress != "" {
+		intro.OldAddress, intro.NewAddress = k.record.OldAddress, k.cfg.Address
 	}
 	return intro
 }
@@ -256,7 +256,7 @@ func compare(a, b *lockstepv1.PeerHandshake) int {
 // returned marks a restarted node as ready once enough members have responded. Until then, it returns
 // a problem that lists the missing members. k.mu must be held.
 func (k *Keeper) returned() *lockstepv1.Problem {
-	if k.record.Outdated != "" {
+	if k.record.DisabledReason != "" {
 		return k.record.outdatedProblem()
 	}
 	accepted := k.accepted()
@@ -275,13 +275,13 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
 		k.checkRollback(node, accepted[node].GetReceiverDiskState())
-		if k.record.Outdated != "" {
+		if k.record.DisabledReason != "" {
 			return k.record.outdatedProblem()
 		}
 	}
 	k.abstain(accepted)
 	k.ready, k.waits = true, nil
-	k.deps.Logger.Info("joined cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "start", k.record.Start)
+	k.deps.Logger.Info("joined cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "start", k.record.StartCount)
 	k.deps.Changed()
 	return nil
 }
@@ -424,16 +424,17 @@ func listed(servers []raftwire.Server) []*lockstepv1.HandshakeMember {
 	return all
 }
 
-// bootstrap writes the initial Raft configuration, using the members in record.Charter.
+// bootstrap writes the initial Raft configuration, using the members in record.InitialMembers.
 func (k *Keeper) bootstrap() *lockstepv1.Problem {
-	if k.record.Outdated != "" {
+	if k.record.DisabledReason != "" {
 		return k.record.outdatedProblem()
 	}
 	k.deps.CreatingCluster()
 	if err := k.deps.Raft.Bootstrap(k.record.servers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
 		return problem("%s failed to write the initial Raft configuration: %v", k.cfg.Node, err)
 	}
-	k.deps.Logger.Info("bootstrapped new cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "members", len(k.record.Charter))
+	k.deps.Logger.Info("bootstrapped new cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster,
+		"members", len(k.record.InitialMembers))
 	k.ready, k.waits = true, nil
 	k.deps.Changed()
 	return nil

@@ -10,7 +10,7 @@ import (
 )
 
 func (m memory) message() *lockstepv1.PeerDiskState {
-	return &lockstepv1.PeerDiskState{DiskId: m.Disk, StartCount: m.Start, ProcessId: m.Process, Term: m.Term, AckedIndex: m.Index}
+	return &lockstepv1.PeerDiskState{DiskId: m.Disk, StartCount: m.StartCount, ProcessId: m.ProcessID, Term: m.Term, AckedIndex: m.AckedIndex}
 }
 
 // haltDelay is how long a node that has not joined keeps running after finding that its disk is stale.
@@ -26,7 +26,7 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.PeerDiskState) {
 	}
 	var lost string
 	switch term, last := k.deps.Raft.Term(), k.deps.Raft.LastIndex(); {
-	case m.GetStartCount() > k.record.Start || m.GetStartCount() == k.record.Start && m.GetProcessId() != k.process:
+	case m.GetStartCount() > k.record.StartCount || m.GetStartCount() == k.record.StartCount && m.GetProcessId() != k.process:
 		lost = "the node was started after this copy was made"
 	case m.GetTerm() > term:
 		lost = fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
@@ -36,7 +36,7 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.PeerDiskState) {
 		return
 	}
 	testprobe.Reached(testprobe.IdentityRolledBack)
-	k.record.Outdated = fmt.Sprintf("%s; %s reports that %s", copied(k.cfg.Node), node, lost)
+	k.record.DisabledReason = fmt.Sprintf("%s; %s reports that %s", copied(k.cfg.Node), node, lost)
 	k.record.RolledBack = true
 	save(k.deps.Raft, recordKey, k.record)
 	if k.ready {
@@ -55,15 +55,15 @@ func (k *Keeper) remember(node string, intro *lockstepv1.PeerHandshake) *lockste
 	if k.provesOldCopy(node, m, intro) {
 		k.deps.SplitBrain.OldCopy(node, intro.GetDiskId())
 	}
-	started := intro.GetStartCount() > m.Start
+	started := intro.GetStartCount() > m.StartCount
 	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
 	// introduction was delayed.
-	if !started && (intro.GetStartCount() < m.Start || intro.GetProcessId() != m.Process) || started && intro.GetTerm() < m.Term {
+	if !started && (intro.GetStartCount() < m.StartCount || intro.GetProcessId() != m.ProcessID) || started && intro.GetTerm() < m.Term {
 		return diskProblem("%s", copied(node))
 	}
 	k.unsaved = k.unsaved || intro.GetTerm() > m.Term
-	m.Start = intro.GetStartCount()
-	m.Process = intro.GetProcessId()
+	m.StartCount = intro.GetStartCount()
+	m.ProcessID = intro.GetProcessId()
 	m.Term = max(intro.GetTerm(), m.Term)
 	k.memories[node] = m
 	if started {
@@ -80,10 +80,10 @@ const lateIntroductions = 30 * time.Second
 // provesOldCopy reports whether an introduction proves that the peer's disk was rolled back. k.mu must be held.
 func (k *Keeper) provesOldCopy(node string, m memory, intro *lockstepv1.PeerHandshake) bool {
 	switch {
-	case intro.GetStartCount() > m.Start:
-		return intro.GetTerm() < m.Term || intro.GetLastIndex() < m.Index
-	case intro.GetStartCount() == m.Start:
-		return intro.GetProcessId() != m.Process
+	case intro.GetStartCount() > m.StartCount:
+		return intro.GetTerm() < m.Term || intro.GetLastIndex() < m.AckedIndex
+	case intro.GetStartCount() == m.StartCount:
+		return intro.GetProcessId() != m.ProcessID
 	default:
 		return k.deps.Clock.Since(k.restarted[node]) > lateIntroductions
 	}
@@ -95,10 +95,10 @@ func (k *Keeper) Acknowledged(node string, term, index uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	m, known := k.memories[node]
-	if !known || term <= m.Term && index <= m.Index {
+	if !known || term <= m.Term && index <= m.AckedIndex {
 		return
 	}
-	m.Term, m.Index = max(m.Term, term), max(m.Index, index)
+	m.Term, m.AckedIndex = max(m.Term, term), max(m.AckedIndex, index)
 	k.memories[node], k.unsaved = m, true
 }
 
@@ -107,7 +107,7 @@ func (k *Keeper) Stored(node, disk string) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if m := k.memories[node]; m.Disk == disk {
-		return m.Index
+		return m.AckedIndex
 	}
 	return 0
 }

@@ -30,9 +30,9 @@ func diskProblem(format string, args ...any) *lockstepv1.Problem {
 // outdatedProblem reports why this disk has been disabled.
 func (r record) outdatedProblem() *lockstepv1.Problem {
 	if r.RolledBack {
-		return diskProblem("%s", r.Outdated)
+		return diskProblem("%s", r.DisabledReason)
 	}
-	return problem("%s", r.Outdated)
+	return problem("%s", r.DisabledReason)
 }
 
 // awaitingInit reports that the node has no data and has not heard from any cluster.

@@ -26,26 +26,26 @@ type record struct {
 	// Cluster is the ID of the cluster that the disk belongs to. It is empty until the disk joins
 	// or forms a cluster, and never changes afterwards.
 	Cluster string `json:"cluster,omitempty"`
-	// Charter lists the cluster's initial members. It is empty on nodes that were added later.
-	Charter []member `json:"charter,omitempty"`
-	// Start counts how many times the node has started from this disk and then contacted a peer. Silent
+	// InitialMembers lists the cluster's initial members. It is empty on nodes that were added later.
+	InitialMembers []member `json:"initial_members,omitempty"`
+	// StartCount counts how many times the node has started from this disk and then contacted a peer. Silent
 	// is true until the current process contacts a peer. Starts without any contact are not counted, so
 	// that a stale copy cannot catch up with the original's count by restarting in isolation.
-	Start  uint64 `json:"start"`
-	Silent bool   `json:"silent,omitempty"`
-	// Quorum is the number of voters that a restored cluster needs before it starts serving. It is reset
+	StartCount    uint64 `json:"start_count"`
+	NoPeerContact bool   `json:"no_peer_contact,omitempty"`
+	// RestoreQuorum is the number of voters that a restored cluster needs before it starts serving. It is reset
 	// to 0 once reached.
-	Quorum int `json:"quorum,omitempty"`
-	// Alone is set if the cluster was recovered from this disk alone.
-	Alone *Recovery `json:"alone,omitempty"`
-	// Outdated, if set, is the reason this disk was permanently disabled.
-	Outdated string `json:"outdated,omitempty"`
+	RestoreQuorum int `json:"restore_quorum,omitempty"`
+	// Recovery is set if the cluster was recovered from this disk alone.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	// DisabledReason, if set, is the reason this disk was permanently disabled.
+	DisabledReason string `json:"disabled_reason,omitempty"`
 	// RolledBack is set along with Outdated if the disk is missing acknowledged data.
 	RolledBack bool `json:"rolled_back,omitempty"`
 	// Address is the address that the node advertised at its last start.
 	Address string `json:"address,omitempty"`
-	// MovedFrom is the address in the log, while the node is asking to change it to Address.
-	MovedFrom string `json:"moved_from,omitempty"`
+	// OldAddress is the address in the log, while the node is asking to change it to Address.
+	OldAddress string `json:"old_address,omitempty"`
 }
 
 type member struct {
@@ -56,12 +56,12 @@ type member struct {
 
 // memory is the last known state of a peer's disk. Start, Term and Index never decrease on an intact disk.
 type memory struct {
-	Disk    string `json:"disk"`
-	Start   uint64 `json:"start"`
-	Process uint64 `json:"process"`
-	Term    uint64 `json:"term"`
-	// Index is the index of the last committed entry that the disk acknowledged.
-	Index uint64 `json:"index"`
+	Disk       string `json:"disk"`
+	StartCount uint64 `json:"start_count"`
+	ProcessID  uint64 `json:"process_id"`
+	Term       uint64 `json:"term"`
+	// AckedIndex is the index of the last committed entry that the disk acknowledged.
+	AckedIndex uint64 `json:"acked_index"`
 }
 
 // randomID returns 128 random bits in hexadecimal.
@@ -105,7 +105,7 @@ func save(raft Raft, key string, v any) {
 // servers returns the initial Raft configuration.
 func (r record) servers() []raftwire.Server {
 	var servers []raftwire.Server
-	for _, m := range r.Charter {
+	for _, m := range r.InitialMembers {
 		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, Disk: m.Disk, Voter: true})
 	}
 	return servers

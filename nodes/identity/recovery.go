@@ -20,11 +20,11 @@ import (
 // clients, and finally the one with the later epoch. The losing node halts permanently. If it served in a later
 // epoch, its error explains how to raise the surviving cluster's epoch.
 type Recovery struct {
-	// From and Epoch are the epochs before and after the recovery.
-	From  uint64 `json:"from"`
-	Epoch uint64 `json:"epoch"`
-	// Others maps the other members of the old cluster to their addresses.
-	Others map[string]string `json:"others"`
+	// OldEpoch and Epoch are the epochs before and after the recovery.
+	OldEpoch uint64 `json:"old_epoch"`
+	Epoch    uint64 `json:"epoch"`
+	// FormerMembers maps the other members of the old cluster to their addresses.
+	FormerMembers map[string]string `json:"former_members"`
 	// FormerAddresses maps the old cluster's voters to their addresses, if it was recovered elsewhere.
 	FormerAddresses map[string]string `json:"former_addresses,omitempty"`
 	// Served is set once the cluster has started serving clients.
@@ -37,8 +37,8 @@ type Recovery struct {
 // RecoverAlone returns a new disk identity for a single-node recovery.
 func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error) {
 	disk := randomID(r)
-	alone.Served = len(alone.Others) == 0 // there is no competing recovery to wait for
-	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Alone: &alone}.renewed()
+	alone.Served = len(alone.FormerMembers) == 0 // there is no competing recovery to wait for
+	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Recovery: &alone}.renewed()
 }
 
 // Rivals returns the addresses of the old cluster's other members, which may also have been recovered.
@@ -49,7 +49,7 @@ func (k *Keeper) Rivals() map[string]string {
 	if k.alone() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
 		return nil
 	}
-	return k.record.Alone.Others
+	return k.record.Recovery.FormerMembers
 }
 
 // oldClusterWatch is how long after a recovery at new addresses the node checks the old ones.
@@ -60,7 +60,7 @@ const oldClusterWatch = 7 * 24 * time.Hour
 func (k *Keeper) OldClusterAddresses(now time.Time) map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if r := k.record.Alone; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldClusterWatch {
+	if r := k.record.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldClusterWatch {
 		return r.FormerAddresses
 	}
 	return nil
@@ -69,11 +69,11 @@ func (k *Keeper) OldClusterAddresses(now time.Time) map[string]string {
 // alone returns the recovery state to advertise in introductions. k.mu must be held.
 func (k *Keeper) alone() lockstepv1.RecoveryStage {
 	switch {
-	case k.record.Alone == nil, voters(listed(k.deps.Raft.Members())) > 1:
+	case k.record.Recovery == nil, voters(listed(k.deps.Raft.Members())) > 1:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
-	case k.record.Alone.Rebuilt:
+	case k.record.Recovery.Rebuilt:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
-	case k.record.Alone.Served:
+	case k.record.Recovery.Served:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
@@ -81,7 +81,7 @@ func (k *Keeper) alone() lockstepv1.RecoveryStage {
 
 // rebuilt sets Recovery.Rebuilt once the recovered cluster has multiple voters again. k.mu must be held.
 func (k *Keeper) rebuilt() {
-	if a := k.record.Alone; a != nil && !a.Rebuilt && voters(listed(k.deps.Raft.Members())) > 1 && k.deps.Raft.Agreed() {
+	if a := k.record.Recovery; a != nil && !a.Rebuilt && voters(listed(k.deps.Raft.Members())) > 1 && k.deps.Raft.Agreed() {
 		a.Rebuilt = true
 		save(k.deps.Raft, recordKey, k.record)
 	}
@@ -107,10 +107,10 @@ func voters(members []*lockstepv1.HandshakeMember) (n int) {
 // takesPrecedence reports whether this recovered node can start serving, and persists the decision.
 // The node must first wait for quorumWait in case another node was also recovered. k.mu must be held.
 func (k *Keeper) takesPrecedence() bool {
-	if k.record.Outdated != "" || k.deps.Clock.Since(k.opened) < quorumWait {
+	if k.record.DisabledReason != "" || k.deps.Clock.Since(k.opened) < quorumWait {
 		return false
 	}
-	k.record.Alone.Served = true
+	k.record.Recovery.Served = true
 	save(k.deps.Raft, recordKey, k.record)
 	k.deps.Logger.Info("recovered cluster is now serving", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster)
 	return true
@@ -119,7 +119,7 @@ func (k *Keeper) takesPrecedence() bool {
 // recoveryWaitReason explains why a recovered node is not serving yet. k.mu must be held.
 func (k *Keeper) recoveryWaitReason() error {
 	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
-		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Alone.Others)), " or "))
+		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Recovery.FormerMembers)), " or "))
 }
 
 // yield halts this node if the peer was recovered separately and its cluster takes precedence (see
@@ -130,21 +130,21 @@ func (k *Keeper) yield(node string, intro *lockstepv1.PeerHandshake) {
 	theirs := intro.GetRecoveryStage()
 	epoch := intro.GetEpoch()
 	if mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED || mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT ||
-		epoch <= k.record.Alone.From {
+		epoch <= k.record.Recovery.OldEpoch {
 		return
 	}
-	if _, member := k.record.Alone.Others[node]; !member {
+	if _, member := k.record.Recovery.FormerMembers[node]; !member {
 		return
 	}
 	if voters(intro.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Alone.Epoch), cmp.Compare(intro.GetClusterId(), k.record.Cluster)) < 0) {
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Recovery.Epoch), cmp.Compare(intro.GetClusterId(), k.record.Cluster)) < 0) {
 		return
 	}
-	k.record.Outdated = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
+	k.record.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
 		k.cfg.Cluster, epoch, node, k.cfg.Node)
-	if own := k.record.Alone; own.Served && epoch < own.Epoch {
-		k.record.Outdated += fmt.Sprintf("; %s has served in a later epoch (%d), "+
+	if own := k.record.Recovery; own.Served && epoch < own.Epoch {
+		k.record.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
 			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
 			"back up and restore the surviving cluster to move it to a higher epoch", k.cfg.Node, own.Epoch)
 	}

@@ -26,9 +26,9 @@ type Renewed struct {
 // Renew returns a new disk identity for a restored cluster.
 func Renew(cluster string, epoch uint64, members int, r *rand.Rand) (Renewed, error) {
 	disk := randomID(r)
-	rec := record{Disk: disk, Cluster: clusterID(cluster, epoch, []member{{Disk: disk}}), Quorum: members/2 + 1}
-	if rec.Quorum == 1 {
-		rec.Quorum = 0
+	rec := record{Disk: disk, Cluster: clusterID(cluster, epoch, []member{{Disk: disk}}), RestoreQuorum: members/2 + 1}
+	if rec.RestoreQuorum == 1 {
+		rec.RestoreQuorum = 0
 	}
 	return rec.renewed()
 }
@@ -42,7 +42,7 @@ func (r record) renewed() (Renewed, error) {
 func (k *Keeper) NotReadyReason() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.waits == nil && k.record.Quorum > 0 {
+	if k.waits == nil && k.record.RestoreQuorum > 0 {
 		return k.incomplete()
 	}
 	if k.waits == nil && k.alone() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
@@ -59,17 +59,17 @@ func (k *Keeper) NotReadyReason() error {
 func (k *Keeper) Complete() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.record.Alone != nil && !k.record.Alone.Served {
+	if k.record.Recovery != nil && !k.record.Recovery.Served {
 		return k.takesPrecedence()
 	}
-	if k.record.Quorum == 0 {
+	if k.record.RestoreQuorum == 0 {
 		return true
 	}
 	voters := voters(listed(k.deps.Raft.Members()))
-	if voters < k.record.Quorum || !k.deps.Raft.Agreed() {
+	if voters < k.record.RestoreQuorum || !k.deps.Raft.Agreed() {
 		return false
 	}
-	k.record.Quorum = 0
+	k.record.RestoreQuorum = 0
 	save(k.deps.Raft, recordKey, k.record)
 	k.deps.Logger.Info("restored cluster has reached quorum", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "voters", voters)
 	return true
@@ -82,11 +82,11 @@ func (k *Keeper) Gathered(committed uint64) bool {
 	defer k.mu.Unlock()
 	have := 1
 	for _, m := range k.deps.Raft.Members() {
-		if known := k.memories[m.Node]; m.Node != k.cfg.Node && m.Disk != "" && known.Disk == m.Disk && known.Index >= committed {
+		if known := k.memories[m.Node]; m.Node != k.cfg.Node && m.Disk != "" && known.Disk == m.Disk && known.AckedIndex >= committed {
 			have++
 		}
 	}
-	return have >= k.record.Quorum
+	return have >= k.record.RestoreQuorum
 }
 
 // incomplete explains why a restored cluster is not serving yet. k.mu must be held.
@@ -100,7 +100,7 @@ func (k *Keeper) incomplete() error {
 	return fmt.Errorf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
 		"start %s with empty data directories; "+
 		"if another node was also restored, remove its data directory",
-		k.cfg.Cluster, k.cfg.Node, k.record.Quorum, strings.Join(missing, " and "))
+		k.cfg.Cluster, k.cfg.Node, k.record.RestoreQuorum, strings.Join(missing, " and "))
 }
 
 // settled reports whether this node has a leader and a committed configuration.

@@ -63,7 +63,7 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 // alone returns n1 after a single-node recovery from a cluster that also included n2.
 func alone(t *testing.T) *process {
 	d := &disk{kept: make(map[string][]byte)}
-	id, err := RecoverAlone("orders", Recovery{From: 1, Epoch: 5, Others: map[string]string{"n2": "n2:1"}}, random)
+	id, err := RecoverAlone("orders", Recovery{OldEpoch: 1, Epoch: 5, FormerMembers: map[string]string{"n2": "n2:1"}}, random)
 	require.NoError(t, err)
 	for key, value := range id.Values {
 		d.kept[key] = value

@@ -52,7 +52,7 @@ func finishDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
 }
 
 func finishUsage(m *lockstepv1.Usage, u engine.Usage) {
-	m.Locks = u.Grants + u.Wanted + u.OrphanedLocks
+	m.Locks = u.Grants + u.RequestedLocks + u.OrphanedLocks
 }
 
 // Position converts a position to its protobuf form.

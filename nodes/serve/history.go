@@ -46,7 +46,7 @@ func (q *request) noteIfForbidden(rejected *engine.Rejected) {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: rejected.Detail, Relay: q.conn.key.node,
+		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: rejected.Detail, RelayNode: q.conn.key.node,
 		Address: q.conn.client.Address, Credential: q.conn.client.Serial,
 	}
 	if !q.conn.relay {

@@ -21,7 +21,7 @@ func changeMember(q *request) {
 			}
 			q.server.note(audit.Record{
 				Address: q.conn.client.Address, Credential: q.conn.client.Serial, Host: change.GetHost(),
-				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, Relay: q.conn.key.node,
+				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.node,
 			})
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ const defaultTrees, maxTrees = 50, 500
 
 func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultTrees), maxTrees)
-	query := engine.WaitQuery{Prefix: q.path, Limit: int(limit), Now: q.view.now, Ignore: q.server.ignored, Step: q.turn.step}
+	query := engine.WaitQuery{Prefix: q.path, Limit: int(limit), Now: q.view.now, Ignore: q.server.ignored, Throttle: q.turn.step}
 	if q.leadership != nil {
 		query.Pollers = q.server.attempts.Pollers(q.view.now)
 	}
@@ -32,7 +32,7 @@ func (q *request) completeTrees(
 ) []engine.SessionID {
 	for i := range trees {
 		l := &trees[i]
-		out[i].Attempts = q.attemptsAt(cmp.Or(l.Polled, l.Path))
+		out[i].Attempts = q.attemptsAt(cmp.Or(l.PolledPath, l.Path))
 		for k := range l.Holders {
 			out[i].Holders[k].IsLease = q.view.IsLease(l.Holders[k].Session)
 			mentioned = append(mentioned, l.Holders[k].Session)
@@ -72,9 +72,9 @@ func (s *Server) Blocked() Blocked {
 	if waiters == 0 && len(pollers) == 0 {
 		return Blocked{} // avoid creating a view, which triggers copy-on-write in the engine
 	}
-	aged := func(all []engine.Begun) (ages []Aged) {
+	aged := func(all []engine.PathStart) (ages []Aged) {
 		for _, b := range all {
-			ages = append(ages, Aged{b.Path, max(now.Sub(b.Since), 0)})
+			ages = append(ages, Aged{b.Path, max(now.Sub(b.StartedAt), 0)})
 		}
 		return ages
 	}

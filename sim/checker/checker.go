@@ -72,8 +72,8 @@ func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) 
 	j.Counts = countEvents(log.Lines)
 	j.Counts.Overlaps = oracle.Overlaps(log)
 	j.Counts.FaultTime, j.Counts.CheckedTime = oracle.FaultTime(log)
-	if known.Broken != "" {
-		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Says: known.Broken}}
+	if known.SimulatorError != "" {
+		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Message: known.SimulatorError}}
 		return j
 	}
 	for name, checks := range known.Monitors.Checks {
@@ -88,7 +88,7 @@ func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) 
 		}
 		asked := time.Now() //nolint:forbidigo // as above
 		found := o.Check(log)
-		found.Took = time.Since(asked) //nolint:forbidigo // as above
+		found.WallTime = time.Since(asked) //nolint:forbidigo // as above
 		j.found(o.Name, found)
 	}
 	j.conclude(opts.AllowSmall)
@@ -103,13 +103,13 @@ func (j *Result) found(name string, more oracle.Assessment) {
 		f := &more.Findings[i]
 		f.Oracle, f.Liveness = name, name == history.OracleLiveness
 		if n := len(f.Seqs); n > 0 {
-			f.From, f.To = j.History.Lines[f.Seqs[0]-1].At, j.History.Lines[f.Seqs[n-1]-1].At
+			f.StartTime, f.EndTime = j.History.Lines[f.Seqs[0]-1].At, j.History.Lines[f.Seqs[n-1]-1].At
 		}
 	}
 	all := j.Oracles[name]
 	all.Checks += more.Checks
 	all.Broken += more.Broken
-	all.Took += more.Took
+	all.WallTime += more.WallTime
 	all.Findings = append(all.Findings, more.Findings...)
 	j.Oracles[name] = all
 	j.Findings = append(j.Findings, more.Findings...)
@@ -124,7 +124,7 @@ func (j *Result) conclude(small bool) {
 	}
 	if err := j.checkNotVacuous(small); j.Verdict == OK && err != nil {
 		j.Verdict = Vacuous
-		j.Findings = append(j.Findings, Finding{Oracle: Program, Says: err.Error()})
+		j.Findings = append(j.Findings, Finding{Oracle: Program, Message: err.Error()})
 	}
 }
 
@@ -169,7 +169,7 @@ func (j *Result) checkNotVacuous(small bool) error {
 		return errors.New(strings.Join(idle, ", ") + " had nothing to check")
 	case c.Grants == 0 && len(acquires) > 0:
 		return errors.New("no lock was granted, although the plan has acquires")
-	case c.Acts == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
+	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
 		return errors.New("no guarded resource was used, although the plan has guarded writes")
 	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):

@@ -63,7 +63,7 @@ type fakeMachine struct{}
 func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	now := time.Duration(0)
 	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
-	rec.Record(history.Header{Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, RatePercent: 1})
+	rec.Record(history.Header{Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
 	const ttl, grace = 10 * time.Second, 4 * time.Second
 	op := uint64(0)
 	call := func(c history.Call) uint64 {
@@ -74,7 +74,9 @@ func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	}
 	for session := range uint64(2) {
 		opening := call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
-		rec.Record(history.Sent{Client: "c1", Session: session + 1, What: history.BeatOpen, Sending: now, TTL: ttl, Grace: grace})
+		rec.Record(history.HeartbeatAck{
+			Client: "c1", Session: session + 1, Source: history.HeartbeatOpenSession, SentAt: now, TTL: ttl, Grace: grace,
+		})
 		rec.Record(history.Return{Op: opening, Outcome: history.OutcomeOK, Session: session + 1})
 	}
 	granted := func(session, owner, token uint64) {
@@ -162,7 +164,7 @@ func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
 	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
 	require.Equal(t, checker.Vacuous, j.Verdict)
-	assert.Contains(t, j.Findings[0].Says, "over HTTP")
+	assert.Contains(t, j.Findings[0].Message, "over HTTP")
 }
 
 func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
@@ -170,7 +172,7 @@ func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
 	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
 	require.Equal(t, checker.Vacuous, j.Verdict)
-	assert.Contains(t, j.Findings[0].Says, "on a Redis port")
+	assert.Contains(t, j.Findings[0].Message, "on a Redis port")
 }
 
 // stored checks a history without its plan or run result.
@@ -202,13 +204,13 @@ var spoilers = map[string]func(log *history.Log){
 		})
 	},
 	"validity after the end": func(log *history.Log) {
-		mutateEvent(log, func(e *history.Valid) bool {
+		mutateEvent(log, func(e *history.ValidityCheck) bool {
 			was := e.Token == 1 && !e.Held
 			e.Held = was
 			return was
 		})
 		for i, l := range log.Lines { // false claim after the grant has ended in the log
-			if e, is := l.Event.(history.Valid); is && e.Token == 2 {
+			if e, is := l.Event.(history.ValidityCheck); is && e.Token == 2 {
 				e.Client, e.Session, e.Owner, e.Token = "c1", 1, 1<<32, 1
 				log.Lines[i].Event = e
 				return
@@ -216,11 +218,11 @@ var spoilers = map[string]func(log *history.Log){
 		}
 	},
 	"a fence that lets the past in": func(log *history.Log) {
-		past := history.Act{
+		past := history.ResourceWrite{
 			Client: "c1", Worker: "c1/w1", Session: 1, Owner: 1 << 32, Path: "/jobs/1", Mode: history.Exclusive, Token: 1, Accepted: true,
 		}
 		seen := false
-		mutateEvent(log, func(e *history.Act) bool {
+		mutateEvent(log, func(e *history.ResourceWrite) bool {
 			if e.Token == 2 && seen {
 				*e = past
 				return true
@@ -307,7 +309,7 @@ func TestStoredHistoryVerdictMatchesRun(t *testing.T) {
 			spoilers[spoiler](log)
 			j := stored(log)
 			assert.Equal(t, want, j.Verdict, "%v", j.Findings)
-			assert.Equal(t, want == checker.OK, len(j.Report().Because) == 0)
+			assert.Equal(t, want == checker.OK, len(j.Report().Reasons) == 0)
 		})
 	}
 }
@@ -319,7 +321,7 @@ func TestBrokenOutweighsIncomplete(t *testing.T) {
 	log.Lines = log.Lines[:200]
 	j := stored(log)
 	assert.Equal(t, checker.Safety, j.Verdict)
-	assert.False(t, j.Report().Run.Whole)
+	assert.False(t, j.Report().Run.Complete)
 }
 
 // Truncating a valid history must not produce findings.

@@ -9,22 +9,22 @@ import (
 // Counts summarizes the events of a run.
 type Counts struct {
 	// Operations counts client calls. Unknown counts calls that never returned or had an unknown outcome.
-	Operations int `json:"operations"`
-	Unknown    int `json:"unknown"`
+	Operations      int `json:"operations"`
+	UnknownOutcomes int `json:"unknown_outcomes"`
 	// These fields count grants, expired sessions, leader changes, queued requests and watch events.
-	Grants      int `json:"grants"`
-	Expiries    int `json:"expiries"`
-	Leaderships int `json:"leaderships"`
-	Waits       int `json:"waits"`
-	Watched     int `json:"watched"`
+	Grants        int `json:"grants"`
+	Expiries      int `json:"expiries"`
+	Leaderships   int `json:"leaderships"`
+	Waits         int `json:"waits"`
+	WatchedEvents int `json:"watched_events"`
 	// Leases counts granted leases. OverHTTP counts the subset granted through the HTTP API.
 	Leases   int `json:"leases"`
 	OverHTTP int `json:"over_http"`
 	// OverRedis counts successful acquires through the Redis port.
 	OverRedis int `json:"over_redis"`
-	// Acts counts writes to guarded resources. Stale counts the writes rejected by fencing.
-	Acts  int `json:"writes"`
-	Stale int `json:"rejected"`
+	// Writes counts writes to guarded resources. Stale counts the writes rejected by fencing.
+	Writes         int `json:"writes"`
+	RejectedWrites int `json:"rejected_writes"`
 	// Overlaps counts pairs of conflicting grants that were valid at the same time. It must be zero
 	// unless clock drift exceeds the supported limit.
 	Overlaps int `json:"overlaps"`
@@ -39,17 +39,17 @@ type Counts struct {
 // Add adds the counts of o to c.
 func (c *Counts) Add(o Counts) {
 	c.Operations += o.Operations
-	c.Unknown += o.Unknown
+	c.UnknownOutcomes += o.UnknownOutcomes
 	c.Grants += o.Grants
 	c.Expiries += o.Expiries
 	c.Leaderships += o.Leaderships
 	c.Waits += o.Waits
-	c.Watched += o.Watched
+	c.WatchedEvents += o.WatchedEvents
 	c.Leases += o.Leases
 	c.OverHTTP += o.OverHTTP
 	c.OverRedis += o.OverRedis
-	c.Acts += o.Acts
-	c.Stale += o.Stale
+	c.Writes += o.Writes
+	c.RejectedWrites += o.RejectedWrites
 	c.Overlaps += o.Overlaps
 	c.Faults += o.Faults
 	c.FaultTime += o.FaultTime
@@ -63,7 +63,7 @@ func countEvents(lines []history.Line) (c Counts) {
 		switch e := l.Event.(type) {
 		case history.Call:
 			c.Operations++
-			c.Unknown++ // decremented if the call returns with a known outcome
+			c.UnknownOutcomes++ // decremented if the call returns with a known outcome
 			if e.Operation == history.OpAcquireLease || e.Operation == history.OpTakeKeys {
 				asking[e.Op] = e
 			}
@@ -72,18 +72,18 @@ func countEvents(lines []history.Line) (c Counts) {
 				c.leased(call)
 			}
 			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRejected {
-				c.Unknown--
+				c.UnknownOutcomes--
 			}
 		case history.Entry:
 			c.changes(e.Changes)
 		case history.Watch:
 			if e.Step == history.WatchChange {
-				c.Watched++
+				c.WatchedEvents++
 			}
-		case history.Act:
-			c.Acts++
+		case history.ResourceWrite:
+			c.Writes++
 			if !e.Accepted {
-				c.Stale++
+				c.RejectedWrites++
 			}
 		case history.Fault:
 			if e.Edge == history.FaultBegins {

@@ -14,8 +14,8 @@ import (
 // Report is the serializable result of checking a history.
 type Report struct {
 	Outcome Verdict `json:"outcome"`
-	// Because lists the reasons why the outcome is not OK.
-	Because []string       `json:"because,omitempty"`
+	// Reasons lists the reasons why the outcome is not OK.
+	Reasons []string       `json:"reasons,omitempty"`
 	Run     Run            `json:"run"`
 	Oracles []OracleResult `json:"oracles"`
 	// NotChecked lists the guarantees that this history cannot confirm.
@@ -25,10 +25,10 @@ type Report struct {
 // Run holds the run metadata recorded in a history.
 type Run struct {
 	history.Header
-	// Whole is set if the history is complete.
-	Whole  bool          `json:"whole"`
-	Events int           `json:"events"`
-	Lasted time.Duration `json:"lasted_ns"`
+	// Complete is set if the history is complete.
+	Complete bool          `json:"complete"`
+	Events   int           `json:"events"`
+	Duration time.Duration `json:"duration_ns"`
 	Counts
 }
 
@@ -43,7 +43,7 @@ type OracleResult struct {
 // NotChecked is a guarantee that the history did not exercise.
 type NotChecked struct {
 	Oracle string `json:"oracle"`
-	Why    string `json:"why"`
+	Reason string `json:"reason"`
 }
 
 // notCheckedReasons explains why each oracle might have nothing to check. These are not failures.
@@ -58,10 +58,12 @@ var notCheckedReasons = map[string]string{
 
 // Report returns the result in serializable form.
 func (j *Result) Report() Report {
-	r := Report{Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Whole: j.complete(), Events: len(j.History.Lines), Counts: j.Counts}}
+	r := Report{
+		Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Complete: j.complete(), Events: len(j.History.Lines), Counts: j.Counts},
+	}
 	r.Run.Plan = "" // the plan is long and is already in the history
 	if n := r.Run.Events; n > 0 {
-		r.Run.Lasted = j.History.Lines[n-1].At
+		r.Run.Duration = j.History.Lines[n-1].At
 	}
 	names := map[Verdict][]string{}
 	for _, o := range oracle.For(j.History.Header(), 0 /* steps */) {
@@ -84,14 +86,14 @@ func (j *Result) Report() Report {
 		NotChecked{history.OracleProtocolRules, "histories do not record node messages or disk contents"},
 		NotChecked{history.OracleAuditLog, "histories do not record audit logs"})
 	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
-		r.Because = append(r.Because, strings.Join(broken, ", ")+" found violations")
+		r.Reasons = append(r.Reasons, strings.Join(broken, ", ")+" found violations")
 	}
 	if undecided := names[Undecided]; len(undecided) > 0 {
-		r.Because = append(r.Because, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
+		r.Reasons = append(r.Reasons, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
 	}
 	for _, f := range j.Findings {
 		if f.Oracle == Program {
-			r.Because = append(r.Because, f.Says)
+			r.Reasons = append(r.Reasons, f.Message)
 		}
 	}
 	return r
@@ -112,11 +114,11 @@ func (r Report) WriteText(w io.Writer, name string) error {
 	}
 	b.WriteByte('\n')
 	for _, n := range r.NotChecked {
-		fmt.Fprintf(&b, "%-*snot checked: %s\n", indent, n.Oracle, n.Why)
+		fmt.Fprintf(&b, "%-*snot checked: %s\n", indent, n.Oracle, n.Reason)
 	}
 	fmt.Fprintf(&b, "\n%s", strings.ToUpper(r.Outcome.String()))
-	if len(r.Because) > 0 {
-		b.WriteString(": " + strings.Join(r.Because, "; "))
+	if len(r.Reasons) > 0 {
+		b.WriteString(": " + strings.Join(r.Reasons, "; "))
 	}
 	b.WriteByte('\n')
 	_, err := io.WriteString(w, b.String())
@@ -124,16 +126,16 @@ func (r Report) WriteText(w io.Writer, name string) error {
 }
 
 func (r Run) text(b *strings.Builder, name string) {
-	fmt.Fprintf(b, "%s: %s in %s", name, number(r.Events, "event"), seconds(r.Lasted))
+	fmt.Fprintf(b, "%s: %s in %s", name, number(r.Events, "event"), seconds(r.Duration))
 	if r.Target != "" {
 		fmt.Fprintf(b, ", recorded on %s", targets[r.Target])
 	}
-	if !r.Whole {
+	if !r.Complete {
 		b.WriteString(", incomplete")
 	}
 	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d rejected)\n",
-		number(r.Operations, "operation"), r.Unknown, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
-		number(r.Leaderships, "leadership"), number(r.Faults, "fault"), number(r.Acts, "guarded write"), r.Stale)
+		number(r.Operations, "operation"), r.UnknownOutcomes, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
+		number(r.Leaderships, "leadership"), number(r.Faults, "fault"), number(r.Writes, "guarded write"), r.RejectedWrites)
 	if len(r.Mutants) > 0 {
 		fmt.Fprintf(b, "mutants: %s\n", strings.Join(r.Mutants, ", "))
 	}
@@ -153,16 +155,16 @@ func (a OracleResult) text(b *strings.Builder) {
 	if a.Broken > 0 {
 		fmt.Fprintf(b, ", %d broken", a.Broken)
 	}
-	fmt.Fprintf(b, ", took %v\n", a.Took.Round(time.Microsecond))
+	fmt.Fprintf(b, ", took %v\n", a.WallTime.Round(time.Microsecond))
 	wrapped(b, strings.Repeat(" ", indent), a.Claim)
 	for _, f := range a.Findings {
-		says := f.Says
+		says := f.Message
 		if len(f.Seqs) > 0 {
-			when := seconds(f.To)
-			if from := seconds(f.From); from != when {
+			when := seconds(f.EndTime)
+			if from := seconds(f.StartTime); from != when {
 				when = strings.TrimSuffix(from, " s") + " to " + when
 			}
-			says = fmt.Sprintf("%s: %s [events %s]", when, f.Says, strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Seqs), "[]"), " ", ", "))
+			says = fmt.Sprintf("%s: %s [events %s]", when, f.Message, strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Seqs), "[]"), " ", ", "))
 		}
 		wrapped(b, strings.Repeat(" ", indent-2)+"- ", says)
 	}

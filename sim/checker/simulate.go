@@ -51,11 +51,11 @@ func Simulate(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Resul
 	stopped := errors.Is(err, host.ErrStopped)
 	switch {
 	case stopped:
-		known.Broken = fmt.Sprintf("the run took longer than %v", opts.Timeout)
+		known.SimulatorError = fmt.Sprintf("the run took longer than %v", opts.Timeout)
 	case err != nil:
-		known.Broken = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
+		known.SimulatorError = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
 	case broken != nil:
-		known.Broken = broken.Error()
+		known.SimulatorError = broken.Error()
 	}
 	judged := make(chan *Result, 1)
 	go func() { judged <- Check(log, p, known, opts) }()

@@ -56,12 +56,12 @@ func limitsOf(rng *rand.Rand) (engine.Limits, history.Limits) {
 	if rng.IntN(2) == 0 {
 		l = engine.Limits{
 			Sessions: 1 + rng.Uint32N(6), Locks: 1 + rng.Uint32N(6), RequestsPerLock: 1 + rng.Uint32N(6),
-			HoldingsPerSession: 1 + rng.Uint32N(6), WaitsPerSession: 1 + rng.Uint32N(4),
-			DuePerEntry: 1 + rng.Uint32N(3), FreedPerEntry: 1 + rng.Uint32N(3), ValueBytes: 1 + rng.Uint32N(12),
+			LocksPerSession: 1 + rng.Uint32N(6), WaitsPerSession: 1 + rng.Uint32N(4),
+			DeadlinesPerEntry: 1 + rng.Uint32N(3), CleanupsPerEntry: 1 + rng.Uint32N(3), ValueBytes: 1 + rng.Uint32N(12),
 		}
 	}
 	if rng.IntN(2) == 0 {
-		l.Moves = 8 + rng.Uint32N(24)
+		l.WorkPerEntry = 8 + rng.Uint32N(24)
 	}
 	return l, historyLimits(l)
 }
@@ -69,9 +69,9 @@ func limitsOf(rng *rand.Rand) (engine.Limits, history.Limits) {
 func historyLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
-		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
-		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
-		DeferSearches: l.DeferSearches,
+		LocksPerSession: l.LocksPerSession, WaitsPerSession: l.WaitsPerSession,
+		DeadlinesPerEntry: l.DeadlinesPerEntry, CleanupsPerEntry: l.CleanupsPerEntry, ValueBytes: l.ValueBytes, WorkPerEntry: l.WorkPerEntry,
+		DeferDeadlockSearch: l.DeferDeadlockSearch,
 	}
 }
 
@@ -91,14 +91,14 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	limits, same := limitsOf(rng)
-	limits.DeferSearches, same.DeferSearches = seed%3 == 0, seed%3 == 0
+	limits.DeferDeadlockSearch, same.DeferDeadlockSearch = seed%3 == 0, seed%3 == 0
 	e := engine.New(engine.Config{Limits: limits, Epoch: 1})
 	m := model.New(same)
 	w := newWorld(rng)
 	renewals := rand.New(rand.NewPCG(seed, 2)) // a separate stream keeps the generated logs stable
 	w.acls, w.leases, w.hoards = with.acls, with.leases, with.lowMemory || with.acls > 0 && seed%5 == 2
 	if w.hoards {
-		limits.Sessions, limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession, limits.WaitsPerSession = 16, 32, 64, 64, 64
+		limits.Sessions, limits.Locks, limits.RequestsPerLock, limits.LocksPerSession, limits.WaitsPerSession = 16, 32, 64, 64, 64
 		limits.ValueBytes = 128
 		if with.lowMemory {
 			limits.Locks = 16 // this also lowers the memory limit
@@ -166,7 +166,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		if renewals.IntN(100) == 0 {
 			number := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + renewals.Uint64N(3)
 			e = renewed(t, e, limits, number)
-			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), Hold: time.Second})
+			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), MinLeaseHold: time.Second})
 			readsAgree(t, fmt.Sprintf("seed %d epoch %d", seed, number), renewals, e, m)
 			happened["epoch"]++
 		}
@@ -243,7 +243,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	require.Equal(t, deadlocks, seenDeadlocks, where)
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
-			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.OrphanedLocks), Rules: int(u.Rules),
+			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.RequestedLocks + u.OrphanedLocks), Rules: int(u.Rules),
 			Memory: u.MemoryBytes, Values: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}

@@ -69,7 +69,7 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	case 5:
 		return &engine.Cancel{Request: r, TargetSequence: pick(w, 0, r.Sequence, r.Sequence+70, 1<<63)}
 	case 6:
-		return &engine.Unresponsive{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), Observed: pick(w, 0, -1, 25*time.Hour)}
+		return &engine.Unresponsive{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), HeartbeatAge: pick(w, 0, -1, 25*time.Hour)}
 	default:
 		return &engine.BecomeLeader{Node: pick(w, "", "n1", strings.Repeat("n", 129)), Term: w.someTerm()}
 	}

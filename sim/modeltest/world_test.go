@@ -152,7 +152,7 @@ func (w *world) command() engine.Command {
 			Principal: w.principalOf(p), Label: pick(w, "", "l"), EnclosingOwners: w.outers(),
 		}
 	case n < 19:
-		return &engine.Unresponsive{Term: w.someTerm(), Session: p.session, Observed: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
+		return &engine.Unresponsive{Term: w.someTerm(), Session: p.session, HeartbeatAge: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
 	case n < 22:
 		return &engine.Alive{Term: w.someTerm(), Session: p.session}
 	case n < 24:

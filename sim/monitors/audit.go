@@ -101,8 +101,8 @@ func (i *Checker) Audited(node string, r *audit.Record) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	switch {
-	case r.Action == audit.Gap && r.Of == "":
-		i.checkComplete(node, i.audits.behind(r.After.Index, math.MaxUint32))
+	case r.Action == audit.Gap && r.GapAction == "":
+		i.checkComplete(node, i.audits.behind(r.GapAfter.Index, math.MaxUint32))
 		i.audits.next[node] = max(i.audits.next[node], i.audits.behind(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
 		i.recordIsTrue(node, r)
@@ -138,10 +138,10 @@ func (i *Checker) checkComplete(node string, count int) {
 
 func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	i.checked(history.OracleAuditLog)
-	at := i.audits.behind(r.Index, r.N) - 1
-	if at < 0 || i.audits.due[at].Position != (history.Position{Index: r.Index, Ordinal: r.N}) {
+	at := i.audits.behind(r.Index, r.Ordinal) - 1
+	if at < 0 || i.audits.due[at].Position != (history.Position{Index: r.Index, Ordinal: r.Ordinal}) {
 		i.found(history.OracleAuditLog, "RecordsAreTrue",
-			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.N)
+			"%s recorded %s at %d.%d, but the log has no matching change", node, r.Action, r.Index, r.Ordinal)
 		return
 	}
 	d := i.audits.due[at]
@@ -160,7 +160,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	}
 	principal, known := i.audits.principals[d.Session]
 	if !called || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
-		r.Previous != d.PreviousToken || known && r.Principal != principal {
+		r.PreviousToken != d.PreviousToken || known && r.Principal != principal {
 		i.found(history.OracleAuditLog, "RecordsAreTrue",
 			"%s recorded %+v, but the actual change in epoch %d for %q was: %v", node, *r, d.epoch, principal, d.Change)
 	}

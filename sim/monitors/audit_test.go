@@ -24,7 +24,7 @@ func audited() (*Checker, []audit.Record) {
 		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldExpired},
 	}})
 	record := func(index uint64, action audit.Action, path string, token uint64) audit.Record {
-		at := audit.Position{Epoch: 1, Index: index, N: 1}
+		at := audit.Position{Epoch: 1, Index: index, Ordinal: 1}
 		return audit.Record{Position: at, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
 	}
 	return i, []audit.Record{record(2, audit.SessionOpened, "", 0), record(4, audit.Granted, "/a", 9), record(5, audit.Expired, "/a", 9)}
@@ -33,7 +33,7 @@ func audited() (*Checker, []audit.Record) {
 func TestAuditCatches(t *testing.T) {
 	type records = []audit.Record
 	gap := func(after, through uint64) audit.Record {
-		return audit.Record{Action: audit.Gap, After: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
+		return audit.Record{Action: audit.Gap, GapAfter: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
 	}
 	for name, c := range map[string]struct {
 		says   string
@@ -64,7 +64,7 @@ func TestAuditCatches(t *testing.T) {
 				return
 			}
 			require.NotEmpty(t, report.Findings)
-			assert.Contains(t, report.Findings[0].Says, c.says)
+			assert.Contains(t, report.Findings[0].Message, c.says)
 		})
 	}
 }

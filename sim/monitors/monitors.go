@@ -129,5 +129,5 @@ func (i *Checker) found(oracle, rule, format string, args ...any) {
 	}
 	i.violations[rule]++
 	says := rule + ": " + fmt.Sprintf(format, args...)
-	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Says: says, After: i.events()})
+	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: says, AfterSeq: i.events()})
 }

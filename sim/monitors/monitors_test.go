@@ -179,7 +179,7 @@ func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
 				return
 			}
 			require.Len(t, findings, 1)
-			assert.Contains(t, findings[0].Says, "IdentityIsDurable: n1 reported start count 1")
+			assert.Contains(t, findings[0].Message, "IdentityIsDurable: n1 reported start count 1")
 		})
 	}
 }
@@ -216,7 +216,7 @@ func TestHashCatches(t *testing.T) {
 	require.Len(t, r.Findings, 2)
 	for _, f := range r.Findings {
 		assert.Regexp(t, "^replica-state: ReplicasHaveEqualStates: state mismatch at index 1:", f.String())
-		assert.Equal(t, uint64(7), f.After)
+		assert.Equal(t, uint64(7), f.AfterSeq)
 	}
 	assert.Equal(t, uint64(4), r.Checks["replica-state"], "three comparisons, and a look at what was restored")
 }

@@ -70,9 +70,9 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Simulate, progress func(Re
 		}
 	}
 	err := cmp.Or(workers.Wait(), canceled)
-	report := Report{Broken: h.broken}
+	report := Report{BaselineFailures: h.broken}
 	for _, m := range cfg.Mutants {
-		report.Mutants = append(report.Mutants, cmp.Or(h.caught[m.Name], Result{Mutant: m.Name, Check: m.Check}))
+		report.Mutants = append(report.Mutants, cmp.Or(h.caught[m.Name], Result{Mutant: m.Name, Check: m.CaughtBy}))
 	}
 	return report, err
 }
@@ -84,7 +84,7 @@ type hunter struct {
 
 	mu     sync.Mutex
 	caught map[string]Result // by mutant name
-	broken map[string]string // see Report.Broken
+	broken map[string]string // see Report.BaselineFailures
 }
 
 // attempt describes a plan to run against the mutants that have not been caught yet.
@@ -143,7 +143,7 @@ func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) err
 		return errors.Join(h.try(ctx, a, group[:half]), h.try(ctx, a, group[half:]))
 	}
 	for _, m := range group {
-		if violation(j, m.Check) == "" {
+		if violation(j, m.CaughtBy) == "" {
 			continue
 		}
 		if err := h.try(ctx, a, []catalog.Mutant{m}); err != nil {
@@ -156,7 +156,7 @@ func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) err
 // confirm marks m as caught if its check failed in j and the same plan passes without mutants. j must
 // be the result of a run with only m enabled.
 func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Result) error {
-	finding := violation(j, m.Check)
+	finding := violation(j, m.CaughtBy)
 	if finding == "" {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Result) error {
 		return nil
 	}
 	if !h.caught[m.Name].Caught {
-		h.caught[m.Name] = Result{Mutant: m.Name, Check: m.Check, Caught: true, Round: a.round, Run: a.flags, Finding: finding}
+		h.caught[m.Name] = Result{Mutant: m.Name, Check: m.CaughtBy, Caught: true, SeedsUsed: a.round, Run: a.flags, Finding: finding}
 		h.progress(h.caught[m.Name])
 	}
 	return nil

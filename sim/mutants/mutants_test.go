@@ -34,7 +34,7 @@ func (s simulator) simulate(_ context.Context, p plan.Plan, opts checker.Options
 
 func testConfig() Config {
 	return Config{
-		Mutants: []catalog.Mutant{{Name: "a", Check: "LogsMatch"}, {Name: "b", Check: history.OracleFencing}},
+		Mutants: []catalog.Mutant{{Name: "a", CaughtBy: "LogsMatch"}, {Name: "b", CaughtBy: history.OracleFencing}},
 		Seeds:   []uint64{1, 2, 3}, Plans: []regression.Plan{{Name: "stored.plan"}}, Workers: 2,
 	}
 }
@@ -67,7 +67,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 			report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
-			assert.Equal(t, c.findings[""].Oracle != "", len(report.Broken) > 0)
+			assert.Equal(t, c.findings[""].Oracle != "", len(report.BaselineFailures) > 0)
 		})
 	}
 }
@@ -104,7 +104,7 @@ func TestHuntReportsTheFailingRun(t *testing.T) {
 func TestEachRuleAndOracleHasAMutant(t *testing.T) {
 	checks := []string{history.OracleProtocolRules} // covered by the mutants of its rules
 	for _, m := range catalog.All() {
-		checks = append(checks, m.Check)
+		checks = append(checks, m.CaughtBy)
 	}
 	slices.Sort(checks)
 	assert.ElementsMatch(t, append(monitors.Rules(), history.Oracles()...), slices.Compact(checks))

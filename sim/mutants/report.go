@@ -11,8 +11,8 @@ import (
 // Report holds one result per mutant, in the order of Config.Mutants.
 type Report struct {
 	Mutants []Result `json:"mutants"`
-	// Broken maps runs that failed without any mutant to their first finding. These are real bugs.
-	Broken map[string]string `json:"broken,omitempty"`
+	// BaselineFailures maps runs that failed without any mutant to their first finding. These are real bugs.
+	BaselineFailures map[string]string `json:"baseline_failures,omitempty"`
 }
 
 // Result is the outcome for one mutant. The fields after Caught are set only if it is true.
@@ -21,8 +21,8 @@ type Result struct {
 	// Check is the rule or oracle that must catch the mutant.
 	Check  string `json:"check"`
 	Caught bool   `json:"caught"`
-	// Round is the number of seeds that it took to catch the mutant.
-	Round int `json:"round,omitzero"`
+	// SeedsUsed is the number of seeds that it took to catch the mutant.
+	SeedsUsed int `json:"seeds_used,omitzero"`
 	// Run holds the `lockstep-sim run` flags that select the failing plan.
 	Run     string `json:"run,omitempty"`
 	Finding string `json:"finding,omitempty"`
@@ -33,7 +33,7 @@ func (r Result) String() string {
 	if !r.Caught {
 		return fmt.Sprintf("SURVIVED  %s: %s did not catch it", r.Mutant, r.Check)
 	}
-	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.Check, r.Round, r.Run)
+	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.Check, r.SeedsUsed, r.Run)
 }
 
 // Survivors returns the names of the mutants that were not caught.
@@ -55,8 +55,8 @@ func (r Report) WriteSummary(w io.Writer) error {
 			fmt.Fprintln(&b, m)
 		}
 	}
-	for _, run := range slices.Sorted(maps.Keys(r.Broken)) {
-		fmt.Fprintf(&b, "FAILED without mutants (%s): %s\n", run, r.Broken[run])
+	for _, run := range slices.Sorted(maps.Keys(r.BaselineFailures)) {
+		fmt.Fprintf(&b, "FAILED without mutants (%s): %s\n", run, r.BaselineFailures[run])
 	}
 	_, err := fmt.Fprintf(w, "%s\n%d of %d mutants caught\n", &b, len(r.Mutants)-len(r.Survivors()), len(r.Mutants))
 	return err

@@ -65,7 +65,7 @@ func (p Plan) CheckClaims(ctx context.Context, play swarm.Simulate, opts checker
 			return r, nil
 		}
 		for _, m := range j.Result.Marks {
-			if m.Times > 0 {
+			if m.Hits > 0 {
 				reached[m.Mark]++
 			}
 		}

@@ -33,7 +33,7 @@ func fakePlay(_ context.Context, p plan.Plan, _ checker.Options) (*checker.Resul
 		j.Verdict = checker.Safety
 	}
 	// A guest reports all marks, including those that it has not reached.
-	j.Result.Marks = []testprobe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Times: 1}}
+	j.Result.Marks = []testprobe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Hits: 1}}
 	return j, nil
 }
 

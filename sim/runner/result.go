@@ -12,8 +12,8 @@ const ResultWord = "result"
 // RunResult holds the results that are not part of the history.
 type RunResult struct {
 	World    nemesis.Outcome   `json:"world"`
-	Monitors monitors.Report   `json:"inside"`
+	Monitors monitors.Report   `json:"monitors"`
 	Marks    []testprobe.Count `json:"marks,omitempty"`
-	// Broken describes a failure of the simulation itself, as opposed to an oracle finding.
-	Broken string `json:"broken,omitempty"`
+	// SimulatorError describes a failure of the simulation itself, as opposed to an oracle finding.
+	SimulatorError string `json:"simulator_error,omitempty"`
 }

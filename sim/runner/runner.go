@@ -67,7 +67,7 @@ func Run(d Deps) error {
 		return err
 	}
 	r := simulate(w, cmp.Or(*latest, w.Latest()), d.Log)
-	if r.Broken == "" {
+	if r.SimulatorError == "" {
 		r.Monitors = inside.Report()
 	}
 	if err := recording.Err(); err != nil {

@@ -45,7 +45,7 @@ func simulate(w runner, latest time.Duration, log io.Writer) RunResult {
 	}
 	r := RunResult{World: e.Outcome, Marks: testprobe.Coverage()}
 	if e.err != nil {
-		r.Broken = e.err.Error()
+		r.SimulatorError = e.err.Error()
 	}
 	return r
 }

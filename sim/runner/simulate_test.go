@@ -29,7 +29,7 @@ func TestEndlessRunIsStopped(t *testing.T) {
 			<-over
 			return nemesis.Outcome{}, nil
 		}), 7*time.Minute, &log)
-		assert.Contains(t, r.Broken, "the run did not finish: still running after 7m0s of virtual time")
+		assert.Contains(t, r.SimulatorError, "the run did not finish: still running after 7m0s of virtual time")
 		assert.Equal(t, 7*time.Minute, time.Since(began)) //nolint:forbidigo // virtual time
 		assert.Contains(t, log.String(), "TestEndlessRunIsStopped", "the stacks show who waits")
 	})
@@ -40,10 +40,10 @@ func TestRunReportsOutcome(t *testing.T) {
 		var log bytes.Buffer
 		r := simulate(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{Entries: 7}, nil }), time.Minute, &log)
 		assert.Equal(t, uint64(7), r.World.Entries)
-		assert.Empty(t, r.Broken)
+		assert.Empty(t, r.SimulatorError)
 		r = simulate(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }),
 			time.Minute, &log)
-		assert.Equal(t, "no leader", r.Broken)
+		assert.Equal(t, "no leader", r.SimulatorError)
 		assert.Empty(t, log.String())
 	})
 }

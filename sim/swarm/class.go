@@ -16,16 +16,16 @@ import (
 type Class struct {
 	Verdict checker.Verdict `json:"verdict"`
 	Oracle  string          `json:"oracle"`
-	// Words are the first words of a crash message, without numbers.
-	Words string `json:"words,omitempty"`
+	// CrashPrefix are the first words of a crash message, without numbers.
+	CrashPrefix string `json:"crash_prefix,omitempty"`
 }
 
 // String returns the class on one line.
 func (c Class) String() string {
-	if c.Words == "" {
+	if c.CrashPrefix == "" {
 		return fmt.Sprintf("%v by %s", c.Verdict, c.Oracle)
 	}
-	return fmt.Sprintf("%v: %s", c.Verdict, c.Words)
+	return fmt.Sprintf("%v: %s", c.Verdict, c.CrashPrefix)
 }
 
 // ClassOf returns the class of a failure.
@@ -36,7 +36,7 @@ func ClassOf(verdict checker.Verdict, finds []checker.Finding) Class {
 	}
 	c.Oracle = finds[0].Oracle
 	if verdict == checker.Crash {
-		c.Words = words(finds[0].Says)
+		c.CrashPrefix = words(finds[0].Message)
 	}
 	return c
 }
@@ -59,7 +59,7 @@ func (c Class) has(j *checker.Result) bool {
 		return false
 	}
 	if c.Verdict == checker.Crash {
-		return !j.Stopped && ClassOf(j.Verdict, j.Findings).Words == c.Words
+		return !j.Stopped && ClassOf(j.Verdict, j.Findings).CrashPrefix == c.CrashPrefix
 	}
 	return c.Oracle == "" || slices.ContainsFunc(j.Findings, func(f checker.Finding) bool { return f.Oracle == c.Oracle })
 }

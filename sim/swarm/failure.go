@@ -20,19 +20,19 @@ import (
 type Failure struct {
 	Seed  uint64 `json:"seed"`
 	Class Class  `json:"class"`
-	// Replay and Small are the commands that run the original and shrunk plans.
-	Replay string `json:"replay"`
-	Small  string `json:"replay_shrunk,omitempty"`
-	// Exact is set if these commands reproduce the failure every time.
-	Exact bool `json:"exact"`
+	// Replay and ReplayShrunk are the commands that run the original and shrunk plans.
+	Replay       string `json:"replay"`
+	ReplayShrunk string `json:"replay_shrunk,omitempty"`
+	// Deterministic is set if these commands reproduce the failure every time.
+	Deterministic bool `json:"deterministic"`
 	// Dir contains the files drawn.plan, history.jsonl, picture.html and summary.txt, and shrunk.plan
 	// if the plan could be shrunk.
 	Dir string `json:"dir,omitempty"`
-	// Decisions and Left are the plan sizes before and after shrinking. Runs is the number of runs spent
+	// Decisions and DecisionsLeft are the plan sizes before and after shrinking. Runs is the number of runs spent
 	// shrinking.
-	Decisions int `json:"decisions"`
-	Left      int `json:"decisions_left"`
-	Runs      int `json:"runs"`
+	Decisions     int `json:"decisions"`
+	DecisionsLeft int `json:"decisions_left"`
+	Runs          int `json:"runs"`
 	// Summary describes the events leading up to the failure.
 	Summary []string `json:"summary,omitempty"`
 }
@@ -112,23 +112,23 @@ func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, e
 		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.Decisions)
 		small = shrink(ctx, deps, cfg, c, &f)
 	}
-	f.Left = len(small.Decisions())
+	f.DecisionsLeft = len(small.Decisions())
 	opts := c.Options
-	opts.AllowSmall = opts.AllowSmall || f.Left < f.Decisions
+	opts.AllowSmall = opts.AllowSmall || f.DecisionsLeft < f.Decisions
 	var history bytes.Buffer
 	opts.History = &history
 	j, err := deps.Simulate(ctx, small, opts)
 	if err != nil {
 		return f, err
 	}
-	f.Exact = j.Digest != Digest{}
+	f.Deterministic = j.Digest != Digest{}
 	if deps.Summary != nil {
 		f.Summary = deps.Summary(j)
 	}
 	if cfg.Dir != "" {
 		f.Dir = filepath.Join(cfg.Dir, c.Name)
 		if f.shrunk() {
-			f.Small = Recipe{Mutants: opts.Mutants, Disabled: opts.Disabled, Steps: opts.Steps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
+			f.ReplayShrunk = Recipe{Mutants: opts.Mutants, Disabled: opts.Disabled, Steps: opts.Steps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
 		}
 		err = f.write(deps, c.Plan, small, history.Bytes(), j)
 	}
@@ -165,7 +165,7 @@ const shrinkProgressInterval = 5 * time.Second
 func (f Failure) String() string {
 	var b strings.Builder
 	if f.Runs > 0 {
-		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.Left, f.Decisions, f.Runs)
+		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.DecisionsLeft, f.Decisions, f.Runs)
 	}
 	if len(f.Summary) > 0 {
 		b.WriteString("\n")
@@ -178,7 +178,7 @@ func (f Failure) String() string {
 		smallest := GeneratedFile
 		if f.shrunk() {
 			smallest = ShrunkFile
-			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.Small)
+			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.ReplayShrunk)
 		}
 		fmt.Fprintf(&b, "    timeline:      %s\n", f.TimelineFile())
 		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
@@ -190,7 +190,7 @@ func (f Failure) String() string {
 func (f Failure) TimelineFile() string { return filepath.Join(f.Dir, PictureFile) }
 
 // shrunk reports whether the plan could be reduced.
-func (f Failure) shrunk() bool { return f.Left < f.Decisions }
+func (f Failure) shrunk() bool { return f.DecisionsLeft < f.Decisions }
 
 // write saves the failure artifacts.
 func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *checker.Result) error {

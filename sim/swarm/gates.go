@@ -55,7 +55,7 @@ func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
 			{"grants", r.Counts.Grants, 10},
 			{"waits", r.Counts.Waits, 5},
 			{"leaderships", r.Counts.Leaderships, 1},
-			{"writes to guarded resources", r.Counts.Acts, 10},
+			{"writes to guarded resources", r.Counts.Writes, 10},
 		} {
 			if c.count < c.least*len(r.Runs) {
 				say("%d runs had %d %s in total, expected at least %d per run", len(r.Runs), c.count, c.what, c.least)
@@ -65,9 +65,9 @@ func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
 			say("no session expired in %d runs", len(r.Runs))
 		}
 	}
-	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.Stale == 0) {
+	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.RejectedWrites == 0) {
 		say("excess clock drift caused %d overlapping validity periods and %d rejected late writes, too few to show that the limit matters",
-			r.Counts.Overlaps, r.Counts.Stale)
+			r.Counts.Overlaps, r.Counts.RejectedWrites)
 	}
 }
 
@@ -78,11 +78,11 @@ func (r *Report) checkFaults(cfg Config, say func(format string, args ...any)) {
 	}
 	for _, k := range r.Kinds {
 		switch {
-		case k.Fired == 0 && (cfg.Coverage && k.Possible > 0 || k.Possible >= enoughForKinds):
-			say("the fault %s never fired, though it was possible in %d runs", k.Kind, k.Possible)
-		case k.Possible >= enoughForShare && k.Share() < minShare:
+		case k.InjectedRuns == 0 && (cfg.Coverage && k.EligibleRuns > 0 || k.EligibleRuns >= enoughForKinds):
+			say("the fault %s never fired, though it was possible in %d runs", k.Kind, k.EligibleRuns)
+		case k.EligibleRuns >= enoughForShare && k.Share() < minShare:
 			say("the fault %s fired in %d of the %d runs in which it was possible, which is less than %.0f %%",
-				k.Kind, k.Fired, k.Possible, 100*minShare)
+				k.Kind, k.InjectedRuns, k.EligibleRuns, 100*minShare)
 		}
 	}
 }

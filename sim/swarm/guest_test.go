@@ -54,13 +54,13 @@ func TestClocksAtTheBoundAndBeyond(t *testing.T) {
 	}
 	at := count(plan.SceneRatesAtBound, 1)
 	assert.Zero(t, at.Overlaps)
-	assert.Zero(t, at.Stale)
+	assert.Zero(t, at.RejectedWrites)
 	var beyond checker.Counts
-	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.Stale == 0); seed++ {
+	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.RejectedWrites == 0); seed++ {
 		beyond.Add(count(plan.SceneRatesBeyond, seed))
 	}
 	assert.Positive(t, beyond.Overlaps)
-	assert.Positive(t, beyond.Stale)
+	assert.Positive(t, beyond.RejectedWrites)
 }
 
 // A run that never finishes must time out and report the reason.

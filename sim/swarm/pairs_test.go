@@ -41,5 +41,5 @@ func TestRuleThatNeverAppliedFailsTheSwarm(t *testing.T) {
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *checker.Result, _ int) {
 		delete(j.Result.Monitors.Rules, idle)
 	}))
-	assert.Contains(t, r.Lacks, "these rules never applied in 2 runs: "+idle)
+	assert.Contains(t, r.CoverageGaps, "these rules never applied in 2 runs: "+idle)
 }

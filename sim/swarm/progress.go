@@ -49,11 +49,11 @@ func Describe(run Run, replay string) string {
 
 func inOneLine(run Run) string {
 	twice := ""
-	if run.Twice {
+	if run.Repeated {
 		twice = "  ran twice"
 	}
 	return fmt.Sprintf("seed=%-13d %-8v %6s ops %3d faults %7s simulated in %s%s", run.Seed, run.Verdict,
-		number(run.Counts.Operations), run.Counts.Faults, formatDuration(run.Virtual), formatDuration(run.Wall), twice)
+		number(run.Counts.Operations), run.Counts.Faults, formatDuration(run.VirtualTime), formatDuration(run.WallTime), twice)
 }
 
 // formatFindings formats the first few findings, one per line.

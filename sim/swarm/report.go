@@ -22,14 +22,14 @@ type Report struct {
 	Planned int   `json:"planned"`
 	// Interrupted is set if the swarm was stopped early.
 	Interrupted bool `json:"interrupted,omitzero"`
-	// Twice is the number of runs repeated to check determinism.
-	Twice int `json:"twice"`
+	// RepeatedRuns is the number of runs repeated to check determinism.
+	RepeatedRuns int `json:"repeated_runs"`
 
 	Counts checker.Counts `json:"counts"`
-	// Virtual and Wall are the simulated and wall-clock times, summed over all runs. Elapsed is the duration of the swarm.
-	Virtual time.Duration `json:"virtual_ns"`
-	Wall    time.Duration `json:"wall_ns"`
-	Elapsed time.Duration `json:"elapsed_ns"`
+	// VirtualTime and WallTime are the simulated and wall-clock times, summed over all runs. Elapsed is the duration of the swarm.
+	VirtualTime time.Duration `json:"virtual_time_ns"`
+	WallTime    time.Duration `json:"wall_time_ns"`
+	Elapsed     time.Duration `json:"elapsed_ns"`
 
 	Kinds   []KindTally   `json:"kinds,omitempty"`
 	Marks   []MarkTally   `json:"marks,omitempty"`
@@ -41,9 +41,9 @@ type Report struct {
 	Pairs Pairs `json:"pairs,omitempty"`
 	// Victims counts the processes that faults hit, by their role and activity.
 	Victims nemesis.Victims `json:"victims,omitempty"`
-	// Lacks lists the coverage gaps.
-	Lacks    []string  `json:"lacks,omitempty"`
-	Failures []Failure `json:"failures,omitempty"`
+	// CoverageGaps lists the coverage gaps.
+	CoverageGaps []string  `json:"coverage_gaps,omitempty"`
+	Failures     []Failure `json:"failures,omitempty"`
 
 	// Injected counts the injected faults by family and kind. It merges the variants of a kind.
 	Injected map[string]map[string]int `json:"injected,omitempty"`
@@ -63,24 +63,24 @@ type Report struct {
 // KindTally holds the statistics for one fault kind.
 type KindTally struct {
 	Kind string `json:"kind"`
-	// Possible, Generated and Fired count the runs in which the fault was eligible, planned and injected.
-	Possible  int `json:"possible"`
-	Generated int `json:"drawn"`
-	Fired     int `json:"fired"`
-	// Times counts the injections. Missed counts those that found no target.
-	Times  int `json:"times"`
-	Missed int `json:"missed"`
+	// EligibleRuns, PlannedRuns and InjectedRuns count the runs in which the fault was eligible, planned and injected.
+	EligibleRuns int `json:"eligible_runs"`
+	PlannedRuns  int `json:"planned_runs"`
+	InjectedRuns int `json:"injected_runs"`
+	// Injections counts the injections. Missed counts those that found no target.
+	Injections       int `json:"injections"`
+	MissedInjections int `json:"missed_injections"`
 }
 
 // Share returns the fraction of possible runs in which the fault was injected.
-func (k KindTally) Share() float64 { return ratio(k.Fired, k.Possible) }
+func (k KindTally) Share() float64 { return ratio(k.InjectedRuns, k.EligibleRuns) }
 
 // MarkTally counts how often a coverage mark was reached.
 type MarkTally struct {
 	Mark string `json:"mark"`
 	// Runs counts the runs that reached the mark. Times is the total hit count.
-	Runs  int    `json:"runs"`
-	Times uint64 `json:"times"`
+	Runs int    `json:"runs"`
+	Hits uint64 `json:"hits"`
 }
 
 // OracleTally summarizes the work of one oracle.
@@ -89,8 +89,8 @@ type OracleTally struct {
 	// Checks counts nontrivial checks, and Findings counts failures.
 	Checks   uint64 `json:"checks"`
 	Findings int    `json:"findings,omitzero"`
-	// Took is the oracle's total wall-clock time. Slowest and SlowestSeed identify its slowest run.
-	Took        time.Duration `json:"took_ns"`
+	// WallTime is the oracle's total wall-clock time. Slowest and SlowestSeed identify its slowest run.
+	WallTime    time.Duration `json:"wall_time_ns"`
 	Slowest     time.Duration `json:"slowest_ns"`
 	SlowestSeed uint64        `json:"slowest_seed"`
 }
@@ -115,8 +115,8 @@ func newReport(cfg Config) *Report {
 func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	run.index = i
 	r.Runs = append(r.Runs, run)
-	if run.Twice {
-		r.Twice++
+	if run.Repeated {
+		r.RepeatedRuns++
 	}
 	if j.Plan.Settings.Federated() {
 		r.federations++
@@ -124,14 +124,14 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 		r.mixedRuns++
 	}
 	r.Counts.Add(run.Counts)
-	r.Virtual += run.Virtual
-	r.Wall += run.Wall
+	r.VirtualTime += run.VirtualTime
+	r.WallTime += run.WallTime
 	r.addKinds(j, cfg)
 	r.addInjectedFaults(j.Result.World.Faults)
 	for _, m := range j.Result.Marks {
 		t := tallyOf(r.marks, m.Mark, MarkTally{Mark: m.Mark})
-		t.Times += m.Times
-		if m.Times > 0 {
+		t.Hits += m.Hits
+		if m.Hits > 0 {
 			t.Runs++
 		}
 	}
@@ -141,9 +141,9 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	for name, found := range j.Oracles {
 		o := tallyOf(r.checks, name, OracleTally{Oracle: name})
 		o.Checks += found.Checks
-		o.Took += found.Took
-		if found.Took > o.Slowest {
-			o.Slowest, o.SlowestSeed = found.Took, run.Seed
+		o.WallTime += found.WallTime
+		if found.WallTime > o.Slowest {
+			o.Slowest, o.SlowestSeed = found.WallTime, run.Seed
 		}
 	}
 	for _, f := range j.Findings {
@@ -154,7 +154,7 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 func (r *Report) addKinds(j *checker.Result, cfg Config) {
 	for _, k := range fault.Kinds() {
 		if cfg.couldGenerate(k, j.Plan) {
-			tallyOf(r.kinds, k.Name, KindTally{Kind: k.Name}).Possible++
+			tallyOf(r.kinds, k.Name, KindTally{Kind: k.Name}).EligibleRuns++
 		}
 	}
 	var fired []string
@@ -163,11 +163,11 @@ func (r *Report) addKinds(j *checker.Result, cfg Config) {
 			continue // avoid inflating this kind's injection rate
 		}
 		k := tallyOf(r.kinds, t.Kind, KindTally{Kind: t.Kind})
-		k.Generated++
-		k.Times += t.Fired
-		k.Missed += t.Missed
+		k.PlannedRuns++
+		k.Injections += t.Fired
+		k.MissedInjections += t.Missed
 		if t.Fired > 0 {
-			k.Fired++
+			k.InjectedRuns++
 			fired = append(fired, t.Kind)
 		}
 	}
@@ -218,7 +218,7 @@ func tallyOf[T any](of map[string]*T, name string, fresh T) *T {
 // finish sorts the report and checks coverage. It can be called again after adding more runs.
 func (r *Report) finish(cfg Config, interrupted bool) {
 	r.Interrupted = interrupted
-	r.Kinds, r.Marks, r.Oracles, r.Lacks = nil, nil, nil, nil
+	r.Kinds, r.Marks, r.Oracles, r.CoverageGaps = nil, nil, nil, nil
 	slices.SortFunc(r.Runs, func(a, b Run) int { return cmp.Compare(a.index, b.index) })
 	for _, k := range fault.Kinds() {
 		if t := r.kinds[k.Name]; t != nil {
@@ -232,7 +232,7 @@ func (r *Report) finish(cfg Config, interrupted bool) {
 		r.Oracles = append(r.Oracles, *r.checks[name])
 	}
 	if (cfg.Gates || cfg.Coverage) && !interrupted {
-		r.Lacks = r.missingCoverage(cfg)
+		r.CoverageGaps = r.missingCoverage(cfg)
 	}
 }
 
@@ -251,7 +251,7 @@ func (r *Report) Worst() (Run, bool) {
 		return slices.MinFunc(failed, func(a, b Run) int { return checker.Compare(a.Verdict, b.Verdict) }), true
 	}
 	last := r.Runs[len(r.Runs)-1]
-	if len(r.Lacks) > 0 {
+	if len(r.CoverageGaps) > 0 {
 		last.Verdict = checker.Vacuous
 	}
 	return last, true
@@ -261,9 +261,9 @@ func (r *Report) Worst() (Run, bool) {
 func (r *Report) OracleShare() float64 {
 	var took time.Duration
 	for _, o := range r.Oracles {
-		took += o.Took
+		took += o.WallTime
 	}
-	return ratio(took, r.Wall)
+	return ratio(took, r.WallTime)
 }
 
 func ratio[T int | time.Duration](a, b T) float64 {

@@ -55,11 +55,11 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 	})
 	r, dir, out := hunted(t, newWorld(once), exact)
 	require.Len(t, r.Failures, 2, "as it was, and as it can be played again")
-	assert.Equal(t, 1, r.Failures[1].Left, out)
+	assert.Equal(t, 1, r.Failures[1].DecisionsLeft, out)
 	text, err := os.ReadFile(filepath.Join(dir, "seed-1-reproduced", ShrunkFile))
 	require.NoError(t, err)
-	assert.False(t, r.Failures[0].Exact)
-	assert.True(t, r.Failures[1].Exact)
+	assert.False(t, r.Failures[0].Deterministic)
+	assert.True(t, r.Failures[1].Deterministic)
 	drawn := filepath.Join(dir, "seed-1-reproduced", GeneratedFile)
 	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer",
 		r.Failures[1].Replay, "what is enabled is enabled again")
@@ -83,7 +83,7 @@ func TestFailureIsReproducedWithRetries(t *testing.T) {
 	})
 	r, _, out := hunted(t, fast, newWorld(nil))
 	require.Len(t, r.Failures, 2, out)
-	assert.LessOrEqual(t, r.Failures[1].Left, 2)
+	assert.LessOrEqual(t, r.Failures[1].DecisionsLeft, 2)
 	assert.Contains(t, out, "which cannot be repeated exactly")
 }
 

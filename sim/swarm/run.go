@@ -17,11 +17,11 @@ type Run struct {
 	Verdict  checker.Verdict   `json:"verdict"`
 	Findings []checker.Finding `json:"findings,omitempty"`
 	Counts   checker.Counts    `json:"counts"`
-	// Virtual and Wall are the run's simulated and wall-clock durations.
-	Virtual time.Duration `json:"virtual_ns"`
-	Wall    time.Duration `json:"wall_ns"`
-	// Twice is set if the run was repeated.
-	Twice bool `json:"twice,omitzero"`
+	// VirtualTime and WallTime are the run's simulated and wall-clock durations.
+	VirtualTime time.Duration `json:"virtual_time_ns"`
+	WallTime    time.Duration `json:"wall_time_ns"`
+	// Repeated is set if the run was repeated.
+	Repeated bool `json:"repeated,omitzero"`
 	// index is the position of the seed in the swarm.
 	index int
 }
@@ -58,7 +58,7 @@ func (r Run) Line() string {
 func RunOf(seed uint64, j *checker.Result) Run {
 	return Run{
 		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
-		Virtual: j.Result.World.Virtual, Wall: j.Wall,
+		VirtualTime: j.Result.World.VirtualTime, WallTime: j.Wall,
 	}
 }
 

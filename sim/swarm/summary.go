@@ -23,7 +23,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	}
 	var b strings.Builder
 	c := r.Counts
-	fmt.Fprintf(&b, "\nSimulated %s of cluster time in %s.\n", formatDuration(r.Virtual), formatDuration(r.Elapsed))
+	fmt.Fprintf(&b, "\nSimulated %s of cluster time in %s.\n", formatDuration(r.VirtualTime), formatDuration(r.Elapsed))
 	fmt.Fprintf(&b, "  Workload  %s client operations, %s locks granted\n", number(c.Operations), number(c.Grants))
 	fmt.Fprintf(&b, "  Checked   %s\n", r.checked())
 	fmt.Fprintf(&b, "  Coverage  %d of %d protocol rules, %d of %d rare code paths\n",
@@ -39,7 +39,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 		fmt.Fprintf(&b, "  Replay    These runs used WebAssembly, the only mode that replays exactly:\n            %s\n\n",
 			r.recipe.Command(r.seedToReplay(worst)))
 	}
-	for _, lack := range r.Lacks {
+	for _, lack := range r.CoverageGaps {
 		fmt.Fprintf(&b, "too little happened: %s\n", lack)
 	}
 	failed := r.Failed()
@@ -49,12 +49,12 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	switch {
 	case len(failed) > 0:
 		fmt.Fprintf(&b, "FAIL: %d of %d runs failed (verdict=%v)\n", len(failed), len(r.Runs), worst.Verdict)
-	case len(r.Lacks) > 0:
+	case len(r.CoverageGaps) > 0:
 		fmt.Fprintf(&b, "FAIL: the runs did not cover enough (verdict=%v)\n", worst.Verdict)
 	case r.Interrupted:
 		fmt.Fprintf(&b, "INTERRUPTED: no violations in %d runs so far\n", len(r.Runs))
 	default:
-		fmt.Fprintf(&b, "PASS: no violations in %d runs (%d repeated to check determinism)\n", len(r.Runs), r.Twice)
+		fmt.Fprintf(&b, "PASS: no violations in %d runs (%d repeated to check determinism)\n", len(r.Runs), r.RepeatedRuns)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -101,7 +101,7 @@ func (r *Report) checked() string {
 // writeFailure writes a failed run and the best way to reproduce it. tools/scripts/hunt.sh copies
 // these lines into the nightly summary.
 func (r *Report) writeFailure(b *strings.Builder, run Run) {
-	best := Failure{Replay: r.recipe.Command(run.Seed), Exact: run.Digest != Digest{}}
+	best := Failure{Replay: r.recipe.Command(run.Seed), Deterministic: run.Digest != Digest{}}
 	for _, f := range r.Failures {
 		if f.Seed == run.Seed {
 			best = f // prefer the last entry, which has the shrunk plan
@@ -112,8 +112,8 @@ func (r *Report) writeFailure(b *strings.Builder, run Run) {
 		fmt.Fprintf(b, " (plan and history in %s)", best.Dir)
 	}
 	how := "reproduce"
-	if !best.Exact {
+	if !best.Deterministic {
 		how = "reproduce (seen only natively, so it may not recur)"
 	}
-	fmt.Fprintf(b, "\n  %s: %s\n", how, cmp.Or(best.Small, best.Replay))
+	fmt.Fprintf(b, "\n  %s: %s\n", how, cmp.Or(best.ReplayShrunk, best.Replay))
 }

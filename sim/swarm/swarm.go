@@ -114,11 +114,11 @@ func (s *swarm) done(i int) bool {
 	}
 	s.report.finish(s.cfg, false /* interrupted */)
 	if (i-s.cfg.MinRuns)%gapInterval == 0 {
-		for _, gap := range s.report.Lacks {
+		for _, gap := range s.report.CoverageGaps {
 			fmt.Fprintf(s.deps.Out, "running extra seeds because %s\n", gap)
 		}
 	}
-	return len(s.report.Lacks) == 0
+	return len(s.report.CoverageGaps) == 0
 }
 
 // seed runs one seed, and repeats it if it fails or is selected for a determinism check.
@@ -153,7 +153,7 @@ func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
 // saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
 func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Result) (err error) {
 	n := len(p.Decisions())
-	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
+	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, DecisionsLeft: n}
 	if s.deps.Summary != nil {
 		f.Summary = s.deps.Summary(j)
 	}
@@ -172,7 +172,7 @@ func RunOne(ctx context.Context, play Simulate, seed uint64, p plan.Plan, opts c
 		return nil, Run{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
 	}
 	run := RunOf(seed, j)
-	run.Twice = again
+	run.Repeated = again
 	return j, run, nil
 }
 
@@ -193,7 +193,7 @@ func runTwice(ctx context.Context, play Simulate, p plan.Plan, opts checker.Opti
 	}
 	if err := differ(j, again); err != nil {
 		j.Verdict = checker.Nondeterminism
-		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Says: err.Error()}}, j.Findings...)
+		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Message: err.Error()}}, j.Findings...)
 	}
 	return j, true, nil
 }

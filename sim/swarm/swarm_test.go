@@ -54,16 +54,16 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 	w.mu.Unlock()
 	j := &checker.Result{
 		Plan: p, Verdict: checker.OK, Digest: sha256.Sum256([]byte(text)), History: new(history.Log), Wall: time.Second,
-		Counts:  checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Acts: 50},
+		Counts:  checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Writes: 50},
 		Oracles: map[string]oracle.Assessment{},
 	}
-	j.Result.World.Virtual = time.Minute
+	j.Result.World.VirtualTime = time.Minute
 	for _, o := range history.Oracles() {
 		j.Oracles[o] = oracle.Assessment{Checks: 7}
 	}
-	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, Took: 20 * time.Millisecond}
+	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
 	for _, m := range testprobe.AllCoverage() {
-		j.Result.Marks = append(j.Result.Marks, testprobe.Count{Mark: m.String(), Times: 3})
+		j.Result.Marks = append(j.Result.Marks, testprobe.Count{Mark: m.String(), Hits: 3})
 	}
 	j.Result.Monitors.Rules = map[string]uint64{}
 	for _, rule := range monitors.Rules() {
@@ -85,7 +85,7 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 
 func fails(j *checker.Result, verdict checker.Verdict, oracle, says string) {
 	j.Verdict = verdict
-	j.Findings = append(j.Findings, checker.Finding{Oracle: oracle, Says: says})
+	j.Findings = append(j.Findings, checker.Finding{Oracle: oracle, Message: says})
 }
 
 func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
@@ -107,15 +107,15 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	require.Len(t, r.Runs, 20)
 	for i, run := range r.Runs {
 		assert.Equal(t, uint64(i+1), run.Seed, "runs come in the order of their seeds")
-		assert.Equal(t, i%10 == 0, run.Twice, run.Seed)
+		assert.Equal(t, i%10 == 0, run.Repeated, run.Seed)
 	}
-	assert.Equal(t, 2, r.Twice)
+	assert.Equal(t, 2, r.RepeatedRuns)
 	assert.Equal(t, 20*100, r.Counts.Operations)
-	assert.Equal(t, 20*time.Minute, r.Virtual)
+	assert.Equal(t, 20*time.Minute, r.VirtualTime)
 	require.Len(t, r.Oracles, len(history.Oracles()))
 	wit := r.Oracles[slices.IndexFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == history.OracleReferenceModel })]
 	assert.Equal(t, OracleTally{
-		Oracle: history.OracleReferenceModel, Checks: 140, Took: 400 * time.Millisecond,
+		Oracle: history.OracleReferenceModel, Checks: 140, WallTime: 400 * time.Millisecond,
 		Slowest: 20 * time.Millisecond, SlowestSeed: wit.SlowestSeed,
 	}, wit)
 	require.Len(t, r.Marks, len(testprobe.AllCoverage()))
@@ -214,7 +214,7 @@ func TestSwarmReportsWorstVerdict(t *testing.T) {
 	worst, _ := r.Worst()
 	assert.Equal(t, uint64(5), worst.Seed)
 	assert.Equal(t, checker.Safety, worst.Verdict)
-	assert.True(t, worst.Twice, "what fails is played twice")
+	assert.True(t, worst.Repeated, "what fails is played twice")
 	var b strings.Builder
 	require.NoError(t, r.WriteSummary(&b))
 	assert.Contains(t, b.String(), "Seed 5 failed: safety by fencing\n  reproduce: make sim SEED=5\nFAIL: 2 of 6 runs failed")
@@ -240,8 +240,8 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	require.Len(t, r.Failures, 1, "failures of one class are looked into once")
 	f := r.Failures[0]
 	assert.Equal(t, Class{Verdict: checker.Safety, Oracle: history.OracleExclusion}, f.Class)
-	assert.LessOrEqual(t, f.Left, 2)
-	assert.Greater(t, f.Decisions, f.Left)
+	assert.LessOrEqual(t, f.DecisionsLeft, 2)
+	assert.Greater(t, f.Decisions, f.DecisionsLeft)
 	assert.Equal(t, "bin/lockstep-sim run --seed 1 --kinds pause-leader,crash", f.Replay)
 	for name, want := range map[string]string{HistoryFile: "history\n", PictureFile: "<html>", SummaryFile: "Once upon a time.\n"} {
 		text, err := os.ReadFile(filepath.Join(dir, "seed-1", name))
@@ -254,7 +254,7 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, bad(small), "what is left still fails")
 	assert.Contains(t, out, "Once upon a time.")
-	assert.Contains(t, out, f.Small)
+	assert.Contains(t, out, f.ReplayShrunk)
 }
 
 // A run without a digest cannot be replayed exactly, so its failure is saved without shrinking.
@@ -274,7 +274,7 @@ func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, text, string(got))
 	}
-	assert.Zero(t, r.Twice)
+	assert.Zero(t, r.RepeatedRuns)
 }
 
 func TestShrinkingKeepsTheClass(t *testing.T) {
@@ -294,7 +294,7 @@ func TestShrinkingKeepsTheClass(t *testing.T) {
 
 func TestCrashesClassifiedByMessage(t *testing.T) {
 	crash := func(says string) Class {
-		return ClassOf(checker.Crash, []checker.Finding{{Oracle: checker.Program, Says: says}})
+		return ClassOf(checker.Crash, []checker.Finding{{Oracle: checker.Program, Message: says}})
 	}
 	a := crash("host: the guest crashed: exit status 2: panic: index 7 out of range\ngoroutine 1")
 	assert.Equal(t, a, crash("host: the guest crashed: exit status 2: panic: index 12 out of range\ngoroutine 9"))
@@ -309,7 +309,7 @@ func TestGates(t *testing.T) {
 			j.Result.World.Faults = slices.DeleteFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
 		}
 	}
-	unmarked := func(j *checker.Result, _ int) { j.Result.Marks[0].Times = 0 }
+	unmarked := func(j *checker.Result, _ int) { j.Result.Marks[0].Hits = 0 }
 	idle := func(j *checker.Result, _ int) { delete(j.Oracles, history.OracleWatches) }
 	first := testprobe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
@@ -349,13 +349,13 @@ func TestGates(t *testing.T) {
 			r, out := runSwarm(t, c.cfg, newWorld(c.comes))
 			worst, _ := r.Worst()
 			if c.want == "" {
-				assert.Empty(t, r.Lacks)
+				assert.Empty(t, r.CoverageGaps)
 				assert.GreaterOrEqual(t, len(r.Runs), c.cfg.MinRuns)
 				assert.Less(t, len(r.Runs), 2000, "the swarm stops once everything is covered")
 				assert.Equal(t, checker.OK, worst.Verdict)
 				return
 			}
-			assert.Contains(t, strings.Join(r.Lacks, "\n"), c.want)
+			assert.Contains(t, strings.Join(r.CoverageGaps, "\n"), c.want)
 			assert.Equal(t, checker.Vacuous, worst.Verdict)
 			assert.Equal(t, c.cfg.MinRuns > 0, strings.Contains(out, "running extra seeds because 1 marks were not reached"))
 		})
@@ -365,7 +365,8 @@ func TestGates(t *testing.T) {
 // The injection rate only counts runs that were eligible for the fault kind.
 func TestRareFaultFailsTheSwarm(t *testing.T) {
 	r := &Report{Runs: make([]Run, 5), Kinds: []KindTally{
-		{Kind: "rare", Possible: 400, Fired: 19}, {Kind: "often", Possible: 400, Fired: 20}, {Kind: "young", Possible: 50, Fired: 0},
+		{Kind: "rare", EligibleRuns: 400, InjectedRuns: 19}, {Kind: "often", EligibleRuns: 400, InjectedRuns: 20},
+		{Kind: "young", EligibleRuns: 50, InjectedRuns: 0},
 	}}
 	lacks := r.missingCoverage(Config{})
 	require.Len(t, lacks, 1)
@@ -387,7 +388,7 @@ func TestInterruptReportsPartialResults(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, r.Interrupted)
 	assert.Len(t, r.Runs, 4)
-	assert.Empty(t, r.Lacks, "who was interrupted is not asked whether enough happened")
+	assert.Empty(t, r.CoverageGaps, "who was interrupted is not asked whether enough happened")
 }
 
 func TestPlayErrorAbortsSwarm(t *testing.T) {
@@ -430,7 +431,7 @@ func TestReportIsADocument(t *testing.T) {
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2)}, newWorld(nil))
 	text, err := json.Marshal(r)
 	require.NoError(t, err)
-	for _, want := range []string{`"verdict":"ok"`, `"digest":"`, `"virtual_ns":`, fmt.Sprintf(`"planned":%d`, 2)} {
+	for _, want := range []string{`"verdict":"ok"`, `"digest":"`, `"virtual_time_ns":`, fmt.Sprintf(`"planned":%d`, 2)} {
 		assert.Contains(t, string(text), want)
 	}
 }

@@ -38,13 +38,13 @@ func (r *Report) writeRuns(b *strings.Builder) {
 	c := r.Counts
 	t := columns{}
 	t.add("seeds", played, "failed", number(len(r.Failed())))
-	t.add("played twice", number(r.Twice), "virtual time", formatDuration(r.Virtual))
-	t.add("real time", formatDuration(r.Elapsed), "virtual time per core-second", fmt.Sprintf("%.0f s", ratio(r.Virtual, r.Wall)))
-	t.add("operations", number(c.Operations), "per core-second", perSecond(c.Operations, r.Wall))
-	t.add("of unknown outcome", number(c.Unknown), "waits", number(c.Waits))
+	t.add("played twice", number(r.RepeatedRuns), "virtual time", formatDuration(r.VirtualTime))
+	t.add("real time", formatDuration(r.Elapsed), "virtual time per core-second", fmt.Sprintf("%.0f s", ratio(r.VirtualTime, r.WallTime)))
+	t.add("operations", number(c.Operations), "per core-second", perSecond(c.Operations, r.WallTime))
+	t.add("of unknown outcome", number(c.UnknownOutcomes), "waits", number(c.Waits))
 	t.add("grants", number(c.Grants), "expiries", number(c.Expiries))
-	t.add("leader changes", number(max(c.Leaderships-len(r.Runs), 0)), "events watched", number(c.Watched))
-	t.add("acts on resources", number(c.Acts), "rejected by fences", number(c.Stale))
+	t.add("leader changes", number(max(c.Leaderships-len(r.Runs), 0)), "events watched", number(c.WatchedEvents))
+	t.add("acts on resources", number(c.Writes), "rejected by fences", number(c.RejectedWrites))
 	t.add("overlapping validity", number(c.Overlaps), "leases", number(c.Leases))
 	t.add("time with faults", formatDuration(c.FaultTime), "progress required", formatDuration(c.CheckedTime))
 	t.add("faults", number(c.Faults), "oracles' share of real time", percent(r.OracleShare()))
@@ -55,7 +55,7 @@ func (r *Report) writeRuns(b *strings.Builder) {
 func (r *Report) writeKinds(b *strings.Builder) {
 	t := columns{{"FAULT", "POSSIBLE", "FIRED IN", "SHARE", "TIMES", "MISSED"}}
 	for _, k := range r.Kinds {
-		t.add(k.Kind, number(k.Possible), number(k.Fired), percent(k.Share()), number(k.Times), number(k.Missed))
+		t.add(k.Kind, number(k.EligibleRuns), number(k.InjectedRuns), percent(k.Share()), number(k.Injections), number(k.MissedInjections))
 	}
 	t.section(b, false, true, true, true, true, true)
 }
@@ -79,7 +79,7 @@ func (r *Report) writeOracles(b *strings.Builder) {
 		if o.Slowest > 0 {
 			slowest, seed = formatDuration(o.Slowest), fmt.Sprint(o.SlowestSeed)
 		}
-		t.add(o.Oracle, number(o.Checks), number(o.Findings), formatDuration(o.Took), percent(ratio(o.Took, r.Wall)), slowest, seed)
+		t.add(o.Oracle, number(o.Checks), number(o.Findings), formatDuration(o.WallTime), percent(ratio(o.WallTime, r.WallTime)), slowest, seed)
 	}
 	t.section(b, false, true, true, true, true, true, true)
 }

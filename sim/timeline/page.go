@@ -65,11 +65,11 @@ func Page(w io.Writer, j *checker.Result) error {
 	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
 	for _, m := range catalog.All() {
 		if slices.Contains(j.Mutants, m.Name) {
-			p.Mutants = append(p.Mutants, fmt.Sprintf("%s: %s", m.Name, m.Does))
+			p.Mutants = append(p.Mutants, fmt.Sprintf("%s: %s", m.Name, m.Description))
 		}
 	}
 	for i, f := range p.Findings {
-		p.Findings[i].Says = r.timed(f.Says)
+		p.Findings[i].Message = r.timed(f.Message)
 	}
 	var first checker.Finding
 	if len(j.Findings) > 0 {
@@ -101,9 +101,9 @@ func (p *page) found(r *run, f checker.Finding) {
 			p.Promise = o.Claim
 		}
 	}
-	p.Headline, p.Rest, _ = strings.Cut(strings.TrimSpace(r.timed(f.Says)), "\n")
+	p.Headline, p.Rest, _ = strings.Cut(strings.TrimSpace(r.timed(f.Message)), "\n")
 	p.Summary = r.summary(f)
-	for _, seq := range append(slices.Clone(f.Seqs), f.After) {
+	for _, seq := range append(slices.Clone(f.Seqs), f.AfterSeq) {
 		if r.line(seq) != nil {
 			p.Found = append(p.Found, r.moment(seq, "", f))
 		}
@@ -119,7 +119,7 @@ func (p *page) found(r *run, f checker.Finding) {
 // draw builds the timeline. The locks and clients that the finding mentions are expanded and listed first.
 func (p *page) draw(r *run, f checker.Finding) {
 	t := newTimeline(r, f.Seqs)
-	about := namesIn(f.Says)
+	about := namesIn(f.Message)
 	for _, m := range p.Summary {
 		if m.Found {
 			about = append(about, namesIn(m.Says)...)

@@ -148,7 +148,7 @@ func TestPageEscapesRunOutput(t *testing.T) {
 	j := partition(t)
 	for i, l := range j.History.Lines {
 		switch e := l.Event.(type) {
-		case history.Valid:
+		case history.ValidityCheck:
 			e.Path = hostile
 			j.History.Lines[i].Event = e
 		case history.Call:
@@ -156,7 +156,7 @@ func TestPageEscapesRunOutput(t *testing.T) {
 			j.History.Lines[i].Event = e
 		}
 	}
-	j.Findings[0].Says = hostile + ": c1 and c2 both consider it valid"
+	j.Findings[0].Message = hostile + ": c1 and c2 both consider it valid"
 	d := draw(t, j)
 	require.Empty(t, d.all("img"))
 	require.Len(t, d.all("script"), 2)
@@ -172,7 +172,7 @@ func TestPageWithoutAFindingOrAHistory(t *testing.T) {
 	require.Equal(t, "All checks passed.", textOf(draw(t, j).all("h1")[0]))
 	for _, log := range []*history.Log{nil, {}} {
 		d := draw(t, &checker.Result{
-			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh\n\ngoroutine 1"}},
+			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Message: "panic: oh\n\ngoroutine 1"}},
 		})
 		require.Equal(t, "panic: oh", textOf(d.all("h1")[0]))
 	}
@@ -204,8 +204,9 @@ func big(n int) *checker.Result {
 			c.Kind, c.Position = kind, history.Position{Index: index, Ordinal: 1}
 			r.Record(history.Entry{Index: index, Term: 2, Changes: []history.Change{c}})
 		}
-		valid := history.Valid{
-			Client: client, Worker: worker, Session: session, Owner: 1, Path: path, Mode: history.Exclusive, Token: op, Held: true, For: time.Second,
+		valid := history.ValidityCheck{
+			Client: client, Worker: worker, Session: session, Owner: 1, Path: path, Mode: history.Exclusive,
+			Token: op, Held: true, ValidFor: time.Second,
 		}
 		call := history.Call{
 			Op: op, Client: client, Worker: worker, Operation: history.OpAcquire, Session: session, Owner: 1, Path: path, Mode: history.Exclusive,
@@ -214,9 +215,11 @@ func big(n int) *checker.Result {
 		entry(history.ChangeGranted)
 		r.Record(history.Return{Op: op, Outcome: history.OutcomeOK, Token: op, Floor: max(op, 14) - 14})
 		r.Record(valid)
-		r.Record(history.Sent{Client: client, Session: session, What: history.BeatHeartbeat, Sending: now, TTL: time.Hour, Grace: time.Second})
-		r.Record(history.Act{Client: client, Worker: worker, Session: session, Path: path, Token: op, Valid: true, Accepted: true})
-		valid.Held, valid.For = false, 0
+		r.Record(history.HeartbeatAck{
+			Client: client, Session: session, Source: history.HeartbeatRegular, SentAt: now, TTL: time.Hour, Grace: time.Second,
+		})
+		r.Record(history.ResourceWrite{Client: client, Worker: worker, Session: session, Path: path, Token: op, GrantValid: true, Accepted: true})
+		valid.Held, valid.ValidFor = false, 0
 		r.Record(valid)
 		call.Op, call.Operation, call.Token = op+1, history.OpRelease, op
 		r.Record(call)
@@ -226,7 +229,7 @@ func big(n int) *checker.Result {
 	end := uint64(len(log.Lines))
 	return &checker.Result{
 		Verdict: checker.Safety, History: &log,
-		Findings: []checker.Finding{{Oracle: "fencing", Says: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
+		Findings: []checker.Finding{{Oracle: "fencing", Message: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
 	}
 }
 
@@ -285,7 +288,7 @@ func FuzzPage(f *testing.F) {
 			j := &checker.Result{
 				Verdict: checker.Safety, History: log,
 				Findings: []checker.Finding{{
-					Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "liveness",
+					Oracle: oracle, Message: says, Seqs: []uint64{seq, 1, seq / 2}, AfterSeq: seq / 3, Liveness: oracle == "liveness",
 				}},
 			}
 			require.LessOrEqual(t, len(Summary(j)), maxLines)

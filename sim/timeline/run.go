@@ -42,7 +42,7 @@ func newRun(log *history.Log) *run {
 			r.returned[e.Op] = true
 		case history.Session:
 			r.belongs(session{l.Cluster, e.Session}, e.Client)
-		case history.Sent:
+		case history.HeartbeatAck:
 			r.belongs(session{l.Cluster, e.Session}, e.Client)
 		}
 	}

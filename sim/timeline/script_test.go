@@ -95,8 +95,8 @@ func until(words []string) []string {
 }
 
 var durations = map[string]bool{
-	"for": true, "ttl": true, "grace": true, "sending": true, "wait": true, "hold": true, "lock_delay": true, "max_staleness": true,
-	"expires_at": true, "observed": true, "tick": true, "time": true,
+	"valid_for": true, "ttl": true, "grace": true, "sent_at": true, "wait": true, "hold": true, "lock_delay": true, "max_staleness": true,
+	"expires_at": true, "heartbeat_age": true, "tick": true, "time": true,
 }
 
 func fields(t testing.TB, kind string, words []string) map[string]any {
@@ -118,9 +118,9 @@ func fields(t testing.TB, kind string, words []string) map[string]any {
 			out[key+"_ns"] = int64(d)
 		case key == "token" || key == "floor" || key == "seed":
 			out[key] = value
-		case key == "injected" || key == "nodes" || key == "clients" || key == "mutants":
+		case key == "targets" || key == "nodes" || key == "clients" || key == "mutants":
 			out[key] = strings.Split(value, ",")
-		case key == "after" || key == "position" || key == "granted_position":
+		case key == "after_position" || key == "position" || key == "granted_position":
 			out[key] = value
 		case value == "true" || value == "false":
 			out[key] = value == "true"
@@ -141,7 +141,7 @@ func judged(t testing.TB, script, oracle, says string) *checker.Result {
 	log, marked, after := readScript(t, script)
 	j := &checker.Result{
 		Verdict: checker.Safety, History: log,
-		Findings: []checker.Finding{{Oracle: oracle, Says: says, Seqs: marked, After: after, Liveness: oracle == "liveness"}},
+		Findings: []checker.Finding{{Oracle: oracle, Message: says, Seqs: marked, AfterSeq: after, Liveness: oracle == "liveness"}},
 	}
 	if oracle == "liveness" {
 		j.Verdict = checker.Liveness

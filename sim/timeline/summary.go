@@ -93,7 +93,7 @@ func (r *run) summary(f checker.Finding) []moment {
 
 // candidates returns the events that may explain a finding, and the names mentioned in it.
 func (r *run) candidates(f checker.Finding) (all []candidate, about []string) {
-	about = namesIn(f.Says)
+	about = namesIn(f.Message)
 	last := r.shows(f)
 	first := last
 	if len(f.Seqs) > 0 {
@@ -154,8 +154,8 @@ func (r *run) shows(f checker.Finding) uint64 {
 	switch {
 	case f.Liveness: // a liveness failure only becomes apparent at the end
 		return end
-	case f.After > 0:
-		return min(end, f.After)
+	case f.AfterSeq > 0:
+		return min(end, f.AfterSeq)
 	case len(f.Seqs) > 0:
 		return min(end, slices.Max(f.Seqs))
 	}
@@ -166,9 +166,9 @@ func (r *run) shows(f checker.Finding) uint64 {
 // messages. Events with negative weights are only shown if the finding refers to them.
 func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
 	switch e := event.(type) {
-	case history.Fault, history.Process, history.Loss:
+	case history.Fault, history.Process, history.DataLoss:
 		return 3
-	case history.Sent:
+	case history.HeartbeatAck:
 		return 2
 	case history.Phase:
 		return map[history.PhaseName]float64{history.PhaseHealed: 3, history.PhaseSettled: 3}[e.Name]
@@ -177,10 +177,10 @@ func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
 			history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionDeleted: -1,
 		}[e.Kind]
 	case history.Watch:
-		if !strings.Contains(f.Says, e.Watcher) {
+		if !strings.Contains(f.Message, e.Watcher) {
 			return -1
 		}
-	case history.Role, history.Part:
+	case history.Role, history.Participation:
 		if f.Oracle != history.OracleProtocolRules && f.Oracle != history.OracleSingleHistory { // the log is enough for the other oracles
 			return -1
 		}

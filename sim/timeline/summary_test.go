@@ -41,7 +41,7 @@ func TestNoFindingNoSummary(t *testing.T) {
 func TestSummaryOfACrashWithoutHistory(t *testing.T) {
 	j := &checker.Result{
 		Verdict: checker.Crash, History: new(history.Log),
-		Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}},
+		Findings: []checker.Finding{{Oracle: "simulator", Message: "panic: oh"}},
 	}
 	require.Empty(t, Summary(j))
 }

@@ -156,7 +156,7 @@ func (t *timeline) take(e history.Event) {
 		t.begin("phase", faults, "phases", "phase", e.Name.String(), e)
 	case history.Fault:
 		if key := fmt.Sprint("fault ", e.ID); e.Edge == history.FaultBegins {
-			t.begin(key, faults, "faults", "fault", e.Name+" "+strings.Join(e.Injected, " "), e)
+			t.begin(key, faults, "faults", "fault", e.Name+" "+strings.Join(e.Targets, " "), e)
 		} else {
 			t.end(key, e)
 		}
@@ -178,7 +178,7 @@ func (t *timeline) take(e history.Event) {
 			b.Kind = e.Outcome.String()
 		}
 		t.end(key, e)
-	case history.Act:
+	case history.ResourceWrite:
 		t.mark(locks+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
 	case history.Session:
 		key := fmt.Sprint("seen ", e.Client, t.line.Cluster, e.Session)
@@ -186,9 +186,9 @@ func (t *timeline) take(e history.Event) {
 		if e.State <= history.SessionJeopardy {
 			t.begin(key, clients+e.Client, "sessions", e.State.String(), fmt.Sprintf("session %d %v", e.Session, e.State), e)
 		}
-	case history.Sent:
+	case history.HeartbeatAck:
 		b := t.mark(clients+e.Client, "heartbeats", "accepted", e)
-		b.From, b.To = e.Sending, e.Sending
+		b.From, b.To = e.SentAt, e.SentAt
 	case history.Watch:
 		t.mark(clients+e.Client, "watches", "accepted", e)
 	}
@@ -201,14 +201,14 @@ func (t *timeline) process(e history.Process) {
 		title, label = clients+e.Name, "process"
 	}
 	t.end("process "+e.Name, e)
-	switch e.Fate {
+	switch e.Transition {
 	case history.ProcessStarted, history.ProcessResumed:
 		return
 	case history.ProcessPaused:
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
 		t.end("leader "+e.Name, e)
 	}
-	t.begin("process "+e.Name, title, label, "down", e.Fate.String(), e)
+	t.begin("process "+e.Name, title, label, "down", e.Transition.String(), e)
 }
 
 // change opens or closes the bars affected by a state change.

@@ -35,8 +35,8 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 	w, index := s.node.world, a.Entry.Index
 	s.applies.Do(func() {
-		w.deps.Record.Record(history.Part{
-			Name: s.node.name, As: history.PartApplies, Cluster: s.node.clusterID(), Term: a.Entry.Term, Index: index,
+		w.deps.Record.Record(history.Participation{
+			Name: s.node.name, Activity: history.ParticipationApply, Cluster: s.node.clusterID(), Term: a.Entry.Term, Index: index,
 		})
 	})
 	if s.node.intruder {
@@ -69,7 +69,7 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken {
 			inside.LeaderBegan(s.node.name, tracker.Node, tracker.Term)
-			w.deps.Record.Record(history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Leadership: true})
+			w.deps.Record.Record(history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Serving: true})
 		}
 		if c.Kind() == engine.KindUnresponsive {
 			w.nemesis.Happened(fault.EventSilence, "")
@@ -126,7 +126,9 @@ type stable struct {
 func (s *stable) Set(key, value []byte) error {
 	if w := s.seen; string(key) == "lockstep.vote" && len(value) > 8 && !w.gate.Closed() {
 		w.votes.Do(func() {
-			w.node.world.deps.Record.Record(history.Part{Name: w.node.name, As: history.PartVotes, Term: binary.BigEndian.Uint64(value)})
+			w.node.world.deps.Record.Record(history.Participation{
+				Name: w.node.name, Activity: history.ParticipationVote, Term: binary.BigEndian.Uint64(value),
+			})
 		})
 	}
 	return s.StableStore.Set(key, value)
@@ -166,7 +168,7 @@ func (n *node) saw(e *engine.Engine) {
 	counts := e.Counts()
 	n.applied = e.Index()
 	// Values are not leaks.
-	n.left = history.Left{Sessions: counts.Sessions, Locks: counts.LockRecords - counts.Values, Waiters: counts.Waiters}
+	n.left = history.RemainingCounts{Sessions: counts.Sessions, Locks: counts.LockRecords - counts.Values, Waiters: counts.Waiters}
 }
 
 func sumOf(e engine.Entry) uint64 {

@@ -61,7 +61,7 @@ func (w *World) StartClient(name string) error {
 	c.cancel = cancel
 	c.done = false
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
-	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
+	w.deps.Record.Record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: c.principal})
 	for _, cluster := range w.clusters {
 		cluster.deps.Monitors.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(sandbox.New())) })
 	}

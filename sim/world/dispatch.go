@@ -35,7 +35,7 @@ func newDispatcher(run *common, next history.Recorder) *dispatcher {
 func (d *dispatcher) Record(event history.Event) {
 	cluster, e := history.Unwrap(event)
 	cluster = d.clusterOf(e, cluster)
-	d.next.Record(history.In{Cluster: cluster, Event: e})
+	d.next.Record(history.ClusterEvent{Cluster: cluster, Event: e})
 	for _, w := range d.run.clusters {
 		if w.name == cluster || e.Kind() == history.KindImpairment {
 			w.deps.Monitors.Serving(func(m *serving.Monitor) { m.Recorded(e) })
@@ -48,7 +48,7 @@ func (d *dispatcher) clusterOf(event history.Event, source string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch e := event.(type) {
-	case history.Process, history.Impairment, history.Clock:
+	case history.Process, history.Impairment, history.ClockJump:
 		return ""
 	case history.Entry:
 		for _, c := range e.Changes {
@@ -71,9 +71,9 @@ func (d *dispatcher) clusterOf(event history.Event, source string) string {
 			source = d.run.clusters[0].name
 		}
 		return cmp.Or(c.Cluster, d.grants[grantName{c.Path, e.Token}], d.secrets[c.SecretHash], source)
-	case history.Valid:
+	case history.ValidityCheck:
 		return d.grants[grantName{e.Path, e.Token}]
-	case history.Act:
+	case history.ResourceWrite:
 		return d.grants[grantName{e.Path, e.Token}]
 	}
 	return source

@@ -159,7 +159,7 @@ func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
 	for _, n := range w.nodes {
 		if is := replaced[n.name] || n.replaced && deposed; is != n.replaced {
 			n.replaced = is
-			w.deps.Record.Record(history.Impairment{Name: n.name, What: "replacement", Over: !is})
+			w.deps.Record.Record(history.Impairment{Name: n.name, Type: "replacement", Ended: !is})
 		}
 	}
 }
@@ -190,7 +190,7 @@ func (r clientEvents) Record(e history.Event) {
 		report(found, event)
 	case history.Response:
 		report(e.Result.Kind == history.ResultQueued, fault.EventWaiting)
-	case history.Valid:
+	case history.ValidityCheck:
 		report(e.Held, fault.EventHolding)
 	case history.Session:
 		report(e.State == history.SessionJeopardy, fault.EventJeopardy)

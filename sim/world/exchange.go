@@ -39,12 +39,12 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 	}
 	switch with {
 	case fault.ContentsOwn:
-		n.insert(*n.own, history.HoldsOwn)
+		n.insert(*n.own, history.DiskOriginal)
 		n.own = nil
 	case fault.ContentsNone:
-		n.insert(disk.Contents{}, history.HoldsNothing)
+		n.insert(disk.Contents{}, history.DiskEmpty)
 	case fault.ContentsOld:
-		n.insert(n.copied, history.HoldsOldCopy)
+		n.insert(n.copied, history.DiskStaleCopy)
 	default:
 		return fmt.Errorf("world: no such contents: %v", with)
 	}
@@ -52,16 +52,16 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 }
 
 // insert replaces the contents of the node's disk with c. The caller holds world.mu.
-func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
+func (n *node) insert(c disk.Contents, holds history.DiskContents) {
 	n.disk.Exchange(c)
 	n.world.suspect(splitbrain.RivalCluster, n.id)
-	if holds == history.HoldsOldCopy || holds == history.HoldsCopy || n.stolenKey {
+	if holds == history.DiskStaleCopy || holds == history.DiskClone || n.stolenKey {
 		n.world.suspect(splitbrain.CopiedDisk, n.id)
 	}
-	n.oldCopy = holds == history.HoldsOldCopy
-	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
+	n.oldCopy = holds == history.DiskStaleCopy
+	n.foreign, n.audited = holds != history.DiskOriginal, auditFile{}
 	n.world.deps.Monitors.Exchanged(n.name)
-	n.world.deps.Record.Record(history.Disk{Name: n.name, Holds: holds})
+	n.world.deps.Record.Record(history.DiskSwap{Name: n.name, Contents: holds})
 }
 
 // Replace asks the leader to accept a node's new disk and make it a voter.
@@ -73,7 +73,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 	w.mu.Lock()
 	if n.own != nil {
 		n.own = nil
-		w.deps.Record.Record(history.Disk{Name: name, Holds: history.HoldsOwn})
+		w.deps.Record.Record(history.DiskSwap{Name: name, Contents: history.DiskOriginal})
 	}
 	w.mu.Unlock()
 	_, err = w.change(ctx, monitors.Change{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
@@ -98,14 +98,14 @@ func (w *World) Intrude(s fault.Intruder) error {
 	w.moveToSite(n, s.Site)
 	n.needsInit = s.CopyOf == "" && len(s.Members) > 0
 	n.stolenKey = s.Lies
-	holds, contents := history.HoldsNothing, disk.Contents{}
+	holds, contents := history.DiskEmpty, disk.Contents{}
 	if s.CopyOf != "" {
 		original, err := w.node(s.CopyOf)
 		if err != nil {
 			return err
 		}
 		n.id = s.CopyOf
-		holds = history.HoldsCopy
+		holds = history.DiskClone
 		contents = original.disk.Copy()
 	}
 	if s.Restored {
@@ -113,13 +113,13 @@ func (w *World) Intrude(s fault.Intruder) error {
 		if err != nil {
 			return err
 		}
-		holds = history.HoldsOwn
+		holds = history.DiskOriginal
 	}
 	if err := w.net.hosts[s.Name].setIdentity(simnet.AsNode(n.id)); err != nil {
 		return err
 	}
 	if w.ownCluster(s) {
-		holds = history.HoldsOwn
+		holds = history.DiskOriginal
 	}
 	n.insert(contents, holds)
 	n.start()

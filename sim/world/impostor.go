@@ -58,17 +58,17 @@ func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 	}
 	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: claim})
 	for _, wants := range []struct {
-		as      history.PartsAs
+		as      history.ParticipationKind
 		purpose transport.Purpose
 		hello   *lockstepv1.Hello
 	}{
-		{history.PartVotes, transport.PurposeRaft, &lockstepv1.Hello{Kind: peer}},
-		{history.PartServes, transport.PurposeOps, &lockstepv1.Hello{
+		{history.ParticipationVote, transport.PurposeRaft, &lockstepv1.Hello{Kind: peer}},
+		{history.ParticipationServe, transport.PurposeOps, &lockstepv1.Hello{
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1,
 		}},
 	} {
 		if response := l.sendHello(ctx, target, wants.purpose, wants.hello); response != nil {
-			l.world.deps.Record.Record(history.Part{Name: l.name, As: wants.as, Cluster: response.GetClusterId()})
+			l.world.deps.Record.Record(history.Participation{Name: l.name, Activity: wants.as, Cluster: response.GetClusterId()})
 		}
 	}
 }

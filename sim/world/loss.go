@@ -23,7 +23,7 @@ const (
 
 // backup is an earlier state of a cluster.
 type backup struct {
-	history.Loss
+	history.DataLoss
 	view        *engine.View
 	epoch, term uint64
 	// at and saved record when the backup was taken, in true time and on the node's wall clock.
@@ -53,7 +53,9 @@ func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
 func (w *World) keepBackup(n *node, e *engine.Engine, entry history.Entry) {
 	due := entry.Table.Active || w.table.Active && entry.Index%backupEvery == 0
 	if due && len(e.Routes().Clusters) == len(w.clusters) {
-		w.backups = append(w.backups, backup{history.Loss{Log: w.losses, Index: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wall()})
+		w.backups = append(w.backups, backup{
+			history.DataLoss{LogNumber: w.losses, BackupIndex: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wall(),
+		})
 	}
 }
 
@@ -75,19 +77,19 @@ func (w *World) earlierState(r *fault.Restoration) (recovery.State, error) {
 			chosen = b
 		}
 	}
-	w.loseLog(chosen.Loss)
+	w.loseLog(chosen.DataLoss)
 	var file bytes.Buffer
 	if err := chosen.view.WriteSnapshot(&file); err != nil {
 		return recovery.State{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
-	return recovery.State{Engine: e, Index: chosen.Index, Term: chosen.term, Saved: chosen.saved}, err
+	return recovery.State{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, Saved: chosen.saved}, err
 }
 
 // loseLog resets the cluster's state after its log is lost. The caller holds world.mu.
-func (w *World) loseLog(loss history.Loss) {
+func (w *World) loseLog(loss history.DataLoss) {
 	w.deps.Record.Record(loss)
 	w.deps.Monitors = w.deps.Monitors.Another()
-	w.entries = loss.Index
+	w.entries = loss.BackupIndex
 	w.losses++
 }

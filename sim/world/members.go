@@ -91,8 +91,8 @@ func (w *World) withdraw(ctx context.Context, name string, role monitors.MemberR
 	w.deps.Monitors.RemovalRequested(name)
 	w.nemesis.Happened(fault.EventRemoval, "")
 	// The request may take effect long after the fault and cause a leader change.
-	w.deps.Record.Record(history.Impairment{Name: name, What: "removal"})
-	defer w.deps.Record.Record(history.Impairment{Name: name, What: "removal", Over: true})
+	w.deps.Record.Record(history.Impairment{Name: name, Type: "removal"})
+	defer w.deps.Record.Record(history.Impairment{Name: name, Type: "removal", Ended: true})
 	_, err := w.change(ctx, monitors.Change{Node: name, Role: role}, ask)
 	return err
 }
@@ -113,8 +113,8 @@ func (w *World) SetAddress(ctx context.Context, name string) error {
 func (w *World) HandOver(ctx context.Context, to string) error {
 	_, err := w.change(ctx, monitors.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		for _, n := range w.nodes { // the request may reach any node that becomes leader
-			w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Deposes: true})
-			defer w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Over: true, Deposes: true})
+			w.deps.Record.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
+			defer w.deps.Record.Record(history.Impairment{Name: n.name, Type: "requested transfer", Ended: true, CausesElection: true})
 		}
 		return a.TransferLeadership(ctx, to)
 	})
@@ -146,10 +146,10 @@ func (w *World) unfinishedChanges(healed []string) (names []string) {
 func (w *World) Transfer(ctx context.Context, to string) error {
 	from := w.Leader()
 	return w.ask(ctx, from, func(ctx context.Context, leader *nodes.Node) error {
-		transfer := history.Transfer{From: from, To: to}
+		transfer := history.LeaderTransfer{OldLeader: from, NewLeader: to}
 		w.deps.Record.Record(transfer)
 		err := leader.TransferLeadership(ctx, to)
-		transfer.Over = true
+		transfer.Ended = true
 		if err != nil && ctx.Err() == nil {
 			transfer.Error = err.Error()
 		}

@@ -172,7 +172,7 @@ func (w *World) startMover(m *mover) (client.Deps, error) {
 }
 
 // end stops the process if it is still running. The caller holds world.mu.
-func (m *mover) end(fate history.ProcessFate, err error) {
+func (m *mover) end(fate history.ProcessTransition, err error) {
 	if m.machine.gate != m.gate {
 		return
 	}

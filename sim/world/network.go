@@ -96,7 +96,7 @@ func (w *World) setCut(one direction, cut bool, apply func(of simnet.Links, from
 		return err
 	}
 	w.disturb(one)
-	w.deps.Record.Record(history.Impairment{Name: one.from, To: one.to, What: history.Cut, Over: !cut})
+	w.deps.Record.Record(history.Impairment{Name: one.from, Receiver: one.to, Type: history.Cut, Ended: !cut})
 	apply(w.net.tcp, one.from, one.to)
 	apply(w.net.udp, one.from, one.to)
 	w.mu.Lock()
@@ -123,7 +123,9 @@ func (w *World) SetLink(from, to string, worse fault.LinkQuality) error {
 	if err := w.know(from, to); err != nil {
 		return err
 	}
-	w.deps.Record.Record(history.Impairment{Name: from, To: to, What: "bad link", Over: worse == fault.LinkQuality{}, Usable: usable(worse)})
+	w.deps.Record.Record(history.Impairment{
+		Name: from, Receiver: to, Type: "bad link", Ended: worse == fault.LinkQuality{}, LinkUsable: usable(worse),
+	})
 	w.setLink(direction{from, to}, worse)
 	return nil
 }
@@ -158,7 +160,7 @@ func (w *World) ResetConnections(a, b string) error {
 		return err
 	}
 	w.disturb(direction{a, b})
-	w.deps.Record.Record(history.Impairment{Name: a, To: b, What: "reset", Over: true})
+	w.deps.Record.Record(history.Impairment{Name: a, Receiver: b, Type: "reset", Ended: true})
 	w.net.tcp.ResetConnections(a, b)
 	w.net.udp.ResetConnections(a, b)
 	return nil

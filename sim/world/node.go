@@ -75,7 +75,7 @@ type node struct {
 	applied uint64
 	// hasJoined is set once the current process applies an entry, which implies that a leader has contacted it.
 	hasJoined bool
-	left      history.Left
+	left      history.RemainingCounts
 	// usedUp holds the functions that release the resources reserved by useUp.
 	usedUp []func()
 	// last is the last observed state of the node.
@@ -98,7 +98,7 @@ func (n *node) start() {
 	n.hadFailingDisk = n.failingDisk
 	n.applied = 0
 	n.hasJoined = false
-	n.left = history.Left{}
+	n.left = history.RemainingCounts{}
 	n.incarnation++
 	ctx, stop := context.WithCancelCause(context.Background())
 	n.stop = stop
@@ -250,7 +250,7 @@ func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Lif
 }
 
 // exit cleans up after a halt or graceful shutdown, unless the process has already crashed.
-func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessFate, reason error) {
+func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessTransition, reason error) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate == g {

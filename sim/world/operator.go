@@ -134,8 +134,8 @@ func (w *World) Govern(ctx context.Context, list fault.AccessList) (err error) {
 // setACL sets the ACL on one cluster. Each call appears in the history as a separate process.
 func (w *World) setACL(ctx context.Context, list fault.AccessList) error {
 	name, record := w.operator.name, w.deps.Record.Record
-	record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: name})
-	defer func() { record(history.Process{Name: name, Fate: history.ProcessStopped}) }()
+	record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: name})
+	defer func() { record(history.Process{Name: name, Transition: history.ProcessStopped}) }()
 	c, leave, err := w.operate(ctx, true)
 	if err != nil {
 		return err

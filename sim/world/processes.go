@@ -133,7 +133,7 @@ func (w *World) SetRate(name string, rate fault.Rate) error {
 func (w *World) JumpWall(name string, d time.Duration) error {
 	m, err := w.machine(name)
 	if err == nil {
-		w.deps.Record.Record(history.Clock{Name: name, By: d})
+		w.deps.Record.Record(history.ClockJump{Name: name, Offset: d})
 		m.clocks.JumpWall(d)
 	}
 	return err

@@ -54,12 +54,12 @@ func (w *World) Restore(r fault.Restoration) error {
 		}
 		switch n.name {
 		case r.Node:
-			n.insert(first, history.HoldsOwn)
+			n.insert(first, history.DiskOriginal)
 		case r.Forgotten:
 			n.own = new(disk.Contents)
-			n.insert(n.disk.Copy(), history.HoldsOldCopy)
+			n.insert(n.disk.Copy(), history.DiskStaleCopy)
 		default:
-			n.insert(disk.Contents{}, history.HoldsOwn)
+			n.insert(disk.Contents{}, history.DiskOriginal)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents
 	stateOf := w.newestState
 	switch {
 	case r.Empty:
-		w.loseLog(history.Loss{})
+		w.loseLog(history.DataLoss{})
 		return first, nil
 	case r.Age > 0:
 		stateOf = w.earlierState
@@ -85,7 +85,7 @@ func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents
 	}
 	w.deps.Record.Record(history.Epoch{
 		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
-		Hold: keepLeases,
+		MinLeaseHold: keepLeases,
 	})
 	w.deps.Monitors.Renewed()
 	return first, nil

@@ -36,7 +36,7 @@ func (w *World) Run(ctx context.Context) (nemesis.Outcome, error) {
 	}
 	go w.sampleProgress(ctx)
 	o, err := w.nemesis.Run(ctx, w.settle)
-	o.Virtual, o.Entries = w.Now(), w.lastEntry()
+	o.VirtualTime, o.Entries = w.Now(), w.lastEntry()
 	return o, err
 }
 
@@ -132,11 +132,11 @@ func (w *World) settle(ctx context.Context, o *nemesis.Outcome) error {
 func (w *World) awaitQuiet(ctx context.Context, o *nemesis.Outcome) error {
 	for deadline := w.Now() + w.plan.Settings.LiveWithin; ; {
 		unfinished, running := o.Core.Unfinished(w.Clients())
-		o.Unfinished = unfinished
-		o.Behind, o.Left = nil, history.Left{}
+		o.UnfinishedClients = unfinished
+		o.LaggingNodes, o.Remaining = nil, history.RemainingCounts{}
 		for _, cluster := range w.clusters {
-			o.Behind = append(o.Behind, cluster.behind(o.Core)...)
-			o.Left = cmp.Or(o.Left, cluster.leftovers(running))
+			o.LaggingNodes = append(o.LaggingNodes, cluster.behind(o.Core)...)
+			o.Remaining = cmp.Or(o.Remaining, cluster.leftovers(running))
 		}
 		if o.Quiet() || w.Now() >= deadline {
 			return nil
@@ -157,10 +157,10 @@ func (w *World) behind(core nemesis.Core) []string {
 
 // leftovers returns the state remaining on the leader after all clients have exited. It returns the
 // zero value if a client is still running, because its session is expected to exist.
-func (w *World) leftovers(running bool) history.Left {
+func (w *World) leftovers(running bool) history.RemainingCounts {
 	n, err := w.node(w.Leader())
 	if running || err != nil {
-		return history.Left{}
+		return history.RemainingCounts{}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -194,10 +194,10 @@ func (w *World) lastEntry() uint64 {
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, enabled []string) history.Header {
 	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supported(p.Settings.Bounds)
-	limits.MaxCount = tiny.Or("engine.MaxCount", 0)
-	limits.AgesKept = tiny.Or("engine.AgesKept", 0)
-	limits.MaxLinks = tiny.Or("engine.MaxLinks", 0)
-	limits.DeadlocksKept = tiny.Or("engine.DeadlocksKept", 0)
+	limits.MaxHoldCount = tiny.Or("engine.MaxCount", 0)
+	limits.MaxOwnerAges = tiny.Or("engine.AgesKept", 0)
+	limits.MaxDeadlockLinks = tiny.Or("engine.MaxLinks", 0)
+	limits.MaxDeadlocks = tiny.Or("engine.DeadlocksKept", 0)
 	limits.MaxRateWaiters = tiny.Or("engine.MaxRateWaiters", 0)
 	limits.RequeuedAtOnce = tiny.Or("engine.requeuedAtOnce", 0)
 	limits.RequeuedLater = tiny.Or("engine.requeuedLater", 0)

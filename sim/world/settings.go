@@ -61,9 +61,9 @@ func lowerConstants(values *tinylimits.Values) {
 func engineLimits(s plan.Settings) engine.Limits {
 	return engine.Limits{
 		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
-		HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-		DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
-		Moves: uint32(s.MovesPerEntry), DeferSearches: s.DeferSearches,
+		LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
+		DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+		WorkPerEntry: uint32(s.MovesPerEntry), DeferDeadlockSearch: s.DeferSearches,
 	}
 }
 
@@ -71,9 +71,9 @@ func engineLimits(s plan.Settings) engine.Limits {
 func HistoryLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
-		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
-		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
-		DeferSearches: l.DeferSearches,
+		LocksPerSession: l.LocksPerSession, WaitsPerSession: l.WaitsPerSession,
+		DeadlinesPerEntry: l.DeadlinesPerEntry, CleanupsPerEntry: l.CleanupsPerEntry, ValueBytes: l.ValueBytes, WorkPerEntry: l.WorkPerEntry,
+		DeferDeadlockSearch: l.DeferDeadlockSearch,
 	}
 }
 

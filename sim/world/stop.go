@@ -37,7 +37,7 @@ func (n *node) beginStop() {
 			n.stopping.term = raft.Term
 		}
 	}
-	w.deps.Record.Record(history.Transfer{From: n.name})
+	w.deps.Record.Record(history.LeaderTransfer{OldLeader: n.name})
 	go n.stop(nil)
 }
 
@@ -68,7 +68,7 @@ func (n *node) checkStop(g *sandbox.Sandbox, err error) {
 	}
 	// A leader may spend half of the timeout transferring leadership, and its clock may be fast.
 	if w.latestTerm() == n.stopping.term && took < w.plan.Settings.StopTimeout*45/100 {
-		w.deps.Record.Record(history.Transfer{From: n.name, Over: true, Error: "stopped before a new election started"})
+		w.deps.Record.Record(history.LeaderTransfer{OldLeader: n.name, Ended: true, Error: "stopped before a new election started"})
 	}
 }
 
@@ -91,6 +91,6 @@ func (n *node) impair(what string, flag *bool, impaired bool) {
 	if *flag != impaired {
 		*flag = impaired
 		n.delayedUntil = n.world.Now() + longestDelay
-		n.world.deps.Record.Record(history.Impairment{Name: n.name, What: what, Over: !impaired})
+		n.world.deps.Record.Record(history.Impairment{Name: n.name, Type: what, Ended: !impaired})
 	}
 }

@@ -164,7 +164,7 @@ func (c *common) addCluster(deps Deps) error {
 	w.deps.Record = c.record
 	if c.plan.Settings.Federated() {
 		w.name = plan.ClusterName(w.index)
-		w.deps.Record = history.RecorderIn{Cluster: w.name, Next: c.record}
+		w.deps.Record = history.ClusterRecorder{Cluster: w.name, Next: c.record}
 		w.deps.Monitors = deps.Monitors.Another()
 	}
 	c.clusters = append(c.clusters, w)
@@ -273,6 +273,6 @@ func (w *World) hosts() []string {
 }
 
 // recordProcess records that a process started or ended.
-func (w *World) recordProcess(name string, fate history.ProcessFate, reason string) {
-	w.deps.Record.Record(history.Process{Name: name, Fate: fate, Reason: reason})
+func (w *World) recordProcess(name string, fate history.ProcessTransition, reason string) {
+	w.deps.Record.Record(history.Process{Name: name, Transition: fate, Reason: reason})
 }

@@ -81,7 +81,7 @@ func (b *bench) progress(format string, args ...any) {
 // shape returns the default client setup for a cell, with one lock per client.
 func (b *bench) shape(c cell) shape {
 	s := shape{clients: c.Clients, connections: c.Clients, locks: c.Clients}
-	if c.Shared {
+	if c.SharedConnections {
 		s.connections = min(c.Clients, b.connections)
 	}
 	return s

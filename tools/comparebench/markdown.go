@@ -54,7 +54,7 @@ func (r *report) ofRedis() {
 	}
 	for _, c := range []column{lockstepEach, lockstepShared} {
 		for _, n := range r.clients {
-			if !c.Shared || n > r.connections {
+			if !c.SharedConnections || n > r.connections {
 				r.ratio(clients(n)+", "+c.way()+", of Redis", cell{rowPairs, n, c}, cell{rowPairs, n, redisEach})
 			}
 		}

@@ -50,7 +50,7 @@ type cell struct {
 type result struct {
 	cell
 	Run    int    `json:"run"`
-	Sample sample `json:"measured"`
+	Sample sample `json:"sample"`
 }
 
 // results holds the measurements in chronological order.

@@ -58,8 +58,8 @@ var starters = map[string]func(serviceSetup) (service, error){
 // column identifies a service and connection mode.
 type column struct {
 	Service string `json:"service"`
-	// Shared is true if clients share connections.
-	Shared bool `json:"shared_connections"`
+	// SharedConnections is true if clients share connections.
+	SharedConnections bool `json:"shared_connections"`
 }
 
 var (
@@ -75,7 +75,7 @@ var (
 func (c column) String() string { return c.Service + ", " + c.way() }
 
 func (c column) way() string {
-	if c.Shared {
+	if c.SharedConnections {
 		return "shared connections"
 	}
 	return "separate connections"

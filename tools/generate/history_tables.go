@@ -25,7 +25,7 @@ var commands = union{
 		{key: "node", typ: "string", doc: "is the node that is becoming the leader"},
 		{key: "cluster", typ: "string", doc: "names the cluster receiving its first routing table. It is only set in log entries"},
 		{key: "term", typ: "uint64", doc: "is the Raft term in which the server generated the command"},
-		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has gone without a heartbeat from the session"},
+		{key: "heartbeat_age_ns", typ: "time.Duration", doc: "is how long the leader has gone without a heartbeat from the session"},
 		{key: "secret_hash", typ: "string", doc: "is the hex-encoded hash of the secret. For sessions, it is only set in log entries"},
 		{key: "request_hash", typ: "string", doc: "replaces RequestID in the log"},
 		{key: "principal", typ: "string", doc: "is the principal that sent the request. It is only set in log entries"},
@@ -96,12 +96,15 @@ var enums = []enum{
 
 // events lists the history event kinds. Each has a corresponding struct in package history.
 var events = []string{
-	"header", "call", "return", "request", "response", "valid", "act", "session", "sent", "watch",
-	"entry", "applied", "role", "fault", "process", "phase", "clock", "disk", "part", "epoch", "impairment", "members", "transfer", "loss",
+	"header", "call", "return", "request", "response", "validity_check", "resource_write", "session", "heartbeat_ack", "watch",
+	"entry", "applied", "role", "fault", "process", "phase", "clock_jump", "disk_swap", "participation", "epoch", "impairment",
+	"members", "leader_transfer", "data_loss",
 }
 
 // ownEnums lists the handwritten enums in package history that also get generated methods.
-var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName", "FaultEdge", "ProcessFate", "DiskHolds", "PartsAs"}
+var ownEnums = []string{
+	"Operation", "Outcome", "HeartbeatKind", "WatchStep", "PhaseName", "FaultEdge", "ProcessTransition", "DiskContents", "ParticipationKind",
+}
 
 // omitted lists the fields that are not recorded in histories.
 var omitted = []string{

@@ -24,8 +24,8 @@ func TestEachFaultTestsAPromise(t *testing.T) {
 		// Match the guarantee's section and its rows in the feature table.
 		guarantee := regexp.MustCompile(fmt.Sprintf(`(?s:\n### %d\. .*?\n#)|\| %[1]d \|.*`, p.Guarantee))
 		text := markup.ReplaceAllString(strings.Join(guarantee.FindAllString(string(document), -1), " "), "")
-		assert.NotEmpty(t, p.Sentence, k.Name)
-		assert.Contains(t, strings.Join(strings.Fields(text), " "), p.Sentence, k.Name)
+		assert.NotEmpty(t, p.Quote, k.Name)
+		assert.Contains(t, strings.Join(strings.Fields(text), " "), p.Quote, k.Name)
 		assert.Contains(t, history.Oracles(), p.Oracle, k.Name)
 	}
 }

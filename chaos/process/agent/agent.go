@@ -110,7 +110,7 @@ func (a *agent) work(ctx context.Context) error {
 		return err
 	}
 	incarnation := uint64(a.begin.Incarnation)
-	chance := func(n uint64) uint64 { return a.begin.Number<<16 + 2*incarnation + n }
+	chance := func(n uint64) uint64 { return a.begin.ClientNumber<<16 + 2*incarnation + n }
 	err = workload.Run(ctx, workload.Config{
 		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation,
 	}, workload.Deps{

@@ -40,7 +40,7 @@ func TestEventsAreLines(t *testing.T) {
 	for _, e := range events {
 		p.Record(e)
 	}
-	p.RecordAt(time.Nanosecond, history.Valid{Client: "c1", Held: true})
+	p.RecordAt(time.Nanosecond, history.ValidityCheck{Client: "c1", Held: true})
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	require.Len(t, lines, 3)
 	var last time.Duration
@@ -99,11 +99,11 @@ func counterpart(t *testing.T, response func(Request) *Response) *shared {
 func TestRemoteBoard(t *testing.T) {
 	sessions := map[string]clientapi.Credential{}
 	s := counterpart(t, func(say Request) *Response {
-		if say.Publish != nil {
-			sessions[say.Publish.Worker] = say.Publish.Credential
+		if say.PublishSession != nil {
+			sessions[say.PublishSession.Worker] = say.PublishSession.Credential
 			return &Response{}
 		}
-		c, found := sessions[say.Find]
+		c, found := sessions[say.FindSession]
 		return &Response{Found: found, Credential: c}
 	})
 	c := clientapi.Credential{Session: 2, Secret: []byte("secret")}
@@ -124,18 +124,18 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 			said := make(chan Request, 2)
 			s := counterpart(t, func(say Request) *Response {
 				said <- say
-				if say.Act == nil {
+				if say.ResourceWrite == nil {
 					return nil
 				}
 				return &Response{}
 			})
-			require.NoError(t, s.Act(t.Context(), history.Act{Path: "/a", Valid: c.before}, func() bool { return c.after }))
+			require.NoError(t, s.Act(t.Context(), history.ResourceWrite{Path: "/a", GrantValid: c.before}, func() bool { return c.after }))
 			act := <-said
-			require.NotNil(t, act.Act)
-			assert.False(t, act.Act.Valid, "validity is not known yet")
+			require.NotNil(t, act.ResourceWrite)
+			assert.False(t, act.ResourceWrite.GrantValid, "validity is not known yet")
 			s.output.sendRequest(Request{Done: true})
 			next := <-said
-			assert.Equal(t, c.want, next.Still)
+			assert.Equal(t, c.want, next.StillValid)
 			if c.want {
 				assert.Equal(t, act.ID, next.ID)
 			}
@@ -148,14 +148,14 @@ func TestUnansweredCall(t *testing.T) {
 	gone := errors.New("gone")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(gone)
-	require.ErrorIs(t, s.Act(ctx, history.Act{}, func() bool { return true }), gone)
+	require.ErrorIs(t, s.Act(ctx, history.ResourceWrite{}, func() bool { return true }), gone)
 }
 
 func TestOperationIDsAreUnique(t *testing.T) {
 	seen := map[uint64]bool{}
 	for number := range uint64(8) {
 		for incarnation := 1; incarnation < 100; incarnation++ {
-			first := Begin{Number: number, Incarnation: incarnation}.FirstOp()
+			first := Begin{ClientNumber: number, Incarnation: incarnation}.FirstOp()
 			require.False(t, seen[first])
 			require.Less(t, first, uint64(1)<<62, "the workload has numbers of its own from there")
 			seen[first] = true

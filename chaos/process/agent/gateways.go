@@ -17,7 +17,7 @@ func (a *agent) dialRedis(ctx context.Context, node string) (net.Conn, error) {
 		return nil, err
 	}
 	plain := &net.Dialer{LocalAddr: from}
-	if (a.begin.Number+uint64(a.begin.Incarnation))%2 == 0 {
+	if (a.begin.ClientNumber+uint64(a.begin.Incarnation))%2 == 0 {
 		return plain.DialContext(ctx, "tcp", a.begin.Redis[node])
 	}
 	own, err := localcluster.Layout{Root: a.begin.Dir}.Credentials()

@@ -21,11 +21,11 @@ const (
 // Begin configures an agent. It is sent as the first line of input.
 type Begin struct {
 	// Plan is the plan text. Client is this process's name in the plan, and Number is its zero-based index.
-	Plan   string `json:"plan"`
-	Client string `json:"client"`
-	Number uint64 `json:"number"`
-	// Began is when the run began, as read by system.Common.
-	Began time.Duration `json:"began"`
+	Plan         string `json:"plan"`
+	Client       string `json:"client"`
+	ClientNumber uint64 `json:"client_number"`
+	// StartTime is when the run began, as read by system.Common.
+	StartTime time.Duration `json:"start_time"`
 	// Incarnation starts at 1 and increases with each restart. Healed is true after the safety phase.
 	Incarnation int  `json:"incarnation"`
 	Healed      bool `json:"healed,omitzero"`
@@ -44,14 +44,14 @@ type Begin struct {
 // Exactly one other field is set.
 type Request struct {
 	ID uint64 `json:"id,omitzero"`
-	// Publish stores a worker's session. The parent acknowledges it.
-	Publish *Session `json:"publish,omitempty"`
-	// Find looks up a worker's session.
-	Find string `json:"find,omitzero"`
-	// Act requests a write to a guarded resource. Still reports that the grant was still valid after the
+	// PublishSession stores a worker's session. The parent acknowledges it.
+	PublishSession *Session `json:"publish_session,omitempty"`
+	// FindSession looks up a worker's session.
+	FindSession string `json:"find_session,omitzero"`
+	// ResourceWrite requests a write to a guarded resource. Still reports that the grant was still valid after the
 	// Act with the same ID. The parent does not respond to Still.
-	Act   *history.Act `json:"act,omitempty"`
-	Still bool         `json:"still,omitzero"`
+	ResourceWrite *history.ResourceWrite `json:"resource_write,omitempty"`
+	StillValid    bool                   `json:"still_valid,omitzero"`
 	// Done reports that the agent has finished its steps and is exiting.
 	Done bool `json:"done,omitzero"`
 }
@@ -65,7 +65,7 @@ type Session struct {
 // Message is a message to an agent.
 type Message struct {
 	// Response is the reply to an earlier Request.
-	Response *Response `json:"answer,omitempty"`
+	Response *Response `json:"response,omitempty"`
 	// Order is an instruction from the nemesis.
 	Order *fault.Order `json:"order,omitempty"`
 	// Healed signals the end of the safety phase. Stop requests a graceful shutdown.
@@ -89,8 +89,8 @@ const (
 
 // FirstOp returns the initial value of the incarnation's operation counter.
 func (b Begin) FirstOp() uint64 {
-	return (b.Number+1)<<numberBits | uint64(b.Incarnation)<<incarnationBits
+	return (b.ClientNumber+1)<<numberBits | uint64(b.Incarnation)<<incarnationBits
 }
 
 // now returns the true time since the run began.
-func (b Begin) now() time.Duration { return system.Common() - b.Began }
+func (b Begin) now() time.Duration { return system.Common() - b.StartTime }

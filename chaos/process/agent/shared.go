@@ -53,25 +53,25 @@ func (s *shared) responded(a Response) {
 
 // Publish implements workload.Board.
 func (s *shared) Publish(worker string, c clientapi.Credential) {
-	_, _ = s.ask(context.Background(), Request{Publish: &Session{worker, c}}) // cannot fail without cancellation
+	_, _ = s.ask(context.Background(), Request{PublishSession: &Session{worker, c}}) // cannot fail without cancellation
 }
 
 // Find implements workload.Board.
 func (s *shared) Find(worker string) (clientapi.Credential, bool) {
-	a, err := s.ask(context.Background(), Request{Find: worker})
+	a, err := s.ask(context.Background(), Request{FindSession: worker})
 	return a.Credential, err == nil && a.Found
 }
 
 // Act implements workload.Act. It sends the write and then notifies the parent if the grant is still valid.
-func (s *shared) Act(ctx context.Context, act history.Act, still func() bool) error {
-	valid := act.Valid
-	act.Valid = false
-	a, err := s.ask(ctx, Request{Act: &act})
+func (s *shared) Act(ctx context.Context, act history.ResourceWrite, still func() bool) error {
+	valid := act.GrantValid
+	act.GrantValid = false
+	a, err := s.ask(ctx, Request{ResourceWrite: &act})
 	if err != nil {
 		return err
 	}
 	if valid && still() {
-		s.output.sendRequest(Request{ID: a.ID, Still: true})
+		s.output.sendRequest(Request{ID: a.ID, StillValid: true})
 	}
 	return nil
 }

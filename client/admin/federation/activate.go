@@ -265,7 +265,7 @@ func (o *Operator) announce(ctx context.Context, all []*cluster) error {
 	update.Clusters = o.known
 	// Update active clusters first, so that if two calls race, the loser fails before changing anything.
 	for _, c := range slices.Concat(active, inactive) {
-		update.Expected = c.table.Clusters
+		update.ExpectedClusters = c.table.Clusters
 		if err := c.admin.SetClusters(ctx, update); err != nil {
 			return c.wrap(err)
 		}

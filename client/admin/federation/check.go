@@ -14,10 +14,10 @@ import (
 // check returns an error if the move would fail or would change clients' permissions. It does not
 // modify either cluster.
 func (m *move) check(ctx context.Context) error {
-	entry, _ := m.operator.known.Find(m.To)
+	entry, _ := m.operator.known.Find(m.TargetCluster)
 	switch {
 	case entry.State() != routes.Active:
-		return reject("cluster %s is %v and cannot accept ranges: choose another cluster", m.To, entry.State())
+		return reject("cluster %s is %v and cannot accept ranges: choose another cluster", m.TargetCluster, entry.State())
 	case m.Range.SlotCount != 0 && !m.source.table.Routes.IsSpread(m.Range.Prefix):
 		return reject("%s has no slots: first run `lockstep routes spread %s`", m.Range.Prefix, prose.ShellArg(m.Range.Prefix, "NAMESPACE"))
 	}
@@ -32,17 +32,17 @@ func (m *move) check(ctx context.Context) error {
 	const differ = "clusters %s and %s have different %s: " + compareAndCopy
 	switch {
 	case !reflect.DeepEqual(source.access.ACL, target.access.ACL):
-		return reject(differ, m.From, m.To, "permissions or quotas")
+		return reject(differ, m.SourceCluster, m.TargetCluster, "permissions or quotas")
 	case !reflect.DeepEqual(source.access.Passwords, target.access.Passwords):
-		return reject(differ, m.From, m.To, "passwords")
+		return reject(differ, m.SourceCluster, m.TargetCluster, "passwords")
 	case !slices.EqualFunc(source.rules, target.rules, sameRules):
-		return reject(differ, m.From, m.To, "rules for "+m.Range.Prefix)
+		return reject(differ, m.SourceCluster, m.TargetCluster, "rules for "+m.Range.Prefix)
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
 		return reject("%v has %d values (%d bytes), but cluster %s has capacity for %d (%d bytes): choose another cluster or a smaller range",
-			m.Range, source.Values, source.ValueBytes, m.To, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
+			m.Range, source.Values, source.ValueBytes, m.TargetCluster, target.Values+target.FreeLocks, target.ValueBytes+target.FreeValueBytes)
 	case source.Limiters > target.Limiters+target.FreeLimiters || source.Runs > target.Runs+target.FreeRuns:
 		return reject("%v has %d rate limiters and %d run records, but cluster %s can only hold %d and %d: try another cluster or fewer slots",
-			m.Range, source.Limiters, source.Runs, m.To, target.Limiters+target.FreeLimiters, target.Runs+target.FreeRuns)
+			m.Range, source.Limiters, source.Runs, m.TargetCluster, target.Limiters+target.FreeLimiters, target.Runs+target.FreeRuns)
 	}
 	m.State = source.RangeState
 	m.opts.report(m.Step, PhaseChecked)

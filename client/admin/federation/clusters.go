@@ -217,7 +217,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 	// The cluster records its removal first. Otherwise an interruption could leave it able to serve,
 	// but excluded from revocations.
 	c := o.clusters[name]
-	update := admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{entry}, Expected: c.table.Clusters}
+	update := admin.ClusterUpdate{Federation: o.federation, Clusters: routes.Clusters{entry}, ExpectedClusters: c.table.Clusters}
 	if err := c.admin.SetClusters(ctx, update); err != nil {
 		return c.wrap(err)
 	}

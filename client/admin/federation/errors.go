@@ -44,7 +44,7 @@ func (e *BusyError) Error() string {
 	if path, found := needsManualRelease(e.State.Locks); found {
 		remedy = "the lock " + path + " never expires, so release it first"
 	}
-	return fmt.Sprintf("%v was not moved from cluster %s because %s in use: %s", e.Range, e.From, subject, remedy)
+	return fmt.Sprintf("%v was not moved from cluster %s because %s in use: %s", e.Range, e.SourceCluster, subject, remedy)
 }
 
 // Unwrap returns [client.ErrHeld].

@@ -41,16 +41,16 @@ func (o MoveOptions) report(s Step, phase Phase) {
 
 // Step describes the move of one namespace or one batch of slots.
 type Step struct {
-	Range routes.Range `json:"range"`
-	From  string       `json:"from"`
-	To    string       `json:"to"`
-	Phase Phase        `json:"phase,omitempty"`
+	Range         routes.Range `json:"range"`
+	SourceCluster string       `json:"source_cluster"`
+	TargetCluster string       `json:"target_cluster"`
+	Phase         Phase        `json:"phase,omitempty"`
 	// State is the most recent state of the range on the source cluster.
 	State admin.RangeState `json:"state"`
-	// Copied is the number of records that the target cluster has received.
-	Copied uint64 `json:"copied"`
-	// Paused is the longest time that new requests were blocked. It is set in PhaseMoved.
-	Paused time.Duration `json:"paused_ns"`
+	// CopiedRecords is the number of records that the target cluster has received.
+	CopiedRecords uint64 `json:"copied_records"`
+	// PauseTime is the longest time that new requests were blocked. It is set in PhaseMoved.
+	PauseTime time.Duration `json:"pause_time_ns"`
 	// Err is the error from updating the clusters after the move. It is only set in PhaseUnsettled.
 	Err error `json:"-"`
 }
@@ -130,7 +130,7 @@ func steps(all routes.Routes, r routes.Range, to string) (list []Step) {
 		}
 		for done := uint32(0); done < max(route.SlotCount, 1); done += slotsAtOnce {
 			part := routes.Range{Prefix: r.Prefix, FirstSlot: route.FirstSlot + done, SlotCount: min(slotsAtOnce, route.SlotCount-done)}
-			list = append(list, Step{Range: part, From: route.Cluster, To: to})
+			list = append(list, Step{Range: part, SourceCluster: route.Cluster, TargetCluster: to})
 		}
 	}
 	return list
@@ -140,7 +140,7 @@ func (o *Operator) dryRun(ctx context.Context, moves []routes.Route, opts MoveOp
 	s := o.collectStatus(ctx)
 	for _, m := range moves {
 		for _, step := range steps(s.Routes, m.Range, m.Cluster) {
-			if _, err := o.read(ctx, step.From, step.To); err != nil {
+			if _, err := o.read(ctx, step.SourceCluster, step.TargetCluster); err != nil {
 				return err
 			}
 			if err := o.newMove(step, opts).check(ctx); err != nil {
@@ -169,8 +169,8 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 		if left[0].Range.FirstSlot < done {
 			return reject("another operation moved %v off cluster %s: see `lockstep routes`", left[0].Range, to)
 		}
-		if !slices.Contains(involved, left[0].From) {
-			involved = append(involved, left[0].From)
+		if !slices.Contains(involved, left[0].SourceCluster) {
+			involved = append(involved, left[0].SourceCluster)
 			continue
 		}
 		if err := o.newMove(left[0], opts).run(ctx); err != nil {

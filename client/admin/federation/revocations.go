@@ -50,7 +50,7 @@ func mergeRevocations(ctx context.Context, all []*cluster, copied func(Differenc
 				}
 				changed = true
 				if copied != nil {
-					copied(Difference{Cluster: c.name, From: source.name, In: []string{part}})
+					copied(Difference{Cluster: c.name, OtherCluster: source.name, Settings: []string{part}})
 				}
 			}
 		}

@@ -74,10 +74,10 @@ func (s settings) differences(other settings) (parts []string) {
 
 // Difference describes a settings mismatch between two clusters.
 type Difference struct {
-	Cluster string `json:"cluster"`
-	From    string `json:"from"`
-	// In lists the settings that differ: "permissions", "quotas", "revocations", "passwords" or "rules".
-	In []string `json:"in"`
+	Cluster      string `json:"cluster"`
+	OtherCluster string `json:"other_cluster"`
+	// Settings lists the settings that differ: "permissions", "quotas", "revocations", "passwords" or "rules".
+	Settings []string `json:"settings"`
 }
 
 // Differences compares the settings of each reachable, active cluster with the first one. The error
@@ -98,7 +98,7 @@ func (s *Status) Differences(ctx context.Context) (all []Difference, failed erro
 			first, wanted = m.Name, have
 		}
 		if parts := have.differences(wanted); len(parts) > 0 {
-			all = append(all, Difference{Cluster: m.Name, From: first, In: parts})
+			all = append(all, Difference{Cluster: m.Name, OtherCluster: first, Settings: parts})
 		}
 	}
 	return all, failed
@@ -221,7 +221,7 @@ func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOp
 		return c.wrap(err)
 	}
 	if opts.Copied != nil {
-		opts.Copied(Difference{Cluster: c.name, From: source.name, In: parts})
+		opts.Copied(Difference{Cluster: c.name, OtherCluster: source.name, Settings: parts})
 	}
 	return mergeRevocations(ctx, []*cluster{source, c}, opts.Copied) // pick up limits that were tightened concurrently
 }

@@ -52,7 +52,9 @@ func TestSyncCopiesSettings(t *testing.T) {
 		id := b.configure("a", "/orders")
 		onlyInB := b.configure("b", "/other")
 		all := []string{"permissions", "quotas", "revocations", "passwords", "rules"}
-		require.Equal(t, []federation.Difference{{Cluster: "b", From: "a", In: all}, {Cluster: "c", From: "a", In: all}}, b.differences())
+		require.Equal(t, []federation.Difference{
+			{Cluster: "b", OtherCluster: "a", Settings: all}, {Cluster: "c", OtherCluster: "a", Settings: all},
+		}, b.differences())
 		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "c"}), "would disable access control")
 
 		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}), "missing in a ("+onlyInB)

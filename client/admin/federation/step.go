@@ -38,8 +38,8 @@ type move struct {
 // newMove returns the move for a step. Both clusters' tables must already be loaded.
 func (o *Operator) newMove(s Step, opts MoveOptions) *move {
 	return &move{
-		Step: s, operator: o, opts: opts, source: o.clusters[s.From], target: o.clusters[s.To],
-		drain: admin.Drain{Range: s.Range, TargetCluster: s.To},
+		Step: s, operator: o, opts: opts, source: o.clusters[s.SourceCluster], target: o.clusters[s.TargetCluster],
+		drain: admin.Drain{Range: s.Range, TargetCluster: s.TargetCluster},
 	}
 }
 
@@ -66,7 +66,7 @@ func (m *move) run(ctx context.Context) error {
 		m.endDrain(ctx)
 		return err
 	}
-	m.Paused = clock.Since(began)
+	m.PauseTime = clock.Since(began)
 	m.opts.report(m.Step, PhaseMoved)
 	return nil
 }
@@ -95,7 +95,7 @@ func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
 		return 0, m.target.wrap(err)
 	}
 	if copied.Served {
-		return 0, reject("cluster %s was restored during the move, or a concurrent move finished first: see `lockstep routes`", m.To)
+		return 0, reject("cluster %s was restored during the move, or a concurrent move finished first: see `lockstep routes`", m.TargetCluster)
 	}
 	m.opts.report(m.Step, PhaseCopied)
 	return copied.Digest, context.Cause(ctx)
@@ -110,7 +110,7 @@ func (m *move) commit(ctx context.Context, digest uint64) error {
 	if err == nil {
 		m.drain.DrainNumber = 0
 		m.opts.report(m.Step, PhaseGiven)
-		err = m.operator.finishHandoffs(ctx, m.Range.Prefix, m.To, m.From)
+		err = m.operator.finishHandoffs(ctx, m.Range.Prefix, m.TargetCluster, m.SourceCluster)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; %v may have no owner now: retry the move, or run `lockstep routes sync`", err, m.Range)
@@ -203,7 +203,8 @@ func (m *move) revoke(ctx context.Context) error {
 			if err := m.keepDrain(ctx); err != nil {
 				return err
 			}
-			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeForMove(), admin.RevokeReason("the lock is moving to cluster "+m.To))
+			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeForMove(),
+				admin.RevokeReason("the lock is moving to cluster "+m.TargetCluster))
 			if err != nil && !errors.Is(err, client.ErrLost) {
 				return m.source.wrap(err)
 			}
@@ -220,7 +221,7 @@ func (m *move) copyValues(ctx context.Context) error {
 			return err
 		}
 		m.opts.report(m.Step, PhaseCopying)
-		m.Copied += uint64(len(state.Page))
+		m.CopiedRecords += uint64(len(state.Page))
 		return nil
 	}
 	return m.target.copyRange(ctx, m.source, m.Range, m.drain.DrainNumber, beforePage, func() error { return m.keepDrain(ctx) })

@@ -71,8 +71,8 @@ func TestLossesListActiveUsage(t *testing.T) {
 	assert.Empty(t, losses(list, admin.ACL{}), "an empty ACL allows everything")
 	less := admin.ACL{Rules: list.Rules[:1]}
 	assert.Equal(t, []Loss{
-		{Principal: "a", Held: []string{"/a/1"}, Waiting: []string{"/a/2"}, Everything: true},
-		{Principal: "b", Everything: true},
+		{Principal: "a", HeldLocks: []string{"/a/1"}, AwaitedLocks: []string{"/a/2"}, LosesAllPermissions: true},
+		{Principal: "b", LosesAllPermissions: true},
 	}, losses(list, less))
 	assert.Equal(t, "b", losses(admin.ACL{}, admin.ACL{Rules: list.Rules[:2]})[0].Principal)
 }

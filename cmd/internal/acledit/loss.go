@@ -14,18 +14,18 @@ import (
 // Loss describes how an ACL change affects a principal.
 type Loss struct {
 	Principal string `json:"principal"`
-	// Held lists held locks that the principal may no longer acquire. They remain held until they are
+	// HeldLocks lists held locks that the principal may no longer acquire. They remain held until they are
 	// released or their sessions end, but their leases cannot be extended.
-	Held []string `json:"held,omitempty"`
-	// MoreHeld is set if Held was truncated to MaxHeld locks.
-	MoreHeld bool `json:"more_held,omitempty"`
-	// Waiting lists the locks whose pending requests will be canceled.
-	Waiting []string `json:"waiting,omitempty"`
-	// Everything is set if the principal has open sessions and loses all of its permissions.
-	Everything bool `json:"everything,omitempty"`
+	HeldLocks []string `json:"held_locks,omitempty"`
+	// HasMoreHeldLocks is set if Held was truncated to MaxHeld locks.
+	HasMoreHeldLocks bool `json:"has_more_held_locks,omitempty"`
+	// AwaitedLocks lists the locks whose pending requests will be canceled.
+	AwaitedLocks []string `json:"awaited_locks,omitempty"`
+	// LosesAllPermissions is set if the principal has open sessions and loses all of its permissions.
+	LosesAllPermissions bool `json:"loses_all_permissions,omitempty"`
 }
 
-// MaxHeld is the maximum length of Loss.Held.
+// MaxHeld is the maximum length of Loss.HeldLocks.
 const MaxHeld = 100
 
 // Restricts reports whether the change could remove a principal's permission to acquire a lock, or all
@@ -69,7 +69,7 @@ func NewPreview(before, after admin.ACL, usage []admin.Usage) *Preview {
 			continue
 		}
 		a := &affected{old: old.Of(u.Principal), next: next.Of(u.Principal)}
-		a.Loss = Loss{Principal: u.Principal, Everything: a.old.Some() && !a.next.Some()}
+		a.Loss = Loss{Principal: u.Principal, LosesAllPermissions: a.old.Some() && !a.next.Some()}
 		p.principals[u.Principal] = a
 		if u.Locks+u.Waiters > 0 && len(p.Prefixes(u.Principal)) > 0 {
 			p.Holders = append(p.Holders, u.Principal)
@@ -102,7 +102,7 @@ func (p *Preview) Prefixes(holders ...string) (prefixes []string) {
 func (p *Preview) Needs(prefix string, holders ...string) bool {
 	return slices.ContainsFunc(holders, func(principal string) bool {
 		a := p.principals[principal]
-		return !a.MoreHeld && !a.next.May(authz.Acquire, prefix)
+		return !a.HasMoreHeldLocks && !a.next.May(authz.Acquire, prefix)
 	})
 }
 
@@ -116,11 +116,11 @@ func (p *Preview) Add(sessions []client.SessionInfo, locks []client.LockInfo, wa
 	for _, l := range locks {
 		for _, h := range l.Holders {
 			switch a := owners[h.Session]; {
-			case a == nil || a.MoreHeld || !a.loses(l.Path) || slices.Contains(a.Held, l.Path):
-			case len(a.Held) == MaxHeld:
-				a.MoreHeld = true
+			case a == nil || a.HasMoreHeldLocks || !a.loses(l.Path) || slices.Contains(a.HeldLocks, l.Path):
+			case len(a.HeldLocks) == MaxHeld:
+				a.HasMoreHeldLocks = true
 			default:
-				a.Held = append(a.Held, l.Path)
+				a.HeldLocks = append(a.HeldLocks, l.Path)
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func (p *Preview) Add(sessions []client.SessionInfo, locks []client.LockInfo, wa
 		a := owners[w.Session]
 		if a != nil && (a.loses(w.Path) || slices.ContainsFunc(w.AdditionalLocks,
 			func(more client.LockRequest) bool { return a.loses(more.Path) })) {
-			a.Waiting = append(a.Waiting, w.Path)
+			a.AwaitedLocks = append(a.AwaitedLocks, w.Path)
 		}
 	}
 }
@@ -136,9 +136,9 @@ func (p *Preview) Add(sessions []client.SessionInfo, locks []client.LockInfo, wa
 // Losses returns the recorded losses, ordered by principal.
 func (p *Preview) Losses() (all []Loss) {
 	for _, principal := range slices.Sorted(maps.Keys(p.principals)) {
-		if a := p.principals[principal]; a.Everything || len(a.Held)+len(a.Waiting) > 0 {
-			slices.Sort(a.Held)
-			a.Waiting = slices.Compact(a.Waiting)
+		if a := p.principals[principal]; a.LosesAllPermissions || len(a.HeldLocks)+len(a.AwaitedLocks) > 0 {
+			slices.Sort(a.HeldLocks)
+			a.AwaitedLocks = slices.Compact(a.AwaitedLocks)
 			all = append(all, a.Loss)
 		}
 	}

@@ -177,15 +177,15 @@ func Losses(losses []acledit.Loss) string {
 	var p page
 	for _, l := range losses {
 		var parts []string
-		if l.Everything {
+		if l.LosesAllPermissions {
 			parts = append(parts, "has no permissions left")
 		}
-		if len(l.Held) > 0 {
-			locks := onlyIf(l.MoreHeld, "more than ") + counted(len(l.Held), "lock")
-			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", locks, abbreviate(l.Held)))
+		if len(l.HeldLocks) > 0 {
+			locks := onlyIf(l.HasMoreHeldLocks, "more than ") + counted(len(l.HeldLocks), "lock")
+			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", locks, abbreviate(l.HeldLocks)))
 		}
-		if len(l.Waiting) > 0 {
-			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.Waiting), "waiting request"), abbreviate(l.Waiting)))
+		if len(l.AwaitedLocks) > 0 {
+			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.AwaitedLocks), "waiting request"), abbreviate(l.AwaitedLocks)))
 		}
 		p.printf("%s %s.\n", prose.Escape(l.Principal), strings.Join(parts, ", "))
 	}

@@ -62,10 +62,10 @@ type BackupSession struct {
 
 // BackupRules is a namespace policy in a backup.
 type BackupRules struct {
-	Path      string `json:"path"`
-	Queue     string `json:"queue"`
-	Hierarchy bool   `json:"hierarchy"`
-	Deadlocks string `json:"deadlocks"`
+	Path           string `json:"path"`
+	Policy         string `json:"policy"`
+	Hierarchy      bool   `json:"hierarchy"`
+	DeadlockScheme string `json:"deadlock_scheme"`
 }
 
 // NewBackup collects a backup's contents for printing.
@@ -142,7 +142,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 	}
 	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
 	for _, r := range b.Rules {
-		rules.add(r.Path, r.Queue, onOff(r.Hierarchy), r.Deadlocks)
+		rules.add(r.Path, r.Policy, onOff(r.Hierarchy), r.DeadlockScheme)
 	}
 	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
 	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")

@@ -12,8 +12,8 @@ import (
 
 // Config is the output of `lockstep config`. It contains key file paths, but never the keys themselves.
 type Config struct {
-	// Used holds the effective connection settings. It is nil if no cluster was found; see Problem.
-	Used *Connection `json:"used,omitempty"`
+	// Effective holds the effective connection settings. It is nil if no cluster was found; see Problem.
+	Effective *Connection `json:"effective,omitempty"`
 	// Clusters lists the clusters defined in the configuration files.
 	Clusters []ConfiguredCluster `json:"clusters"`
 	// Problem is the error message if the configuration is invalid.
@@ -38,8 +38,8 @@ type Connection struct {
 
 // Endpoints holds the node addresses and their source.
 type Endpoints struct {
-	Value []string `json:"value"`
-	From  string   `json:"from"`
+	Value  []string `json:"value"`
+	Source string   `json:"source"`
 }
 
 // Certificate describes a client's certificate.
@@ -68,7 +68,7 @@ type ConfiguredCluster struct {
 	Default     bool        `json:"default"`
 	Endpoints   []string    `json:"endpoints"`
 	Certificate Certificate `json:"certificate"`
-	From        string      `json:"from"`
+	Source      string      `json:"source"`
 }
 
 // WriteConfig prints the effective connection settings and the configured clusters. Table output omits
@@ -78,14 +78,14 @@ func WriteConfig(w io.Writer, f Format, c Config) error {
 		return Document(w, f, c)
 	}
 	var p page
-	if c.Used != nil {
-		p.connection(*c.Used)
+	if c.Effective != nil {
+		p.connection(*c.Effective)
 	}
 	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
 	for _, one := range c.Clusters {
-		t.add(one.Name, onlyIf(one.Default, "yes"), one.Certificate.short(), strings.Join(one.Endpoints, ","), one.From)
+		t.add(one.Name, onlyIf(one.Default, "yes"), one.Certificate.short(), strings.Join(one.Endpoints, ","), one.Source)
 	}
-	p.section(onlyIf(c.Used != nil, "\n"), t)
+	p.section(onlyIf(c.Effective != nil, "\n"), t)
 	return p.print(w)
 }
 
@@ -94,19 +94,19 @@ func (p *page) connection(c Connection) {
 	if c.Cluster.Value == "" {
 		c.Cluster = clientconfig.Value{Value: "any"}
 	}
-	t.add("cluster", c.Cluster.Value, c.Cluster.From)
-	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.From)
+	t.add("cluster", c.Cluster.Value, c.Cluster.Source)
+	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.Source)
 	addIfSet := func(name string, v clientconfig.Value) {
 		if v.Value != "" {
-			t.add(name, v.Value, v.From)
+			t.add(name, v.Value, v.Source)
 		}
 	}
 	addIfSet("transport", c.Transport)
 	addIfSet("server-name", c.ServerName)
 	addIfSet("only-endpoints", c.OnlyEndpoints)
-	t.add("ca", c.CA.Value, c.CA.From)
-	t.add("cert", c.Cert.Value, c.Cert.From)
-	t.add("key", c.Key.Value, c.Key.From)
+	t.add("ca", c.CA.Value, c.CA.Source)
+	t.add("cert", c.Cert.Value, c.Cert.Source)
+	t.add("key", c.Key.Value, c.Key.Source)
 	p.table(t)
 	if c.Certificate.Problem != "" {
 		return

@@ -61,7 +61,7 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 			Position    client.Position   `json:"position"`
 			Locks       []client.LockInfo `json:"locks"`
 			Unavailable []string          `json:"unavailable,omitempty"`
-		}{"history gone", gap.Oldest, gap.Position, gap.Locks, gap.Unavailable}, clockOf(gap.Time, gap.Clock))
+		}{"history gone", gap.OldestPosition, gap.Position, gap.Locks, gap.Unavailable}, clockOf(gap.Time, gap.WallTime))
 	}
 	text := fmt.Sprintf("%s; locks held at %v:", GapReason(gap), gap.Position)
 	if gap.Position == (client.Position{}) { // the watch spans several clusters
@@ -70,7 +70,7 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 	if len(gap.Unavailable) > 0 {
 		text = fmt.Sprintf("%s; locks held now, except in unavailable clusters (%s):", GapReason(gap), strings.Join(gap.Unavailable, ", "))
 	}
-	return printEvent(w, gap.Position, gap.Clock, "history gone", text, gap.Locks)
+	return printEvent(w, gap.Position, gap.WallTime, "history gone", text, gap.Locks)
 }
 
 // GapReason returns the reason a watch missed events.
@@ -81,7 +81,7 @@ func GapReason(gap *client.CompactedError) string {
 	if gap.Restored {
 		return "the cluster was restored, which may have undone recent changes"
 	}
-	return fmt.Sprintf("events before %v are no longer kept", gap.Oldest)
+	return fmt.Sprintf("events before %v are no longer kept", gap.OldestPosition)
 }
 
 func lockLine(l client.LockInfo) string {

@@ -14,20 +14,20 @@ import (
 type Explained struct {
 	Path string `json:"path"`
 	// Summary describes the lock state, and Order describes the queue order.
-	Summary string `json:"summary"`
-	Order   string `json:"order"`
+	Summary    string `json:"summary"`
+	QueueOrder string `json:"queue_order"`
 	// Holders lists the lock's holders, plus any ancestor or descendant locks that block exclusive access.
 	Holders []inspect.DescribedHolder  `json:"holders"`
 	Waiters []inspect.DescribedRequest `json:"waiters"`
-	// Do lists suggested operator actions.
-	Do []inspect.Advice `json:"do"`
-	// Taken lists recent revocations of the lock and its descendants, newest first.
-	Taken []admin.HistoryRecord `json:"taken_away,omitempty"`
-	// Unknown is set if Taken may be incomplete, and contains the reason.
-	Unknown string `json:"taken_away_unknown,omitempty"`
+	// Advice lists suggested operator actions.
+	Advice []inspect.Advice `json:"advice"`
+	// Revocations lists recent revocations of the lock and its descendants, newest first.
+	Revocations []admin.HistoryRecord `json:"revocations,omitempty"`
+	// RevocationsError is set if Taken may be incomplete, and contains the reason.
+	RevocationsError string `json:"revocations_error,omitempty"`
 	// Facts is the raw data behind the descriptions.
-	Facts *inspect.Explanation `json:"facts"`
-	Read  client.ReadInfo      `json:"read"`
+	Facts    *inspect.Explanation `json:"facts"`
+	ReadInfo client.ReadInfo      `json:"read_info"`
 }
 
 // Explain prepares the response of inspect.Client.Describe for printing.
@@ -35,8 +35,9 @@ func Explain(x *inspect.Explanation) Explained {
 	d, facts := cmp.Or(x.Description, &inspect.Description{}), *x
 	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
 	return Explained{
-		Path: x.Lock.Path, Summary: d.Summary, Order: d.QueueOrder, Holders: nonNil(d.Holders), Waiters: nonNil(d.Requests), Do: nonNil(d.Advice),
-		Facts: &facts, Read: x.ReadInfo,
+		Path: x.Lock.Path, Summary: d.Summary, QueueOrder: d.QueueOrder, Holders: nonNil(d.Holders),
+		Waiters: nonNil(d.Requests), Advice: nonNil(d.Advice),
+		Facts: &facts, ReadInfo: x.ReadInfo,
 	}
 }
 
@@ -62,18 +63,18 @@ func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 // WriteExplained prints a lock's holders and the reason each request is waiting.
 func WriteExplained(w io.Writer, f Format, x Explained) error {
 	if f != Table {
-		return documentWithTimes(w, f, x, x.Read.At)
+		return documentWithTimes(w, f, x, x.ReadInfo.At)
 	}
 	var p page
 	p.printf("%s\n", x.Summary)
 	if len(x.Waiters) > 0 {
-		p.printf("%s\n", x.Order)
+		p.printf("%s\n", x.QueueOrder)
 	}
 	if len(x.Holders) > 0 {
 		p.printf("\nHeld by:\n")
 	}
 	for i := range x.Holders {
-		p.holder(&x.Holders[i], &x.Read)
+		p.holder(&x.Holders[i], &x.ReadInfo)
 	}
 	for i, q := range x.Waiters {
 		p.printf("\n%d. %s, because\n", i+1, q.Summary)
@@ -84,25 +85,25 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 	if more := int(x.Facts.Lock.Waiters) - len(x.Waiters); more > 0 {
 		p.printf("\n%d more waiting (use --waiters %d to list them)\n", more, min(100, more+len(x.Waiters)))
 	}
-	if len(x.Taken) > 0 {
+	if len(x.Revocations) > 0 {
 		p.printf("\nRecent revocations:\n")
-		for i := range x.Taken {
-			p.printf("   - %s\n", taken(&x.Taken[i], time.Now()))
+		for i := range x.Revocations {
+			p.printf("   - %s\n", taken(&x.Revocations[i], time.Now()))
 		}
 	}
-	if x.Unknown != "" {
-		p.printf("\nCould not check for recent revocations: %s.\n", x.Unknown)
+	if x.RevocationsError != "" {
+		p.printf("\nCould not check for recent revocations: %s.\n", x.RevocationsError)
 	}
-	if len(x.Do) > 0 {
+	if len(x.Advice) > 0 {
 		p.printf("\nWhat you can do:\n")
 		width := 0
-		for _, a := range x.Do {
+		for _, a := range x.Advice {
 			width = max(width, len(a.Command))
 		}
-		for _, a := range x.Do {
+		for _, a := range x.Advice {
 			p.printf("  %-*s  # %s\n", width, a.Command, a.Effect)
 		}
 	}
-	p.age(x.Read)
+	p.age(x.ReadInfo)
 	return p.print(w)
 }

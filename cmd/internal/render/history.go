@@ -43,7 +43,7 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error 
 			}
 			epochs[r.Cluster] = r.Epoch
 		}
-		what := r.Action + onlyIf(r.By != "", ", held by") // the principal is the former holder
+		what := r.Action + onlyIf(r.Actor != "", ", held by") // the principal is the former holder
 		held := onlyIf(r.HeldMS > 0, span(time.Duration(r.HeldMS)*time.Millisecond))
 		t.add(r.Time.In(v.Zone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host),
 			held, unlessZero(r.Token), formatReason(r))
@@ -88,12 +88,12 @@ func clientOf(r *admin.HistoryRecord) string {
 // formatReason formats a record's reason, along with the operator and relaying node, if any.
 func formatReason(r *admin.HistoryRecord) string {
 	text := r.Reason
-	if r.By != "" {
-		text = "by " + client.Revoker{Principal: r.By, Label: r.ByClient, Reason: r.Reason}.String()
+	if r.Actor != "" {
+		text = "by " + client.Revoker{Principal: r.Actor, Label: r.ActorClient, Reason: r.Reason}.String()
 	}
-	text += onlyIf(r.Lost > 0, fmt.Sprintf(" (and %d more before)", r.Lost))
-	if r.Relay != "" { // put this first, because the rest is client-controlled
-		text = strings.TrimSuffix("via "+r.Relay+": "+text, ": ")
+	text += onlyIf(r.LostRecords > 0, fmt.Sprintf(" (and %d more before)", r.LostRecords))
+	if r.RelayNode != "" { // put this first, because the rest is client-controlled
+		text = strings.TrimSuffix("via "+r.RelayNode+": "+text, ": ")
 	}
 	return text
 }
@@ -149,7 +149,7 @@ func taken(r *admin.HistoryRecord, now time.Time) string {
 	if r.Action == "revoking" {
 		did = "asked %[3]s to release %[4]s"
 	}
-	by := client.Revoker{Principal: r.By, Label: r.ByClient}
+	by := client.Revoker{Principal: r.Actor, Label: r.ActorClient}
 	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from, r.Path)
 	return prose.Escape(words + onlyIf(r.Reason != "", ": "+r.Reason))
 }

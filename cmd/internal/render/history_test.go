@@ -17,17 +17,17 @@ var (
 		Records: []admin.HistoryRecord{
 			{
 				Time: noon, Action: "broken", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make", Session: 7,
-				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, By: "alice", ByClient: "alice@laptop[12] release",
-				Reason: "it is stuck \x1b[2J", Relay: "n3", Epoch: 1, Index: 99, N: 1,
+				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, Actor: "alice", ActorClient: "alice@laptop[12] release",
+				Reason: "it is stuck \x1b[2J", RelayNode: "n3", Epoch: 1, Index: 99, Ordinal: 1,
 			},
 			{
 				Time: noon.Add(-90 * time.Minute), Action: "granted", Path: "/deploy",
 				Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make",
-				Session: 7, Mode: "exclusive", Token: 42, Epoch: 1, Index: 90, N: 1,
+				Session: 7, Mode: "exclusive", Token: 42, Epoch: 1, Index: 90, Ordinal: 1,
 			},
 			{
 				Time: noon.Add(-2 * time.Hour), Action: "connection-rejected", Host: "192.0.2.7:5000",
-				Reason: "unknown authority", Lost: 3, Epoch: 1, Index: 80, N: 1, Node: "n2",
+				Reason: "unknown authority", LostRecords: 3, Epoch: 1, Index: 80, Ordinal: 1, Node: "n2",
 			},
 		},
 		More: true,

@@ -74,12 +74,12 @@ type Sessions struct {
 
 // PrincipalSum holds the totals for a principal's sessions and leases.
 type PrincipalSum struct {
-	Principal string  `json:"principal"`
-	Sessions  int     `json:"sessions"`
-	Leases    int     `json:"leases,omitempty"`
-	Grants    uint32  `json:"grants"`
-	Waiters   uint32  `json:"waiters"`
-	Requests  float64 `json:"requests_per_second"`
+	Principal         string  `json:"principal"`
+	Sessions          int     `json:"sessions"`
+	Leases            int     `json:"leases,omitempty"`
+	Grants            uint32  `json:"grants"`
+	Waiters           uint32  `json:"waiters"`
+	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
 func addSums(sums map[string]PrincipalSum, sessions []client.SessionInfo) {
@@ -93,14 +93,15 @@ func addSums(sums map[string]PrincipalSum, sessions []client.SessionInfo) {
 		}
 		sum.Grants += s.Grants
 		sum.Waiters += s.Waiters
-		sum.Requests += s.RequestsPerSecond
+		sum.RequestsPerSecond += s.RequestsPerSecond
 		sums[s.Principal] = sum
 	}
 }
 
 func busiestFirst(sums map[string]PrincipalSum) []PrincipalSum {
 	return slices.SortedFunc(maps.Values(sums), func(a, b PrincipalSum) int {
-		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
+		return cmp.Or(cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond), cmp.Compare(b.Sessions, a.Sessions),
+			cmp.Compare(a.Principal, b.Principal))
 	})
 }
 
@@ -109,7 +110,7 @@ type Waiters struct {
 	Waiters []client.WaiterInfo `json:"waiters"`
 	// Sessions describes the waiting clients.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
-	Read     client.ReadInfo      `json:"read"`
+	ReadInfo client.ReadInfo      `json:"read_info"`
 	// Now is the log time of the response, or 0 if unknown.
 	Now client.LogTime `json:"now_ns"`
 }
@@ -120,7 +121,7 @@ func (p *Part) WriteLocks(l Locks, prefix string) error {
 		if err := streamItems(p, "locks", l.listed(), l.Read); err != nil || l.Continues {
 			return err
 		}
-		return p.summarize(summary{Total: l.Total, Read: l.Read})
+		return p.summarize(summary{Total: l.Total, ReadInfo: l.Read})
 	}
 	if len(l.Locks) == 0 && l.Searched {
 		return emptyRead(l.Read, "No matching locks%s. Unused locks are not listed.\n", below(prefix))
@@ -210,7 +211,7 @@ func (p *Part) WriteSessions(l Sessions) error {
 		if err := streamItems(p, "sessions", l.Sessions, l.Read); err != nil || l.Continues {
 			return err
 		}
-		return p.summarize(summary{Total: l.Total, Principals: nonNil(busiestFirst(p.sums)), Read: l.Read})
+		return p.summarize(summary{Total: l.Total, Principals: nonNil(busiestFirst(p.sums)), ReadInfo: l.Read})
 	}
 	if len(l.Sessions) == 0 && l.Searched {
 		return emptyRead(l.Read, "No matching sessions or leases.\n")
@@ -254,7 +255,7 @@ func sessionTable(sessions []client.SessionInfo) *table {
 func sumTable(sums []PrincipalSum) *table {
 	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 	for _, sum := range sums {
-		t.add(sum.Principal, number(sum.Sessions), number(sum.Leases), perSecond(sum.Requests), number(sum.Grants), number(sum.Waiters))
+		t.add(sum.Principal, number(sum.Sessions), number(sum.Leases), perSecond(sum.RequestsPerSecond), number(sum.Grants), number(sum.Waiters))
 	}
 	t.column("LEASES>", slices.ContainsFunc(sums, func(sum PrincipalSum) bool { return sum.Leases > 0 }))
 	return t
@@ -283,17 +284,17 @@ func perSecond(n float64) string {
 func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 	if f != Table {
 		l.Waiters = nonNil(l.Waiters)
-		return documentWithTimes(w, f, l, l.Read.At)
+		return documentWithTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Waiters) == 0 {
-		return emptyRead(l.Read, "No requests are waiting%s.\n", below(prefix))
+		return emptyRead(l.ReadInfo, "No requests are waiting%s.\n", below(prefix))
 	}
 	t := newTable("PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "TIMES OUT", "TOGETHER WITH")
 	who := labelsOf(l.Sessions)
 	for _, q := range l.Waiters {
 		waiting, ends := "", ""
 		if l.Now > 0 {
-			waiting, ends = span(l.Read.Passed(q.QueuedAt, l.Now)), until(q.Deadline, l.Now)
+			waiting, ends = span(l.ReadInfo.Passed(q.QueuedAt, l.Now)), until(q.Deadline, l.Now)
 		}
 		if q.Deadline == 0 {
 			ends = "never"
@@ -301,7 +302,7 @@ func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 		t.add(q.Path, number(q.WaitersAhead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, otherLocks(q.AdditionalLocks))
 	}
 	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.AdditionalLocks) > 0 }))
-	return withAge(w, t, l.Read)
+	return withAge(w, t, l.ReadInfo)
 }
 
 // otherLocks lists the remaining paths in a multi-lock request.

@@ -130,12 +130,12 @@ func streamItems[T any](p *Part, key string, items []T, read client.ReadInfo) er
 type summary struct {
 	Total      uint64          `json:"total"`
 	Principals []PrincipalSum  `json:"principals,omitzero"`
-	Read       client.ReadInfo `json:"read"`
+	ReadInfo   client.ReadInfo `json:"read_info"`
 }
 
 func (p *Part) summarize(s summary) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	p.fields.Write(addTimes(data, s.Read.At))
+	p.fields.Write(addTimes(data, s.ReadInfo.At))
 	return err
 }
 

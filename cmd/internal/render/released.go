@@ -12,8 +12,8 @@ import (
 // Released describes a grant that `lockstep release` revoked.
 type Released struct {
 	Grant client.GrantInfo `json:"grant"`
-	// Since is the wall-clock time of the grant, if known.
-	Since time.Time `json:"since,omitzero"`
+	// GrantedTime is the wall-clock time of the grant, if known.
+	GrantedTime time.Time `json:"granted_time,omitzero"`
 	// Ended reports whether the grant has ended. If not, its holder has been asked to release it.
 	Ended bool `json:"ended"`
 	// Now is the log time at which Grant was read.

@@ -108,30 +108,30 @@ var (
 			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, QueuedAt: 98 * second, Deadline: 108 * second, WaitersAhead: 1},
 		},
 		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
-		Read:     client.ReadInfo{Linearizable: true}, Now: 100 * second,
+		ReadInfo: client.ReadInfo{Linearizable: true}, Now: 100 * second,
 	}
 )
 
 var (
 	expiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
 	config = Config{
-		Used: &Connection{
-			Cluster:   clientconfig.Value{Value: "orders", From: "/etc/lockstep/client.yaml:3"},
+		Effective: &Connection{
+			Cluster:   clientconfig.Value{Value: "orders", Source: "/etc/lockstep/client.yaml:3"},
 			Endpoints: Endpoints{[]string{"10.0.0.2:7411"}, "--endpoints"},
-			CA:        clientconfig.Value{Value: "/etc/lockstep/ca.pem", From: "/etc/lockstep/client.yaml:5"},
-			Cert:      clientconfig.Value{Value: "/etc/lockstep/client.pem", From: "/etc/lockstep/client.yaml:6"},
-			Key:       clientconfig.Value{Value: "/etc/lockstep/client-key.pem", From: "/etc/lockstep/client.yaml:7"},
+			CA:        clientconfig.Value{Value: "/etc/lockstep/ca.pem", Source: "/etc/lockstep/client.yaml:5"},
+			Cert:      clientconfig.Value{Value: "/etc/lockstep/client.pem", Source: "/etc/lockstep/client.yaml:6"},
+			Key:       clientconfig.Value{Value: "/etc/lockstep/client-key.pem", Source: "/etc/lockstep/client.yaml:7"},
 
 			Certificate: Certificate{Principal: "backup", ValidUntil: &expiry},
 		},
 		Clusters: []ConfiguredCluster{
 			{
 				Name: "billing", Endpoints: []string{"10.1.0.1:7411"},
-				Certificate: Certificate{Problem: "no such file"}, From: "/home/eva/.config/lockstep/client.yaml:2",
+				Certificate: Certificate{Problem: "no such file"}, Source: "/home/eva/.config/lockstep/client.yaml:2",
 			},
 			{
 				Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
-				Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, From: "/etc/lockstep/client.yaml:3",
+				Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, Source: "/etc/lockstep/client.yaml:3",
 			},
 		},
 	}
@@ -172,7 +172,7 @@ func TestGolden(t *testing.T) {
 					}},
 					{Position: position(42, 1), CycleLength: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
-				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, Read: client.ReadInfo{Linearizable: true},
+				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, ReadInfo: client.ReadInfo{Linearizable: true},
 			})
 		}},
 		{"locks_with_values", func(w io.Writer, f Format) error { return writeLocks(w, f, valued, "/") }},
@@ -240,7 +240,7 @@ func TestGolden(t *testing.T) {
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLock, Token: 7, Principal: "team-a"}, Freed: true},
 				{OrphanedResource: admin.OrphanedResource{Path: "/a", Kind: admin.OrphanedLockDelay, Token: 8, Principal: "team-a"}},
 				{OrphanedResource: admin.OrphanedResource{Path: "/b", Kind: admin.OrphanedValue, Principal: "team-a"}, Problem: "the lock is not free"},
-			}, Read: permissions.ReadInfo})
+			}, ReadInfo: permissions.ReadInfo})
 		}},
 		{"left_none", func(w io.Writer, f Format) error { return WriteOrphans(w, f, Orphans{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&permissions)) }},
@@ -255,8 +255,8 @@ func TestGolden(t *testing.T) {
 			return WriteAccessChange(w, f, AccessChange{
 				Removed: permissions.Rules[1:2], Added: []admin.AccessRule{},
 				Losses: []acledit.Loss{{
-					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
-					Waiting: []string{"/team-a/5"}, Everything: true,
+					Principal: "team-a", HeldLocks: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
+					AwaitedLocks: []string{"/team-a/5"}, LosesAllPermissions: true,
 				}},
 			})
 		}},
@@ -328,7 +328,7 @@ func TestGolden(t *testing.T) {
 		})},
 		{"event_listing", event(client.Event{Position: at, Kind: client.EventListing, Locks: locks.Locks})},
 		{"gap", func(w io.Writer, f Format) error {
-			return WriteGap(w, f, &client.CompactedError{Oldest: position(40, 0), Locks: locks.Locks[1:2], Position: at})
+			return WriteGap(w, f, &client.CompactedError{OldestPosition: position(40, 0), Locks: locks.Locks[1:2], Position: at})
 		}},
 	} {
 		for _, format := range Formats() {
@@ -442,5 +442,7 @@ func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
 	sums := map[string]PrincipalSum{}
 	addSums(sums, l.Sessions)
 	assert.Equal(t,
-		[]PrincipalSum{{Principal: "b", Sessions: 1, Requests: 40}, {Principal: "a", Sessions: 2, Requests: 3, Grants: 3}}, busiestFirst(sums))
+		[]PrincipalSum{
+			{Principal: "b", Sessions: 1, RequestsPerSecond: 40}, {Principal: "a", Sessions: 2, RequestsPerSecond: 3, Grants: 3},
+		}, busiestFirst(sums))
 }

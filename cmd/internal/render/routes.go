@@ -129,7 +129,7 @@ func (v *Routes) AddDifferences(all []federation.Difference) {
 	v.Differences = all
 	for _, d := range all {
 		v.Problems.Add(health.FederationMismatch, "",
-			fmt.Sprintf("clusters %s and %s have different %s", d.From, d.Cluster, strings.Join(d.In, ", ")),
+			fmt.Sprintf("clusters %s and %s have different %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", ")),
 			"copy the settings from the correct cluster: `lockstep routes sync --from CLUSTER`")
 	}
 }
@@ -178,8 +178,8 @@ type Moves struct {
 	DryRun bool `json:"dry_run"`
 	// Steps lists the completed steps, or the planned steps for a dry run.
 	Steps []MoveStep `json:"steps"`
-	// Busy is set if a step could not complete because its range still had locks in use.
-	Busy *MoveStep `json:"busy,omitempty"`
+	// BlockedStep is set if a step could not complete because its range still had locks in use.
+	BlockedStep *MoveStep `json:"blocked_step,omitempty"`
 }
 
 // MoveStep describes one step of a move, including the sessions that hold locks in its range.
@@ -206,14 +206,14 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 		return Document(w, f, m)
 	}
 	var p page
-	if m.Busy != nil {
-		p.blockers(m.Busy)
+	if m.BlockedStep != nil {
+		p.blockers(m.BlockedStep)
 	}
 	if !m.DryRun || len(m.Steps) == 0 {
 		return p.print(w)
 	}
 	for _, s := range m.Steps {
-		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.From, s.To,
+		p.printf("Would move %s from %s to %s: %s (%s)%s, %s in use.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
 			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), otherRecords(&s.State), counted(s.State.BusyLocks, "lock"))
 		p.blockers(&s)
 	}
@@ -226,8 +226,8 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 
 // WriteMoved prints one line for a completed step.
 func WriteMoved(w io.Writer, s federation.Step) error {
-	return Fprintf(w, "Moved %s from %s to %s: %s%s, paused for %s.\n", s.Range.String(), s.From, s.To,
-		counted(s.State.Values, "value"), otherRecords(&s.State), span(s.Paused))
+	return Fprintf(w, "Moved %s from %s to %s: %s%s, paused for %s.\n", s.Range.String(), s.SourceCluster, s.TargetCluster,
+		counted(s.State.Values, "value"), otherRecords(&s.State), span(s.PauseTime))
 }
 
 // otherRecords formats a range's rate limiter and run record counts, omitting zeros.

@@ -12,18 +12,18 @@ import (
 
 // Rules is the output of `lockstep policy`.
 type Rules struct {
-	Rules []client.Rules  `json:"rules"`
-	Read  client.ReadInfo `json:"read"`
+	Rules    []client.Rules  `json:"rules"`
+	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // WriteRules prints namespace policies.
 func WriteRules(w io.Writer, f Format, l Rules) error {
 	if f != Table {
 		l.Rules = nonNil(l.Rules)
-		return documentWithTimes(w, f, l, l.Read.At)
+		return documentWithTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Rules) == 0 {
-		return emptyRead(l.Read, "All namespaces use the default policy. To view or change a policy:\n"+
+		return emptyRead(l.ReadInfo, "All namespaces use the default policy. To view or change a policy:\n"+
 			"  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
@@ -31,30 +31,30 @@ func WriteRules(w io.Writer, f Format, l Rules) error {
 		step := onlyIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, span(r.AgingStep))
 		t.add(cmp.Or(r.Path, "(default)"), r.Policy.String(), onOff(r.Hierarchy), r.DeadlockScheme.String(), step)
 	}
-	return withAge(w, t, l.Read)
+	return withAge(w, t, l.ReadInfo)
 }
 
 // Deadlocks is the output of `lockstep deadlocks`.
 type Deadlocks struct {
 	Deadlocks []admin.Deadlock `json:"deadlocks"`
 	// Clients maps sessions to their labels, where known.
-	Clients map[client.SessionID]string `json:"clients,omitempty"`
-	Read    client.ReadInfo             `json:"read"`
+	Clients  map[client.SessionID]string `json:"clients,omitempty"`
+	ReadInfo client.ReadInfo             `json:"read_info"`
 }
 
 // WriteDeadlocks prints the wait cycle for each deadlock.
 func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 	if f != Table {
 		l.Deadlocks = nonNil(l.Deadlocks)
-		return documentWithTimes(w, f, l, l.Read.At)
+		return documentWithTimes(w, f, l, l.ReadInfo.At)
 	}
 	if len(l.Deadlocks) == 0 {
-		return emptyRead(l.Read, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
+		return emptyRead(l.ReadInfo, "No deadlocks found. Detection is enabled by default. To check the namespace policies:\n  lockstep policy\n")
 	}
 	var p page
 	for _, d := range l.Deadlocks {
 		when := "At " + d.Position.String()
-		if at := l.Read.At(d.Time); !at.IsZero() {
+		if at := l.ReadInfo.At(d.Time); !at.IsZero() {
 			when = at.Local().Format(time.DateTime)
 		}
 		what := fmt.Sprintf("%d requests waited for each other. The first was rejected", d.CycleLength)
@@ -66,7 +66,7 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 			p.printf("  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, blockerOf(d, i))
 		}
 	}
-	p.age(l.Read)
+	p.age(l.ReadInfo)
 	return p.print(w)
 }
 

@@ -23,8 +23,8 @@ type Node struct {
 	Unreachable bool `json:"-"`
 	// OtherProtocol is set if the node uses a different protocol version.
 	OtherProtocol bool `json:"other_protocol,omitempty"`
-	// Lag is the number of log entries by which the node trails the most up-to-date node.
-	Lag uint64 `json:"lag"`
+	// LagEntries is the number of log entries by which the node trails the most up-to-date node.
+	LagEntries uint64 `json:"lag_entries"`
 	// Replica is set if the node is a non-voter according to the most up-to-date node.
 	Replica bool `json:"replica,omitempty"`
 }
@@ -76,8 +76,8 @@ func NewCluster(nodes []Node) Cluster {
 		if n.Status == nil {
 			continue
 		}
-		nodes[i].Lag = furthest - indexOf(n.Status)
-		if nodes[i].Lag == 0 {
+		nodes[i].LagEntries = furthest - indexOf(n.Status)
+		if nodes[i].LagEntries == 0 {
 			for _, m := range n.Status.Members {
 				replicas[m.Node] = !m.Voter
 			}
@@ -138,7 +138,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		case n.Replica:
 			role = "replica"
 		}
-		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.Lag),
+		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.LagEntries),
 			number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
 	}
 	p.printf("\n")

@@ -11,9 +11,9 @@ import (
 
 // Federation holds the additional `lockstep status` output for a federated cluster.
 type Federation struct {
-	Name     string          `json:"name"`
-	Others   []Cluster       `json:"others"`
-	Problems health.Problems `json:"problems"`
+	Name          string          `json:"name"`
+	OtherClusters []Cluster       `json:"other_clusters"`
+	Problems      health.Problems `json:"problems"`
 }
 
 // All returns this cluster followed by the other federation members.
@@ -21,7 +21,7 @@ func (c *Cluster) All() []Cluster {
 	if c.Federation == nil {
 		return []Cluster{*c}
 	}
-	return append([]Cluster{*c}, c.Federation.Others...)
+	return append([]Cluster{*c}, c.Federation.OtherClusters...)
 }
 
 // SetFederation attaches the status of the other clusters and recomputes Health and Summary for the

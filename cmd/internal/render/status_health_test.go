@@ -18,7 +18,7 @@ func TestFederationIsAsHealthyAsItsWorstCluster(t *testing.T) {
 		health.Down:     nil,
 	} {
 		home := NewCluster([]Node{node("n1", "leader", 9)})
-		home.SetFederation(&Federation{Name: "shop", Others: []Cluster{NewCluster(nodes)}})
+		home.SetFederation(&Federation{Name: "shop", OtherClusters: []Cluster{NewCluster(nodes)}})
 		var out strings.Builder
 		assert.NoError(t, WriteStatus(&out, Table, home))
 		assert.Regexp(t, "^"+string(want)+": federation shop", out.String())

@@ -47,17 +47,17 @@ type Top struct {
 	Cluster Cluster `json:"cluster"`
 	// Period is the interval over which rates were measured. It is 0 for the first sample, which has no rates.
 	Period time.Duration `json:"period_ns"`
-	// Grants is the number of grants and conversions per second.
-	Grants float64 `json:"grants_per_second"`
-	// Requests maps each node to the request rate of its directly connected clients.
-	Requests map[string]float64 `json:"requests_per_second"`
-	Locks    []TopLock          `json:"locks"`
-	Sessions []TopSession       `json:"sessions"`
+	// GrantsPerSecond is the number of grants and conversions per second.
+	GrantsPerSecond float64 `json:"grants_per_second"`
+	// RequestsPerSecond maps each node to the request rate of its directly connected clients.
+	RequestsPerSecond map[string]float64 `json:"requests_per_second"`
+	Locks             []TopLock          `json:"locks"`
+	Sessions          []TopSession       `json:"sessions"`
 	// Principals lists the heaviest users. Non-operators see only their own usage.
 	Principals []PrincipalUsage `json:"principals"`
-	// Jeopardy is the number of sessions in jeopardy.
-	Jeopardy int             `json:"sessions_in_jeopardy"`
-	Read     client.ReadInfo `json:"read"`
+	// SessionsInJeopardy is the number of sessions in jeopardy.
+	SessionsInJeopardy int             `json:"sessions_in_jeopardy"`
+	ReadInfo           client.ReadInfo `json:"read_info"`
 	// Clusters is only set for a federation. In that case, Cluster and Read describe the first cluster,
 	// and the other fields cover all clusters.
 	Clusters []TopCluster `json:"clusters,omitempty"`
@@ -66,20 +66,23 @@ type Top struct {
 // TopCluster holds the data for a cluster's summary line.
 type TopCluster struct {
 	Cluster
-	Grants   float64 `json:"grants_per_second"`
-	Jeopardy int     `json:"sessions_in_jeopardy"`
+	GrantsPerSecond    float64 `json:"grants_per_second"`
+	SessionsInJeopardy int     `json:"sessions_in_jeopardy"`
 }
 
 // JoinTops merges the samples from a federation's clusters. Principals get one row per cluster,
 // because quotas are enforced per cluster.
 func JoinTops(parts []Top) Top {
-	all := Top{Cluster: parts[0].Cluster, Read: parts[0].Read, Requests: map[string]float64{}, Locks: []TopLock{}, Sessions: []TopSession{}}
+	all := Top{
+		Cluster: parts[0].Cluster, ReadInfo: parts[0].ReadInfo, RequestsPerSecond: map[string]float64{},
+		Locks: []TopLock{}, Sessions: []TopSession{},
+	}
 	for _, t := range parts {
-		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.Grants, t.Jeopardy})
+		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy})
 		all.Period = max(all.Period, t.Period)
-		all.Grants += t.Grants
-		all.Jeopardy += t.Jeopardy
-		maps.Copy(all.Requests, t.Requests)
+		all.GrantsPerSecond += t.GrantsPerSecond
+		all.SessionsInJeopardy += t.SessionsInJeopardy
+		maps.Copy(all.RequestsPerSecond, t.RequestsPerSecond)
 		all.Locks = append(all.Locks, t.Locks...)
 		all.Sessions = append(all.Sessions, t.Sessions...)
 		for _, p := range t.Principals {
@@ -95,7 +98,7 @@ func JoinTops(parts []Top) Top {
 
 func (t *Top) clusters() []TopCluster {
 	if len(t.Clusters) == 0 {
-		return []TopCluster{{t.Cluster, t.Grants, t.Jeopardy}}
+		return []TopCluster{{t.Cluster, t.GrantsPerSecond, t.SessionsInJeopardy}}
 	}
 	return t.Clusters
 }
@@ -114,18 +117,18 @@ type TopLock struct {
 	Cluster string      `json:"cluster,omitempty"`
 	Mode    client.Mode `json:"mode,omitempty"`
 	// Waiters is the queue length. Waiter is the first client in the queue, and Waited is how long it has waited.
-	Waiters uint32        `json:"waiters"`
-	Waited  time.Duration `json:"waited_ns"`
-	Waiter  string        `json:"waiter,omitempty"`
+	Waiters  uint32        `json:"waiters"`
+	WaitTime time.Duration `json:"wait_time_ns"`
+	Waiter   string        `json:"waiter,omitempty"`
 	// Attempts tracks polling clients. If they have been rejected for longer than the first waiter has
 	// been queued, Waited reports that duration instead.
 	Attempts client.Attempts `json:"attempts,omitzero"`
 	// Holders is the number of holders. Holder is the oldest holder, and Held is how long it has held the lock.
-	Holders int           `json:"holders"`
-	Held    time.Duration `json:"held_ns"`
-	Holder  string        `json:"holder,omitempty"`
-	// Ends is the expiration time of the oldest holder's lease, if it has one.
-	Ends string `json:"ends,omitempty"`
+	Holders  int           `json:"holders"`
+	HoldTime time.Duration `json:"hold_time_ns"`
+	Holder   string        `json:"holder,omitempty"`
+	// LeaseExpiry is the expiration time of the oldest holder's lease, if it has one.
+	LeaseExpiry string `json:"lease_expiry,omitempty"`
 }
 
 // minShownRate is the lowest request rate at which a session without locks is shown.
@@ -141,14 +144,14 @@ type TopSession struct {
 	Grants       uint32           `json:"grants"`
 	Waiters      uint32           `json:"waiters"`
 	Unresponsive time.Duration    `json:"unresponsive_ns,omitempty"`
-	// Requests is the recent request rate per second, and Address is the client address.
-	Requests float64 `json:"requests_per_second"`
-	Address  string  `json:"address,omitempty"`
+	// RequestsPerSecond is the recent request rate per second, and Address is the client address.
+	RequestsPerSecond float64 `json:"requests_per_second"`
+	Address           string  `json:"address,omitempty"`
 }
 
 // AddLocks adds locks from a search result, skipping duplicates.
 func (t *Top) AddLocks(found *inspect.FoundLocks) {
-	t.Locks, t.Read = nonNil(t.Locks), found.ReadInfo
+	t.Locks, t.ReadInfo = nonNil(t.Locks), found.ReadInfo
 	who, now := labelsOf(found.Sessions), found.ReadInfo.Now
 	for _, l := range found.Locks {
 		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Rejected == 0 // the entry only has a lock delay or a value
@@ -158,18 +161,18 @@ func (t *Top) AddLocks(found *inspect.FoundLocks) {
 		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.OmittedHolders)}
 		row.Cluster = l.Cluster
 		for _, h := range l.Holders {
-			if held := t.Read.Passed(h.GrantedAt, now); row.Holder == "" || held > row.Held {
-				row.Held = max(held, 0)
+			if held := t.ReadInfo.Passed(h.GrantedAt, now); row.Holder == "" || held > row.HoldTime {
+				row.HoldTime = max(held, 0)
 				row.Holder = who.holder(&h)
 				row.Mode = h.Mode
-				row.Ends = onlyIf(h.IsLease, endOf(&h, now))
+				row.LeaseExpiry = onlyIf(h.IsLease, endOf(&h, now))
 			}
 		}
 		if l.WaitingSession != 0 {
-			row.Waited, row.Waiter = max(t.Read.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
+			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
 		}
 		if since := l.Attempts.RejectedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
-			row.Waited, row.Waiter = max(t.Read.Passed(since, now), 0), "(polling)"
+			row.WaitTime, row.Waiter = max(t.ReadInfo.Passed(since, now), 0), "(polling)"
 		}
 		t.Locks = append(t.Locks, row)
 	}
@@ -185,7 +188,7 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		if !s.IsLease && (s.Grants+s.Waiters > 0 || s.RequestsPerSecond >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.Escape(s.Label), Principal: s.Principal,
-				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, Requests: s.RequestsPerSecond, Address: s.Address,
+				Grants: s.Grants, Waiters: s.Waiters, Unresponsive: s.Unresponsive, RequestsPerSecond: s.RequestsPerSecond, Address: s.Address,
 			})
 		}
 	}
@@ -196,22 +199,22 @@ func (t *Top) Sort(by TopOrder) {
 	key := func(l *TopLock) time.Duration {
 		switch by {
 		case ByWait:
-			return l.Waited
+			return l.WaitTime
 		case ByHold:
-			return l.Held
+			return l.HoldTime
 		case ByQueue, ByRequests:
 		}
 		return time.Duration(l.Waiters)
 	}
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
 		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Rejected, a.Attempts.Rejected),
-			cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
+			cmp.Compare(b.HoldTime, a.HoldTime), cmp.Compare(a.Path, b.Path))
 	})
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
 		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Session, b.Session))
 	})
 	if by == ByRequests {
-		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.Requests, a.Requests) })
+		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
 		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond) })
 	}
 }
@@ -240,21 +243,21 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder, width int) error {
 			nodes.add(n.Node, "no response")
 			continue
 		}
-		rate, known := t.Requests[n.Node]
-		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
+		rate, known := t.RequestsPerSecond[n.Node]
+		nodes.add(n.Node, n.Status.Role, number(n.LagEntries), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
 			span(n.Status.Uptime), n.Status.Version)
 	}
 	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REJECTED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "EXPIRES", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.add(l.Path, l.Cluster, number(l.Waiters), rejectedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
-			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
+		locks.add(l.Path, l.Cluster, number(l.Waiters), rejectedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.WaitTime)), l.Waiter,
+			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.HoldTime)), l.LeaseExpiry, holder)
 	}
 	locks.column("REJECTED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Rejected > 0 }))
-	locks.column("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
+	locks.column("EXPIRES", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.LeaseExpiry != "" }))
 	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "HEARTBEAT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
+		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.RequestsPerSecond),
 			onlyIf(s.Unresponsive > 0, span(s.Unresponsive)), s.Label, s.Principal, s.Address)
 	}
 	locks.column("CLUSTER", len(t.Clusters) > 0)
@@ -291,12 +294,13 @@ func (t *Top) headline(c TopCluster) string {
 		if n.Status == nil || c.Leader != "" && n.Node != c.Leader {
 			continue
 		}
-		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(c.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.Jeopardy))
+		s += " · " + counted(n.Status.Sessions, "session") +
+			onlyIf(c.SessionsInJeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.SessionsInJeopardy))
 		s += andLeases(" · ", n.Status.Leases)
 		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
 		break
 	}
-	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.Grants))
+	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.GrantsPerSecond))
 	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster.Cluster, "Lockstep"), s)
 }
 

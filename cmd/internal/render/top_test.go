@@ -16,11 +16,12 @@ import (
 func busy() Top {
 	t := Top{
 		Cluster: NewCluster([]Node{node("n1", "leader", 100), node("n2", "follower", 98), down("n3")}),
-		Period:  2 * time.Second, Grants: 1234.5, Requests: map[string]float64{"n1": 2469, "n2": 0.4}, Read: waiters.Read,
+		Period:  2 * time.Second, GrantsPerSecond: 1234.5, RequestsPerSecond: map[string]float64{"n1": 2469, "n2": 0.4},
+		ReadInfo: waiters.ReadInfo,
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
 	t.Principals = NewUsage(&permissions).Principals
-	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), ReadInfo: waiters.Read}
+	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), ReadInfo: waiters.ReadInfo}
 	found.ReadInfo.Now = waiters.Now
 	for _, l := range locks.Locks {
 		if w := waiters.Waiters[0]; w.Path == l.Path {
@@ -33,7 +34,7 @@ func busy() Top {
 	})
 	t.AddLocks(&found)
 	t.AddSessions(found.Sessions)
-	t.Jeopardy = 1
+	t.SessionsInJeopardy = 1
 	t.Sort(ByQueue)
 	return t
 }
@@ -42,7 +43,7 @@ func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 	top := busy()
 	top.Locks = []TopLock{{
 		Path: "/shop/orders/europe/warehouse-7/42", Mode: client.ModeExclusive, Holders: 1, Holder: "deploy@ci-runner-17[24530] migrate.sh",
-		Held: time.Minute, Waiters: 3, Waited: time.Second, Waiter: "deploy@ci-runner-18[24531] release.sh",
+		HoldTime: time.Minute, Waiters: 3, WaitTime: time.Second, Waiter: "deploy@ci-runner-18[24531] release.sh",
 	}}
 	top.Sessions[0].Label = top.Locks[0].Holder
 	for width, want := range map[int]string{
@@ -61,7 +62,8 @@ func TestTopShowsTheHolderOnNarrowTerminals(t *testing.T) {
 func TestTopOrders(t *testing.T) {
 	top := busy()
 	top.Locks = []TopLock{
-		{Path: "/a", Waiters: 1, Waited: 3, Held: 2}, {Path: "/b", Waiters: 2, Waited: 1, Held: 3}, {Path: "/c", Waiters: 2, Waited: 2, Held: 1},
+		{Path: "/a", Waiters: 1, WaitTime: 3, HoldTime: 2}, {Path: "/b", Waiters: 2, WaitTime: 1, HoldTime: 3},
+		{Path: "/c", Waiters: 2, WaitTime: 2, HoldTime: 1},
 	}
 	for order, want := range map[TopOrder][]string{ByQueue: {"/b", "/c", "/a"}, ByWait: {"/a", "/c", "/b"}, ByHold: {"/b", "/a", "/c"}} {
 		top.Sort(order)

@@ -14,7 +14,7 @@ import (
 // Usage is the output of `lockstep acl usage`.
 type Usage struct {
 	Principals []PrincipalUsage `json:"principals"`
-	Read       client.ReadInfo  `json:"read"`
+	ReadInfo   client.ReadInfo  `json:"read_info"`
 }
 
 // PrincipalUsage holds a principal's resource usage and quota.
@@ -27,7 +27,7 @@ type PrincipalUsage struct {
 
 // NewUsage pairs each principal's usage with its quota.
 func NewUsage(a *admin.Access) Usage {
-	u := Usage{Principals: []PrincipalUsage{}, Read: a.ReadInfo}
+	u := Usage{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
 	quotas := acledit.List(a.ACL)
 	for _, used := range a.Usage {
 		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
@@ -41,9 +41,9 @@ func WriteUsage(w io.Writer, f Format, u Usage) error {
 		return Document(w, f, u)
 	}
 	if len(u.Principals) == 0 {
-		return emptyRead(u.Read, "No principals have open sessions or leftovers.\n")
+		return emptyRead(u.ReadInfo, "No principals have open sessions or leftovers.\n")
 	}
-	return withAge(w, usageTable(u.Principals), u.Read)
+	return withAge(w, usageTable(u.Principals), u.ReadInfo)
 }
 
 func usageTable(principals []PrincipalUsage) *table {
@@ -67,8 +67,8 @@ func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " o
 
 // Orphans is the output of `lockstep acl leftovers`.
 type Orphans struct {
-	Orphans []Orphan        `json:"orphans"`
-	Read    client.ReadInfo `json:"read"`
+	Orphans  []Orphan        `json:"orphans"`
+	ReadInfo client.ReadInfo `json:"read_info"`
 }
 
 // Orphan is a resource that outlives the session that created it.
@@ -86,11 +86,11 @@ func WriteOrphans(w io.Writer, f Format, l Orphans) error {
 		return Document(w, f, l)
 	}
 	if len(l.Orphans) == 0 {
-		return emptyRead(l.Read, "No leftovers found.\n")
+		return emptyRead(l.ReadInfo, "No leftovers found.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Orphans {
 		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
 	}
-	return withAge(w, t, l.Read)
+	return withAge(w, t, l.ReadInfo)
 }

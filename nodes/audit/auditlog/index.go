@@ -35,23 +35,23 @@ const (
 
 // extent summarizes a file or a block.
 type extent struct {
-	// First is the position of the first record. End is the latest timestamp of any record.
-	First audit.Position `json:"first"`
-	End   time.Time      `json:"end,omitzero"`
-	// Of lists the account categories that appear in records or gaps. Gaps is set if there are any gap records.
-	Of   []audit.Action `json:"of"`
-	Gaps bool           `json:"gaps,omitempty"`
+	// FirstPosition is the position of the first record. End is the latest timestamp of any record.
+	FirstPosition audit.Position `json:"first_position"`
+	EndTime       time.Time      `json:"end_time,omitzero"`
+	// Actions lists the account categories that appear in records or gaps. Gaps is set if there are any gap records.
+	Actions []audit.Action `json:"actions"`
+	HasGaps bool           `json:"has_gaps,omitempty"`
 }
 
 // extentOf returns the extent of text. It also passes every line to the callback.
 func extentOf(text []byte, each func(line []byte, s *audit.Scanner)) extent {
-	e := extent{First: audit.First(text).Position}
+	e := extent{FirstPosition: audit.First(text).Position}
 	var s audit.Scanner
 	for line := range bytes.Lines(text) {
-		of := s.Account.Of
+		of := s.Account.Action
 		s.Scan(line)
-		if e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
-			e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
+		if e.Actions == nil || s.Account.Action != of || s.Gap || s.Time.After(e.EndTime) {
+			e.add(extent{EndTime: s.Time, Actions: []audit.Action{s.Account.Action}, HasGaps: s.Gap})
 		}
 		each(line, &s)
 	}
@@ -60,21 +60,21 @@ func extentOf(text []byte, each func(line []byte, s *audit.Scanner)) extent {
 
 // add extends e to include next, which must follow it in the log.
 func (e *extent) add(next extent) {
-	if next.End.After(e.End) {
-		e.End = next.End
+	if next.EndTime.After(e.EndTime) {
+		e.EndTime = next.EndTime
 	}
-	e.Gaps = e.Gaps || next.Gaps
-	for _, of := range next.Of {
-		if i, has := slices.BinarySearch(e.Of, of); !has {
-			e.Of = slices.Insert(e.Of, i, of)
+	e.HasGaps = e.HasGaps || next.HasGaps
+	for _, of := range next.Actions {
+		if i, has := slices.BinarySearch(e.Actions, of); !has {
+			e.Actions = slices.Insert(e.Actions, i, of)
 		}
 	}
 }
 
 // mayHave reports whether the extent could contain records or gaps that match q.
 func (e *extent) mayHave(q *audit.Query) bool {
-	return (q.Before == audit.Position{} || e.First.Compare(q.Before) < 0) && (e.End.IsZero() || !e.End.Before(q.Since)) &&
-		slices.ContainsFunc(e.Of, func(of audit.Action) bool { return q.Concerns(of, "") })
+	return (q.Before == audit.Position{} || e.FirstPosition.Compare(q.Before) < 0) && (e.EndTime.IsZero() || !e.EndTime.Before(q.Since)) &&
+		slices.ContainsFunc(e.Actions, func(of audit.Action) bool { return q.Concerns(of, "") })
 }
 
 // block is an independently readable section of a file.
@@ -95,7 +95,7 @@ func (b *block) mayHave(q *audit.Query) bool {
 	if !b.extent.mayHave(q) {
 		return false
 	}
-	if b.Gaps || len(b.Keys) == 0 {
+	if b.HasGaps || len(b.Keys) == 0 {
 		return true
 	}
 	return !slices.ContainsFunc(q.Keys(), func(key []byte) bool { return !b.Keys.has(hash(key)) }) &&

@@ -19,7 +19,7 @@ import (
 
 // broken is the rare record that the searches look for.
 var broken = audit.Record{
-	Action: audit.Broken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make", By: "alice", Reason: "the deployment is stuck",
+	Action: audit.Broken, Path: "/deploy", Principal: "ci", Client: "ci@build-7[4711] make", Actor: "alice", Reason: "the deployment is stuck",
 }
 
 // manyFiles writes a day's worth of compressed files. The callback can modify each routine record.
@@ -36,7 +36,7 @@ func manyFiles(tb testing.TB, cfg Config, records, perFile int, change func(i in
 		r := audit.Record{
 			Time: stamped(begin.Add(time.Duration(i) * 24 * time.Hour / time.Duration(records))), Action: audit.Granted,
 			Path: fmt.Sprint("/load/w", i%97), Principal: "loader", Client: fmt.Sprintf("app@web%d[%d] worker", i%13, i%30_000),
-			Session: uint64(i % 997), Mode: "exclusive", Token: uint64(i + 1), Position: audit.Position{Epoch: 1, Index: uint64(i + 1), N: 1},
+			Session: uint64(i % 997), Mode: "exclusive", Token: uint64(i + 1), Position: audit.Position{Epoch: 1, Index: uint64(i + 1), Ordinal: 1},
 		}
 		if i%2 == 1 {
 			r.Action = audit.Released
@@ -67,7 +67,7 @@ func TestBlockIndexMissesNoRecords(t *testing.T) {
 			}
 			if i/1000 == random.IntN(200) {
 				r.Action = audit.Actions()[random.IntN(len(audit.Actions()))]
-				r.Path, r.Principal, r.By = pick("/a", "/a/b", `/"ä/b`, "/ab"), pick("ci", `"`, "eve"), pick("", "alice", "ci")
+				r.Path, r.Principal, r.Actor = pick("/a", "/a/b", `/"ä/b`, "/ab"), pick("ci", `"`, "eve"), pick("", "alice", "ci")
 			}
 			all = append(all, *r)
 		})

@@ -174,9 +174,10 @@ func (l *Log) flush() {
 	if err == nil && l.lost > 0 {
 		after := l.last
 		gap := audit.Record{
-			Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "failed to write records to disk", Position: l.lostThrough,
+			Time: time.Now(), Action: audit.Gap, GapAfter: &after, LostRecords: l.lost, Reason: "failed to write records to disk",
+			Position: l.lostThrough,
 		}
-		gap.Node, gap.N = l.cfg.Node, gap.N+1
+		gap.Node, gap.Ordinal = l.cfg.Node, gap.Ordinal+1
 		err = l.files.write(audit.AppendLine(nil, &gap))
 		if err == nil {
 			l.lost = 0

@@ -215,7 +215,7 @@ func TestWriteFailureLeavesGap(t *testing.T) {
 	require.Len(t, missing, 2, "before the log began, and the gap")
 	text, err := os.ReadFile(join(cfg.Directory, current))
 	require.NoError(t, err)
-	assert.Contains(t, string(text), `"lost":3`)
+	assert.Contains(t, string(text), `"lost_records":3`)
 }
 
 func TestLoggingStopsOnLowDiskSpace(t *testing.T) {

@@ -34,8 +34,8 @@ var errStopped = errors.New("the log is being closed")
 type summary struct {
 	Format int `json:"format"`
 	extent
-	// Begin is the time of the first record.
-	Begin time.Time `json:"begin"`
+	// StartTime is the time of the first record.
+	StartTime time.Time `json:"start_time"`
 	// Bytes is the uncompressed size, and Accounts breaks it down by account.
 	Bytes    int               `json:"bytes"`
 	Accounts map[accountID]int `json:"accounts"`
@@ -44,7 +44,7 @@ type summary struct {
 // accountID is the hash of an audit.Account.
 type accountID uint64
 
-func idOf(a audit.Account) accountID { return accountID(hash(string(a.Of) + " " + a.Principal)) }
+func idOf(a audit.Account) accountID { return accountID(hash(string(a.Action) + " " + a.Principal)) }
 
 // hash is FNV-1a, as in hash/fnv, without allocations.
 func hash[T string | []byte](text T) uint64 {
@@ -57,8 +57,8 @@ func hash[T string | []byte](text T) uint64 {
 
 // count adds a block to the summary.
 func (s *summary) count(b *block) {
-	if s.Begin.IsZero() {
-		s.First, s.Begin = b.First, audit.First(b.text).Time
+	if s.StartTime.IsZero() {
+		s.FirstPosition, s.StartTime = b.FirstPosition, audit.First(b.text).Time
 	}
 	s.add(b.extent)
 	s.Bytes += len(b.text)

@@ -114,7 +114,7 @@ func (f *files) condense(old []rotatedFile, cuts []map[accountID]int) error {
 			for id, keep := range cuts[to] {
 				rest -= old[to].Accounts[id] - keep
 			}
-			if to > from && (length+rest > int(f.cfg.fileSize()) || old[to].at.Sub(old[from].Begin) > maxFileAge) {
+			if to > from && (length+rest > int(f.cfg.fileSize()) || old[to].at.Sub(old[from].StartTime) > maxFileAge) {
 				break
 			}
 			length, changed = length+rest, changed || cuts[to] != nil
@@ -161,7 +161,7 @@ func (x *excerpt) add(text []byte, s *summary, cuts map[accountID]int) {
 			id = idOf(account)
 		}
 		had[id] += len(line)
-		if limit, less := cuts[id]; gap && account.Of != "" || !gap && less && had[id] > limit {
+		if limit, less := cuts[id]; gap && account.Action != "" || !gap && less && had[id] > limit {
 			x.leaveOut(id, account, line)
 			continue
 		}
@@ -175,8 +175,8 @@ func (x *excerpt) add(text []byte, s *summary, cuts map[accountID]int) {
 // leaveOut counts an evicted line, including any lost records that the line itself reports.
 func (x *excerpt) leaveOut(id accountID, account audit.Account, line []byte) {
 	missing := x.gaps[id]
-	if missing != nil && !bytes.Contains(line, []byte(`"lost":`)) {
-		missing.Lost++
+	if missing != nil && !bytes.Contains(line, []byte(`"lost_records":`)) {
+		missing.LostRecords++
 		return
 	}
 	r, err := audit.ParseLine(line)
@@ -185,17 +185,18 @@ func (x *excerpt) leaveOut(id accountID, account audit.Account, line []byte) {
 	}
 	if r.Action != audit.Gap {
 		after := r.Position
-		after.N -= min(after.N, 1)
-		r.Lost = r.Lost + 1
-		r.After = &after
-		r.Since = r.Time
+		after.Ordinal -= min(after.Ordinal, 1)
+		r.LostRecords = r.LostRecords + 1
+		r.GapAfter = &after
+		r.GapSince = r.Time
 	}
 	if missing != nil {
-		missing.Lost += r.Lost
+		missing.LostRecords += r.LostRecords
 		return
 	}
 	missing = &audit.Record{
-		Action: audit.Gap, Of: account.Of, Lost: r.Lost, After: r.After, Since: r.Since, Reason: "records exceeded their share of the log",
+		Action: audit.Gap, GapAction: account.Action, LostRecords: r.LostRecords, GapAfter: r.GapAfter,
+		GapSince: r.GapSince, Reason: "records exceeded their share of the log",
 	}
 	if account.Principal != "" {
 		missing.Principal = r.Account().Principal // account.Principal is JSON-escaped, so use the parsed value

@@ -48,7 +48,7 @@ func flood(l *Log, principal string, records int) {
 	for i := range records {
 		r := audit.Record{Action: audit.Granted, Principal: principal, Path: "/" + text(), Client: text()}
 		if i%2 == 1 {
-			r.Action, r.By = audit.Revoked, principal
+			r.Action, r.Actor = audit.Revoked, principal
 		}
 		l.Note(r)
 		if i%1000 == 0 {
@@ -83,10 +83,10 @@ func TestFloodEvictsOnlyOwnRecords(t *testing.T) {
 		l.Note(audit.Record{Action: audit.Granted, Principal: "mallory", Path: "/before"})
 		for range victims { // a single record could survive by chance at the start of a file
 			flood(l, "mallory", records/2/victims)
-			l.Note(audit.Record{Action: audit.Revoked, Principal: "mallory", By: "alice", Path: "/orders"})
+			l.Note(audit.Record{Action: audit.Revoked, Principal: "mallory", Actor: "alice", Path: "/orders"})
 		}
 		l.Note(audit.Record{Action: audit.PermissionsSet, Principal: "mallory", Reason: "+ mallory may admin at /"})
-		l.Note(audit.Record{Action: audit.Broken, Principal: "user1", By: "mallory", Path: "/orders"})
+		l.Note(audit.Record{Action: audit.Broken, Principal: "user1", Actor: "mallory", Path: "/orders"})
 		flood(l, "mallory", records/2)
 
 		check := func() {
@@ -176,7 +176,7 @@ func TestSearchSkipsFiles(t *testing.T) {
 		l := opened(t, config(t))
 		defer l.Close()
 		flood(l, "ci", 500)
-		l.Note(audit.Record{Action: audit.Broken, Principal: "ci", By: "alice", Path: `/"ä/b`})
+		l.Note(audit.Record{Action: audit.Broken, Principal: "ci", Actor: "alice", Path: `/"ä/b`})
 		flood(l, "ci", 500)
 		const few = 3 // the current file, the oldest file and the matching file
 		for name, c := range map[string]struct {
@@ -190,7 +190,7 @@ func TestSearchSkipsFiles(t *testing.T) {
 			"below a path":           {audit.Query{Prefix: `/"ä`}, 1, false},
 			"at a path":              {audit.Query{Prefix: `/"ä/b`, Exact: true}, 1, false},
 			"nowhere":                {audit.Query{Prefix: "/nowhere"}, 0, false},
-			"before the first files": {audit.Query{Prefix: "/", Before: audit.Position{Epoch: 1, Node: "n1", N: 50}}, 49, false},
+			"before the first files": {audit.Query{Prefix: "/", Before: audit.Position{Epoch: 1, Node: "n1", Ordinal: 50}}, 49, false},
 		} {
 			parts, done, err := l.files.parts(&c.query)
 			require.NoError(t, err)

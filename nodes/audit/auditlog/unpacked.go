@@ -24,7 +24,7 @@ type blockID struct {
 	at, size int64
 }
 
-func (b *block) id() blockID { return blockID{b.First, b.at, b.size} }
+func (b *block) id() blockID { return blockID{b.FirstPosition, b.at, b.size} }
 
 // blocksOf splits an uncompressed file into blocks at line boundaries.
 func (x unpackedIndex) blocksOf(file *os.File) (all []block) {
@@ -44,7 +44,7 @@ func (x unpackedIndex) blocksOf(file *os.File) (all []block) {
 		if known, found := x[b.id()]; found {
 			b.extent, b.Keys = known.extent, known.Keys
 		} else {
-			b.unindexed = at+b.size < end && b.First != audit.Position{} // the last block may still grow
+			b.unindexed = at+b.size < end && b.FirstPosition != audit.Position{} // the last block may still grow
 		}
 		all = append(all, b)
 	}
@@ -66,5 +66,5 @@ func (x unpackedIndex) learn(b *block, text []byte) {
 // unknownExtent returns a conservative extent for an unindexed block, based on its first line and the
 // file's modification time.
 func unknownExtent(beginning []byte, changed time.Time) extent {
-	return extent{First: audit.First(beginning).Position, End: changed.Add(slack), Of: []audit.Action{""}}
+	return extent{FirstPosition: audit.First(beginning).Position, EndTime: changed.Add(slack), Actions: []audit.Action{""}}
 }

@@ -23,7 +23,7 @@ func withCurrentFile(tb testing.TB, records int) *Log {
 	for i := range uint64(records) {
 		text = audit.AppendLine(text, &audit.Record{
 			Time: stamped(time.Now()), Action: audit.Granted, Path: fmt.Sprint("/load/", i), Principal: "loader", Client: "app@web[1] worker",
-			Session: 1, Mode: "exclusive", Token: i + 1, Position: audit.Position{Epoch: 1, Index: i/50 + 1, N: uint32(i%50 + 1)},
+			Session: 1, Mode: "exclusive", Token: i + 1, Position: audit.Position{Epoch: 1, Index: i/50 + 1, Ordinal: uint32(i%50 + 1)},
 		})
 	}
 	require.NoError(tb, os.WriteFile(join(cfg.Directory, current), text, 0o600))

@@ -107,7 +107,7 @@ func (t *Leadership) command(d expiry.Decision) engine.Command {
 	if d.Expire {
 		return &engine.ExpireSession{Term: t.term, Session: d.Session}
 	}
-	return &engine.Unresponsive{Term: t.term, Session: d.Session, Observed: d.Observed}
+	return &engine.Unresponsive{Term: t.term, Session: d.Session, HeartbeatAge: d.Observed}
 }
 
 // decided is the propose.Completion for an expiry table decision. It ignores the result, because the

@@ -67,8 +67,8 @@ type Begun struct {
 	// ClusterID is the new ID of the cluster.
 	ClusterID string `json:"cluster_id"`
 	// FirstToken is the first token that the cluster will issue.
-	FirstToken uint64        `json:"first_token,string"`
-	Kept       LockRetention `json:"kept"`
+	FirstToken    uint64        `json:"first_token,string"`
+	LockRetention LockRetention `json:"lock_retention"`
 }
 
 // Next returns the number of the next epoch for s. This is normally the current Unix time in seconds.
@@ -105,7 +105,7 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	}
 	var id identity.Renewed
 	if len(cfg.Others) > 0 || len(cfg.FormerAddresses) > 0 {
-		alone := identity.Recovery{From: from, Epoch: number, Others: cfg.Others, FormerAddresses: cfg.FormerAddresses}
+		alone := identity.Recovery{OldEpoch: from, Epoch: number, FormerMembers: cfg.Others, FormerAddresses: cfg.FormerAddresses}
 		id, err = identity.RecoverAlone(cfg.Cluster, alone, cfg.Rand)
 	} else {
 		id, err = identity.Renew(cfg.Cluster, number, len(cfg.Members), cfg.Rand)
@@ -130,7 +130,7 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	if err := start.Write(stores); err != nil {
 		return Begun{}, err
 	}
-	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number)), Kept: keptIn(first)}, nil
+	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number)), LockRetention: keptIn(first)}, nil
 }
 
 // CheckHold validates a value for Config.KeepLeases.

@@ -76,7 +76,7 @@ func (r *row) advance(now engine.LogTime) {
 }
 
 func (r *row) expired(now engine.LogTime) bool {
-	if r.poller.Since != 0 {
+	if r.poller.RejectedSince != 0 {
 		return now.Sub(r.last) >= maxPause
 	}
 	return now.Sub(r.last) >= window
@@ -85,7 +85,7 @@ func (r *row) expired(now engine.LogTime) bool {
 func (r *row) counts(now engine.LogTime) Counts {
 	c := Counts{Granted: r.current.granted + r.previous.granted, Rejected: r.current.rejected + r.previous.rejected}
 	if now.Sub(r.last) <= patience+2*r.pause {
-		c.RejectedSince = r.poller.Since
+		c.RejectedSince = r.poller.RejectedSince
 	}
 	if r.expired(now) || c.RejectedSince == 0 && now.Sub(r.last) >= window {
 		return Counts{}
@@ -101,7 +101,7 @@ func (r *row) grant(ev *engine.Event) {
 	weaker := ev.Mode != r.poller.Mode && !mode.Covers(ev.Mode, r.poller.Mode)
 	fewer := ev.Mode == r.poller.Mode && ev.Permits < r.poller.Permits
 	if !weaker && !fewer {
-		r.poller.Since, r.pause = 0, 0
+		r.poller.RejectedSince, r.pause = 0, 0
 	}
 }
 
@@ -119,8 +119,8 @@ func (t *Table) Reject(principal string, want engine.LockRequest, now engine.Log
 	}
 	r.advance(now)
 	r.current.rejected++
-	if r.poller.Since == 0 {
-		r.poller.Since = max(now, 1)
+	if r.poller.RejectedSince == 0 {
+		r.poller.RejectedSince = max(now, 1)
 	} else {
 		r.pause = max(r.pause, now.Sub(r.last))
 	}

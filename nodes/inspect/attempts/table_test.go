@@ -39,7 +39,7 @@ func TestPollerActivityUsesRetryInterval(t *testing.T) {
 	require.Len(t, table.Pollers(second(11)), 1)
 	require.Empty(t, table.Pollers(second(12)), "it may have been a single attempt")
 	table.Reject("cron", want("/a"), second(61))
-	require.Equal(t, []engine.Poller{{LockRequest: want("/a"), Since: second(1)}}, table.Pollers(second(121)))
+	require.Equal(t, []engine.Poller{{LockRequest: want("/a"), RejectedSince: second(1)}}, table.Pollers(second(121)))
 	table.Follow([]engine.Event{{Kind: engine.EventLeadershipBegan, Time: second(121)}})
 	require.Empty(t, table.Pollers(second(121)))
 }

@@ -32,7 +32,7 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 				`lockstep release %s --force%s --token %d --reason "..."`, prose.ShellArg(g.GetPath(), "PATH"), prose.If(now, " --now"), g.GetToken())
 		}
 	}
-	if awaited := d.Neighbors.Awaited; len(awaited) > 0 {
+	if awaited := d.Neighbors.AwaitedPaths; len(awaited) > 0 {
 		add("see who is waiting for that lock and why", "lockstep explain %s", prose.ShellArg(awaited[0], "PATH"))
 	}
 	if d.Neighbors.More {
@@ -66,7 +66,7 @@ func (h *holder) remedy() (does string, now bool) {
 		return "release it after checking for unfinished work", false
 	case k == endlessLease:
 		return "release it now, once you are sure the holder has stopped", true
-	case h.asked() || h.Final:
+	case h.asked() || h.CannotExtend:
 		return "in an emergency, release it immediately (unsafe without fencing)", true
 	case k == timedLease:
 		return "block extensions so that the " + h.noun() + " expires " + h.end(), false

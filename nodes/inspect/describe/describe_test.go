@@ -53,11 +53,11 @@ var situations = []situation{
 	{name: "left behind", grant: `persistent: true`, details: engine.GrantDetails{LockDelay: time.Minute}},
 	{name: "lease", session: leased, grant: timed},
 	{name: "lease of several locks, never extended", session: leased + ` grants: 50 ttl_ns: 90s`, grant: timed},
-	{name: "restored lease", session: leased, grant: timed, details: engine.GrantDetails{Final: true}},
+	{name: "restored lease", session: leased, grant: timed, details: engine.GrantDetails{CannotExtend: true}},
 	{name: "lease without an end", session: leased},
 	{name: "Terraform, below", session: leased + ` label: "Terraform of ann" client_kind: "terraform"`, grant: `path: "/a/b/#state"`},
 	{
-		name: "Redis key", session: leased, grant: timed, details: engine.GrantDetails{Key: true},
+		name: "Redis key", session: leased, grant: timed, details: engine.GrantDetails{IsKey: true},
 		explanation: `lock {attempts {granted: 9 rejected: 91 rejected_since_ns: 50s}}`,
 	},
 	{name: "permits, above", grant: `path: "/a" mode: MODE_PERMIT permits: 2`},
@@ -76,7 +76,7 @@ var situations = []situation{
 	{name: "conversion", blocker: ahead + `path: "/a/b" converting_token: 2}`},
 	{
 		name: "priority", blocker: ahead + `path: "/a" priority: 5}`, explanation: `rules {policy: POLICY_PRIORITY}`,
-		neighbors: engine.Neighbors{Awaited: []string{"/a"}, Closed: []string{"/a/b/c", "/a/b/d"}, ClosedUntil: 105e9, More: true},
+		neighbors: engine.Neighbors{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, More: true},
 	},
 }
 
@@ -116,7 +116,7 @@ func (s *situation) facts(t *testing.T) Facts {
 		x.Lock.Holders = append(x.Lock.Holders, g)
 	} else if strings.HasPrefix(g.GetPath(), "/a") {
 		f.Holders = append(f.Holders, g)
-		f.Neighbors.Held = []string{g.GetPath()}
+		f.Neighbors.HeldPaths = []string{g.GetPath()}
 	}
 	return f
 }

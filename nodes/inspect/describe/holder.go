@@ -92,7 +92,7 @@ func (h *holder) expiry() string {
 func (h *holder) end() string { return h.until(h.grant.GetExpiresAtNs()) }
 
 func (h *holder) noun() string {
-	if h.Key {
+	if h.IsKey {
 		return "Redis key"
 	}
 	return "lease"
@@ -128,7 +128,7 @@ func (h *holder) leaseEnds() string {
 	switch {
 	case !h.timed():
 		return h.noun() + " has no TTL and must be released explicitly"
-	case h.Final:
+	case h.CannotExtend:
 		return h.noun() + " expires " + h.end() + " and can no longer be extended"
 	default:
 		return h.noun() + " expires " + h.end() + " unless it is extended"
@@ -176,7 +176,7 @@ func (h *holder) describeLiveness() (s string) {
 		s = "Its command failed or was killed" + prose.If(!h.timed(), ", and the lock will not be released automatically") +
 			". Check for unfinished work, then release the lock."
 	case timedLease:
-		s = "The " + h.leaseEnds() + "." + prose.If(h.Final, " The holder can use the lock until then.")
+		s = "The " + h.leaseEnds() + "." + prose.If(h.CannotExtend, " The holder can use the lock until then.")
 	case endlessLease:
 		s = "The " + h.leaseEnds() + ". The server cannot tell whether the holder is still running."
 	}

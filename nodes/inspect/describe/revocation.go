@@ -16,7 +16,7 @@ func (h *holder) ifRevoked() (s string) {
 	case silent, disconnected:
 		s = who + " will be told to stop if it reconnects. Otherwise the lock will be released " + h.expiry() + "."
 	case timedLease:
-		if h.Final {
+		if h.CannotExtend {
 			return ""
 		}
 		s = "The server will no longer extend the " + h.noun() + ". " + who + " will find out when it next tries to extend it, " +
@@ -51,7 +51,7 @@ func (h *holder) ifForced() string {
 	protection := "Only resources that check fencing tokens are protected."
 	if h.terraform() {
 		protection = "Terraform does not check fencing tokens, so concurrent runs could corrupt the state. Make sure this run has stopped."
-	} else if h.Key {
+	} else if h.IsKey {
 		protection = "Redis libraries do not check fencing tokens, so two holders could run at the same time."
 	}
 	return h.subject(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocks()

@@ -58,8 +58,8 @@ func (d *describer) notFree() string {
 			why = append(why, several(paths)+" are "+state)
 		}
 	}
-	add(d.Neighbors.Held, "held")
-	add(d.Neighbors.Closed, "blocked by a lock delay that ends "+d.until(uint64(d.Neighbors.ClosedUntil)))
+	add(d.Neighbors.HeldPaths, "held")
+	add(d.Neighbors.DelayedPaths, "blocked by a lock delay that ends "+d.until(uint64(d.Neighbors.DelayedUntil)))
 	return prose.If(len(why) > 0, ", but cannot be acquired exclusively because "+strings.Join(why, ", and "))
 }
 
@@ -69,7 +69,7 @@ func several(paths []string) string {
 }
 
 func (d *describer) queue() string {
-	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.Awaited
+	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.AwaitedPaths
 	if len(waiters) == 0 && d.lock.GetWaiters() > 0 { // waiters on descendants exhausted the search limit
 		return prose.Count(d.lock.GetWaiters(), "request") + " in the queue"
 	}

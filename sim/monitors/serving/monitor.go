@@ -61,12 +61,12 @@ func (m *Monitor) Recorded(event history.Event) {
 	case history.Epoch:
 		clear(m.elected)
 	case history.Impairment:
-		if e.To == "" && e.Over {
-			m.impaired[e.Name] = slices.DeleteFunc(m.impaired[e.Name], func(what string) bool { return what == e.What })
-		} else if e.To == "" && !e.Deposes {
-			m.impaired[e.Name] = append(m.impaired[e.Name], e.What)
+		if e.Receiver == "" && e.Ended {
+			m.impaired[e.Name] = slices.DeleteFunc(m.impaired[e.Name], func(what string) bool { return what == e.Type })
+		} else if e.Receiver == "" && !e.CausesElection {
+			m.impaired[e.Name] = append(m.impaired[e.Name], e.Type)
 		}
-	case history.Valid:
+	case history.ValidityCheck:
 		if t := m.tenants[e.Session]; t != nil && e.Held && t.name == e.Client {
 			t.reliesOn(e)
 		}

@@ -84,7 +84,7 @@ func (t *clientSession) recordReleases(a *attempt) {
 }
 
 // reliesOn checks that a client is entitled to treat a grant as valid for as long as it claims.
-func (t *clientSession) reliesOn(v history.Valid) {
+func (t *clientSession) reliesOn(v history.ValidityCheck) {
 	g, now := t.log.grants[v.Token], t.now()
 	if g == nil {
 		return // the reference-model oracle reports unknown tokens
@@ -96,18 +96,18 @@ func (t *clientSession) reliesOn(v history.Valid) {
 	t.require(viewIsOfTheLog, !past(t.seenAt) || !g.endedBy(t.seen), "%s relies on token %d, which ended at %v, and has seen %v",
 		t.name, v.Token, g.ended, t.seen)
 
-	asked := cmp.Or(v.Boot, now)
+	asked := cmp.Or(v.BootTime, now)
 	var until instant
 	for _, r := range t.renewals {
 		if r.grantsChanged.Compare(t.received) <= 0 && !g.endedBy(r.grantsChanged) {
 			until = max(until, r.sent+r.length)
 		}
 	}
-	t.require(validityNeedsAHeartbeat, v.For <= until-asked, "%s relies on token %d for %v, but its heartbeats allow only %v",
-		t.name, v.Token, v.For, until-asked)
+	t.require(validityNeedsAHeartbeat, v.ValidFor <= until-asked, "%s relies on token %d for %v, but its heartbeats allow only %v",
+		t.name, v.Token, v.ValidFor, until-asked)
 	if g.timed {
-		t.require(holdsCountFromTheRequest, v.For <= t.holds[g]-asked, "%s relies on token %d for %v, but its hold allows only %v",
-			t.name, v.Token, v.For, t.holds[g]-asked)
+		t.require(holdsCountFromTheRequest, v.ValidFor <= t.holds[g]-asked, "%s relies on token %d for %v, but its hold allows only %v",
+			t.name, v.Token, v.ValidFor, t.holds[g]-asked)
 	}
 
 	givenUp := past(t.ended) || past(t.revoked[g.revocation]) || past(t.released[g]) && !g.reentered

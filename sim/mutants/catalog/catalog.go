@@ -27,12 +27,12 @@ import (
 // Mutant is a bug that can be switched on in a test build.
 type Mutant struct {
 	Name string `json:"name"`
-	// Does describes the bug.
-	Does string `json:"does"`
-	// Needs describes the conditions that expose the bug.
-	Needs string `json:"needs"`
-	// Check is the rule or oracle that must catch the mutant.
-	Check string `json:"caught_by"`
+	// Description describes the bug.
+	Description string `json:"description"`
+	// Conditions describes the conditions that expose the bug.
+	Conditions string `json:"conditions"`
+	// CaughtBy is the rule or oracle that must catch the mutant.
+	CaughtBy string `json:"caught_by"`
 
 	bodies []body
 	files  []newFile
@@ -87,16 +87,16 @@ func parse(name, text string) (Mutant, error) {
 		key, value, _ := strings.Cut(line, ": ")
 		switch {
 		case i == 0:
-			m.Does = line
+			m.Description = line
 		case key == "Needs":
-			m.Needs = value
+			m.Conditions = value
 		case key == "Caught by":
-			m.Check = value
+			m.CaughtBy = value
 		default:
 			return wrong("line %d is neither Needs nor Caught by: %q", i+1, line)
 		}
 	}
-	if m.Does == "" || m.Needs == "" || m.Check == "" {
+	if m.Description == "" || m.Conditions == "" || m.CaughtBy == "" {
 		return wrong("the header needs a description, a Needs line, and a Caught by line")
 	}
 	for line := range strings.Lines(changes) {

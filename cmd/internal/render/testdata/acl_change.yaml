@@ -6,11 +6,11 @@ removed:
     permissions: admin
 losses:
   - principal: team-a
-    held:
+    held_locks:
       - /team-a/1
       - /team-a/2
       - /team-a/3
       - /team-a/4
-    waiting:
+    awaited_locks:
       - /team-a/5
-    everything: true
+    loses_all_permissions: true

@@ -1,20 +1,20 @@
-used:
+effective:
   cluster:
     value: orders
-    from: /etc/lockstep/client.yaml:3
+    source: /etc/lockstep/client.yaml:3
   endpoints:
     value:
       - 10.0.0.2:7411
-    from: --endpoints
+    source: --endpoints
   ca:
     value: /etc/lockstep/ca.pem
-    from: /etc/lockstep/client.yaml:5
+    source: /etc/lockstep/client.yaml:5
   cert:
     value: /etc/lockstep/client.pem
-    from: /etc/lockstep/client.yaml:6
+    source: /etc/lockstep/client.yaml:6
   key:
     value: /etc/lockstep/client-key.pem
-    from: /etc/lockstep/client.yaml:7
+    source: /etc/lockstep/client.yaml:7
   certificate:
     principal: backup
     valid_until: "2030-12-20T13:00:00Z"
@@ -25,7 +25,7 @@ clusters:
       - 10.1.0.1:7411
     certificate:
       problem: no such file
-    from: /home/eva/.config/lockstep/client.yaml:2
+    source: /home/eva/.config/lockstep/client.yaml:2
   - name: orders
     default: true
     endpoints:
@@ -34,4 +34,4 @@ clusters:
     certificate:
       principal: backup
       valid_until: "2030-12-20T13:00:00Z"
-    from: /etc/lockstep/client.yaml:3
+    source: /etc/lockstep/client.yaml:3

@@ -24,7 +24,7 @@ deadlocks:
 clients:
   "8": ci@build[17] make
   "9": ""
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

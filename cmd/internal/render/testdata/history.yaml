@@ -9,13 +9,13 @@ records:
     mode: exclusive
     token: "42"
     held_ms: 5400000
-    by: alice
-    by_client: alice@laptop[12] release
+    actor: alice
+    actor_client: alice@laptop[12] release
     reason: "it is stuck \e[2J"
-    relay: n3
+    relay_node: n3
     epoch: 1
     index: 99
-    n: 1
+    ordinal: 1
   - time: "2026-03-01T10:30:00Z"
     action: granted
     path: /deploy
@@ -27,15 +27,15 @@ records:
     token: "42"
     epoch: 1
     index: 90
-    n: 1
+    ordinal: 1
   - time: "2026-03-01T10:00:00Z"
     action: connection-rejected
     host: 192.0.2.7:5000
     reason: unknown authority
-    lost: 3
+    lost_records: 3
     epoch: 1
     index: 80
-    n: 1
+    ordinal: 1
     node: n2
 more: true
 gaps:

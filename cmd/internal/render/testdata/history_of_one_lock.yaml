@@ -9,13 +9,13 @@ records:
     mode: exclusive
     token: "42"
     held_ms: 5400000
-    by: alice
-    by_client: alice@laptop[12] release
+    actor: alice
+    actor_client: alice@laptop[12] release
     reason: "it is stuck \e[2J"
-    relay: n3
+    relay_node: n3
     epoch: 1
     index: 99
-    n: 1
+    ordinal: 1
   - time: "2026-03-01T10:30:00Z"
     action: granted
     path: /deploy
@@ -27,7 +27,7 @@ records:
     token: "42"
     epoch: 1
     index: 90
-    n: 1
+    ordinal: 1
 more: false
 gaps:
   - from_start: true

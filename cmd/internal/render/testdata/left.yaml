@@ -12,7 +12,7 @@ orphans:
     kind: value
     principal: team-a
     problem: the lock is not free
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

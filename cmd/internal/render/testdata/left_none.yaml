@@ -1,5 +1,5 @@
 orphans: []
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

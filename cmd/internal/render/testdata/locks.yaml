@@ -50,7 +50,7 @@ locks:
     last_token: "4"
     now_ns: 100000000000
 total: 3
-read:
+read_info:
   node: n1
   position: "120.2"
   linearizable: true

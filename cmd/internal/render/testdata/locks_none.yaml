@@ -1,6 +1,6 @@
 locks: []
 total: 0
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

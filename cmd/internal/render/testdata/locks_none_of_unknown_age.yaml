@@ -1,6 +1,6 @@
 locks: []
 total: 0
-read:
+read_info:
   node: n2
   position: "118.0"
   linearizable: false

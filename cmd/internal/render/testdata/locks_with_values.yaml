@@ -53,7 +53,7 @@ locks:
       version: "11"
       grant_token: "3"
 total: 4
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

@@ -36,7 +36,7 @@ principals:
     grants: 1
     waiters: 1
     requests_per_second: 0
-read:
+read_info:
   node: n2
   position: "118.0"
   linearizable: false

@@ -1,7 +1,7 @@
 sessions: []
 total: 0
 principals: []
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

@@ -37,7 +37,7 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 2
+    lag_entries: 2
   - node: n2
     address: 127.0.0.1:7412
     status:
@@ -62,8 +62,8 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
   - node: n3
     address: 127.0.0.1:7413
     problem: no answer within 2s
-    lag: 0
+    lag_entries: 0

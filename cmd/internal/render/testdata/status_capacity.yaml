@@ -48,7 +48,7 @@ nodes:
         - name: watches
           used: 9
           limit: 10
-    lag: 1
+    lag_entries: 1
   - node: n2
     address: 127.0.0.1:7412
     status:
@@ -85,4 +85,4 @@ nodes:
         - name: watches
           used: 1
           limit: 10
-    lag: 0
+    lag_entries: 0

@@ -48,7 +48,7 @@ nodes:
             name: dev authority
             valid_until: "2036-12-22T00:00:00Z"
             clients: 1
-    lag: 0
+    lag_entries: 0
   - node: n2
     address: 127.0.0.1:7412
     status:
@@ -87,7 +87,7 @@ nodes:
           node: n2
           message: the certificate of node n2 expires in 12 days
           advice: renew it
-    lag: 0
+    lag_entries: 0
   - node: n3
     address: 127.0.0.1:7413
     status:
@@ -112,7 +112,7 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
 cas:
   - id: 0a1b2c3d
     name: dev authority

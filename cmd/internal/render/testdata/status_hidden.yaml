@@ -32,4 +32,4 @@ nodes:
       digest_index: 0
       uptime_ns: 5580000000000
       counts_hidden: true
-    lag: 0
+    lag_entries: 0

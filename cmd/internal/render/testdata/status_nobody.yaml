@@ -18,4 +18,4 @@ nodes:
   - node: n1
     address: 127.0.0.1:7411
     problem: no answer within 2s
-    lag: 0
+    lag_entries: 0

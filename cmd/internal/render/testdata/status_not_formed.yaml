@@ -47,8 +47,8 @@ nodes:
           severity: error
           node: n1
           message: n1 waits for n2
-    lag: 0
+    lag_entries: 0
   - node: n2
     address: 127.0.0.1:7412
     problem: no answer within 2s
-    lag: 0
+    lag_entries: 0

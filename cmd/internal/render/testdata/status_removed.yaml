@@ -48,11 +48,11 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
   - node: n2
     address: 127.0.0.1:7412
     problem: no answer within 2s
-    lag: 0
+    lag_entries: 0
   - node: n3
     address: 127.0.0.1:7413
     status:
@@ -77,4 +77,4 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 8
+    lag_entries: 8

@@ -50,11 +50,11 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
   - node: n2
     address: 127.0.0.1:7412
     problem: no answer within 2s
-    lag: 0
+    lag_entries: 0
   - node: n3
     address: 127.0.0.1:7413
     status:
@@ -79,5 +79,5 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 1
+    lag_entries: 1
     replica: true

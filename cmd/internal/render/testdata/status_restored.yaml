@@ -50,4 +50,4 @@ nodes:
           node: n1
           message: "n1 has begun a new epoch, and serves as soon as 2 of its members
             have the data: start n2 and n3"
-    lag: 0
+    lag_entries: 0

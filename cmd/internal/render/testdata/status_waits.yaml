@@ -35,7 +35,7 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
   - node: n2
     address: 127.0.0.1:7412
     status:
@@ -60,7 +60,7 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    lag: 0
+    lag_entries: 0
   - node: n3
     address: 127.0.0.1:7413
     status:
@@ -90,4 +90,4 @@ nodes:
           severity: error
           node: n3
           message: n3 has an empty disk
-    lag: 98
+    lag_entries: 98

@@ -39,7 +39,7 @@ cluster:
         digest_index: 0
         uptime_ns: 5580000000000
         clients: 12
-      lag: 0
+      lag_entries: 0
     - node: n2
       address: 127.0.0.1:7412
       status:
@@ -64,11 +64,11 @@ cluster:
         digest: ""
         digest_index: 0
         uptime_ns: 5580000000000
-      lag: 2
+      lag_entries: 2
     - node: n3
       address: 127.0.0.1:7413
       problem: no answer within 2s
-      lag: 0
+      lag_entries: 0
 period_ns: 2000000000
 grants_per_second: 1234.5
 requests_per_second:
@@ -78,29 +78,29 @@ locks:
   - path: /orders/eu/42
     mode: exclusive
     waiters: 2
-    waited_ns: 60000000000
+    wait_time_ns: 60000000000
     waiter: session 8
     holders: 1
-    held_ns: 75000000000
+    hold_time_ns: 75000000000
     holder: build@host:1234
   - path: /redis/0/hot
     mode: exclusive
     waiters: 0
-    waited_ns: 99999999999
+    wait_time_ns: 99999999999
     waiter: (polling)
     attempts:
       granted: 9
       rejected: 91
       rejected_since_ns: 1
     holders: 1
-    held_ns: 75000000000
+    hold_time_ns: 75000000000
     holder: build@host:1234
   - path: /reports
     mode: shared
     waiters: 0
-    waited_ns: 0
+    wait_time_ns: 0
     holders: 2
-    held_ns: 4000000000
+    hold_time_ns: 4000000000
     holder: session 8
 sessions:
   - session: 7
@@ -150,7 +150,7 @@ principals:
       requests: 500
       priority_below: 100
 sessions_in_jeopardy: 1
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

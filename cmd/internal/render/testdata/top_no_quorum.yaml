@@ -42,11 +42,11 @@ cluster:
         digest: ""
         digest_index: 0
         uptime_ns: 5580000000000
-      lag: 0
+      lag_entries: 0
     - node: n2
       address: 127.0.0.1:7412
       problem: no answer within 2s
-      lag: 0
+      lag_entries: 0
 period_ns: 0
 grants_per_second: 0
 requests_per_second: null
@@ -54,7 +54,7 @@ locks: null
 sessions: null
 principals: null
 sessions_in_jeopardy: 0
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

@@ -30,7 +30,7 @@ principals:
       sessions: 1000
       requests: 500
       priority_below: 100
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

@@ -1,5 +1,5 @@
 principals: []
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

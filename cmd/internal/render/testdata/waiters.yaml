@@ -29,7 +29,7 @@ sessions:
     waiters: 0
     opened_position: "0.0"
     opened_at_ns: 0
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: true

@@ -1,5 +1,5 @@
 waiters: []
-read:
+read_info:
   node: ""
   position: "0.0"
   linearizable: false

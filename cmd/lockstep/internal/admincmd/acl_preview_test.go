@@ -81,7 +81,7 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 		require.NoError(t, err)
 
 		held := func(principal string, paths ...string) []acledit.Loss {
-			return []acledit.Loss{{Principal: principal, Held: paths}}
+			return []acledit.Loss{{Principal: principal, HeldLocks: paths}}
 		}
 		for name, tc := range map[string]struct {
 			before, after string
@@ -96,9 +96,9 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 			"first rules":     {"", "*:/keys *:/keys0 *:/shared *:/teams", 229, held("cache", "/keys-old")},
 			"omitted holder":  {"late:/", "late:/x", 102, held("late", "/shared")},
 			"many principals": {"team*:/teams", "team*:/teams/1", 2, held("team0", "/teams/0")},
-			"waiter":          {"waiter:/", "waiter:/x", 2, []acledit.Loss{{Principal: "waiter", Waiting: []string{"/keys0"}}}},
+			"waiter":          {"waiter:/", "waiter:/x", 2, []acledit.Loss{{Principal: "waiter", AwaitedLocks: []string{"/keys0"}}}},
 			"many locks": {"cache:/keys", "x:/x", 101, []acledit.Loss{
-				{Principal: "cache", Held: keys[:100], MoreHeld: true, Everything: true},
+				{Principal: "cache", HeldLocks: keys[:100], HasMoreHeldLocks: true, LosesAllPermissions: true},
 			}},
 		} {
 			received.Store(0)

@@ -84,7 +84,7 @@ users. Lock delays cannot be removed, but expire within an hour.`,
 				}
 				var l render.Orphans
 				all, info, err := admin.New(c).ListOrphans(ctx, prefix, principal, options...)
-				l.Read = info
+				l.ReadInfo = info
 				if err != nil {
 					return err
 				}

@@ -74,7 +74,7 @@ Deadlock Handling:
 		}
 		show := func(ctx context.Context, c *client.Client) (err error) {
 			var l render.Rules
-			l.Rules, err = multiread.Collect(c.ListRules(ctx, path, read.Options()...), &l.Read)
+			l.Rules, err = multiread.Collect(c.ListRules(ctx, path, read.Options()...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}

@@ -50,7 +50,7 @@ func usageOf(cmd *cobra.Command, err error) error {
 }
 
 func (r *routesRun) noteCopied(d federation.Difference) {
-	r.out.Notef("copied from %s to %s: %s", d.From, d.Cluster, strings.Join(d.In, ", "))
+	r.out.Notef("copied from %s to %s: %s", d.OtherCluster, d.Cluster, strings.Join(d.Settings, ", "))
 }
 
 func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

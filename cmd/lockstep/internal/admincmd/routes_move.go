@@ -132,15 +132,15 @@ func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run 
 	opts.Progress = p.note
 	err := run()
 	if busy, is := errors.AsType[*federation.BusyError](err); is {
-		p.result.Busy = &render.MoveStep{Step: busy.Step}
-		r.findHolders(ctx, p.result.Busy)
+		p.result.BlockedStep = &render.MoveStep{Step: busy.Step}
+		r.findHolders(ctx, p.result.BlockedStep)
 		err = &cli.Error{Text: cli.Message(err), Code: cli.ExitNotAcquired, Hint: "retry with a longer --pause or with --revoke, or " +
 			"release the locks with `lockstep release --force`"}
 	}
 	var targets []string
 	for i := range p.result.Steps {
 		r.findHolders(ctx, &p.result.Steps[i])
-		targets = append(targets, p.result.Steps[i].To)
+		targets = append(targets, p.result.Steps[i].TargetCluster)
 	}
 	slices.Sort(targets)
 	written := render.WriteMoves(r.out.Stdout, r.format, p.result)
@@ -169,7 +169,7 @@ func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
 		return
 	}
 	for _, m := range s.Clusters {
-		if m.Name == step.From && m.Err == nil {
+		if m.Name == step.SourceCluster && m.Err == nil {
 			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.Involved(step.State.Locks, nil))
 		}
 	}
@@ -196,7 +196,7 @@ func (p *moveProgress) note(s federation.Step) {
 				s.Range.String(), prose.Count(s.State.BusyLocks, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
-		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.Copied, s.State.Records())
+		p.sometimes("%s: copied %d of %d records", s.Range.String(), s.CopiedRecords, s.State.Records())
 	case federation.PhaseCopied, federation.PhaseGiven: // do not print: a blocked write would delay the handover
 	case federation.PhaseMoved:
 		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})

@@ -16,7 +16,7 @@ import (
 
 // federationStatus fetches the status of the other clusters in the federation. The timeout applies per node.
 func federationStatus(ctx context.Context, c *client.Client, timeout time.Duration) *render.Federation {
-	f := &render.Federation{Others: []render.Cluster{}}
+	f := &render.Federation{OtherClusters: []render.Cluster{}}
 	clusters, err := c.Clusters(ctx)
 	if err != nil {
 		f.Problems = unknownRoutes(err)
@@ -33,9 +33,9 @@ func federationStatus(ctx context.Context, c *client.Client, timeout time.Durati
 		f.Name, f.Problems = routes.Federation, routes.Problems
 	})
 	others := slices.DeleteFunc(clusters, func(other *client.Cluster) bool { return other.Name() == c.Home().Name() })
-	f.Others = make([]render.Cluster, len(others))
+	f.OtherClusters = make([]render.Cluster, len(others))
 	for i, other := range others {
-		asking.Go(func() { f.Others[i] = otherStatus(ctx, other, timeout) })
+		asking.Go(func() { f.OtherClusters[i] = otherStatus(ctx, other, timeout) })
 	}
 	asking.Wait()
 	return f

@@ -16,8 +16,8 @@ type Measurement struct {
 	Runs        int `json:"runs"`
 	// CyclesPerSecond is the median throughput. Lowest and Highest are the minimum and maximum.
 	CyclesPerSecond float64 `json:"cycles_per_second"`
-	Lowest          float64 `json:"lowest"`
-	Highest         float64 `json:"highest"`
+	LowestRate      float64 `json:"lowest_rate"`
+	HighestRate     float64 `json:"highest_rate"`
 	// Each latency percentile is the median across runs, in nanoseconds.
 	AcquireP50 time.Duration `json:"acquire_p50_ns"`
 	AcquireP99 time.Duration `json:"acquire_p99_ns"`
@@ -47,7 +47,7 @@ func summarize(row Row, runs []Measurement) Measurement {
 	rates := sorted(runs, func(s Measurement) float64 { return s.CyclesPerSecond })
 	return Measurement{
 		Clients: row.Clients, Connections: row.connections(), Locks: row.Locks, Runs: len(runs),
-		CyclesPerSecond: quantile(rates, 0.5), Lowest: rates[0], Highest: rates[len(rates)-1],
+		CyclesPerSecond: quantile(rates, 0.5), LowestRate: rates[0], HighestRate: rates[len(rates)-1],
 		AcquireP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
 		AcquireP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
 		ReleaseP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP50 }), 0.5),
@@ -78,7 +78,7 @@ func WriteTable(out io.Writer, results []Measurement) error {
 	_, _ = fmt.Fprintln(w, "clients\tconnections\tcycles/s\tlowest\thighest\tacquire p50\tp99\trelease p50\tp99\t")
 	for _, r := range results {
 		_, _ = fmt.Fprintf(w, "%d\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\t%s\t%s\t\n", r.Clients, r.Connections,
-			r.CyclesPerSecond, r.Lowest, r.Highest, ms(r.AcquireP50), ms(r.AcquireP99), ms(r.ReleaseP50), ms(r.ReleaseP99))
+			r.CyclesPerSecond, r.LowestRate, r.HighestRate, ms(r.AcquireP50), ms(r.AcquireP99), ms(r.ReleaseP50), ms(r.ReleaseP99))
 	}
 	return w.Flush()
 }

@@ -16,13 +16,13 @@ func TestMutants(t *testing.T) {
 	for _, m := range catalog.Operator() {
 		t.Run(m.Name, func(t *testing.T) {
 			for seed := *firstSeed; seed < *firstSeed+maxRuns; seed++ {
-				if violatedCheck(t, seed, m.Name) == m.Check {
+				if violatedCheck(t, seed, m.Name) == m.CaughtBy {
 					require.Empty(t, violatedCheck(t, seed), "seed %d also fails without the mutant", seed)
-					t.Logf("caught by %s with seed %d", m.Check, seed)
+					t.Logf("caught by %s with seed %d", m.CaughtBy, seed)
 					return
 				}
 			}
-			t.Errorf("survived %d runs; it needs %s", maxRuns, m.Needs)
+			t.Errorf("survived %d runs; it needs %s", maxRuns, m.Conditions)
 		})
 	}
 }

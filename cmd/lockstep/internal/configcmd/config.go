@@ -54,7 +54,7 @@ func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 				}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
 				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
-				Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),
+				Endpoints: c.Endpoints, Certificate: certificate, Source: c.At.String(),
 			})
 		}
 	}
@@ -64,14 +64,14 @@ func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	}
 	certificate, err := cli.CheckCertificate(found, now)
 	flag := func(v clientconfig.Value, name string) clientconfig.Value {
-		if v.From == clientconfig.Option && v.Value != "" {
-			v.From = name
+		if v.Source == clientconfig.Option && v.Value != "" {
+			v.Source = name
 		}
 		return v
 	}
-	endpoints := flag(clientconfig.Value{Value: found.Endpoints[0], From: found.EndpointsFrom}, "--endpoints")
-	config.Used = &render.Connection{
-		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, From: endpoints.From},
+	endpoints := flag(clientconfig.Value{Value: found.Endpoints[0], Source: found.EndpointsFrom}, "--endpoints")
+	config.Effective = &render.Connection{
+		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, Source: endpoints.Source},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
 		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, OnlyEndpoints: found.OnlyEndpoints,
 	}

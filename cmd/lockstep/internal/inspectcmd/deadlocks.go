@@ -32,7 +32,7 @@ the owner whose request was rejected to break the cycle.`,
 		return multiread.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			var l render.Deadlocks
 			var err error
-			l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
+			l.Deadlocks, l.ReadInfo, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
 			if err == nil && len(l.Deadlocks) == 0 {
 				err = checkReadAccess(ctx, c, read.Options())
 			}

@@ -34,7 +34,7 @@ also includes forced releases from the last 24 hours.`,
 			return err
 		}
 		explained := render.Explain(x)
-		explained.Taken, explained.Unknown = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
+		explained.Revocations, explained.RevocationsError = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
 		return render.WriteExplained(out.Stdout, *read.Format, explained)
 	})
 	return cmd
@@ -64,7 +64,7 @@ func recentRevocations(ctx context.Context, c *client.Client, path string, exact
 	}
 	seen := map[client.Token]bool{}
 	for _, r := range h.Records {
-		if r.By != "" && !seen[r.Token] && len(taken) < maxRevocations { // a revocation is logged when it starts and when it completes
+		if r.Actor != "" && !seen[r.Token] && len(taken) < maxRevocations { // a revocation is logged when it starts and when it completes
 			seen[r.Token] = true
 			taken = append(taken, r)
 		}

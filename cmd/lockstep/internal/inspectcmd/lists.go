@@ -131,11 +131,11 @@ Use --tree to trace blocked requests back to the holder that is blocking them.`,
 			}
 			var l render.Waiters
 			var err error
-			l.Waiters, err = multiread.Collect(c.ListWaiters(ctx, cli.Prefix(args), options...), &l.Read)
+			l.Waiters, err = multiread.Collect(c.ListWaiters(ctx, cli.Prefix(args), options...), &l.ReadInfo)
 			if err != nil {
 				return err
 			}
-			l.Now = l.Read.Now
+			l.Now = l.ReadInfo.Now
 			l.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(nil, l.Waiters), options...)
 			if err != nil {
 				return err

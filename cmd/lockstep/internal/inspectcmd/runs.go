@@ -36,12 +36,12 @@ A run is marked unfinished if it was interrupted by a crash, a signal or a lost 
 		if err != nil {
 			return err
 		}
-		slices.SortStableFunc(runs, func(a, b once.Run) int { return a.Start.Compare(b.Start) })
+		slices.SortStableFunc(runs, func(a, b once.Run) int { return a.StartTime.Compare(b.StartTime) })
 		total := len(runs)
 		if n := limit.get(*flags.Format); n > 0 && n < total {
 			runs = runs[total-n:]
 		}
-		if err := render.WriteRuns(out.Stdout, *flags.Format, render.Runs{Runs: runs, Read: read}, cli.Prefix(args)); err != nil {
+		if err := render.WriteRuns(out.Stdout, *flags.Format, render.Runs{Runs: runs, ReadInfo: read}, cli.Prefix(args)); err != nil {
 			return err
 		}
 		noteLimit(out, len(runs), uint64(total), "PREFIX")

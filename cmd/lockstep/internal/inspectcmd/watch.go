@@ -73,7 +73,7 @@ func watch(
 		var gap *client.CompactedError
 		switch {
 		case errors.As(err, &gap):
-			gap.Time, gap.Clock = listingTimes(ctx, c, gap.Time, gap.Clock)
+			gap.Time, gap.WallTime = listingTimes(ctx, c, gap.Time, gap.WallTime)
 			err = render.WriteGap(out.Stdout, format, gap)
 		case err == nil:
 			if event.Kind == client.EventListing {

@@ -35,7 +35,7 @@ const (
 
 // Request is sent to the socket as a single line of JSON.
 type Request struct {
-	Do Verb `json:"do"`
+	Verb Verb `json:"verb"`
 	// Path is the lock path. It may be empty if the command holds a single lock.
 	Path string `json:"path,omitempty"`
 	Mode string `json:"mode,omitempty"`
@@ -43,10 +43,10 @@ type Request struct {
 	Wait *int64 `json:"wait_ns,omitempty"`
 	// PID is the caller's process ID. It is used only on systems without SO_PEERCRED.
 	PID int `json:"pid,omitempty"`
-	// Keep is set if the caller relies on the locks, and must therefore be killed with the command.
-	Keep bool `json:"keep,omitempty"`
-	// Outers is the number of enclosing lockstep processes to which Keep also applies.
-	Outers int `json:"outers,omitempty"`
+	// KillWithCommand is set if the caller relies on the locks, and must therefore be killed with the command.
+	KillWithCommand bool `json:"kill_with_command,omitempty"`
+	// EnclosingCount is the number of enclosing lockstep processes to which Keep also applies.
+	EnclosingCount int `json:"enclosing_count,omitempty"`
 	// Paths lists the locks that the command requested. If the receiving process does not hold all of
 	// them, it forwards a Validate request to its enclosing lockstep process.
 	Paths []string `json:"paths,omitempty"`
@@ -69,8 +69,8 @@ type HeldLock struct {
 	Mode  string       `json:"mode"`
 	// Permits is the number of semaphore permits held.
 	Permits uint32 `json:"permits,omitempty"`
-	// Numbers lists the permit numbers in the same format as LOCKSTEP_PERMIT.
-	Numbers string `json:"numbers,omitempty"`
+	// PermitNumbers lists the permit numbers in the same format as LOCKSTEP_PERMIT.
+	PermitNumbers string `json:"permit_numbers,omitempty"`
 }
 
 // VariableSuffix returns the environment variable suffix for the lock at index i: "" for the first
@@ -85,10 +85,10 @@ func VariableSuffix(i int) string {
 // Response holds either the lock state or an error. It is sent as a single line of JSON.
 type Response struct {
 	HeldLock
-	// And lists any additional locks, in command-line order.
-	And []HeldLock `json:"and,omitempty"`
-	// Above lists the enclosing lockstep processes, innermost first.
-	Above []Outer `json:"above,omitempty"`
+	// AdditionalLocks lists any additional locks, in command-line order.
+	AdditionalLocks []HeldLock `json:"additional_locks,omitempty"`
+	// Enclosing lists the enclosing lockstep processes, innermost first.
+	Enclosing []Outer `json:"enclosing,omitempty"`
 	// Error is the error message, Kind is its 1-based index in kinds, and Reason is its reason code, if any.
 	Error  string        `json:"error,omitempty"`
 	Kind   int           `json:"kind,omitempty"`

@@ -60,7 +60,7 @@ func serve(t *testing.T, grants ...*grant) *jobsocket.Server {
 
 func TestConvertReturnsNewGrant(t *testing.T) {
 	serve(t, &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
-	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
 }
@@ -69,32 +69,33 @@ func TestMultipleLocks(t *testing.T) {
 	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
 		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
 	serve(t, b, a)
-	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/a"})
+	response, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)
 	assert.Equal(t, jobsocket.Response{
-		HeldLock: jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"}, And: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
+		HeldLock:        jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"},
+		AdditionalLocks: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
 	}, response, "in the order in which they were named")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorContains(t, err, "specify a PATH")
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/c"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X", Path: "/c"})
 	require.ErrorContains(t, err, "/c is not held by the innermost")
 	a.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
 	require.ErrorIs(t, err, client.ReasonNotHeld, "one that is lost is enough")
 }
 
 func TestErrorsKeepTheirKind(t *testing.T) {
 	g := &grant{fails: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
 	serve(t, g)
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ReasonUpgradeConflict)
 	g.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
 	require.ErrorIs(t, err, client.ReasonNotHeld)
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "Y"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Convert, Mode: "Y"})
 	require.ErrorIs(t, err, client.ErrInvalid)
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: "fly"})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: "fly"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 }
 
@@ -106,7 +107,7 @@ func TestDisconnectCancelsRequest(t *testing.T) {
 		<-g.waits
 		cancel()
 	}()
-	_, err := jobsocket.Call(ctx, jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	_, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
 	case <-g.gaveUp:
@@ -139,9 +140,9 @@ func TestEndlessRequestIsRejected(t *testing.T) {
 
 // Every request line must get a response, and only requests that specify a mode may change the grant.
 func FuzzRequest(f *testing.F) {
-	f.Add([]byte(`{"do":"convert","mode":"X","wait_ns":-1}`))
-	f.Add([]byte(`{"do":"validate"}`))
-	f.Add([]byte(`{"do":"convert","mode":7}`))
+	f.Add([]byte(`{"verb":"convert","mode":"X","wait_ns":-1}`))
+	f.Add([]byte(`{"verb":"validate"}`))
+	f.Add([]byte(`{"verb":"convert","mode":7}`))
 	f.Add([]byte("{"))
 	f.Fuzz(func(t *testing.T, request []byte) {
 		g := &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}}
@@ -157,7 +158,7 @@ func FuzzRequest(f *testing.F) {
 			require.Equal(t, client.Token(6), g.held.Token, "rejected, and changed all the same: %s", a.Error)
 			return
 		}
-		a.Above = nil
+		a.Enclosing = nil
 		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{
 			Path: "/a", Token: g.held.Token, Floor: 2,
 			Mode: g.held.Mode.String(),
@@ -174,7 +175,7 @@ func TestOtherProcessesAreRejected(t *testing.T) {
 	s.Admit(func(int, bool) bool { return false })
 	t.Setenv(jobsocket.Variable, s.Path())
 	for _, do := range []jobsocket.Verb{jobsocket.Convert, jobsocket.Validate, jobsocket.Show, jobsocket.Above} {
-		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: do, Mode: "X"})
+		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: do, Mode: "X"})
 		require.ErrorIs(t, err, jobsocket.ErrNoLock)
 	}
 	assert.Equal(t, client.ModeShared, g.held.Mode)
@@ -182,11 +183,11 @@ func TestOtherProcessesAreRejected(t *testing.T) {
 
 func TestWithoutALock(t *testing.T) {
 	t.Setenv(jobsocket.Variable, "")
-	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
 	require.ErrorIs(t, err, jobsocket.ErrNoLock)
 	s := serve(t, new(grant))
 	s.Close()
-	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Verb: jobsocket.Validate})
 	require.ErrorIs(t, err, jobsocket.ErrNoLock)
 	assert.NoFileExists(t, s.Path())
 	_, err = os.Stat(s.Path())
@@ -199,7 +200,7 @@ func TestValidateOuterLock(t *testing.T) {
 	inner := serve(t, &grant{path: "/inner"})
 	serve(t, &grant{path: "/outer", fails: &client.Error{Err: client.ErrLost}}) // the environment variable points to this server
 	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
-		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"do":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
+		a, err := sendRaw(t, inner, fmt.Appendf(nil, `{"verb":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
 		require.NoError(t, err)
 		assert.Equal(t, want, a.Error != "", path)
 	}

@@ -176,17 +176,17 @@ func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Respon
 		return failed(errNotInCommand)
 	}
 	q.PID = peer(conn, q.PID)
-	if !s.has(q.PID, q.Keep) {
+	if !s.has(q.PID, q.KillWithCommand) {
 		return failed(errNotInCommand)
 	}
-	if q.Keep && !s.lend(q.PID) {
+	if q.KillWithCommand && !s.lend(q.PID) {
 		return failed(errSecondChild)
 	}
 	if len(s.grants) == 0 {
 		return forward(ctx, q)
 	}
 	var err error
-	switch q.Do {
+	switch q.Verb {
 	case Convert:
 		err = s.convert(ctx, q)
 	case Validate:
@@ -195,7 +195,7 @@ func (s *Server) respond(ctx context.Context, conn net.Conn, line []byte) Respon
 	case Above:
 		return s.above(ctx, q)
 	default:
-		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, q.Do)
+		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, q.Verb)
 	}
 	if err != nil {
 		return failed(err)
@@ -218,12 +218,12 @@ func (s *Server) held() Response {
 	for i, g := range s.grants {
 		all[i] = s.heldLock(g, g.State())
 	}
-	return Response{HeldLock: all[0], And: all[1:]}
+	return Response{HeldLock: all[0], AdditionalLocks: all[1:]}
 }
 
 func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
 	return HeldLock{
-		Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, Numbers: s.numbers[g.Path()],
+		Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, PermitNumbers: s.numbers[g.Path()],
 	}
 }
 
@@ -236,13 +236,15 @@ func (s *Server) above(ctx context.Context, q Request) Response {
 		}
 	}
 	now := s.held()
-	now.Above = []Outer{own}
-	outer, err := Call(ctx, Request{Do: Above, Keep: q.Keep && q.Outers > 0, Outers: q.Outers - 1})
+	now.Enclosing = []Outer{own}
+	outer, err := Call(ctx, Request{
+		Verb: Above, KillWithCommand: q.KillWithCommand && q.EnclosingCount > 0, EnclosingCount: q.EnclosingCount - 1,
+	})
 	if errors.Is(err, client.ReasonSecondChild) {
 		return failed(err)
 	}
 	if err == nil { // an error means that there is no enclosing process
-		now.Above = append(now.Above, outer.Above...)
+		now.Enclosing = append(now.Enclosing, outer.Enclosing...)
 	}
 	return now
 }

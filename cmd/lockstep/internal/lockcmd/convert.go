@@ -50,7 +50,7 @@ Converting a lock changes its fencing token. Pass the output to eval to update t
 		case wait < 0:
 			return cli.Usagef("lockstep convert: invalid --wait %v: must not be negative", wait)
 		}
-		q := jobsocket.Request{Do: jobsocket.Convert, Mode: args[0]}
+		q := jobsocket.Request{Verb: jobsocket.Convert, Mode: args[0]}
 		if len(args) > 1 {
 			q.Path = args[1]
 		} else if named := namedPaths(); len(named) == 1 { // be explicit, since a --reentrant parent may hold other locks
@@ -88,7 +88,7 @@ as shell assignments. Run this from a command started by "lockstep lock".`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return control(cmd.Context(), out, jobsocket.Request{Do: jobsocket.Validate, Paths: namedPaths()}, *format)
+		return control(cmd.Context(), out, jobsocket.Request{Verb: jobsocket.Validate, Paths: namedPaths()}, *format)
 	}
 	return cmd
 }
@@ -102,9 +102,9 @@ func control(ctx context.Context, out cli.Output, q jobsocket.Request, format re
 	if format != render.Table {
 		return render.Document(out.Stdout, format, response)
 	}
-	words := make([]string, 0, 1+len(response.And))
+	words := make([]string, 0, 1+len(response.AdditionalLocks))
 	named := namedPaths()
-	for i, now := range append([]jobsocket.HeldLock{response.HeldLock}, response.And...) {
+	for i, now := range append([]jobsocket.HeldLock{response.HeldLock}, response.AdditionalLocks...) {
 		if len(named) > 0 { // print only this command's locks, numbered as in its environment
 			i = slices.Index(named, now.Path)
 			if i < 0 {

@@ -48,7 +48,7 @@ func heldLocks(all *client.Grants, numbers map[string]string) map[string]jobsock
 	held := map[string]jobsocket.HeldLock{}
 	for _, g := range all.All() {
 		now := g.State()
-		held[g.Path()] = jobsocket.HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Numbers: numbers[g.Path()]}
+		held[g.Path()] = jobsocket.HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, PermitNumbers: numbers[g.Path()]}
 	}
 	return held
 }
@@ -60,8 +60,8 @@ func lockVariables(locks []client.LockRequest, held map[string]jobsocket.HeldLoc
 		now, suffix := held[l.Path], jobsocket.VariableSuffix(i)
 		variables = append(variables,
 			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+now.Token.String(), "LOCKSTEP_FLOOR"+suffix+"="+now.Floor.String())
-		if now.Numbers != "" {
-			variables = append(variables, "LOCKSTEP_PERMIT"+suffix+"="+now.Numbers)
+		if now.PermitNumbers != "" {
+			variables = append(variables, "LOCKSTEP_PERMIT"+suffix+"="+now.PermitNumbers)
 		}
 	}
 	return variables
@@ -87,11 +87,11 @@ func inheritedToken(ctx context.Context, path string) client.Token {
 		if os.Getenv("LOCKSTEP_PATH"+suffix) != path {
 			continue
 		}
-		now, err := jobsocket.Call(ctx, jobsocket.Request{Do: jobsocket.Show})
+		now, err := jobsocket.Call(ctx, jobsocket.Request{Verb: jobsocket.Show})
 		if os.Getenv(jobsocket.Variable) != "" && (errors.Is(err, jobsocket.ErrNoLock) || errors.Is(err, jobsocket.ErrOtherUser)) {
 			return 0
 		}
-		locks := append(now.And, now.HeldLock)
+		locks := append(now.AdditionalLocks, now.HeldLock)
 		if at := slices.IndexFunc(locks, func(held jobsocket.HeldLock) bool { return held.Path == path }); err == nil && at >= 0 {
 			return locks[at].Token
 		}

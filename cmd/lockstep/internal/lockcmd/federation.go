@@ -73,7 +73,7 @@ func (f lockFlags) checkWaitAcross(ctx context.Context, c *client.Client, owner 
 		return nil
 	}
 	now, _ := queryOuter(ctx, jobsocket.Request{}) // on error, assume there is no enclosing lock
-	for _, outer := range now.Above {
+	for _, outer := range now.Enclosing {
 		name, _, _ := strings.Cut(outer.Session, ":") // see sessionName
 		if name == owner.Name() || len(outer.Locks) == 0 {
 			continue

@@ -34,7 +34,7 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 			if err != nil {
 				return err
 			}
-			for i, outer := range now.Above {
+			for i, outer := range now.Enclosing {
 				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(owner, 0), of) {
 					continue // held in a different cluster
 				}
@@ -57,15 +57,15 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 		return nil, err
 	}
 	// Register this process so that it cannot outlive the borrowed locks, even if it daemonizes.
-	now, err = queryOuter(ctx, jobsocket.Request{Keep: true, Outers: outers})
+	now, err = queryOuter(ctx, jobsocket.Request{KillWithCommand: true, EnclosingCount: outers})
 	if errors.Is(err, client.ReasonSecondChild) {
 		return nil, err
 	}
-	if err != nil || len(now.Above) <= outers {
+	if err != nil || len(now.Enclosing) <= outers {
 		return nil, nil //nolint:nilerr // this process has already daemonized
 	}
 	for _, held := range borrowed {
-		if !slices.ContainsFunc(now.Above, func(o jobsocket.Outer) bool { return slices.Contains(o.Locks, held) }) {
+		if !slices.ContainsFunc(now.Enclosing, func(o jobsocket.Outer) bool { return slices.Contains(o.Locks, held) }) {
 			return borrow(ctx, conn, locks, f) // the lock changed between the two queries, so start over
 		}
 	}
@@ -76,7 +76,7 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 func queryOuter(ctx context.Context, q jobsocket.Request) (jobsocket.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
 	defer cancel()
-	q.Do = jobsocket.Above
+	q.Verb = jobsocket.Above
 	return jobsocket.Call(ctx, q)
 }
 
@@ -86,7 +86,7 @@ func (f lockFlags) checkBorrow(held jobsocket.HeldLock, wanted client.LockReques
 	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0 || f.killDaemons:
 		return cli.Usagef("lockstep lock: an outer command holds %s, so --hold, --min-hold, --delay, --persistent and --kill-daemons must "+
 			"be set on that command", held.Path)
-	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
+	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.PermitNumbers == ""):
 		return cli.Usagef("lockstep lock: an outer command holds %s with different permits, so LOCKSTEP_PERMIT would be wrong; "+
 			"request the same permits in both commands, or pass the permit number explicitly", held.Path)
 	}
@@ -141,7 +141,7 @@ func runBorrowed(ctx context.Context, out cli.Output, command lockedjob.Command,
 	if err != nil {
 		return err
 	}
-	for _, outer := range now.Above {
+	for _, outer := range now.Enclosing {
 		yield = max(yield, outer.Grace)
 	}
 	controls, err := jobsocket.Serve[jobsocket.Grant]("" /* session */)

@@ -145,7 +145,7 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
-		r := render.Released{Grant: h, Since: read.At(h.GrantedAt), Now: lock.Now}
+		r := render.Released{Grant: h, GrantedTime: read.At(h.GrantedAt), Now: lock.Now}
 		r.Ended, err = f.take(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a path can only move after its lock is released
 			err, r.Ended = nil, true // already released

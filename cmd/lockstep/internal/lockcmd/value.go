@@ -26,9 +26,9 @@ var errWriteHeld error = &cli.Error{
 
 // lockValue is the output of `lockstep get` and `lockstep set`.
 type lockValue struct {
-	Path  string           `json:"path"`
-	Value *client.Value    `json:"value"`
-	Read  *client.ReadInfo `json:"read,omitempty"`
+	Path     string           `json:"path"`
+	Value    *client.Value    `json:"value"`
+	ReadInfo *client.ReadInfo `json:"read_info,omitempty"`
 }
 
 func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -53,7 +53,7 @@ version.`,
 		if err != nil {
 			return err
 		}
-		response := lockValue{Path: args[0], Value: lock.Value, Read: &read}
+		response := lockValue{Path: args[0], Value: lock.Value, ReadInfo: &read}
 		switch {
 		case *flags.Format != render.Table:
 			err = render.Document(out.Stdout, *flags.Format, response)

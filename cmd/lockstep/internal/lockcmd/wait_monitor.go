@@ -320,7 +320,7 @@ func printHolder(ctx context.Context, out cli.Output, c *client.Cluster, paths [
 // LOCKSTEP_HANDLE, because a daemon inherits it from the job that started the daemon.
 func outerSessions(c *client.Cluster) (sessions []client.SessionID) {
 	now, _ := queryOuter(context.Background(), jobsocket.Request{}) // on error, assume there is no enclosing lock
-	for _, outer := range now.Above {
+	for _, outer := range now.Enclosing {
 		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
 		if session := client.SessionID(id); err == nil && outer.Session == sessionName(c, session) {
 			sessions = append(sessions, session)

@@ -37,7 +37,7 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 }
 
 func (s *Sampler) sampleOne(ctx context.Context, c *client.Cluster) (render.Top, error) {
-	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, c)), Requests: map[string]float64{}}
+	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, c)), RequestsPerSecond: map[string]float64{}}
 	s.rates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // leases would crowd out the sessions
 	if !t.Cluster.Quorum {
@@ -89,10 +89,10 @@ func addSessions(ctx context.Context, c *client.Cluster, t *render.Top, options 
 	if err != nil {
 		return err
 	}
-	t.Jeopardy = int(expiring.Total)
+	t.SessionsInJeopardy = int(expiring.Total)
 	for i := range expiring.Sessions {
 		if expiring.Sessions[i].State != client.StateJeopardy { // the search also matches expired and abandoned sessions
-			t.Jeopardy--
+			t.SessionsInJeopardy--
 		}
 	}
 	return nil
@@ -112,9 +112,9 @@ func (s *Sampler) rates(t *render.Top, now time.Time) {
 		if n.Status == nil || old == nil || t.Period <= 0 || n.Status.Uptime < old.Uptime {
 			continue // a sample is missing, or a restart has reset the counters
 		}
-		t.Requests[n.Node] = float64(n.Status.Requests-old.Requests) / t.Period.Seconds()
+		t.RequestsPerSecond[n.Node] = float64(n.Status.Requests-old.Requests) / t.Period.Seconds()
 		if n.Node == t.Cluster.Leader && n.Status.LastToken >= old.LastToken {
-			t.Grants = float64(n.Status.LastToken-old.LastToken) / t.Period.Seconds()
+			t.GrantsPerSecond = float64(n.Status.LastToken-old.LastToken) / t.Period.Seconds()
 		}
 	}
 	s.last, s.lastTime = t.Cluster, now

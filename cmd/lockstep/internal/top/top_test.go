@@ -43,10 +43,10 @@ func TestSamples(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		second, err := sampler.Sample(t.Context())
 		require.NoError(t, err)
-		assert.InDelta(t, 11.0/5, second.Grants, 0.01)
+		assert.InDelta(t, 11.0/5, second.GrantsPerSecond, 0.01)
 		assert.Len(t, second.Locks, 10)
 		assert.Equal(t, "builder", second.Locks[0].Holder)
-		assert.InDelta(t, 5, second.Locks[0].Held.Seconds(), 0.1)
+		assert.InDelta(t, 5, second.Locks[0].HoldTime.Seconds(), 0.1)
 		for i := range 2 * maxRows { // these sort before the contended lock
 			_, err := s.Lock(fmt.Sprintf("/jobs/1-%d", i)).Acquire(t.Context())
 			require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestSamples(t *testing.T) {
 			assert.Equal(t, "/jobs/7", third.Locks[0].Path)
 			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has rejected an attempt")
 			assert.Equal(t, "tester", third.Locks[0].Waiter)
-			assert.InDelta(t, 2, third.Locks[0].Waited.Seconds(), 0.1)
+			assert.InDelta(t, 2, third.Locks[0].WaitTime.Seconds(), 0.1)
 		})
 		_, err = c.Session(t, client.WithLabel("tester")).Lock("/jobs/7").Acquire(waits)
 		require.Error(t, err)
@@ -86,7 +86,7 @@ func TestScreen(t *testing.T) {
 	}
 	for i := range 100 {
 		busy.Locks = append(busy.Locks,
-			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), Held: time.Duration(100 - i), Holders: 1})
+			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), HoldTime: time.Duration(100 - i), Holders: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
 	}
 	s := tea.Model(newScreen(t.Context(), Config{Interval: time.Second, Order: render.ByQueue, Explain: error.Error}))

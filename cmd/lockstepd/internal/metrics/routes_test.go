@@ -27,15 +27,15 @@ func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 			return fires
 		}
 		opts := federation.MoveOptions{Progress: func(s federation.Step) {
-			require.Equal(t, s.Phase == federation.PhaseGiven, alerting(s.To), "%+v", s)
-			require.False(t, alerting(s.From), "an outdated table of a third cluster does no harm")
+			require.Equal(t, s.Phase == federation.PhaseGiven, alerting(s.TargetCluster), "%+v", s)
+			require.False(t, alerting(s.SourceCluster), "an outdated table of a third cluster does no harm")
 			if s.Phase == federation.PhaseGiven {
-				source, _ := f.Clusters[s.From].Connect(t)
-				target, _ := f.Clusters[s.To].Connect(t)
+				source, _ := f.Clusters[s.SourceCluster].Connect(t)
+				target, _ := f.Clusters[s.TargetCluster].Connect(t)
 				table, _, err := admin.New(source).Routes(t.Context())
 				require.NoError(t, err)
 				require.NoError(t, admin.New(target).SetRoutes(t.Context(), table))
-				require.True(t, alerting(s.To), "the target knows the route, but has not accepted it")
+				require.True(t, alerting(s.TargetCluster), "the target knows the route, but has not accepted it")
 			}
 		}}
 		for _, to := range []string{"c", "b", "a"} {

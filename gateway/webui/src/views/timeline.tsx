@@ -16,9 +16,9 @@ interface AuditRecord {
   client?: string;
   principal?: string;
   token?: string;
-  previous?: string;
+  previous_token?: string;
   held_ms?: number;
-  by?: string;
+  actor?: string;
   reason?: string;
   link?: string;
 }
@@ -72,7 +72,7 @@ function pastHolds(history: v1.HistoryJson = {}): Hold[] {
   return records
     .filter((r) => endings[r.action])
     .map((end) => {
-      const token = end.previous ?? end.token;
+      const token = end.previous_token ?? end.token;
       const beginning = beginnings.get(token);
       const to = Date.parse(end.time);
       const from = beginning ? Date.parse(beginning.time) : to - (end.held_ms ?? 0);
@@ -175,7 +175,7 @@ const PastTable = ({ holds }: { holds: Hold[] }) => (
         const { label, lost } = endings[end!.action]!;
         return lost ? (
           <>
-            <Badge tone="warn">{label}</Badge> {[end!.by && `by ${end!.by}`, end!.reason].filter(Boolean).join(": ")}
+            <Badge tone="warn">{label}</Badge> {[end!.actor && `by ${end!.actor}`, end!.reason].filter(Boolean).join(": ")}
           </>
         ) : (
           label
