@@ -82,12 +82,19 @@ func (lr *lockReader) explain(queued *waiter, path string, ahead int) ExplainedW
 	w := lr.detached(queued)
 	for _, p := range w.places {
 		l, _ := cow.Get(&lr.locks, p.path)
+		expired := l.expiredOwnGrant(s, w)
+		if expired != nil && !tell(lr.holding(blocker{lock: l, grant: expired}, p.mode)) {
+			return x
+		}
 		if w.inside > 0 {
 			if _, own := lr.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
 				continue
 			}
 		}
 		holder := func(o blocker) bool {
+			if o.grant == expired {
+				return true // already listed
+			}
 			want := w.wanted(p.path)
 			return o.permit && l.taken+want.Permits <= want.TotalPermits || tell(lr.holding(o, p.mode)) // not a blocker if enough permits are free
 		}
@@ -108,6 +115,18 @@ func (lr *lockReader) explain(queued *waiter, path string, ahead int) ExplainedW
 	}
 	lr.lockDelaysBlockers(w, tell)
 	return x
+}
+
+// expiredOwnGrant returns the grant that w's owner still has on l, if w requests l. It blocks w in
+// every mode until it is removed. s is w's session, and may be nil if the owner holds nothing.
+func (l *lock) expiredOwnGrant(s *session, w *waiter) *grant {
+	if s == nil || w.convert != 0 || w.wanted(l.path) == nil {
+		return nil
+	}
+	if g, held := l.ofOwner(s, w.owner); held {
+		return g
+	}
+	return nil
 }
 
 // detached copies a waiter without the fields that the engine changes concurrently.

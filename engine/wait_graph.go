@@ -162,9 +162,12 @@ func (t *treeLister) holders(out *BlockingLock, b *branch) {
 		in := &t.occupancyOf(b.lock)[v.grants.mode]
 		counts[v.grants.mode] = max(counts[v.grants.mode], t.count(v.grants)-in.delays)
 		out.LockDelay = cmp.Or(out.LockDelay, in.delay)
-		if b.parent != nil {
+		switch {
+		case b.parent != nil:
 			grants = append(grants, v.next.grant)
-		} else {
+		case v.grants.expired != nil:
+			grants = append(grants, v.grants.expired)
+		default:
 			grants = append(grants, slices.DeleteFunc(slices.Clone(in.oldest), v.grants.excepts)...)
 		}
 	}

@@ -156,10 +156,25 @@ func (b *waitGraphBuilder) follow(v *vertex) {
 			b.followAt(v, holder, l, p.mode)
 		}
 	}
-	if len(v.out) == 0 && w.id != 0 { // the request is no longer blocked, but is still queued
-		l, _ := b.reader.findLock(b.view.first(w))
-		v.waitFor(arc{end: b.held(grantsKey{lock: l})})
+	if len(v.out) == 0 && w.id != 0 {
+		v.waitFor(arc{end: b.fallbackBlocker(w, holder)})
 	}
+}
+
+// fallbackBlocker returns the vertex for a waiter that no other owner blocks. Either its owner's
+// expired grant has not been removed yet, or it is no longer blocked but is still queued.
+func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *vertex {
+	for _, want := range w.requested {
+		l, _ := b.reader.findLock(want.Path)
+		if g := l.expiredOwnGrant(holder, w); g != nil {
+			if !b.view.Reads(l.path) {
+				return b.hidden
+			}
+			return b.held(grantsKey{lock: l, expired: g})
+		}
+	}
+	l, _ := b.reader.findLock(b.view.first(w))
+	return b.held(grantsKey{lock: l})
 }
 
 // followAt adds the arcs for a request that is queued on l in mode m. holder is the request's session,

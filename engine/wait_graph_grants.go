@@ -14,6 +14,9 @@ type grantsKey struct {
 	lock *lock
 	// except optionally excludes one owner's grants, because an owner does not block itself.
 	except EnclosingOwner
+	// expired, if set, is the only grant selected, and mode is 0. The grant is about to be removed,
+	// so it is never linked to its owner and cannot be part of a deadlock.
+	expired *grant
 	// mayStay is the number of permits that can remain held without blocking the request.
 	mayStay uint32
 	mode    Mode

@@ -136,6 +136,27 @@ func TestWaitGraph(t *testing.T) {
 	}
 }
 
+func TestWaiterBlockedByItsOwnExpiredGrant(t *testing.T) {
+	for _, expiredMode := range []Mode{IntentExclusive, Exclusive} {
+		d := newTestDriver(t, 2, SetRules{DeadlockScheme: Timeout})
+		d.e.limits.DuePerEntry = 1 // the first grant's expiry defers the second's
+		d.do(&Acquire{Request: d.header(1), Owner: 1, Path: "/other", Mode: Exclusive, Hold: time.Second})
+		d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/d", Mode: expiredMode, Hold: time.Second})
+		d.now += LogTime(time.Second)
+		d.want(1, "/c", Exclusive, LockRequest{Path: "/d", Mode: Exclusive})
+
+		view := wholeView(d.e)
+		g := waitGraphOf(view, "/")
+		require.Equal(t, "/d=1[1]", sketch(g.Roots))
+		requireTrueTrees(t, view, g)
+		require.Len(t, view.Explain("/c", 1)[0].Blockers, 1)
+
+		list := authz.List{Rules: []authz.Rule{{Principal: "*", Path: "/c", Permissions: authz.Read}}}
+		view.of = list.Of("reader")
+		require.Equal(t, "=[1]", sketch(waitGraphOf(view, "/").Roots))
+	}
+}
+
 func TestBlockedPollersRankAsWaiters(t *testing.T) {
 	d := newTestDriver(t, 3, SetRules{Hierarchy: On})
 	d.want(1, "/unwanted", Exclusive)
