@@ -139,7 +139,7 @@ func TestWaitGraph(t *testing.T) {
 func TestWaiterBlockedByItsOwnExpiredGrant(t *testing.T) {
 	for _, expiredMode := range []Mode{IntentExclusive, Exclusive} {
 		d := newTestDriver(t, 2, SetRules{DeadlockScheme: Timeout})
-		d.e.limits.DuePerEntry = 1 // the first grant's expiry defers the second's
+		d.e.limits.DeadlinesPerEntry = 1 // the first grant's expiry defers the second's
 		d.do(&Acquire{Request: d.header(1), Owner: 1, Path: "/other", Mode: Exclusive, Hold: time.Second})
 		d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/d", Mode: expiredMode, Hold: time.Second})
 		d.now += LogTime(time.Second)
