@@ -72,10 +72,10 @@ export class Router implements Listener {
     // An unrelated cluster with the same CA must never get a lock request.
     if (old?.confirmed ? table.federation !== old.federation : !table.clusters.has(this.home.cluster || table.cluster)) return;
     this.home.cluster ||= table.cluster;
-    for (const [cluster, { addresses = [], stage = 0 }] of table.clusters) {
+    for (const [cluster, { addresses = [], stateChanges = 0 }] of table.clusters) {
       const link = this.#linkTo(cluster);
       link.join(cluster, addresses);
-      link.removed = stage % 3 === REMOVED;
+      link.removed = stateChanges % 3 === REMOVED;
     }
     this.table = table;
     if (old ? !table.hasNewsFor(old) : table.cluster === this.home.cluster) return;

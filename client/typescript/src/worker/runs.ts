@@ -33,7 +33,7 @@ async function listAt(router: Router, link: Link, prefix: string, wanted: Wanted
     return undefined;
   }
   const { routes } = pages[0].readInfo;
-  if (!pages.every(({ info }) => isDeepStrictEqual(info.routes, routes))) return undefined;
+  if (!pages.every(({ readInfo }) => isDeepStrictEqual(readInfo.routes, routes))) return undefined;
   const table = routes && new Table(routes);
   if (table) router.offer(table);
   return { runs: pages.flatMap((page) => page.runs ?? []), table };
