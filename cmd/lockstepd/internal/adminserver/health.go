@@ -27,7 +27,8 @@ type Node interface {
 //
 //	/healthz   liveness: 200 if the node is running, otherwise 503
 //	/readyz    readiness: 200 if it can serve clients, otherwise 503
-//	/may-stop  200 if the cluster would keep its quorum without it, otherwise 503, or
+//	/may-stop  200 if the cluster would keep its quorum without it, otherwise 503,
+//	           423 if a working quorum depends on it, or
 //	           409 if waiting cannot help because the cluster has too few voters
 //	/status    the node's status as JSON; 64-bit numbers are strings
 func HealthHandler(node Node) http.Handler {
