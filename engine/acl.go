@@ -21,8 +21,8 @@ import (
 type SetACL struct {
 	Request
 	// ACL is the new ACL. Its Revoked and Passwords fields are applied incrementally, so submitting an
-	// outdated list cannot reinstate a revoked credential. See authz.List.After.
-	ACL authz.List
+	// outdated list cannot reinstate a revoked credential. See authz.ACL.WithChange.
+	ACL authz.ACL
 	// Version is the ACL version that the change is based on.
 	Version uint64
 	// AllowLockout permits a change that removes the caller's operator permissions or turns off access
@@ -30,29 +30,29 @@ type SetACL struct {
 	AllowLockout bool
 }
 
-// acl is the access control list with its version. It is immutable.
-type acl struct {
-	authz.List
+// versionedACL is the access control list with its version. It is immutable.
+type versionedACL struct {
+	authz.ACL
 	// version is incremented on every change.
 	version uint64
-	// review tracks the waiters whose permissions still need to be rechecked.
-	review round
-	// cutoffs identifies the waiters of revoked principals until the review has removed them. It is
+	// permissionScan tracks the waiters whose permissions still need to be rechecked.
+	permissionScan waiterScan
+	// revocationCutoffs identifies the waiters of revoked principals until the review has removed them. It is
 	// sorted by pattern.
-	cutoffs []waiterCutoff
+	revocationCutoffs []waiterCutoff
 }
 
 // waiterCutoff records the last waiter that was queued before a revocation by name. Later waiters are
 // unaffected, because the leader proposes no further commands for the revoked credentials.
 type waiterCutoff struct {
-	pattern string
-	last    WaiterID
+	principalPattern string
+	lastWaiter       WaiterID
 }
 
-// cutoffsAfter returns the pending cutoffs, updated for new revocations.
-func (st *state) cutoffsAfter(added []authz.Revoked) (all []waiterCutoff) {
+// cutoffsWithRevocations returns the pending cutoffs, updated for new revocations.
+func (st *state) cutoffsWithRevocations(added []authz.Revocation) (all []waiterCutoff) {
 	if st.acl != nil {
-		all = slices.Clone(st.acl.cutoffs)
+		all = slices.Clone(st.acl.revocationCutoffs)
 	}
 	for _, r := range added {
 		if r.IssuedBefore != 0 {
@@ -60,53 +60,53 @@ func (st *state) cutoffsAfter(added []authz.Revoked) (all []waiterCutoff) {
 		}
 	}
 	slices.SortFunc(all, func(a, b waiterCutoff) int {
-		return cmp.Or(strings.Compare(a.pattern, b.pattern), cmp.Compare(b.last, a.last))
+		return cmp.Or(strings.Compare(a.principalPattern, b.principalPattern), cmp.Compare(b.lastWaiter, a.lastWaiter))
 	})
-	return slices.CompactFunc(all, func(a, b waiterCutoff) bool { return a.pattern == b.pattern })
+	return slices.CompactFunc(all, func(a, b waiterCutoff) bool { return a.principalPattern == b.principalPattern })
 }
 
-// cutoffOf returns the ID up to which a principal's waiters are revoked, or 0.
-func (a *acl) cutoffOf(principal string) (last WaiterID) {
-	for _, c := range a.cutoffs {
-		if (authz.Revoked{Principal: c.pattern}).MatchesPrincipal(principal) {
-			last = max(last, c.last)
+// revokedThrough returns the ID up to which a principal's waiters are revoked, or 0.
+func (a *versionedACL) revokedThrough(principal string) (last WaiterID) {
+	for _, c := range a.revocationCutoffs {
+		if (authz.Revocation{Principal: c.principalPattern}).MatchesPrincipal(principal) {
+			last = max(last, c.lastWaiter)
 		}
 	}
 	return last
 }
 
-// quotaOf returns a principal's quota. A nil ACL has no quotas.
-func (a *acl) quotaOf(principal string) authz.Quota {
+// principalQuota returns a principal's quota. A nil ACL has no quotas.
+func (a *versionedACL) principalQuota(principal string) authz.Quota {
 	if a == nil {
 		return authz.Quota{}
 	}
-	return a.QuotaOf(principal)
+	return a.PrincipalQuota(principal)
 }
 
 // ACL returns the access control list and its version, which is 0 if no list was ever set.
-func (st *state) ACL() (list authz.List, version uint64) {
+func (st *state) ACL() (list authz.ACL, version uint64) {
 	if st.acl == nil {
-		return authz.List{}, 0
+		return authz.ACL{}, 0
 	}
-	return st.acl.List, st.acl.version
+	return st.acl.ACL, st.acl.version
 }
 
 // PermissionsOf returns the permissions of a principal.
-func (st *state) PermissionsOf(principal string) *authz.Of {
+func (st *state) PermissionsOf(principal string) *authz.PrincipalAccess {
 	if st.acl == nil {
 		return nil
 	}
-	return st.acl.Of(principal)
+	return st.acl.PermissionsOf(principal)
 }
 
-// HidesSession reports whether owner's sessions must be hidden from principal. The check is needed
+// IsSessionHidden reports whether owner's sessions must be hidden from principal. The check is needed
 // because session IDs are guessable.
-func (st *state) HidesSession(owner, principal string) bool {
-	return owner != principal && !st.PermissionsOf(principal).May(authz.Read, everything)
+func (st *state) IsSessionHidden(owner, principal string) bool {
+	return owner != principal && !st.PermissionsOf(principal).Allows(authz.Read, rootPath)
 }
 
-func (c *SetACL) check() error {
-	return cmp.Or(c.checkHeader(), c.ACL.Check(checkPrincipal))
+func (c *SetACL) validate() error {
+	return cmp.Or(c.checkHeader(), c.ACL.Validate(checkPrincipal))
 }
 
 func checkPrincipal(name string) error { return checkText("principal", name, MaxPrincipalBytes) }
@@ -114,142 +114,141 @@ func checkPrincipal(name string) error { return checkText("principal", name, Max
 // setACL replaces the access control list, rejecting changes that would lock operators out.
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
-	of := c.ACL.Of(s.client.Principal)
-	list, err := old.After(&c.ACL)
+	permissions := c.ACL.PermissionsOf(s.client.Principal)
+	list, err := old.WithChange(&c.ACL)
 	switch {
 	case c.Version != version:
 		return e.reject(ReasonVersionMismatch)
 	case err != nil:
-		return e.invalid(err.Error())
-	case len(c.ACL.Rules) > 0 && !c.ACL.Governed():
-		return e.lockout("no principal would be able to change the ACL: grant the admin permission on / to an operator first")
+		return e.rejectInvalid(err.Error())
+	case len(c.ACL.Rules) > 0 && !c.ACL.HasOperator():
+		return e.rejectLockout("no principal would be able to change the ACL: grant the admin permission on / to an operator first")
 	case !c.AllowLockout && len(c.ACL.Rules) == 0 && len(old.Rules) > 0:
-		return e.lockout("removing the last rule turns off access control: confirm the change to proceed")
-	case !c.AllowLockout && !of.Operator():
-		return e.lockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
+		return e.rejectLockout("removing the last rule turns off access control: confirm the change to proceed")
+	case !c.AllowLockout && !permissions.IsOperator():
+		return e.rejectLockout(fmt.Sprintf("you (%q) would lose the admin permission on /: keep the permission, or confirm the change to proceed",
 			s.client.Principal))
 	}
-	next := &acl{List: list, version: version + 1, cutoffs: e.cutoffsAfter(old.Missing(c.ACL.Revoked))}
-	if len(c.ACL.Rules) > 0 || len(next.cutoffs) > 0 {
-		next.review.from(1)
+	next := &versionedACL{ACL: list, version: version + 1, revocationCutoffs: e.cutoffsWithRevocations(old.NewRevocations(c.ACL.Revoked))}
+	if len(c.ACL.Rules) > 0 || len(next.revocationCutoffs) > 0 {
+		next.permissionScan.scheduleFrom(1)
 	}
 	e.acl = next
-	e.emit(Event{Kind: EventACLSet, Path: everything, Session: s.id, Name: s.client.Principal, Client: s.client})
-	e.review()
+	e.emitEvent(Event{Kind: EventACLSet, Path: rootPath, Session: s.id, Name: s.client.Principal, Client: s.client})
+	e.recheckPermissions()
 	return &Done{Position: e.position()}
 }
 
-func (es *entryState) lockout(why string) *Rejected {
-	return &Rejected{Reason: ReasonLockout, Detail: why, Position: es.position()}
+func (es *entryState) rejectLockout(detail string) *Rejected {
+	return &Rejected{Reason: ReasonLockout, Detail: detail, Position: es.position()}
 }
 
-// forbidden returns a rejection if the session's principal is not allowed to run c. Requests that only
+// checkPermissions returns a rejection if the session's principal is not allowed to run c. Requests that only
 // release resources need no permission.
-func (e *Engine) forbidden(s *session, c Command) Result {
-	of := e.permissionsOf(s)
-	if a, asks := c.(*Acquire); asks && s.user.quota.PriorityBelow != 0 && a.Priority >= s.user.quota.PriorityBelow {
-		return e.rejectWith(ReasonForbidden, Cause{Limit: limitPriority, Quota: s.user.quota.PriorityBelow})
+func (e *Engine) checkPermissions(s *session, c Command) Result {
+	permissions := e.sessionPermissions(s)
+	if a, isAcquire := c.(*Acquire); isAcquire && s.usage.quota.PriorityBelow != 0 && a.Priority >= s.usage.quota.PriorityBelow {
+		return e.rejectWithCause(ReasonForbidden, Cause{Limit: limitPriority, Quota: s.usage.quota.PriorityBelow})
 	}
-	if of == nil {
+	if permissions == nil {
 		return nil
 	}
-	verb, path := authz.Acquire, ""
+	permission, path := authz.Acquire, ""
 	switch c := c.(type) {
 	case *Acquire:
 		path = c.Path
 		for i := range c.AdditionalLocks {
-			if !of.May(verb, c.AdditionalLocks[i].Path) {
+			if !permissions.Allows(permission, c.AdditionalLocks[i].Path) {
 				path = c.AdditionalLocks[i].Path
 			}
 		}
 	case *Convert:
 		path = c.Path
-		if e.weakens(s, c) {
+		if e.isDowngrade(s, c) {
 			return nil
 		}
 	case *SetValue:
-		verb, path = authz.Value, c.Path
+		permission, path = authz.Value, c.Path
 	case *Revoke:
-		verb, path = authz.Force, c.Path
-		if e.creatorOf(OrphanedResource{c.Path, OrphanedGrant, c.Token}) == s.user {
+		permission, path = authz.Force, c.Path
+		if e.orphanCreator(OrphanedResource{c.Path, OrphanedGrant, c.Token}) == s.usage {
 			return nil // a principal may always release its own persistent grants
 		}
 	case *SetRules:
-		verb, path = authz.Admin, c.Path
+		permission, path = authz.Admin, c.Path
 	case *SetACL:
-		verb, path = authz.Admin, everything
-	case onLock:
-		path, verb = c.lock()
-		if verb == 0 {
+		permission, path = authz.Admin, rootPath
+	case singleLockCommand:
+		path, permission = c.pathAndPermission()
+		if permission == 0 {
 			return nil
 		}
 	case *Cancel, *AckRevocation, *EndSession:
 		return nil
 	default:
-		bug("command %T is not a request", c)
+		panicOnBug("command %T is not a request", c)
 	}
-	if of.May(verb, path) {
+	if permissions.Allows(permission, path) {
 		return nil
 	}
-	return e.permissionDenied(verb, path)
+	return e.rejectForbidden(permission, path)
 }
 
-// permissionDenied returns a rejection for a missing permission on path.
-func (es *entryState) permissionDenied(permission authz.Permissions, path string) Result {
-	return es.rejectWith(ReasonForbidden, Cause{Permission: permission, Path: path})
+// rejectForbidden returns a rejection for a missing permission on path.
+func (es *entryState) rejectForbidden(permission authz.Permissions, path string) Result {
+	return es.rejectWithCause(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
-// weakens reports whether a conversion is a downgrade.
-func (lr *lockReader) weakens(s *session, c *Convert) bool {
+func (lr *lockReader) isDowngrade(s *session, c *Convert) bool {
 	l, found := lr.findLock(c.Path)
 	if !found {
 		return false
 	}
-	g, found := l.named(s, c.Owner, c.Token)
+	g, found := l.findGrantByAnyToken(s, c.Owner, c.Token)
 	return found && mode.Covers(g.mode, c.Mode)
 }
 
-// mayWait reports whether a waiter's principal still has the acquire permission on every requested lock,
+// isStillAuthorized reports whether a waiter's principal still has the acquire permission on every requested lock,
 // and has not been revoked since the waiter was queued.
-func (st *state) mayWait(s *session, w *waiter) bool {
-	of := st.permissionsOf(s) // also refreshes the cutoff
-	if w.id <= s.user.waiterCutoff {
+func (st *state) isStillAuthorized(s *session, w *waiter) bool {
+	permissions := st.sessionPermissions(s) // also refreshes the cutoff
+	if w.id <= s.usage.waiterCutoff {
 		return false
 	}
-	if of == nil {
+	if permissions == nil {
 		return true
 	}
 	for i := range w.requested {
-		if !of.May(authz.Acquire, w.requested[i].Path) {
+		if !permissions.Allows(authz.Acquire, w.requested[i].Path) {
 			return false
 		}
 	}
 	return true
 }
 
-// review removes waiters that have lost their permissions, in log order, until the entry's budget is spent.
-// settle also checks permissions, so a waiter that has not been reviewed yet cannot be wrongly granted.
-func (e *Engine) review() {
-	if e.acl == nil || e.acl.review.next == 0 {
+// recheckPermissions removes waiters that have lost their permissions, in log order, until the entry's budget is spent.
+// grantUnblocked also checks permissions, so a waiter that has not been reviewed yet cannot be wrongly granted.
+func (e *Engine) recheckPermissions() {
+	if e.acl == nil || e.acl.permissionScan.nextID == 0 {
 		return
 	}
 	next := *e.acl
 	for {
-		id, w, found := first(&e.waiting, next.review.next)
+		id, w, found := firstWaiterFrom(&e.waitersByID, next.permissionScan.nextID)
 		if !found {
-			next.review.end()
-			next.cutoffs = nil
+			next.permissionScan.finishPass()
+			next.revocationCutoffs = nil
 			break
 		}
-		next.review.next = id
-		if e.moves == 0 {
+		next.permissionScan.nextID = id
+		if e.workBudget == 0 {
 			break
 		}
-		next.review.next++
-		e.spend(1)
-		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.mayWait(s, w) {
-			e.spend(movesPerEnd * movesOf(w))
-			e.endWait(w, EndForbidden)
+		next.permissionScan.nextID++
+		e.chargeWork(1)
+		if s, _ := cow.Get(&e.sessions, w.session); s.state != SessionExpired && !e.isStillAuthorized(s, w) {
+			e.chargeWork(workPerRemoval * workCost(w))
+			e.endWaitAndGrant(w, EndForbidden)
 		}
 	}
 	e.acl = &next

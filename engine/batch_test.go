@@ -16,8 +16,8 @@ import (
 	"lockstep/engine/mode"
 )
 
-// everyCommand returns one command of each kind, with every field set.
-func everyCommand() []Command {
+// commandsOfEveryKind returns one command of each kind, with every field set.
+func commandsOfEveryKind() []Command {
 	r := Request{Session: 1 << 40, Sequence: 300, AckedThrough: 200, EventsSeenThrough: Position{Index: 1 << 33, Ordinal: 129}}
 	return []Command{
 		&BecomeLeader{Node: "n1", Term: 3},
@@ -31,24 +31,24 @@ func everyCommand() []Command {
 		&Alive{Term: 3, Session: 4},
 		&ExpireSession{Term: 3, Session: 4},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, LockDelay: time.Minute},
-		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Wait: Waiting(time.Minute)},
+		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Wait: WaitTimeout(time.Minute)},
 		&Acquire{
 			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, TotalPermits: 1 << 20, Priority: 7,
 			AdditionalLocks: []LockRequest{{Path: "/a/c", Mode: Shared}, {Path: "/d", Mode: mode.Permit, Permits: 1, TotalPermits: 3}},
 		},
-		&SetRules{Request: r, Path: "/a", Hierarchy: Off, Policy: Hybrid, DeadlockScheme: WaitDie, AgingStep: time.Minute, Seed: 1 << 60},
+		&SetRules{Request: r, Path: "/a", Hierarchy: SwitchOff, Policy: PolicyHybrid, DeadlockScheme: SchemeWaitDie, AgingStep: time.Minute, Seed: 1 << 60},
 		&Release{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50},
 		&Cancel{Request: r, TargetSequence: 299},
-		&Convert{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Mode: SharedIntentExclusive, Wait: Waiting(time.Minute)},
+		&Convert{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Mode: SharedIntentExclusive, Wait: WaitTimeout(time.Minute)},
 		&SetValue{Request: r, Path: "/a/b", Token: 1 << 50, Data: "\x00\xffv", CheckVersion: true, IfVersion: 1 << 49, Ephemeral: true},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Persistent: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Immediate: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 7, Reason: "the deployment is stuck"},
 		&AckRevocation{Request: r, RevocationNumber: 1 << 50},
-		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, ACL: authz.List{
+		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, ACL: authz.ACL{
 			Rules:   []authz.Rule{{Principal: "o*", Path: "/", Permissions: authz.Admin}},
 			Quotas:  []authz.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
-			Revoked: []authz.Revoked{{Principal: "p", IssuedBefore: 1 << 32}, {Principal: "q", Serial: "1f"}},
+			Revoked: []authz.Revocation{{Principal: "p", IssuedBefore: 1 << 32}, {Principal: "q", Serial: "1f"}},
 		}},
 		&AcquireLease{
 			SecretHash: [32]byte{4}, Principal: "p", Label: "l", Host: "h", ClientKind: "k",
@@ -59,7 +59,7 @@ func everyCommand() []Command {
 		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63, Adopter: 7},
 		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
 		&RaiseClusterVersion{Term: 3, Version: 1},
-		&SetACL{Request: r, ACL: authz.List{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
+		&SetACL{Request: r, ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
 		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Host: "h", IsRetry: true, Keys: []KeyChange{
 			{Path: "/a", ExpectedToken: 3, ExpectedExpiry: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true},
@@ -72,17 +72,17 @@ func everyCommand() []Command {
 		}},
 		&SetRoutes{Request: r, Table: routes.Table{
 			Federation: "f", Cluster: "a", LastToken: 9, Clusters: routes.Clusters{{Name: "a"}},
-			Routes: routes.Routes{{Range: rangeOf("/"), Cluster: "a", Version: 5}},
+			Routes: routes.Routes{{Range: parseRange("/"), Cluster: "a", Version: 5}},
 		}},
 		&ActivateCluster{Request: r, OldClusterStopped: true, NewFederation: true, Token: 7, Table: routes.Table{
 			Federation: "f", Cluster: "a", Clusters: routes.Clusters{{Name: "a", FormerAddresses: []string{"h"}}},
 		}},
 		&SpreadNamespace{Request: r, Path: "/a"},
-		&Drain{Request: r, Range: rangeOf("/a@16+8"), TargetCluster: "b", DrainNumber: 5, Timeout: 1, Writable: true},
+		&Drain{Request: r, Range: parseRange("/a@16+8"), TargetCluster: "b", DrainNumber: 5, Timeout: 1, Writable: true},
 		&TransferRange{Request: r, DrainNumber: 5, Digest: 6},
-		&AcceptRange{Request: r, Range: rangeOf("/a"), RouteVersion: 5, Digest: 6, CopyRequests: 7, AllowLoss: true},
+		&AcceptRange{Request: r, Range: parseRange("/a"), RouteVersion: 5, Digest: 6, CopyRequests: 7, AllowLoss: true},
 		&CopyValues{
-			Request: r, Range: rangeOf("/a"), FencingNumber: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}},
+			Request: r, Range: parseRange("/a"), FencingNumber: 5, Values: []CopiedValue{{Path: "/a", Data: "v", Version: 4, Principal: "p"}},
 		},
 		&TakePermits{Principal: "p", RequestHash: [32]byte{7}, Wait: WaitForever, Withdraw: true, Peek: true, Limits: []RateLimit{
 			{Path: "/a", Key: "k", Rate: 2, Period: time.Second, Burst: 4, Cost: 3},
@@ -91,7 +91,7 @@ func everyCommand() []Command {
 		&StartRun{Principal: "p", Path: "/a", ID: "i", Token: 1, NonceHash: "n", Host: "h", StartTime: "t", Retry: true, RetentionMs: 5},
 		&FinishRun{Principal: "p", Path: "/a", ID: "i", NonceHash: "n", Outcome: RunFailed},
 		&DeleteRun{Principal: "p", Path: "/a", ID: "i", Token: 1},
-		&CopyValues{Request: r, Range: rangeOf("/a"), Values: []CopiedValue{
+		&CopyValues{Request: r, Range: parseRange("/a"), Values: []CopiedValue{
 			{Kind: RecordLimiter, Path: "/a", ID: "1000/k", Bucket: &Bucket{Rate: 2, Period: time.Second, Used: 3, Fraction: 4}},
 		}},
 	}
@@ -103,7 +103,7 @@ func TestBatchRoundTrip(t *testing.T) {
 		batch Batch
 	}{
 		{"empty", Batch{Time: 5, Commands: []Command{}}},
-		{"every kind", Batch{Time: MaxLogTime, Commands: everyCommand()}},
+		{"every kind", Batch{Time: MaxLogTime, Commands: commandsOfEveryKind()}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			data := AppendBatch([]byte("kept"), c.batch)
@@ -130,7 +130,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 func TestCommandFormatsArePinned(t *testing.T) {
 	const file = "testdata/commands.txt"
 	var got []byte
-	for _, c := range everyCommand() {
+	for _, c := range commandsOfEveryKind() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})
 		got = fmt.Appendf(got, "%s: %x\n", c.Kind(), data[len(head):])
 	}
@@ -142,8 +142,8 @@ func TestCommandFormatsArePinned(t *testing.T) {
 	assert.Equal(t, string(want), string(got))
 }
 
-func TestDecodeBatchRejectsDamage(t *testing.T) {
-	good := AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()})
+func TestDecodeBatchRejectsCorruptInput(t *testing.T) {
+	good := AppendBatch(nil, Batch{Time: 1000, Commands: commandsOfEveryKind()})
 	for n := range good {
 		_, err := DecodeBatch(good[:n])
 		require.ErrorIs(t, err, ErrCorrupt, "cut at %d", n)
@@ -154,9 +154,9 @@ func TestDecodeBatchRejectsDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x0b\x00\x00", ErrVersion},
-		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x0a\x00\x01\x63\x00", ErrVersion},
+		{"newer version", "\x0b\x00\x00", ErrNewerVersion},
+		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsoleteFormat},
+		{"newer command", "\x0a\x00\x01\x63\x00", ErrNewerVersion},
 		{"bytes after the end", "\x0a\x00\x00\x00", ErrCorrupt},
 		{"long form of a number", "\x0a\x80\x00\x00", ErrCorrupt},
 		{"overflowing number", "\x0a" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
@@ -197,10 +197,10 @@ func TestDecodeAllocationIsBounded(t *testing.T) {
 
 // FuzzDecodeBatch checks that any batch that decodes successfully re-encodes to the same bytes.
 func FuzzDecodeBatch(f *testing.F) {
-	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}))
+	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: commandsOfEveryKind()}))
 	f.Add([]byte{})
 	f.Add([]byte{batchVersion, 0, 0})
-	f.Add(AppendBatch(nil, Batch{Commands: []Command{&Acquire{Source: sourceOf("a")}, &AcquireLease{Source: sourceOf("b")}}}))
+	f.Add(AppendBatch(nil, Batch{Commands: []Command{&Acquire{Source: newSource("a")}, &AcquireLease{Source: newSource("b")}}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		batch, err := DecodeBatch(data)
 		if err != nil {
@@ -221,7 +221,7 @@ func FuzzPoison(f *testing.F) {
 		&Acquire{Request: Request{Session: 2, Sequence: 1}, Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever},
 		&Acquire{Request: Request{Session: 2, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared, Hold: time.Second},
 	}
-	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}), uint16(3))
+	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: commandsOfEveryKind()}), uint16(3))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(leaseCommands(), leaseCommands()...)}), uint16(0))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: leaseCommands()}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(keyCommands(2), keyCommands(2)...)}), uint16(0))
@@ -263,7 +263,7 @@ func FuzzPoison(f *testing.F) {
 		first, second := New(Config{Epoch: 1, Limits: limits}), New(Config{Epoch: 1, Limits: limits})
 		for _, e := range []*Engine{first, second} {
 			e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Commands: prelude}})
-			for chunk := range chunks(batch.Commands, int(cut%8)+1) {
+			for chunk := range chunkCommands(batch.Commands, int(cut%8)+1) {
 				e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: batch.Time, Commands: chunk}})
 				if e == first {
 					require.NoError(t, e.CheckInvariants())

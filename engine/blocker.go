@@ -15,24 +15,24 @@ import (
 // on a view use the same code as Apply, each with its own lockReader.
 type lockReader struct {
 	state
-	// lastFound caches recent findLock results.
-	lastFound lookups
-	// searchSteps is the remaining budget for visiting holders and waiters.
-	searchSteps int
+	// lookupCache caches recent findLock results.
+	lookupCache lockLookupCache
+	// searchStepsLeft is the remaining budget for visiting holders and waiters.
+	searchStepsLeft int
 }
 
-// found is a cached lookup result. lock is nil if the path has no record.
-type found struct {
+// cachedLookup is a cached lookup result. lock is nil if the path has no record.
+type cachedLookup struct {
 	path string
 	lock *lock
 }
 
-// lookups caches the last three lookups, most recent first. Most commands look up the same path and
+// lockLookupCache caches the last three lookups, most recent first. Most commands look up the same path and
 // its ancestors several times.
-type lookups [3]found
+type lockLookupCache [3]cachedLookup
 
-// note updates the cache entry for path.
-func (f *lookups) note(path string, l *lock) {
+// put updates the cache entry for path.
+func (f *lockLookupCache) put(path string, l *lock) {
 	switch path {
 	case f[0].path:
 	case f[1].path:
@@ -40,38 +40,38 @@ func (f *lookups) note(path string, l *lock) {
 	default:
 		f[1], f[2] = f[0], f[1]
 	}
-	f[0] = found{path, l}
+	f[0] = cachedLookup{path, l}
 }
 
 // findLock returns the record for path.
 func (lr *lockReader) findLock(path string) (*lock, bool) {
-	last := &lr.lastFound
+	last := &lr.lookupCache
 	switch path {
 	case last[0].path:
 	case last[1].path:
 		last[0], last[1] = last[1], last[0]
 	case last[2].path:
-		*last = lookups{last[2], last[0], last[1]}
+		*last = lockLookupCache{last[2], last[0], last[1]}
 	default:
 		l, _ := cow.Get(&lr.locks, path)
-		last.note(path, l)
+		last.put(path, l)
 	}
 	return last[0].lock, last[0].lock != nil
 }
 
-// spendStep spends one search step of the entry's budget and reports whether any are left.
-func (lr *lockReader) spendStep() bool { return lr.spendSteps(1) }
+// spendSearchStep spends one search step of the entry's budget and reports whether any are left.
+func (lr *lockReader) spendSearchStep() bool { return lr.spendSearchSteps(1) }
 
-// spendSteps spends n search steps and reports whether any are left.
-func (lr *lockReader) spendSteps(n int) bool {
-	lr.searchSteps = max(0, lr.searchSteps-n)
-	return lr.searchSteps > 0
+// spendSearchSteps spends n search steps and reports whether any are left.
+func (lr *lockReader) spendSearchSteps(n int) bool {
+	lr.searchStepsLeft = max(0, lr.searchStepsLeft-n)
+	return lr.searchStepsLeft > 0
 }
 
-// fit reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
+// isEligible reports whether a waiter in session s is still eligible for a grant. Ineligible waiters stay
 // queued until they are cleaned up (see acquire).
-func (lr *lockReader) fit(s *session, w *waiter) bool {
-	if logtime.Passed(w.deadline, lr.time) {
+func (lr *lockReader) isEligible(s *session, w *waiter) bool {
+	if logtime.HasPassed(w.deadline, lr.logTime) {
 		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
 		return false // its client may already have given up
 	}
@@ -79,20 +79,20 @@ func (lr *lockReader) fit(s *session, w *waiter) bool {
 		testprobe.Reached(testprobe.EnginePassedOverADeadWaiter)
 		return false // its session has ended
 	}
-	if w.convert != 0 {
-		l, _ := lr.findLock(w.path())
-		g, _ := l.holders.get(w.convert)
-		return !logtime.Passed(g.terms().until, lr.time)
+	if w.convertingToken != 0 {
+		l, _ := lr.findLock(w.firstPath())
+		g, _ := l.holders.get(w.convertingToken)
+		return !logtime.HasPassed(g.terms().expiresAt, lr.logTime)
 	}
 	return true
 }
 
-// firstBlockedSlot returns the index in w.places of a lock that blocks w, or 0 and false if w can be
+// firstBlockedSlot returns the index in w.slots of a lock that blocks w, or 0 and false if w can be
 // granted. It checks the requested lock before its ancestors because most conflicts occur there.
 func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked bool) {
-	for i := len(w.places) - 1; i >= 0; i-- {
-		if l, found := lr.findLock(w.places[i].path); found && !lr.admits(l, s, w, w.places[i].mode) {
-			if i < len(w.places)-1 && l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
+	for i := len(w.slots) - 1; i >= 0; i-- {
+		if l, found := lr.findLock(w.slots[i].path); found && !lr.canGrantSlot(l, s, w, w.slots[i].mode) {
+			if i < len(w.slots)-1 && l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
 				testprobe.Reached(testprobe.EngineLockDelayAbove)
 			}
 			return i, true
@@ -106,54 +106,54 @@ func (lr *lockReader) isBlocked(s *session, w *waiter) bool {
 	return blocked
 }
 
-// admits reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
-func (lr *lockReader) admits(l *lock, s *session, w *waiter, m Mode) bool {
-	granted, ahead := l.granted.Set(), l.modesAhead(w.key)
-	if !queue.Admit(m, granted, ahead) && (w.inside == 0 || !lr.admitsInside(l, s, w, m, ahead)) {
+// canGrantSlot reports whether w, in mode m, is compatible with the grants, lock delays and earlier waiters on l.
+func (lr *lockReader) canGrantSlot(l *lock, s *session, w *waiter, m Mode) bool {
+	granted, ahead := l.heldModes.Modes(), l.modesAhead(w.queueKey)
+	if !queue.CanGrant(m, granted, ahead) && (w.ownOverlaps == 0 || !lr.canGrantDespiteOwnLocks(l, s, w, m, ahead)) {
 		return false
 	}
-	want := w.wanted(l.path)
+	req := w.requestFor(l.path)
 	switch {
-	case want == nil:
+	case req == nil:
 		return true
-	case w.convert == 0 && w.inside > 0 && s.holdsAny(w.owner, l.path):
+	case w.convertingToken == 0 && w.ownOverlaps > 0 && s.ownerHoldsLock(w.owner, l.path):
 		return false // the owner's expired grant must be removed first
 	default:
-		return want.Permits == 0 || l.taken+want.Permits <= want.TotalPermits
+		return req.Permits == 0 || l.usedPermits+req.Permits <= req.TotalPermits
 	}
 }
 
 func (l *lock) modesAhead(k queue.Key) mode.Set {
-	if l.line == nil {
+	if l.queue == nil {
 		return 0
 	}
-	return queue.ModesAhead(&l.line.waiters, k)
+	return queue.ModesAhead(&l.queue.waiters, k)
 }
 
-// admitsInside handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
+// canGrantDespiteOwnLocks handles a request whose owner already holds l or an overlapping lock. An owner never conflicts
 // with its own grants, although it does conflict with their lock delays. If it already has the requested access,
 // it bypasses the queue, because waiting behind requests that it is blocking would deadlock.
-func (lr *lockReader) admitsInside(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
-	others, own := lr.splitModes(l, s, w.owner)
-	if hasAlready(own, m) && mode.CompatibleWithAll(m, others) {
+func (lr *lockReader) canGrantDespiteOwnLocks(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
+	others, own := lr.splitModesByOwner(l, s, w.owner)
+	if coversMode(own, m) && mode.CompatibleWithAll(m, others) {
 		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
 		return true
 	}
-	return queue.Admit(m, others, lr.notKeptOut(l.path, s, w.owner, ahead))
+	return queue.CanGrant(m, others, lr.unskippableModes(l.path, s, w.owner, ahead))
 }
 
-// notKeptOut returns the modes in ahead that the owner must still wait behind. The owner may skip
+// unskippableModes returns the modes in ahead that the owner must still wait behind. The owner may skip
 // earlier waiters that it is already blocking by holding an ancestor of path.
-func (lr *lockReader) notKeptOut(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
-	if ahead == 0 || !lr.rulesOf(path).Hierarchy {
+func (lr *lockReader) unskippableModes(path string, s *session, owner OwnerID, ahead mode.Set) mode.Set {
+	if ahead == 0 || !lr.effectiveRules(path).Hierarchy {
 		return ahead
 	}
-	for up := range lockpath.Ancestors(path) {
-		l, found := lr.findLock(up)
+	for ancestor := range lockpath.Ancestors(path) {
+		l, found := lr.findLock(ancestor)
 		if !found {
 			continue
 		}
-		g, held := l.ofOwner(s, owner)
+		g, held := l.grantOfOwner(s, owner)
 		if !held {
 			continue
 		}
@@ -166,48 +166,48 @@ func (lr *lockReader) notKeptOut(path string, s *session, owner OwnerID, ahead m
 	return ahead
 }
 
-// hasAlready reports whether the owner already holds a mode that is at least as strong as m.
-func hasAlready(own mode.Set, m Mode) bool {
-	for has := range own.All() {
-		if mode.Covers(has, m) {
+// coversMode reports whether the owner already holds a mode that is at least as strong as m.
+func coversMode(own mode.Set, m Mode) bool {
+	for held := range own.All() {
+		if mode.Covers(held, m) {
 			return true
 		}
 	}
 	return false
 }
 
-// splitModes splits the modes granted on l into those held by owner and those held by others.
-func (st *state) splitModes(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
-	counts := l.granted
-	if g, held := l.ofOwner(s, owner); held {
+// splitModesByOwner splits the modes granted on l into those held by owner and those held by others.
+func (st *state) splitModesByOwner(l *lock, s *session, owner OwnerID) (others, own mode.Set) {
+	counts := l.heldModes
+	if g, held := l.grantOfOwner(s, owner); held {
 		counts.Remove(g.mode)
 		own = own.With(g.mode)
 	}
-	if st.rulesOf(l.path).Hierarchy {
+	if st.effectiveRules(l.path).Hierarchy {
 		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
-			if counts.Of(intent) == 0 {
+			if counts.Count(intent) == 0 {
 				continue
 			}
-			if n := s.below(owner, intent, l.path); n > 0 {
-				counts.Less(intent, n)
+			if n := s.countGrantsBelow(owner, intent, l.path); n > 0 {
+				counts.Subtract(intent, n)
 				own = own.With(intent)
 			}
 		}
 	}
-	return counts.Set(), own
+	return counts.Modes(), own
 }
 
-// insideOf counts the owner's grants at or below each lock that w queues on, and returns the sum.
-func (st *state) insideOf(s *session, w *waiter) (n int) {
-	if !s.holdsAnything(w.owner) {
+// countOwnOverlaps counts the owner's grants at or below each lock that w queues on, and returns the sum.
+func (st *state) countOwnOverlaps(s *session, w *waiter) (n int) {
+	if !s.ownerHoldsAnyLock(w.owner) {
 		return 0
 	}
-	for _, p := range w.places {
-		if s.holdsAny(w.owner, p.path) {
+	for _, p := range w.slots {
+		if s.ownerHoldsLock(w.owner, p.path) {
 			n++
 		}
-		if st.rulesOf(p.path).Hierarchy {
-			n += int(s.below(w.owner, IntentShared, p.path) + s.below(w.owner, IntentExclusive, p.path))
+		if st.effectiveRules(p.path).Hierarchy {
+			n += int(s.countGrantsBelow(w.owner, IntentShared, p.path) + s.countGrantsBelow(w.owner, IntentExclusive, p.path))
 		}
 	}
 	return n
@@ -215,71 +215,71 @@ func (st *state) insideOf(s *session, w *waiter) (n int) {
 
 // blocker is a holder or an earlier waiter that blocks a request.
 type blocker struct {
-	lock  *lock
-	grant *grant
-	ahead *waiter
-	// permit is set for a semaphore holder, which stops blocking once enough other permits are free.
-	permit bool
+	lock        *lock
+	grant       *grant
+	waiterAhead *waiter
+	// isPermitHolder is set for a semaphore holder, which stops blocking once enough other permits are free.
+	isPermitHolder bool
 }
 
-// obstacles yields the holders and waiters that block w. For each lock that w queues on, in path
+// forEachBlocker yields the holders and waiters that block w. For each lock that w queues on, in path
 // order, it yields the holders and then the earlier waiters. The holders of descendant locks come
 // last. Lock delays are omitted because they have no owner and expire automatically.
 //
 // Each visited item costs one search step. Iteration stops when the entry's budget is spent.
-func (lr *lockReader) obstacles(w *waiter, yield func(blocker) bool) {
+func (lr *lockReader) forEachBlocker(w *waiter, yield func(blocker) bool) {
 	s, _ := cow.Get(&lr.sessions, w.session)
-	for _, p := range w.places {
+	for _, p := range w.slots {
 		l, found := lr.findLock(p.path)
 		if !found {
 			continue
 		}
-		if w.inside > 0 {
-			if _, own := lr.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
+		if w.ownOverlaps > 0 {
+			if _, own := lr.splitModesByOwner(l, s, w.owner); coversMode(own, p.mode) {
 				continue
 			}
 		}
-		if !lr.holdersBlockers(l, w, p.mode, yield) || !lr.aheadBlockers(l, w, lr.blockersOf(l, s, w, p.mode), yield) {
+		if !lr.yieldBlockingHolders(l, w, p.mode, yield) || !lr.yieldBlockingWaiters(l, w, lr.blockingModesAhead(l, s, w, p.mode), yield) {
 			return
 		}
 	}
 	for i := range w.requested {
-		if !lr.belowBlockers(w, &w.requested[i], yield) {
+		if !lr.yieldBlockersBelow(w, &w.requested[i], yield) {
 			return
 		}
 	}
 }
 
-func (lr *lockReader) holdersBlockers(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
+func (lr *lockReader) yieldBlockingHolders(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
 	for g := range l.holders.all() {
-		if !lr.spendStep() {
+		if !lr.spendSearchStep() {
 			return false
 		}
 		own := g.session != 0 && g.session == w.session && g.owner == w.owner
-		if own && (w.convert != 0 || w.wanted(l.path) == nil) {
+		if own && (w.convertingToken != 0 || w.requestFor(l.path) == nil) {
 			continue // an owner is only blocked by its own grant if that grant has expired
 		}
 		permit := m == mode.Permit && g.mode == mode.Permit
-		if (permit || !mode.Compatible(m, g.mode)) && !yield(blocker{lock: l, grant: g, permit: permit}) {
+		if (permit || !mode.Compatible(m, g.mode)) && !yield(blocker{lock: l, grant: g, isPermitHolder: permit}) {
 			return false
 		}
 	}
 	return true
 }
 
-// blockersOf returns the modes of the earlier waiters that block w, which is queued in mode m.
-func (lr *lockReader) blockersOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
-	ahead := queue.Blockers(m) & l.modesAhead(w.key)
-	if w.inside > 0 {
-		return lr.notKeptOut(l.path, s, w.owner, ahead)
+// blockingModesAhead returns the modes of the earlier waiters that block w, which is queued in mode m.
+func (lr *lockReader) blockingModesAhead(l *lock, s *session, w *waiter, m Mode) mode.Set {
+	ahead := queue.BlockingModes(m) & l.modesAhead(w.queueKey)
+	if w.ownOverlaps > 0 {
+		return lr.unskippableModes(l.path, s, w.owner, ahead)
 	}
 	return ahead
 }
 
-func (lr *lockReader) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
+func (lr *lockReader) yieldBlockingWaiters(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
 	for other := range modes.All() {
-		for ahead := range queue.InMode(&l.line.waiters, other, w.key) {
-			if !lr.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
+		for ahead := range queue.AheadInMode(&l.queue.waiters, other, w.queueKey) {
+			if !lr.spendSearchStep() || !yield(blocker{lock: l, waiterAhead: ahead}) {
 				return false
 			}
 		}
@@ -287,26 +287,26 @@ func (lr *lockReader) aheadBlockers(l *lock, w *waiter, modes mode.Set, yield fu
 	return true
 }
 
-// belowBlockers yields the conflicting holders of a requested lock's descendants.
-func (lr *lockReader) belowBlockers(w *waiter, want *LockRequest, yield func(blocker) bool) bool {
-	if !lr.rulesOf(want.Path).Hierarchy {
+// yieldBlockersBelow yields the conflicting holders of a requested lock's descendants.
+func (lr *lockReader) yieldBlockersBelow(w *waiter, req *LockRequest, yield func(blocker) bool) bool {
+	if !lr.effectiveRules(req.Path).Hierarchy {
 		return true
 	}
-	top, found := lr.findLock(want.Path)
-	announced := mode.Of(IntentShared, IntentExclusive)
-	if !found || !mode.Incompatible(want.Mode).HasAny(announced&top.granted.Set()) {
+	top, found := lr.findLock(req.Path)
+	intents := mode.SetOf(IntentShared, IntentExclusive)
+	if !found || !mode.Incompatible(req.Mode).HasAny(intents&top.heldModes.Modes()) {
 		return true
 	}
-	for path, l := range cow.From(&lr.locks, want.Path+"/") {
-		if !lockpath.Contains(want.Path, path) {
+	for path, l := range cow.AllFrom(&lr.locks, req.Path+"/") {
+		if !lockpath.Contains(req.Path, path) {
 			break
 		}
-		if !lr.spendStep() {
+		if !lr.spendSearchStep() {
 			return false
 		}
 		for g := range l.holders.all() {
 			own := g.session != 0 && g.session == w.session && g.owner == w.owner
-			if !own && !mode.Compatible(want.Mode, mode.Intent(g.mode)) && !yield(blocker{lock: l, grant: g}) {
+			if !own && !mode.Compatible(req.Mode, mode.Intent(g.mode)) && !yield(blocker{lock: l, grant: g}) {
 				return false
 			}
 		}
@@ -314,35 +314,35 @@ func (lr *lockReader) belowBlockers(w *waiter, want *LockRequest, yield func(blo
 	return true
 }
 
-// seniority orders owners by age. Session and owner IDs break ties.
-type seniority struct {
+// ownerSeniority orders owners by age. Session and owner IDs break ties.
+type ownerSeniority struct {
 	age     uint64
 	session SessionID
 	owner   OwnerID
 }
 
-func (g *grant) seniority() seniority { return seniority{g.age, g.session, g.owner} }
+func (g *grant) seniority() ownerSeniority { return ownerSeniority{g.ownerAge, g.session, g.owner} }
 
-func (w *waiter) seniority() seniority { return seniority{w.age, w.session, w.owner} }
+func (w *waiter) seniority() ownerSeniority { return ownerSeniority{w.ownerAge, w.session, w.owner} }
 
 // compare returns -1 if a is older than b, 1 if it is younger, and 0 if they are equal.
-func (a seniority) compare(b seniority) int {
+func (a ownerSeniority) compare(b ownerSeniority) int {
 	return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(a.session, b.session), cmp.Compare(a.owner, b.owner))
 }
 
-func (o blocker) seniority() seniority {
+func (o blocker) seniority() ownerSeniority {
 	if o.grant != nil {
 		return o.grant.seniority()
 	}
-	return o.ahead.seniority()
+	return o.waiterAhead.seniority()
 }
 
-// blockedByOlder reports whether w is blocked by an older owner that is allowed to preempt it.
-func (lr *lockReader) blockedByOlder(w *waiter) bool {
-	met := false
-	lr.obstacles(w, func(o blocker) bool {
-		met = o.seniority().compare(w.seniority()) < 0 && lr.canPreempt(o.seniority().session, w.session, o.lock.path)
-		return !met
+// isBlockedByOlderOwner reports whether w is blocked by an older owner that is allowed to preempt it.
+func (lr *lockReader) isBlockedByOlderOwner(w *waiter) bool {
+	found := false
+	lr.forEachBlocker(w, func(o blocker) bool {
+		found = o.seniority().compare(w.seniority()) < 0 && lr.canPreempt(o.seniority().session, w.session, o.lock.path)
+		return !found
 	})
-	return met
+	return found
 }

@@ -16,11 +16,11 @@ import (
 	"lockstep/engine/cow"
 )
 
-// shared returns an engine with an operator and several teams, each with full access to its own namespace.
-func shared(t *testing.T) *trial {
+// newMultiTenantFixture returns an engine with an operator and several teams, each with full access to its own namespace.
+func newMultiTenantFixture(t *testing.T) *engineFixture {
 	t.Helper()
-	tr := newTrial(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: authz.List{Rules: []authz.Rule{
+	tr := newEngineFixture(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
+	tr.requireAccepted(tr.apply(&SetACL{Request: tr.nextHeader(1), ACL: authz.ACL{Rules: []authz.Rule{
 		{Principal: "p", Path: "/", Permissions: authz.Admin},
 		{Principal: "a", Path: "/a", Permissions: authz.Admin},
 		{Principal: "b", Path: "/b", Permissions: authz.Admin},
@@ -29,11 +29,11 @@ func shared(t *testing.T) *trial {
 	return tr
 }
 
-func (tr *trial) open(principal string) SessionID {
+func (tr *engineFixture) openSessionAs(principal string) SessionID {
 	tr.Helper()
-	next := openOf(0)
+	next := newOpenCommand(0)
 	next.Principal, next.SecretHash[1], next.SecretHash[2], next.SecretHash[3] = principal, byte(tr.lastSession), byte(tr.lastSession>>8), 1
-	opened := tr.do(next)
+	opened := tr.apply(next)
 	require.IsType(tr, &Opened{}, opened)
 	return opened.(*Opened).Session
 }
@@ -41,145 +41,145 @@ func (tr *trial) open(principal string) SessionID {
 // A team that exhausts its share of a resource remains charged for it, and capacity remains for other
 // teams and operators.
 func TestPrincipalCannotExhaustLimits(t *testing.T) {
-	searchesLong(t)
+	skipIfShort(t)
 	for name, c := range map[string]struct {
 		// fill consumes more of the resource from a new session.
-		fill  func(tr *trial, s SessionID, path string) Result
+		fill  func(tr *engineFixture, s SessionID, path string) Result
 		limit string
 	}{
-		"persistent locks": {func(tr *trial, s SessionID, path string) Result {
-			r := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Exclusive, Persistent: true})
-			tr.do(&EndSession{tr.request(s)})
+		"persistent locks": {func(tr *engineFixture, s SessionID, path string) Result {
+			r := tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path, Mode: Exclusive, Persistent: true})
+			tr.apply(&EndSession{tr.nextHeader(s)})
 			return r
 		}, limitLocks},
-		"lock delays": {func(tr *trial, s SessionID, path string) Result {
-			r := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Exclusive, LockDelay: time.Hour})
-			tr.do(&ExpireSession{Term: 1, Session: s})
+		"lock delays": {func(tr *engineFixture, s SessionID, path string) Result {
+			r := tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path, Mode: Exclusive, LockDelay: time.Hour})
+			tr.apply(&ExpireSession{Term: 1, Session: s})
 			return r
 		}, limitLocks},
-		"values": {func(tr *trial, s SessionID, path string) Result {
-			return tr.do(&SetValue{Request: tr.request(s), Path: path, Data: "v"})
+		"values": {func(tr *engineFixture, s SessionID, path string) Result {
+			return tr.apply(&SetValue{Request: tr.nextHeader(s), Path: path, Data: "v"})
 		}, limitLocks},
-		"large values": {func(tr *trial, s SessionID, path string) Result {
-			return tr.do(&SetValue{Request: tr.request(s), Path: path, Data: strings.Repeat("v", 100)})
-		}, limitValues},
-		"deep paths": {func(tr *trial, s SessionID, path string) Result {
-			return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path + "/c/d", Mode: Exclusive})
+		"large values": {func(tr *engineFixture, s SessionID, path string) Result {
+			return tr.apply(&SetValue{Request: tr.nextHeader(s), Path: path, Data: strings.Repeat("v", 100)})
+		}, limitValueBytes},
+		"deep paths": {func(tr *engineFixture, s SessionID, path string) Result {
+			return tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path + "/c/d", Mode: Exclusive})
 		}, limitLocks},
-		"rules": {func(tr *trial, s SessionID, path string) Result {
-			tr.do(&SetRules{Request: tr.request(s), Path: path[:2], Hierarchy: Off})
+		"rules": {func(tr *engineFixture, s SessionID, path string) Result {
+			tr.apply(&SetRules{Request: tr.nextHeader(s), Path: path[:2], Hierarchy: SwitchOff})
 			var last Result
 			for i := range 10 {
-				last = tr.do(&SetRules{Request: tr.request(s), Path: fmt.Sprintf("%s/%d", path, i), Policy: Priority})
+				last = tr.apply(&SetRules{Request: tr.nextHeader(s), Path: fmt.Sprintf("%s/%d", path, i), Policy: PolicyPriority})
 			}
 			return last
 		}, limitRules},
-		"waiting requests": {func(tr *trial, s SessionID, path string) Result {
-			tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path[:2], Mode: Exclusive})
-			return tr.do(&Acquire{Request: tr.request(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever})
+		"waiting requests": {func(tr *engineFixture, s SessionID, path string) Result {
+			tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path[:2], Mode: Exclusive})
+			return tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever})
 		}, limitMemory},
-		"unfetched outcomes": {func(tr *trial, s SessionID, path string) Result {
-			tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path[:2], Mode: Exclusive})
+		"unfetched outcomes": {func(tr *engineFixture, s SessionID, path string) Result {
+			tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path[:2], Mode: Exclusive})
 			var last Result
 			for range 16 {
-				last = tr.do(&Acquire{
-					Request: tr.request(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever,
+				last = tr.apply(&Acquire{
+					Request: tr.nextHeader(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever,
 				})
-				if last.kept() == new(Rejected).kept() {
+				if last.cachedKind() == new(Rejected).cachedKind() {
 					break
 				}
-				tr.do(&Cancel{Request: tr.request(s), TargetSequence: tr.sequence[s] - 1})
+				tr.apply(&Cancel{Request: tr.nextHeader(s), TargetSequence: tr.lastSequences[s] - 1})
 			}
 			return last
 		}, limitMemory},
-		"unfetched long responses": {func(tr *trial, s SessionID, path string) Result {
-			c := &Acquire{Request: tr.request(s), Owner: 1, Path: path, Mode: Shared, Hold: time.Millisecond}
+		"unfetched long responses": {func(tr *engineFixture, s SessionID, path string) Result {
+			c := &Acquire{Request: tr.nextHeader(s), Owner: 1, Path: path, Mode: Shared, Hold: time.Millisecond}
 			for i := range 9 {
 				c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: fmt.Sprintf("%s/%d", path, i), Mode: Shared})
 			}
 			c.AckedThrough = 0
-			r := tr.do(c)
-			tr.at(time.Duration(tr.Time())+time.Second, &Tick{Term: 1})
+			r := tr.apply(c)
+			tr.applyAt(time.Duration(tr.Time())+time.Second, &Tick{Term: 1})
 			return r
 		}, limitMemory},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tr := shared(t)
+			tr := newMultiTenantFixture(t)
 			before := tr.UsageOf("a")
 			n := 0
 			for ; ; n++ {
-				if r, rejected := c.fill(tr, tr.open("a"), fmt.Sprintf("/a/%03d", n)).(*Rejected); rejected {
-					require.Equal(t, c.limit+perPrincipal, r.Limit)
+				if r, rejected := c.fill(tr, tr.openSessionAs("a"), fmt.Sprintf("/a/%03d", n)).(*Rejected); rejected {
+					require.Equal(t, c.limit+perPrincipalSuffix, r.Limit)
 					break
 				}
 				require.Less(t, n, 1000, "%v", tr.UsageOf("a"))
 			}
 			require.Positive(t, n)
 			for i := range max(1, n/16) {
-				tr.fine(c.fill(tr, tr.open("b"), fmt.Sprintf("/b/%03d", i)))
+				tr.requireAccepted(c.fill(tr, tr.openSessionAs("b"), fmt.Sprintf("/b/%03d", i)))
 			}
 			for full := false; !full; n++ { // other principals use up the remaining capacity
-				_, full = c.fill(tr, tr.open(fmt.Sprint("c", n)), fmt.Sprintf("/c/%03d", n)).(*Rejected)
+				_, full = c.fill(tr, tr.openSessionAs(fmt.Sprint("c", n)), fmt.Sprintf("/c/%03d", n)).(*Rejected)
 				require.Less(t, n, 1000)
 			}
-			tr.fine(c.fill(tr, tr.open("p"), "/p/1"))
+			tr.requireAccepted(c.fill(tr, tr.openSessionAs("p"), "/p/1"))
 
 			assert.NotEqual(t, before, tr.UsageOf("a"))
-			tr.cleanUp("a")
+			tr.releaseAllResources("a")
 			assert.Equal(t, before, tr.UsageOf("a"))
-			tr.fine(c.fill(tr, tr.open("a"), "/a/again"))
+			tr.requireAccepted(c.fill(tr, tr.openSessionAs("a"), "/a/again"))
 		})
 	}
 }
 
-// cleanUp releases all of a principal's resources, including leftovers.
-func (tr *trial) cleanUp(principal string) {
+// releaseAllResources releases all of a principal's resources, including leftovers.
+func (tr *engineFixture) releaseAllResources(principal string) {
 	for s := range tr.View().Sessions(0) {
 		if s.Principal == principal {
-			tr.do(&ExpireSession{Term: 1, Session: s.ID})
+			tr.apply(&ExpireSession{Term: 1, Session: s.ID})
 		}
 	}
-	operator := tr.open("p")
-	for l, who := range tr.View().For("p").Orphans("/", OrphanedResource{}) {
+	operator := tr.openSessionAs("p")
+	for l, who := range tr.View().FilterFor("p").Orphans("/", OrphanedResource{}) {
 		if who != principal {
 			continue
 		}
 		switch l.Kind {
 		case OrphanedGrant:
-			tr.fine(tr.do(&Revoke{Request: tr.request(operator), Path: l.Path, Token: l.Token}))
+			tr.requireAccepted(tr.apply(&Revoke{Request: tr.nextHeader(operator), Path: l.Path, Token: l.Token}))
 		case OrphanedValue:
-			tr.fine(tr.do(&SetValue{Request: tr.request(operator), Path: l.Path}))
+			tr.requireAccepted(tr.apply(&SetValue{Request: tr.nextHeader(operator), Path: l.Path}))
 		case OrphanedRules:
-			tr.fine(tr.do(&SetRules{Request: tr.request(operator), Path: l.Path, Hierarchy: Unset}))
+			tr.requireAccepted(tr.apply(&SetRules{Request: tr.nextHeader(operator), Path: l.Path, Hierarchy: SwitchUnset}))
 		case OrphanedDelay: // expires automatically
 		}
 	}
-	tr.at(time.Duration(tr.Time())+MaxDelay, &Tick{Term: 1})
-	for cow.Len(&tr.ending)+cow.Len(&tr.due) > 0 {
-		tr.do(&Tick{Term: 1})
+	tr.applyAt(time.Duration(tr.Time())+MaxLockDelay, &Tick{Term: 1})
+	for cow.Len(&tr.endingSessions)+cow.Len(&tr.deadlines) > 0 {
+		tr.apply(&Tick{Term: 1})
 	}
 }
 
 // The number of queues per request is limited so that one request cannot stall the engine.
 func TestLimitQueuesPerRequest(t *testing.T) {
-	tr := newTrial(t, nil)
+	tr := newEngineFixture(t, nil)
 	ask := func(locks int) Result {
-		requested, s := deepest(locks), tr.open("p")
-		defer tr.do(&ExpireSession{Term: 1, Session: s})
-		return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: requested[0].Path, Mode: Shared, AdditionalLocks: requested[1:]})
+		requested, s := deepestLockRequests(locks), tr.openSessionAs("p")
+		defer tr.apply(&ExpireSession{Term: 1, Session: s})
+		return tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: requested[0].Path, Mode: Shared, AdditionalLocks: requested[1:]})
 	}
-	tr.fine(ask(8))
+	tr.requireAccepted(ask(8))
 	rejected := ask(9).(*Rejected)
-	assert.Equal(t, limitPlaces, rejected.Limit)
+	assert.Equal(t, limitSlots, rejected.Limit)
 	assert.Contains(t, rejected.Detail, "request fewer")
 	assert.Zero(t, rejected.RetryAfter)
 }
 
-func (tr *trial) usage(l *capacity.Limit) capacity.Usage {
+func (tr *engineFixture) capacityUsage(l *capacity.Limit) capacity.Usage {
 	report := capacity.Report{}
 	view := tr.CapacityView()
-	view.Measure(report)
-	view.Scan(report)
+	view.MeasureTotals(report)
+	view.MeasureLargest(report)
 	return report[l]
 }
 
@@ -189,7 +189,7 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 	type fill func(r Request, token Token, n int) Command
 	path := func(n int) string { return fmt.Sprint("/a/", n) }
 	sessions := func(_ Request, _ Token, n int) Command {
-		open := openOf(byte(n + 3))
+		open := newOpenCommand(byte(n + 3))
 		open.Principal = "a"
 		return open
 	}
@@ -240,30 +240,30 @@ func TestCapacityWarnsBeforeRejections(t *testing.T) {
 		capacity.NamespaceRunQuota:     {fill: runs, quota: authz.Quota{Namespace: "/", Runs: 20}, subject: "namespace /a"},
 	} {
 		t.Run(limit.Name, func(t *testing.T) {
-			tr := newTrial(t, c.limits)
-			list := authz.List{Rules: []authz.Rule{
+			tr := newEngineFixture(t, c.limits)
+			list := authz.ACL{Rules: []authz.Rule{
 				{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "a", Path: "/a", Permissions: authz.Admin},
 			}}
-			if !c.quota.Empty() {
+			if !c.quota.IsEmpty() {
 				list.Quotas = []authz.Quota{c.quota}
 			}
-			tr.fine(tr.do(&SetACL{Request: tr.request(1), ACL: list}))
-			s := tr.open("a")
-			token := tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: "/a/held", Mode: Exclusive}).(*Granted).Grant.Token
-			assert.Less(t, tr.usage(limit).Percent(), 20.0)
+			tr.requireAccepted(tr.apply(&SetACL{Request: tr.nextHeader(1), ACL: list}))
+			s := tr.openSessionAs("a")
+			token := tr.apply(&Acquire{Request: tr.nextHeader(s), Owner: 1, Path: "/a/held", Mode: Exclusive}).(*Granted).Grant.Token
+			assert.Less(t, tr.capacityUsage(limit).Percent(), 20.0)
 
 			for n, rejected := 0, false; !rejected; n++ {
 				require.Less(t, n, 250)
-				_, rejected = tr.do(c.fill(tr.request(s), token, n)).(*Rejected)
+				_, rejected = tr.apply(c.fill(tr.nextHeader(s), token, n)).(*Rejected)
 			}
-			usage := tr.usage(limit)
+			usage := tr.capacityUsage(limit)
 			assert.InDelta(t, 98, usage.Percent(), 2, "the first rejection came at %+v", usage)
 			assert.Equal(t, cmp.Or(c.subject, "principal a"), usage.Subject)
 		})
 	}
 }
 
-func TestWeight(t *testing.T) {
+func TestCommandWeight(t *testing.T) {
 	deep := "/a" + strings.Repeat("/d", lockpath.MaxSegments-1)
 	and := func(paths ...string) (and []LockRequest) {
 		for _, path := range paths {
@@ -281,17 +281,17 @@ func TestWeight(t *testing.T) {
 		"its neighbours":             {&Acquire{Path: deep, AdditionalLocks: and(deep[:len(deep)-1]+"e", deep[:len(deep)-1]+"f")}, 7},
 		"others that are deep":       {&Acquire{Path: deep, AdditionalLocks: and("/b"+deep[2:], "/c"+deep[2:])}, 23},
 		"names that begin alike":     {&Acquire{Path: deep, AdditionalLocks: and("/aa" + deep[2:])}, 15},
-		"the most expensive request": {&Acquire{Path: deepest(8)[0].Path, AdditionalLocks: deepest(8)[1:]}, 64},
+		"the most expensive request": {&Acquire{Path: deepestLockRequests(8)[0].Path, AdditionalLocks: deepestLockRequests(8)[1:]}, 64},
 		"a short value":              {&SetValue{Path: "/a", Data: "v"}, 1},
 		"the longest value":          {&SetValue{Path: "/a", Data: strings.Repeat("v", MaxValueBytes)}, 5},
 		"a lease":                    {&AcquireLease{Path: deep, Data: strings.Repeat("v", MaxValueBytes)}, 11},
-		"a key":                      {keysOf(0, putsBelow("/k", 1)...), 1},
-		"many keys":                  {keysOf(0, putsBelow("/k", MaxLocksAtOnce)...), 64},
-		"the largest key":            {keysOf(0, KeyChange{Path: strings.Repeat("/k", 256), Data: strings.Repeat("v", MaxValueBytes)}), 9},
+		"a key":                      {newKeysCommand(0, newKeyPuts("/k", 1)...), 1},
+		"many keys":                  {newKeysCommand(0, newKeyPuts("/k", MaxLocksPerRequest)...), 64},
+		"the largest key":            {newKeysCommand(0, KeyChange{Path: strings.Repeat("/k", 256), Data: strings.Repeat("v", MaxValueBytes)}), 9},
 		"a release":                  {&Release{Path: "/a"}, 1},
 		"rules":                      {&SetRules{Path: "/a"}, rulesWeight},
 		"a decision of the service":  {&ExpireSession{}, 1},
 	} {
-		assert.Equal(t, c.want, Weight(c.command), name)
+		assert.Equal(t, c.want, CommandWeight(c.command), name)
 	}
 }

@@ -12,54 +12,54 @@ import (
 	"lockstep/engine/mode"
 )
 
-// Check validates cmd independently of the engine state and returns a rejection if it is invalid.
+// ValidateCommand validates cmd independently of the engine state and returns a rejection if it is invalid.
 // Nodes call it before proposing a command, and Apply calls it again because it cannot trust the log
 // contents.
-func Check(cmd Command) *Rejected {
-	if err := cmd.check(); err != nil {
+func ValidateCommand(cmd Command) *Rejected {
+	if err := cmd.validate(); err != nil {
 		return &Rejected{Reason: ReasonInvalid, Detail: err.Error()}
 	}
 	return nil
 }
 
-func (c *BecomeLeader) check() error {
+func (c *BecomeLeader) validate() error {
 	if EpochOf(c.Token) >= MaxEpoch {
 		return errors.New("the first token is too high")
 	}
-	return cmp.Or(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
+	return cmp.Or(checkText("node", c.Node, MaxNodeNameBytes), checkPresent("node", len(c.Node) > 0), checkPresent("term", c.Term > 0))
 }
 
-func (c *Unresponsive) check() error {
-	return cmp.Or(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.HeartbeatAge, 1, MaxTTL))
+func (c *Unresponsive) validate() error {
+	return cmp.Or(checkLeaderCommand(c.Term, c.Session), checkDuration("observed silence", c.HeartbeatAge, 1, MaxTTL))
 }
 
-func (c *Release) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path))
+func (c *Release) validate() error {
+	return cmp.Or(c.checkHeader(), checkPresent("owner", c.Owner > 0), checkPresent("token", c.Token > 0), checkPath(c.Path))
 }
 
-func (c *Revoke) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
+func (c *Revoke) validate() error {
+	return cmp.Or(c.checkHeader(), checkPresent("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
 }
 
-func (c *AckRevocation) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("revocation number", c.RevocationNumber > 0))
+func (c *AckRevocation) validate() error {
+	return cmp.Or(c.checkHeader(), checkPresent("revocation number", c.RevocationNumber > 0))
 }
 
-func (c *RaiseClusterVersion) check() error {
-	return cmp.Or(checkSome("term", c.Term > 0), checkSome("version", c.Version > 0))
+func (c *RaiseClusterVersion) validate() error {
+	return cmp.Or(checkPresent("term", c.Term > 0), checkPresent("version", c.Version > 0))
 }
 
-func (c *Tick) check() error          { return checkSome("term", c.Term > 0) }
-func (c *EndSession) check() error    { return c.checkHeader() }
-func (c *Alive) check() error         { return checkDecision(c.Term, c.Session) }
-func (c *ExpireSession) check() error { return checkDecision(c.Term, c.Session) }
+func (c *Tick) validate() error          { return checkPresent("term", c.Term > 0) }
+func (c *EndSession) validate() error    { return c.checkHeader() }
+func (c *Alive) validate() error         { return checkLeaderCommand(c.Term, c.Session) }
+func (c *ExpireSession) validate() error { return checkLeaderCommand(c.Term, c.Session) }
 
-// checkDecision validates a leader-generated command that targets a session.
-func checkDecision(term uint64, s SessionID) error {
-	return cmp.Or(checkSome("term", term > 0), checkSome("session", s > 0))
+// checkLeaderCommand validates a leader-generated command that targets a session.
+func checkLeaderCommand(term uint64, s SessionID) error {
+	return cmp.Or(checkPresent("term", term > 0), checkPresent("session", s > 0))
 }
 
-func checkSome(name string, ok bool) error {
+func checkPresent(name string, ok bool) error {
 	if ok {
 		return nil
 	}
@@ -77,7 +77,7 @@ func checkText(name, text string, limit int) error {
 	}
 }
 
-func checkSpan(name string, d, low, high time.Duration) error {
+func checkDuration(name string, d, low, high time.Duration) error {
 	if d < low || d > high {
 		return fmt.Errorf("invalid %s %v: must be between %v and %v", name, d, low, high)
 	}
@@ -99,21 +99,21 @@ func (r *Request) checkHeader() error {
 	}
 }
 
-func (c *OpenSession) check() error {
-	if len(c.EnclosingOwners) > MaxOuters {
-		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.EnclosingOwners), MaxOuters)
+func (c *OpenSession) validate() error {
+	if len(c.EnclosingOwners) > MaxEnclosingOwners {
+		return fmt.Errorf("session is nested in too many owners: %d (maximum %d)", len(c.EnclosingOwners), MaxEnclosingOwners)
 	}
 	return cmp.Or(
 		checkTTL(c.TTL, c.Grace),
-		checkSome("secret", c.SecretHash != [32]byte{}),
+		checkPresent("secret", c.SecretHash != [32]byte{}),
 		checkText("principal", c.Principal, MaxPrincipalBytes),
-		c.client().check(),
+		c.client().validate(),
 	)
 }
 
 // checkTTL checks that the TTL is in range and that the grace period is safe for it.
 func checkTTL(ttl, grace time.Duration) error {
-	if err := checkSpan("TTL", ttl, MinTTL, MaxTTL); err != nil {
+	if err := checkDuration("TTL", ttl, MinTTL, MaxTTL); err != nil {
 		return err
 	}
 	if grace < logtime.MinGrace(ttl) || grace >= ttl {
@@ -123,37 +123,37 @@ func checkTTL(ttl, grace time.Duration) error {
 	return nil
 }
 
-func (c *Acquire) check() error {
+func (c *Acquire) validate() error {
 	switch {
 	case c.Owner == 0:
 		return errors.New("no owner was specified")
-	case len(c.AdditionalLocks) >= MaxLocksAtOnce:
-		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.AdditionalLocks)+1, MaxLocksAtOnce)
+	case len(c.AdditionalLocks) >= MaxLocksPerRequest:
+		return fmt.Errorf("too many locks in one request: %d (maximum %d)", len(c.AdditionalLocks)+1, MaxLocksPerRequest)
 	case c.Priority > MaxPriority:
 		return fmt.Errorf("invalid priority %d: must be between 0 and %d", c.Priority, MaxPriority)
 	}
-	if err := cmp.Or(checkWait(c.Wait), c.checkLocks(), c.Source.check()); err != nil {
+	if err := cmp.Or(checkWait(c.Wait), c.checkLocks(), c.Source.validate()); err != nil {
 		return err
 	}
 	if c.Hold != 0 {
-		if err := checkSpan("hold", c.Hold, MinHold, MaxHold); err != nil {
+		if err := checkDuration("hold", c.Hold, MinHold, MaxHold); err != nil {
 			return err
 		}
 	}
-	if err := checkSpan("delay", c.LockDelay, 0, MaxDelay); err != nil {
+	if err := checkDuration("delay", c.LockDelay, 0, MaxLockDelay); err != nil {
 		return err
 	}
 	return c.checkHeader()
 }
 
 func (c *Acquire) checkLocks() error {
-	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}).check(); err != nil || len(c.AdditionalLocks) == 0 {
+	if err := (&LockRequest{c.Path, c.Mode, c.Permits, c.TotalPermits}).validate(); err != nil || len(c.AdditionalLocks) == 0 {
 		return err
 	}
 	before := LockRequest{Path: c.Path, Mode: c.Mode}
 	for i := range c.AdditionalLocks {
 		w := &c.AdditionalLocks[i]
-		switch err := w.check(); {
+		switch err := w.validate(); {
 		case err != nil:
 			return err
 		case w.Path == before.Path:
@@ -166,7 +166,7 @@ func (c *Acquire) checkLocks() error {
 	return nil
 }
 
-func (w *LockRequest) check() error {
+func (w *LockRequest) validate() error {
 	switch {
 	case !w.Mode.Valid():
 		return fmt.Errorf("unknown mode %d", uint8(w.Mode))
@@ -179,11 +179,11 @@ func (w *LockRequest) check() error {
 	}
 }
 
-func (c *SetRules) check() error {
+func (c *SetRules) validate() error {
 	switch {
-	case c.Hierarchy > Unset:
+	case c.Hierarchy > SwitchUnset:
 		return fmt.Errorf("unknown hierarchy setting %d", uint8(c.Hierarchy))
-	case c.Hierarchy == Unset && *c != SetRules{Request: c.Request, Path: c.Path, Hierarchy: Unset}:
+	case c.Hierarchy == SwitchUnset && *c != SetRules{Request: c.Request, Path: c.Path, Hierarchy: SwitchUnset}:
 		return errors.New("cannot remove and set rules in the same request: send two separate requests")
 	case c.Policy != 0 && !c.Policy.Valid():
 		return fmt.Errorf("unknown policy %d", uint8(c.Policy))
@@ -193,24 +193,24 @@ func (c *SetRules) check() error {
 		return errors.New("no rule was specified: set at least one")
 	}
 	if c.AgingStep != 0 {
-		if err := checkSpan("waiting step", c.AgingStep, MinStep, MaxStep); err != nil {
+		if err := checkDuration("waiting step", c.AgingStep, MinAgingStep, MaxAgingStep); err != nil {
 			return err
 		}
 	}
-	if c.Path == everything {
+	if c.Path == rootPath {
 		return c.checkHeader()
 	}
 	return cmp.Or(c.checkHeader(), checkPath(c.Path))
 }
 
-func checkWait(w Waiting) error {
+func checkWait(w WaitTimeout) error {
 	if w == NoWait || w == WaitForever {
 		return nil
 	}
-	return checkSpan("wait", time.Duration(w), MinWait, MaxWait)
+	return checkDuration("wait", time.Duration(w), MinWait, MaxWait)
 }
 
-func (c *Convert) check() error {
+func (c *Convert) validate() error {
 	switch {
 	case c.Owner == 0:
 		return errors.New("no owner was specified")
@@ -222,7 +222,7 @@ func (c *Convert) check() error {
 	return cmp.Or(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
 }
 
-func (c *Cancel) check() error {
+func (c *Cancel) validate() error {
 	switch err := c.checkHeader(); {
 	case err != nil:
 		return err

@@ -8,50 +8,50 @@ import (
 
 // Minimum encoded sizes, used to reject impossible element counts before allocating memory.
 const (
-	minRulesBytes       = 8
-	minPermissionsBytes = 3
-	minQuotaBytes       = 10
-	minPasswordBytes    = 39
-	minRevokedBytes     = 4
-	minCutoffBytes      = 2
-	minDeadlockBytes    = 5
-	minLinkBytes        = 5
-	minReplyBytes       = 5
-	minOutcomeBytes     = 7
-	minAgeBytes         = 2
-	minOuterBytes       = 2
-	minHolderBytes      = 13
-	minLockDelayBytes   = 6
+	minRulesBytes          = 8
+	minACLRuleBytes        = 3
+	minQuotaBytes          = 10
+	minPasswordBytes       = 39
+	minRevokedBytes        = 4
+	minCutoffBytes         = 2
+	minDeadlockBytes       = 5
+	minLinkBytes           = 5
+	minResponseBytes       = 5
+	minOutcomeBytes        = 7
+	minAgeBytes            = 2
+	minEnclosingOwnerBytes = 2
+	minHolderBytes         = 13
+	minLockDelayBytes      = 6
 )
 
 // recordCounts holds the number of records of each kind in a snapshot.
 type recordCounts struct {
-	acl                                                     bool
-	left, sessions, locks, waiters, pendingChecks, receipts uint64
-	keyed, rateReceipts                                     uint64
+	hasACL                                                     bool
+	orphans, sessions, locks, waiters, pendingChecks, receipts uint64
+	keyedRecords, rateReceipts                                 uint64
 }
 
 func (st *state) recordCounts() recordCounts {
 	return recordCounts{
-		acl: st.acl != nil, left: uint64(cow.Len(&st.left)), sessions: uint64(cow.Len(&st.sessions)), locks: uint64(cow.Len(&st.locks)),
-		waiters: uint64(cow.Len(&st.waiting)), pendingChecks: uint64(cow.Len(&st.pendingChecks)), receipts: uint64(st.receipts.Len()),
-		keyed: uint64(cow.Len(&st.records)), rateReceipts: uint64(st.rateReceipts.Len()),
+		hasACL: st.acl != nil, orphans: uint64(cow.Len(&st.orphanCreators)), sessions: uint64(cow.Len(&st.sessions)), locks: uint64(cow.Len(&st.locks)),
+		waiters: uint64(cow.Len(&st.waitersByID)), pendingChecks: uint64(cow.Len(&st.deadlockChecks)), receipts: uint64(st.receipts.Len()),
+		keyedRecords: uint64(cow.Len(&st.keyedRecords)), rateReceipts: uint64(st.rateReceipts.Len()),
 	}
 }
 
-// header encodes the top-level state fields and the record counts.
-func (x codec) header(st *state, n *recordCounts) codec {
-	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.reordered)
-	x = x.uint(&st.epoch).uint(&st.index).uint(&st.term).logTime(&st.time)
-	for _, limit := range st.limits.all() {
+// snapshotHeader encodes the top-level state fields and the record counts.
+func (x codec) snapshotHeader(st *state, n *recordCounts) codec {
+	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.lastReorderPosition)
+	x = x.uint(&st.epoch).uint(&st.appliedIndex).uint(&st.appliedTerm).logTime(&st.logTime)
+	for _, limit := range st.limits.encodedFields() {
 		x = x.uint32(limit)
 	}
 	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.StartedAt)
-	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocation).uint(&st.lastAge)
-	x = elements(x.allRules(st), &st.deadlocks, minDeadlockBytes)
-	for i := range st.deadlocks {
-		s := &st.deadlocks[i]
-		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.CycleLength).links(&s.Links)
+	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocation).uint(&st.lastOwnerAge)
+	x = listLength(x.allRules(st), &st.recentDeadlocks, minDeadlockBytes)
+	for i := range st.recentDeadlocks {
+		s := &st.recentDeadlocks[i]
+		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.CycleLength).deadlockLinks(&s.Links)
 		if len(s.Labels) != len(s.Links) { // only while decoding
 			s.Labels = make([]string, len(s.Links))
 		}
@@ -59,56 +59,56 @@ func (x codec) header(st *state, n *recordCounts) codec {
 			x = x.string(&s.Labels[k])
 		}
 	}
-	x = x.waiter(&st.recheck.next).waiter(&st.recheck.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
-	x = x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
-	return x.uint(&n.keyed).uint(&n.rateReceipts).uint(&st.lastArrival).federation(st)
+	x = x.waiter(&st.deadlockScan.nextID).waiter(&st.deadlockScan.restartID).waiter(&st.requeueScan.nextID).waiter(&st.requeueScan.restartID)
+	x = x.bool(&n.hasACL).uint(&n.orphans).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
+	return x.uint(&n.keyedRecords).uint(&n.rateReceipts).uint(&st.lastRateWaiterSeq).federation(st)
 }
 
 func (x codec) allRules(st *state) codec {
-	n := cow.Len(&st.rules)
-	x = x.count(&n, minRulesBytes)
-	if x.writes() {
-		for _, r := range cow.All(&st.rules) {
+	n := cow.Len(&st.rulesByPath)
+	x = x.elementCount(&n, minRulesBytes)
+	if x.isEncoding() {
+		for _, r := range cow.All(&st.rulesByPath) {
 			x = x.rules(r)
 		}
 		return x
 	}
 	for range n {
-		next := new(rules)
+		next := new(pathRules)
 		x = x.rules(next)
-		if last, _, some := cow.Max(&st.rules); x.failed() || some && last >= next.path {
-			return x.must(false)
+		if last, _, exists := cow.Max(&st.rulesByPath); x.failed() || exists && last >= next.path {
+			return x.require(false)
 		}
-		cow.Insert(&st.rules, 0, next.path, next)
-		x = x.must(next.since.Compare(st.reordered) <= 0)
+		cow.Insert(&st.rulesByPath, 0, next.path, next)
+		x = x.require(next.setPosition.Compare(st.lastReorderPosition) <= 0)
 	}
 	return x
 }
 
-func (x codec) rules(r *rules) codec {
+func (x codec) rules(r *pathRules) codec {
 	x = x.string(&r.path).bool(&r.Hierarchy).byte((*byte)(&r.Policy)).byte((*byte)(&r.DeadlockScheme))
-	x = x.span(&r.AgingStep, MaxStep).uint(&r.Seed).position(&r.since)
-	if x.writes() {
+	x = x.boundedDuration(&r.AgingStep, MaxAgingStep).uint(&r.Seed).position(&r.setPosition)
+	if x.isEncoding() {
 		return x
 	}
-	return x.must(r.path == everything || lockpath.Validate(r.path) == nil).must(r.Policy.Valid() && r.DeadlockScheme.Valid())
+	return x.require(r.path == rootPath || lockpath.Validate(r.path) == nil).require(r.Policy.Valid() && r.DeadlockScheme.Valid())
 }
 
 // accessList encodes an access control list.
-func (x codec) accessList(l *authz.List) codec {
+func (x codec) accessList(l *authz.ACL) codec {
 	x = x.passwords(&l.Passwords)
-	x = elements(x, &l.Rules, minPermissionsBytes)
+	x = listLength(x, &l.Rules, minACLRuleBytes)
 	for i := range l.Rules {
 		r := &l.Rules[i]
 		x = x.string(&r.Principal).string(&r.Path).byte((*byte)(&r.Permissions))
 	}
-	x = elements(x, &l.Quotas, minQuotaBytes)
+	x = listLength(x, &l.Quotas, minQuotaBytes)
 	for i := range l.Quotas {
 		q := &l.Quotas[i]
 		x = x.string(&q.Principal).string(&q.Namespace).uint32(&q.Sessions).uint32(&q.Locks).uint32(&q.Waiters).uint32(&q.Watches)
 		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow).uint32(&q.Limiters).uint32(&q.Runs)
 	}
-	x = elements(x, &l.Revoked, minRevokedBytes)
+	x = listLength(x, &l.Revoked, minRevokedBytes)
 	for i := range l.Revoked {
 		r := &l.Revoked[i]
 		x = x.string(&r.Principal).string(&r.Serial).int(&r.IssuedBefore).string(&r.Password)
@@ -117,11 +117,11 @@ func (x codec) accessList(l *authz.List) codec {
 }
 
 func (x codec) passwords(list *[]authz.Password) codec {
-	x = elements(x, list, minPasswordBytes)
+	x = listLength(x, list, minPasswordBytes)
 	for i := range *list {
 		p := &(*list)[i]
 		x = x.string(&p.ID).hash(&p.Hash).string(&p.Principal).string(&p.Note).int(&p.Issued).int(&p.Expires).bool(&p.Revoke)
-		x = elements(x, &p.Networks, 1)
+		x = listLength(x, &p.Networks, 1)
 		for k := range p.Networks {
 			x = x.string(&p.Networks[k])
 		}
@@ -130,20 +130,20 @@ func (x codec) passwords(list *[]authz.Password) codec {
 }
 
 // acl encodes the access control list as part of the state.
-func (x codec) acl(a *acl) codec {
-	x = x.accessList(&a.List).uint(&a.version).waiter(&a.review.next).waiter(&a.review.again)
-	x = elements(x, &a.cutoffs, minCutoffBytes)
-	for i := range a.cutoffs {
-		x = x.string(&a.cutoffs[i].pattern).waiter(&a.cutoffs[i].last)
+func (x codec) acl(a *versionedACL) codec {
+	x = x.accessList(&a.ACL).uint(&a.version).waiter(&a.permissionScan.nextID).waiter(&a.permissionScan.restartID)
+	x = listLength(x, &a.revocationCutoffs, minCutoffBytes)
+	for i := range a.revocationCutoffs {
+		x = x.string(&a.revocationCutoffs[i].principalPattern).waiter(&a.revocationCutoffs[i].lastWaiter)
 	}
-	if x.writes() {
+	if x.isEncoding() {
 		return x
 	}
-	return x.must(a.version > 0 && a.Settled() && a.Check(checkPrincipal) == nil && (len(a.Rules) == 0 || a.Governed()))
+	return x.require(a.version > 0 && a.HasOnlyCompletePasswords() && a.Validate(checkPrincipal) == nil && (len(a.Rules) == 0 || a.HasOperator()))
 }
 
-func (x codec) links(links *[]Link) codec {
-	x = elements(x, links, minLinkBytes)
+func (x codec) deadlockLinks(links *[]DeadlockLink) codec {
+	x = listLength(x, links, minLinkBytes)
 	for i := range *links {
 		l := &(*links)[i]
 		x = x.session(&l.Session).owner(&l.Owner).string(&l.Path).mode(&l.Mode).token(&l.Token)
@@ -157,154 +157,154 @@ func (x codec) sessionRecord(s *session) codec {
 	if isLease {
 		return x.leaseRecord(s)
 	}
-	x = x.byte((*byte)(&s.state)).bool(&s.ended)
-	if !x.writes() {
+	x = x.byte((*byte)(&s.state)).bool(&s.closedByClient)
+	if !x.isEncoding() {
 		s.client, s.clientState = new(Client), new(clientState)
 	}
 	x = x.hash(&s.secretHash).client(s.client)
-	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).span(&s.silence, MaxTTL)
-	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
-	x = elements(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.replies, minReplyBytes)
-	for i := range s.replies {
-		r := &s.replies[i]
-		x = x.uint(&r.sequence).uint(&r.fingerprint).respond(&r.result)
+	x = x.boundedDuration(&s.ttl, MaxTTL).boundedDuration(&s.gracePeriod, MaxTTL).boundedDuration(&s.unresponsiveFor, MaxTTL)
+	x = x.position(&s.openedPosition).logTime(&s.openedAt).position(&s.lastGrantChange)
+	x = listLength(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.cachedResponses, minResponseBytes)
+	for i := range s.cachedResponses {
+		r := &s.cachedResponses[i]
+		x = x.uint(&r.sequence).uint(&r.fingerprint).cachedResponse(&r.result)
 	}
-	return x.outcomes(s).ages(s)
+	return x.waitOutcomes(s).agesAndEnclosingOwners(s)
 }
 
 func (x codec) leaseRecord(s *session) codec {
-	if !x.writes() {
+	if !x.isEncoding() {
 		s.state = SessionAlive
-		s.client = &Client{Lease: true}
-		s.lease = new(lease)
+		s.client = &Client{IsLease: true}
+		s.lease = new(leaseState)
 	}
-	x = x.hash(&s.secretHash).client(s.client).span(&s.ttl, MaxKeyHold)
-	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
-	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).span(&s.longestHold, MaxKeyHold).byte((*byte)(&s.lost))
+	x = x.hash(&s.secretHash).client(s.client).boundedDuration(&s.ttl, MaxKeyTTL)
+	x = x.position(&s.openedPosition).logTime(&s.openedAt).position(&s.lastGrantChange)
+	x = x.uint(&s.lease.requestFingerprint).string(&s.lease.path).logTime(&s.lease.claimDeadline).boundedDuration(&s.longestLeaseTTL, MaxKeyTTL).byte((*byte)(&s.leaseLossReason))
 	if s.isKey() {
-		x = x.string(&s.lease.data)
+		x = x.string(&s.lease.keyValue)
 	} else {
-		x = x.uint(&s.adopter)
+		x = x.uint(&s.adopterID)
 	}
-	if !x.writes() {
-		s.clientState = &noClientState
+	if !x.isEncoding() {
+		s.clientState = &emptyClientState
 		if string(x.data) != "\x00\x00\x00" { // the lease has wait outcomes, saved ages or outer owners
 			s.unshareClientState()
 		}
 	}
-	return x.outcomes(s).ages(s)
+	return x.waitOutcomes(s).agesAndEnclosingOwners(s)
 }
 
-func (x codec) outcomes(s *session) codec {
-	x = elements(x, &s.endedWaits, minOutcomeBytes)
-	for i := range s.endedWaits {
-		o := &s.endedWaits[i]
+func (x codec) waitOutcomes(s *session) codec {
+	x = listLength(x, &s.waitOutcomes, minOutcomeBytes)
+	for i := range s.waitOutcomes {
+		o := &s.waitOutcomes[i]
 		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.OwnerAge)
 	}
 	return x
 }
 
-// ages encodes a session's saved owner ages and its outer owners.
-func (x codec) ages(s *session) codec {
-	x = elements(x, &s.ages, minAgeBytes)
-	for i := range s.ages {
-		x = x.owner(&s.ages[i].owner).uint(&s.ages[i].age)
+// agesAndEnclosingOwners encodes a session's saved owner ages and its outer owners.
+func (x codec) agesAndEnclosingOwners(s *session) codec {
+	x = listLength(x, &s.victimAges, minAgeBytes)
+	for i := range s.victimAges {
+		x = x.owner(&s.victimAges[i].owner).uint(&s.victimAges[i].age)
 	}
-	outers := s.outers()
-	x = x.outers(&outers)
-	if !x.writes() && len(outers) > 0 {
-		s.within = new([]EnclosingOwner)
-		*s.within = outers
-	}
-	return x
-}
-
-func (x codec) outers(outers *[]EnclosingOwner) codec {
-	x = elements(x, outers, minOuterBytes)
-	for i := range *outers {
-		x = x.session(&(*outers)[i].Session).owner(&(*outers)[i].Owner)
+	enclosing := s.enclosingOwners()
+	x = x.enclosingOwners(&enclosing)
+	if !x.isEncoding() && len(enclosing) > 0 {
+		s.enclosing = new([]EnclosingOwner)
+		*s.enclosing = enclosing
 	}
 	return x
 }
 
-// lock encodes a lock for a snapshot. lockFingerprint must cover the same fields.
-func (x codec) lock(l *lock) codec {
+func (x codec) enclosingOwners(enclosing *[]EnclosingOwner) codec {
+	x = listLength(x, enclosing, minEnclosingOwnerBytes)
+	for i := range *enclosing {
+		x = x.session(&(*enclosing)[i].Session).owner(&(*enclosing)[i].Owner)
+	}
+	return x
+}
+
+// lockRecord encodes a lock for a snapshot. lockFingerprint must cover the same fields.
+func (x codec) lockRecord(l *lock) codec {
 	x = x.lockHeader(l).holders(l).value(&l.value).lockDelays(l)
-	if x.writes() {
+	if x.isEncoding() {
 		return x
 	}
-	return x.must(lockpath.Validate(l.path) == nil)
+	return x.require(lockpath.Validate(l.path) == nil)
 }
 
 func (x codec) lockHeader(l *lock) codec {
-	x = x.string(&l.path).token(&l.base)
-	last := l.last.all()
+	x = x.string(&l.path).token(&l.baseToken)
+	last := l.lastTokens.toArray()
 	for i := range last {
 		x = x.token(&last[i])
 	}
-	if !x.writes() {
-		l.last.setAll(last)
+	if !x.isEncoding() {
+		l.lastTokens.setAll(last)
 	}
-	return x.uint32(&l.of)
+	return x.uint32(&l.totalPermits)
 }
 
 func (x codec) holders(l *lock) codec {
 	n := l.holders.len()
-	x = x.count(&n, minHolderBytes)
-	if x.writes() {
+	x = x.elementCount(&n, minHolderBytes)
+	if x.isEncoding() {
 		for g := range l.holders.all() {
-			x = x.holder(g)
+			x = x.grantRecord(g)
 		}
 		return x
 	}
 	before := Token(0)
 	for range n {
 		var g grant
-		x = x.holder(&g)
+		x = x.grantRecord(&g)
 		if x.failed() || g.token <= before {
-			return x.must(false) // stop before using g.mode, which may be invalid
+			return x.require(false) // stop before using g.mode, which may be invalid
 		}
 		before = g.token
 		l.holders.add(0, g)
-		l.granted.Add(g.mode)
-		l.taken += g.terms().permits
-		if g.terms().revocation == 0 {
-			l.kept += g.terms().permits
+		l.heldModes.Add(g.mode)
+		l.usedPermits += g.terms().permits
+		if g.terms().revocationNumber == 0 {
+			l.unrevokedPermits += g.terms().permits
 		}
 	}
 	return x
 }
 
-func (x codec) holder(g *grant) codec {
+func (x codec) grantRecord(g *grant) codec {
 	t := g.terms()
 	x = x.session(&g.session).owner(&g.owner).token(&g.token).token(&g.floor)
-	x = x.uint(&g.sinceIndex).uint32(&g.sinceN).logTime(&g.sinceTime).waiter(&t.waiter)
-	x = x.logTime(&t.until).span(&t.delay, MaxDelay).uint(&g.age)
-	more := t.first != 0 || t.permits != 0 || t.revocation != 0 || g.persistent || t.source != nil
-	x = x.markedMode(&g.mode, &more).uint32(&g.count)
+	x = x.uint(&g.positionIndex).uint32(&g.positionOrdinal).logTime(&g.grantedAt).waiter(&t.waiterID)
+	x = x.logTime(&t.expiresAt).boundedDuration(&t.lockDelay, MaxLockDelay).uint(&g.ownerAge)
+	more := t.originalToken != 0 || t.permits != 0 || t.revocationNumber != 0 || g.persistent || t.source != nil
+	x = x.modeAndFlag(&g.mode, &more).uint32(&g.holdCount)
 	if more {
-		x = x.extras(&t.first, &t.permits, &t.revocation, &g.persistent, &t.source)
+		x = x.optionalGrantFields(&t.originalToken, &t.permits, &t.revocationNumber, &g.persistent, &t.source)
 	}
-	if t.revocation != 0 {
+	if t.revocationNumber != 0 {
 		x = x.byte((*byte)(&g.revocationReason))
 	}
-	if !x.writes() {
+	if !x.isEncoding() {
 		g.setTerms(t)
-		x = x.must(t.source.check() == nil)
+		x = x.require(t.source.validate() == nil)
 	}
 	return x
 }
 
 // value encodes a lock's value. A nil value is encoded as one byte.
 func (x codec) value(v **Value) codec {
-	if *v == nil && x.short != 0 {
+	if *v == nil && x.oneByteLimit != 0 {
 		x.data = append(x.data, 0)
 		return x
 	}
-	return x.anyValue(v)
+	return x.slowValue(v)
 }
 
-func (x codec) anyValue(v **Value) codec {
+func (x codec) slowValue(v **Value) codec {
 	data := ""
 	if *v != nil {
 		data = (*v).Data
@@ -313,79 +313,79 @@ func (x codec) anyValue(v **Value) codec {
 	if data == "" {
 		return x
 	}
-	if !x.writes() {
+	if !x.isEncoding() {
 		*v = &Value{Data: data}
 	}
 	return x.version(&(*v).Version).token(&(*v).GrantToken)
 }
 
 func (x codec) lockDelays(l *lock) codec {
-	if l.line == nil && x.short != 0 {
+	if l.queue == nil && x.oneByteLimit != 0 {
 		x.data = append(x.data, 0)
 		return x
 	}
-	return x.anyLockDelays(l)
+	return x.slowLockDelays(l)
 }
 
-func (x codec) anyLockDelays(l *lock) codec {
+func (x codec) slowLockDelays(l *lock) codec {
 	n := 0
-	if l.line != nil {
-		n = cow.Len(&l.line.lockDelays)
+	if l.queue != nil {
+		n = cow.Len(&l.queue.lockDelays)
 	}
-	x = x.count(&n, minLockDelayBytes)
+	x = x.elementCount(&n, minLockDelayBytes)
 	if n == 0 {
 		return x
 	}
-	if x.writes() {
-		for _, c := range cow.All(&l.line.lockDelays) {
+	if x.isEncoding() {
+		for _, c := range cow.All(&l.queue.lockDelays) {
 			x = x.lockDelay(&c)
 		}
 		return x
 	}
-	l.line = newLine()
+	l.queue = newWaitQueue()
 	for range n {
 		var c lockDelay
 		x = x.lockDelay(&c)
-		if last, _, some := cow.Max(&l.line.lockDelays); x.failed() || some && last.Compare(c.since) >= 0 {
-			return x.must(false)
+		if last, _, exists := cow.Max(&l.queue.lockDelays); x.failed() || exists && last.Compare(c.startPosition) >= 0 {
+			return x.require(false)
 		}
-		cow.Insert(&l.line.lockDelays, 0, c.since, c)
-		l.line.delaySum += c.fingerprint()
-		l.granted.Add(c.Mode)
-		l.taken += c.Permits
+		cow.Insert(&l.queue.lockDelays, 0, c.startPosition, c)
+		l.queue.delayFingerprintSum += c.fingerprint()
+		l.heldModes.Add(c.Mode)
+		l.usedPermits += c.Permits
 	}
 	return x
 }
 
 func (x codec) lockDelay(c *lockDelay) codec {
-	return x.mode(&c.Mode).uint32(&c.Permits).token(&c.Token).logTime(&c.ExpiresAt).position(&c.since)
+	return x.mode(&c.Mode).uint32(&c.Permits).token(&c.Token).logTime(&c.ExpiresAt).position(&c.startPosition)
 }
 
-// waiterRecord encodes a queued request. The places and sum fields are omitted because Restore recomputes them.
+// waiterRecord encodes a queued request. The slots and sum fields are omitted because Restore recomputes them.
 func (x codec) waiterRecord(w *waiter) codec {
-	x = x.waiter(&w.id).int(&w.key.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
-	x = x.position(&w.since).logTime(&w.sinceTime).logTime(&w.deadline).span(&w.hold, MaxHold).span(&w.delay, MaxDelay)
-	x = x.uint32(&w.priority).uint(&w.age).token(&w.convert).requested(&w.requested).flagAndSource(&w.persistent, &w.source)
-	x = x.bool(&w.parked).bool(&w.key.Nested)
-	if x.writes() {
+	x = x.waiter(&w.id).int(&w.queueKey.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
+	x = x.position(&w.queuedPosition).logTime(&w.queuedAt).logTime(&w.deadline).boundedDuration(&w.holdLimit, MaxHold).boundedDuration(&w.lockDelay, MaxLockDelay)
+	x = x.uint32(&w.priority).uint(&w.ownerAge).token(&w.convertingToken).lockRequests(&w.requested).flagAndSource(&w.persistent, &w.source)
+	x = x.bool(&w.parkedByDrain).bool(&w.queueKey.HoldsDrainingLock)
+	if x.isEncoding() {
 		return x
 	}
-	w.key.Waiter, w.key.Front = uint64(w.id), w.convert != 0
+	w.queueKey.WaiterID, w.queueKey.IsConversion = uint64(w.id), w.convertingToken != 0
 	for i := range w.requested {
-		x = x.must(w.requested[i].check() == nil && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
+		x = x.require(w.requested[i].validate() == nil && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
 	}
-	return x.must(len(w.requested) > 0 && len(w.requested) <= MaxLocksAtOnce && w.source.check() == nil)
+	return x.require(len(w.requested) > 0 && len(w.requested) <= MaxLocksPerRequest && w.source.validate() == nil)
 }
 
 func appendHeader(dst []byte, st *state) []byte {
 	counts := st.recordCounts()
-	return writer(dst).header(st, &counts).data
+	return newEncoder(dst).snapshotHeader(st, &counts).data
 }
 
-func appendACL(dst []byte, a *acl) []byte { return writer(dst).acl(a).data }
+func appendACL(dst []byte, a *versionedACL) []byte { return newEncoder(dst).acl(a).data }
 
-func appendSession(dst []byte, s *session) []byte { return writer(dst).sessionRecord(s).data }
+func appendSession(dst []byte, s *session) []byte { return newEncoder(dst).sessionRecord(s).data }
 
-func appendLock(dst []byte, l *lock) []byte { return writer(dst).lock(l).data }
+func appendLock(dst []byte, l *lock) []byte { return newEncoder(dst).lockRecord(l).data }
 
-func appendWaiter(dst []byte, w *waiter) []byte { return writer(dst).waiterRecord(w).data }
+func appendWaiter(dst []byte, w *waiter) []byte { return newEncoder(dst).waiterRecord(w).data }

@@ -18,21 +18,21 @@ type CommandKind uint8
 type Command interface {
 	Kind() CommandKind
 	header() *Request
-	// check performs stateless validation.
-	check() error
+	// validate performs stateless validation.
+	validate() error
 }
 
-// onLock is implemented by single-lock requests. It determines their weight and required permission.
-type onLock interface {
-	// lock returns the lock path and the required permission, which is 0 if none is needed.
-	lock() (path string, needs authz.Permissions)
+// singleLockCommand is implemented by single-lock requests. It determines their weight and required permission.
+type singleLockCommand interface {
+	// pathAndPermission returns the lock path and the required permission, which is 0 if none is needed.
+	pathAndPermission() (path string, needs authz.Permissions)
 }
 
 // Request is the header that provides exactly-once execution for session commands. Every session
 // command except OpenSession embeds it.
 type Request struct {
 	Session SessionID
-	// Sequence starts at 1. Requests within ReplyWindow of AckedThrough may arrive in any order.
+	// Sequence starts at 1. Requests within ResponseWindow of AckedThrough may arrive in any order.
 	Sequence uint64
 	// AckedThrough acknowledges all responses up to and including this sequence number.
 	AckedThrough uint64
@@ -45,14 +45,14 @@ func RequestOf(c Command) *Request { return c.header() }
 
 func (r *Request) header() *Request { return r }
 
-// Waiting is how long an acquire may wait, in log time.
-type Waiting time.Duration
+// WaitTimeout is how long an acquire may wait, in log time.
+type WaitTimeout time.Duration
 
 const (
 	// NoWait fails immediately if the lock is unavailable.
-	NoWait Waiting = 0
+	NoWait WaitTimeout = 0
 	// WaitForever waits until the request is granted or canceled, or the session ends.
-	WaitForever Waiting = -1
+	WaitForever WaitTimeout = -1
 )
 
 // BecomeLeader is proposed by a newly elected leader. It takes effect only if it is committed in Term.
@@ -132,7 +132,7 @@ type Acquire struct {
 	TotalPermits uint32
 	// AdditionalLocks lists additional locks. Their paths must be unique, in ascending order, and sort after Path.
 	AdditionalLocks []LockRequest
-	Wait            Waiting
+	Wait            WaitTimeout
 	// Priority ranges from 0 to MaxPriority. It is used by the Priority and Hybrid policies.
 	Priority uint32
 	// Hold is the hold limit, measured from when the lock is granted, or 0 for no limit. Reentrant
@@ -140,7 +140,7 @@ type Acquire struct {
 	Hold time.Duration
 	// LockDelay is how long the lock remains unavailable if the grant expires or is broken.
 	LockDelay time.Duration
-	// Persistent keeps the lock held after the session ends. See leftover.go.
+	// Persistent keeps the lock held after the session ends. See orphans.go.
 	Persistent bool
 	// Source optionally identifies the caller's job or trace. Reentrant acquisitions keep the original source.
 	Source *Source
@@ -156,7 +156,7 @@ type Release struct {
 	Token Token
 }
 
-func (c *Release) lock() (string, authz.Permissions) { return c.Path, 0 }
+func (c *Release) pathAndPermission() (string, authz.Permissions) { return c.Path, 0 }
 
 // Cancel cancels the request with sequence Target, whether or not it has arrived.
 //
@@ -176,10 +176,10 @@ type Convert struct {
 	Path  string
 	Token Token
 	Mode  Mode
-	Wait  Waiting
+	Wait  WaitTimeout
 }
 
-func (c *Convert) lock() (string, authz.Permissions) { return c.Path, authz.Acquire }
+func (c *Convert) pathAndPermission() (string, authz.Permissions) { return c.Path, authz.Acquire }
 
 // SetRules changes how locks are queued and granted. Zero-valued fields are left unchanged. Path is a
 // namespace, or "/" to set the defaults. If hierarchy is off, Path can also be an individual lock, to
@@ -189,24 +189,24 @@ func (c *Convert) lock() (string, authz.Permissions) { return c.Path, authz.Acqu
 type SetRules struct {
 	Request
 	Path           string
-	Hierarchy      Switch
-	Policy         Policy
-	DeadlockScheme Scheme
+	Hierarchy      RuleSwitch
+	Policy         QueuePolicy
+	DeadlockScheme DeadlockScheme
 	AgingStep      time.Duration
 	Seed           uint64
 }
 
-// Switch turns a rule on or off, or leaves it unchanged.
-type Switch uint8
+// RuleSwitch turns a rule on or off, or leaves it unchanged.
+type RuleSwitch uint8
 
 // The values of a Switch.
 const (
-	Unchanged Switch = 0
-	On        Switch = 1
-	Off       Switch = 2
-	// Unset removes a path's rules so that it inherits them again. For a namespace, it also removes
+	SwitchUnchanged RuleSwitch = 0
+	SwitchOn        RuleSwitch = 1
+	SwitchOff       RuleSwitch = 2
+	// SwitchUnset removes a path's rules so that it inherits them again. For a namespace, it also removes
 	// per-lock overrides. It cannot be combined with other settings.
-	Unset Switch = 3
+	SwitchUnset RuleSwitch = 3
 )
 
 // Revoke revokes a grant in two phases. The engine notifies the holder, and ends the grant once the
@@ -225,7 +225,7 @@ type Revoke struct {
 	ForMove bool
 }
 
-func (c *Revoke) lock() (string, authz.Permissions) { return c.Path, authz.Force }
+func (c *Revoke) pathAndPermission() (string, authz.Permissions) { return c.Path, authz.Force }
 
 // AckRevocation acknowledges a revocation. The client sends it after it has stopped using the grant.
 //

@@ -17,10 +17,10 @@ import (
 const (
 	// MaxCopiedValues is the maximum number of values in one CopyValues command.
 	MaxCopiedValues = 256
-	// maxCopies is the maximum number of ranges that can have an unfinished copy.
-	maxCopies = 4096
-	// busyListed limits the number of locks, and holders per lock, in a RangeSummary.
-	busyListed = 16
+	// maxCopyFences is the maximum number of ranges that can have an unfinished copy.
+	maxCopyFences = 4096
+	// maxBusyLocksListed limits the number of locks, and holders per lock, in a RangeSummary.
+	maxBusyLocksListed = 16
 )
 
 // CopyValues atomically writes values to a range that the cluster does not serve. It is used to
@@ -60,14 +60,14 @@ type CopiedValue struct {
 	Floor     string
 }
 
-type copyMark struct {
+type copyFence struct {
 	routes.Range
-	number Token
+	fencingNumber Token
 }
 
-func (*CopyValues) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*CopyValues) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *CopyValues) check() error {
+func (c *CopyValues) validate() error {
 	if len(c.Values) > MaxCopiedValues || EpochOf(c.FencingNumber) >= MaxEpoch {
 		return fmt.Errorf("a copy request can have at most %d values, and its number must fit in 53 bits", MaxCopiedValues)
 	}
@@ -100,13 +100,13 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 		return rejection
 	}
 	next := *e.federation
-	next.copies = slices.DeleteFunc(slices.Clone(next.copies), func(m copyMark) bool { return m.Range == c.Range })
-	next.copies = append(next.copies, unreached([]copyMark{{c.Range, c.FencingNumber}}, next.table.Routes)...)
-	if len(next.copies) > maxCopies {
-		return e.rejectRoutes("the cluster is already tracking copies of %d ranges: move some of those ranges first", maxCopies)
+	next.copyFences = slices.DeleteFunc(slices.Clone(next.copyFences), func(m copyFence) bool { return m.Range == c.Range })
+	next.copyFences = append(next.copyFences, neededCopyFences([]copyFence{{c.Range, c.FencingNumber}}, next.table.Routes)...)
+	if len(next.copyFences) > maxCopyFences {
+		return e.rejectRouteConflict("the cluster is already tracking copies of %d ranges: move some of those ranges first", maxCopyFences)
 	}
-	if _, pending := e.awaitedRoute(c.Range, c.FencingNumber); pending {
-		next.recopies++
+	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
+		next.pendingCopyCount++
 	}
 	e.federation = &next
 	for _, v := range c.Values {
@@ -114,33 +114,33 @@ func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
 			e.recordStore.putCopiedRecord(&v)
 			continue
 		}
-		l := e.lockAt(v.Path)
+		l := e.ensureMutableLock(v.Path)
 		if v.Data == "" {
 			e.putValue(l, nil, nil)
-			e.collect(l)
+			e.pruneLock(l)
 			continue
 		}
 		e.lastToken = max(e.lastToken, Token(v.Version))
-		e.putValue(l, &Value{Data: v.Data, Version: v.Version}, e.userOf(v.Principal))
+		e.putValue(l, &Value{Data: v.Data, Version: v.Version}, e.ensureUsage(v.Principal))
 	}
 	return &Done{Position: e.position()}
 }
 
 func (e *Engine) checkCopy(c *CopyValues) Result {
-	if rejection := e.checkConfirmed(); rejection != nil {
+	if rejection := e.checkClusterActive(); rejection != nil {
 		return rejection
 	}
 	table := e.Routes()
-	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.FencingNumber })
-	outdated := slices.ContainsFunc(later, func(m copyMark) bool { return m.Range == c.Range }) ||
+	later := slices.DeleteFunc(slices.Clone(e.federation.copyFences), func(m copyFence) bool { return m.fencingNumber <= c.FencingNumber })
+	outdated := slices.ContainsFunc(later, func(m copyFence) bool { return m.Range == c.Range }) ||
 		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Stores(r) || Token(r.Version) > c.FencingNumber })
-	if _, pending := e.awaitedRoute(c.Range, c.FencingNumber); pending {
+	if _, pending := e.findPendingRoute(c.Range, c.FencingNumber); pending {
 		later, outdated = nil, false // any newer copy is from a move that a restore rolled back
 	}
 	var records, bytes int
 	for _, v := range c.Values {
 		outdated = outdated || !table.Routes.Contains(c.Range, v.Path) ||
-			slices.ContainsFunc(later, func(m copyMark) bool { return table.Routes.Contains(m.Range, v.Path) })
+			slices.ContainsFunc(later, func(m copyFence) bool { return table.Routes.Contains(m.Range, v.Path) })
 		if v.Kind != 0 {
 			continue
 		}
@@ -152,20 +152,20 @@ func (e *Engine) checkCopy(c *CopyValues) Result {
 	}
 	switch {
 	case outdated:
-		return e.rejectRoutes("another move of %v has already started or finished: see `lockstep routes`", c.Range)
+		return e.rejectRouteConflict("another move of %v has already started or finished: see `lockstep routes`", c.Range)
 	case cow.Len(&e.locks)+records > int(e.limits.Locks):
-		return e.exhausted(limitLocks)
+		return e.rejectExhausted(limitLocks)
 	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
-		return e.exhausted(limitValues)
+		return e.rejectExhausted(limitValueBytes)
 	}
 	return e.recordStore.checkCopiedRecords(c.Values)
 }
 
-// unreached returns the entries in marks that are still needed to reject stale copies. An entry is
+// neededCopyFences returns the fences that are still needed to reject stale copies. An entry is
 // redundant once every route in its range has an equal or higher Number.
-func unreached(marks []copyMark, all routes.Routes) []copyMark {
-	return slices.DeleteFunc(slices.Clone(marks), func(m copyMark) bool {
-		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.number })
+func neededCopyFences(fences []copyFence, all routes.Routes) []copyFence {
+	return slices.DeleteFunc(slices.Clone(fences), func(m copyFence) bool {
+		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Version) < m.fencingNumber })
 	})
 }
 
@@ -186,10 +186,10 @@ type RangeSummary struct {
 	CopyRequests uint64
 }
 
-// inRange yields the lock records in r that sort after the given path. The cluster must have a routing table.
-func (v *View) inRange(r routes.Range, after string) iter.Seq[*lock] {
+// locksInRange yields the lock records in r that sort after the given path. The cluster must have a routing table.
+func (v *View) locksInRange(r routes.Range, after string) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
-		for path, l := range v.below(r.Prefix, after) {
+		for path, l := range v.locksAtOrBelow(r.Prefix, after) {
 			if path != after && v.Routes().Routes.Contains(r, path) && !yield(l) {
 				return
 			}
@@ -197,8 +197,8 @@ func (v *View) inRange(r routes.Range, after string) iter.Seq[*lock] {
 	}
 }
 
-func (v *View) copyOf(l *lock) CopiedValue {
-	principal, _ := cow.Get(&v.left, OrphanedResource{Path: l.path, Kind: OrphanedValue})
+func (v *View) exportValue(l *lock) CopiedValue {
+	principal, _ := cow.Get(&v.orphanCreators, OrphanedResource{Path: l.path, Kind: OrphanedValue})
 	return CopiedValue{Path: l.path, Data: l.value.Data, Version: l.value.Version, Principal: principal}
 }
 
@@ -207,31 +207,31 @@ func (v *View) copyOf(l *lock) CopiedValue {
 func (v *View) ValuesIn(r routes.Range, after RecordKey) iter.Seq[CopiedValue] {
 	return func(yield func(CopiedValue) bool) {
 		if after.Kind == 0 {
-			for l := range v.inRange(r, after.Path) {
-				if l.value != nil && !yield(v.copyOf(l)) {
+			for l := range v.locksInRange(r, after.Path) {
+				if l.value != nil && !yield(v.exportValue(l)) {
 					return
 				}
 			}
 		}
 		for record := range v.recordsInRange(r, after) {
-			if !yield(record.copyAt(v.time)) {
+			if !yield(record.exportAt(v.logTime)) {
 				return
 			}
 		}
 	}
 }
 
-// Summarize scans a range and returns its summary. The cluster must have a routing table.
-func (v *View) Summarize(r routes.Range) RangeSummary {
+// SummarizeRange scans a range and returns its summary. The cluster must have a routing table.
+func (v *View) SummarizeRange(r routes.Range) RangeSummary {
 	s := RangeSummary{FreeLocks: uint64(int(v.limits.Locks) - cow.Len(&v.locks)), FreeValueBytes: uint64(v.limits.ValueBytes) - v.valueBytes}
 	var encoded []byte
-	for l := range v.inRange(r, "") {
-		if l.holders.len() > 0 || l.line != nil && cow.Len(&l.line.lockDelays) > 0 {
-			s.addBusy(l)
+	for l := range v.locksInRange(r, "") {
+		if l.holders.len() > 0 || l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
+			s.addBusyLock(l)
 		}
 		if l.value != nil {
-			value := v.copyOf(l)
-			encoded = writer(encoded[:0]).copiedValue(&value).data
+			value := v.exportValue(l)
+			encoded = newEncoder(encoded[:0]).copiedValue(&value).data
 			s.Values++
 			s.ValueBytes += l.valueBytes()
 			s.Digest = fingerprint.Of(s.Digest, encoded)
@@ -242,45 +242,45 @@ func (v *View) Summarize(r routes.Range) RangeSummary {
 			s.Limiters++
 			continue
 		}
-		run := record.copyAt(v.time)
+		run := record.exportAt(v.logTime)
 		run.ExpiresIn = 0 // excluded because log time differs between clusters
-		encoded = writer(encoded[:0]).copiedValue(&run).data
+		encoded = newEncoder(encoded[:0]).copiedValue(&run).data
 		s.Runs++
 		s.Digest = fingerprint.Of(s.Digest, encoded)
 	}
-	s.CopyRequests = v.federation.recopies
-	limiters, runs := v.recordTotals()
-	s.FreeLimiters = v.limits.Limiters() - uint64(limiters)
-	s.FreeRuns = v.limits.Runs() - uint64(runs)
+	s.CopyRequests = v.federation.pendingCopyCount
+	limiters, runs := v.countLimitersAndRuns()
+	s.FreeLimiters = v.limits.MaxLimiters() - uint64(limiters)
+	s.FreeRuns = v.limits.MaxRunRecords() - uint64(runs)
 	return s
 }
 
-func (s *RangeSummary) addBusy(l *lock) {
+func (s *RangeSummary) addBusyLock(l *lock) {
 	s.BusyLocks++
-	if len(s.Locks) == busyListed {
+	if len(s.Locks) == maxBusyLocksListed {
 		return
 	}
-	info := l.besideHolders()
+	info := l.infoWithoutHolders()
 	info.Value = nil
-	info.LockDelays = info.LockDelays[:min(len(info.LockDelays), busyListed)]
+	info.LockDelays = info.LockDelays[:min(len(info.LockDelays), maxBusyLocksListed)]
 	for g := range l.holders.all() {
-		if len(info.Holders) == busyListed {
+		if len(info.Holders) == maxBusyLocksListed {
 			break
 		}
-		info.Holders = append(info.Holders, l.holder(g))
+		info.Holders = append(info.Holders, l.exportGrant(g))
 	}
 	s.Locks = append(s.Locks, info)
 }
 
 // recordsAfter yields the records of one kind within spans, starting after the given key. spans must be sorted.
-func (st *state) recordsAfter(kind RecordKind, spans []authz.Span, after RecordKey) iter.Seq[*keyedRecord] {
+func (st *state) recordsAfter(kind RecordKind, spans []authz.PathSpan, after RecordKey) iter.Seq[*keyedRecord] {
 	return func(yield func(*keyedRecord) bool) {
 		for _, span := range spans {
 			from := RecordKey{Kind: kind, Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for key, r := range cow.From(&st.records, from) {
+			for key, r := range cow.AllFrom(&st.keyedRecords, from) {
 				if key.Kind != kind || key.Path >= span.To {
 					break
 				}
@@ -297,7 +297,7 @@ func (st *state) recordsAfter(kind RecordKind, spans []authz.Span, after RecordK
 func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedRecord] {
 	return func(yield func(*keyedRecord) bool) {
 		for kind := RecordLimiter; kind <= RecordFloor; kind++ {
-			for r := range v.recordsAfter(kind, authz.Spans(in.Prefix), after) {
+			for r := range v.recordsAfter(kind, authz.SubtreeSpans(in.Prefix), after) {
 				if v.Routes().Routes.Contains(in, r.key.Path) && !yield(r) {
 					return
 				}
@@ -306,17 +306,17 @@ func (v *View) recordsInRange(in routes.Range, after RecordKey) iter.Seq[*keyedR
 	}
 }
 
-// copyAt exports the record's state as of now. It uses relative times because log time differs between clusters.
-func (r *keyedRecord) copyAt(now LogTime) CopiedValue {
-	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.floor}
+// exportAt exports the record's state as of now. It uses relative times because log time differs between clusters.
+func (r *keyedRecord) exportAt(now LogTime) CopiedValue {
+	v := CopiedValue{Kind: r.key.Kind, Path: r.key.Path, ID: r.key.ID, Principal: r.principal, Floor: r.runFloor}
 	switch r.key.Kind {
 	case RecordLimiter:
-		v.Bucket = new(r.bucket.Refilled(now.Sub(r.updated)))
+		v.Bucket = new(r.bucket.Refilled(now.Sub(r.updatedAt)))
 	case RecordRun:
 		v.Run = new(r.run.Run)
 		v.NonceHash = r.run.nonceHash
-		if r.expires != 0 {
-			v.ExpiresIn = max(r.expires.Sub(now), 1)
+		if r.expiresAt != 0 {
+			v.ExpiresIn = max(r.expiresAt.Sub(now), 1)
 		}
 	case RecordFloor:
 	}
@@ -331,24 +331,24 @@ func (v *CopiedValue) hasRecord() bool { return v.Bucket != nil || v.Run != nil 
 // checkRecord validates the fields of a keyed record.
 func (v *CopiedValue) checkRecord() error {
 	want := CopiedValue{Kind: v.Kind, Path: v.Path, ID: v.ID, Principal: v.Principal}
-	err := checkText("record ID", v.ID, len(namedPrefix)+MaxRunIDBytes)
+	err := checkText("record ID", v.ID, len(namedRunPrefix)+MaxRunIDBytes)
 	switch {
 	case v.Kind == 0:
 		want = CopiedValue{Path: v.Path, Data: v.Data, Version: v.Version, Principal: v.Principal}
 	case v.Kind == RecordLimiter && v.Bucket != nil:
 		want.Bucket = v.Bucket
 		limit := RateLimit{Path: v.Path, Key: v.key().limiterID().Key, Period: v.Bucket.Period}
-		want.ID = limit.id().recordKey().ID
+		want.ID = limit.limiterID().recordKey().ID
 		err = cmp.Or(checkHash(limit.Key), checkBucket(*v.Bucket))
 	case v.Kind == RecordRun && v.Run != nil && v.key() == runKey(v.Run.Path, v.Run.ID):
 		want.Run = v.Run
 		want.NonceHash = v.NonceHash
 		want.ExpiresIn = max(v.ExpiresIn, 0)
-		if isScheduled(v.Run.ID) && isScheduled(v.Floor) {
+		if isScheduledRunID(v.Run.ID) && isScheduledRunID(v.Floor) {
 			want.Floor = v.Floor
 		}
-		err = cmp.Or(checkHash(v.NonceHash), v.Run.check())
-	case v.Kind == RecordFloor && v.ID == "" && isScheduled(v.Floor):
+		err = cmp.Or(checkHash(v.NonceHash), v.Run.validate())
+	case v.Kind == RecordFloor && v.ID == "" && isScheduledRunID(v.Floor):
 		want.Floor = v.Floor
 	}
 	if *v != want || v.Kind > RecordFloor {
@@ -359,9 +359,9 @@ func (v *CopiedValue) checkRecord() error {
 
 // checkCopiedRecords rejects a batch of copied records if storing them would exceed the cluster's limits.
 func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
-	limiters, runs := rs.recordTotals()
+	limiters, runs := rs.countLimitersAndRuns()
 	for i := range page {
-		switch _, found := cow.Get(&rs.records, page[i].key()); {
+		switch _, found := cow.Get(&rs.keyedRecords, page[i].key()); {
 		case found || !page[i].hasRecord():
 		case page[i].Kind == RecordLimiter:
 			limiters++
@@ -370,10 +370,10 @@ func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
 		}
 	}
 	switch {
-	case uint64(limiters) > rs.limits.Limiters():
-		return rs.entry.exhausted(limitLimiters)
-	case uint64(runs) > rs.limits.Runs():
-		return rs.entry.exhausted(limitRuns)
+	case uint64(limiters) > rs.limits.MaxLimiters():
+		return rs.entry.rejectExhausted(limitLimiters)
+	case uint64(runs) > rs.limits.MaxRunRecords():
+		return rs.entry.rejectExhausted(limitRuns)
 	default:
 		return nil
 	}
@@ -381,21 +381,21 @@ func (rs *recordStore) checkCopiedRecords(page []CopiedValue) Result {
 
 // putCopiedRecord replaces or deletes a keyed record.
 func (rs *recordStore) putCopiedRecord(v *CopiedValue) {
-	if old, found := cow.Get(&rs.records, v.key()); found {
+	if old, found := cow.Get(&rs.keyedRecords, v.key()); found {
 		rs.deleteRecord(old)
 	}
 	if !v.hasRecord() {
 		return
 	}
-	r := &keyedRecord{key: v.key(), principal: v.Principal, floor: v.Floor}
+	r := &keyedRecord{key: v.key(), principal: v.Principal, runFloor: v.Floor}
 	switch v.Kind {
 	case RecordLimiter:
-		r.limiter = limiter{bucket: *v.Bucket, updated: rs.time}
-		r.expires = expiryAfter(rs.time, r.bucket.RefillTime())
+		r.limiterState = limiterState{bucket: *v.Bucket, updatedAt: rs.logTime}
+		r.expiresAt = roundedExpiry(rs.logTime, r.bucket.RefillTime())
 	case RecordRun:
-		r.run = &attempt{Run: *v.Run, nonceHash: v.NonceHash}
+		r.run = &runAttempt{Run: *v.Run, nonceHash: v.NonceHash}
 		if v.ExpiresIn != 0 {
-			r.expires = expiryAfter(rs.time, v.ExpiresIn)
+			r.expiresAt = roundedExpiry(rs.logTime, v.ExpiresIn)
 		}
 	case RecordFloor:
 	}

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threadTime returns the calling thread's CPU time, which is unaffected by system load. The goroutine
+// threadCPUTime returns the calling thread's CPU time, which is unaffected by system load. The goroutine
 // must be locked to its thread.
-func threadTime() time.Duration {
+func threadCPUTime() time.Duration {
 	return cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
 }
 
-// processTime returns the CPU time of all threads of the process, including the garbage collector.
-func processTime() time.Duration {
+// processCPUTime returns the CPU time of all threads of the process, including the garbage collector.
+func processCPUTime() time.Duration {
 	return cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
 }
 

@@ -4,10 +4,10 @@ package engine
 
 import "time"
 
-// threadTime returns 0, because it is not implemented on this system.
-func threadTime() time.Duration { return 0 }
+// threadCPUTime returns 0, because it is not implemented on this system.
+func threadCPUTime() time.Duration { return 0 }
 
-// processTime returns 0, because it is not implemented on this system.
-func processTime() time.Duration { return 0 }
+// processCPUTime returns 0, because it is not implemented on this system.
+func processCPUTime() time.Duration { return 0 }
 
 func lockThread() func() { return func() {} }

@@ -3,5 +3,5 @@
 // and its output never depends on map iteration order.
 //
 // All commands are executed through Engine.Apply. See DESIGN.md in this directory for an overview and
-// for terms such as owner, place and writable record.
+// for terms such as owner, slot and writable record.
 package engine

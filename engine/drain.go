@@ -14,8 +14,8 @@ import (
 	"lockstep/engine/queue"
 )
 
-// MaxDrain is the longest that a drain can last without being renewed.
-const MaxDrain = time.Minute
+// MaxDrainTimeout is the longest that a drain can last without being renewed.
+const MaxDrainTimeout = time.Minute
 
 // Drain starts, extends or cancels the drain of a range. During a drain, a lock in the range is granted only to
 // requesters that already hold a lock there, directly or through an outer owner. Once the range becomes idle, it
@@ -49,7 +49,7 @@ type Drained struct {
 // route remains pending, and the source keeps its copy, until the target applies AcceptRange.
 //
 // A range may be too large to scan while applying one entry, so the leader validates it with
-// View.RejectGive before proposing.
+// View.CheckTransferRange before proposing.
 //
 //lockstep:command 34
 type TransferRange struct {
@@ -70,34 +70,34 @@ type ActiveDrain struct {
 	Writable bool
 }
 
-const drainIsOver = "the drain has ended because it timed out, another move canceled it, " +
+const drainEndedDetail = "the drain has ended because it timed out, another move canceled it, " +
 	"or the cluster list changed: retry the move"
 
-func (*Drain) lock() (string, authz.Permissions)         { return everything, authz.Admin }
-func (*TransferRange) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*Drain) pathAndPermission() (string, authz.Permissions)         { return rootPath, authz.Admin }
+func (*TransferRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *Drain) check() error {
+func (c *Drain) validate() error {
 	return cmp.Or(
-		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.TargetCluster), checkSpan("drain", c.Timeout, 0, MaxDrain),
+		c.checkHeader(), c.Range.Validate(), routes.ValidateName("cluster", c.TargetCluster), checkDuration("drain", c.Timeout, 0, MaxDrainTimeout),
 	)
 }
 
-func (c *TransferRange) check() error {
-	return cmp.Or(c.checkHeader(), checkSome("drain number", c.DrainNumber > 0))
+func (c *TransferRange) validate() error {
+	return cmp.Or(c.checkHeader(), checkPresent("drain number", c.DrainNumber > 0))
 }
 
-// Draining returns the drain in progress, if any.
-func (st *state) Draining() ActiveDrain {
+// ActiveDrain returns the drain in progress, if any.
+func (st *state) ActiveDrain() ActiveDrain {
 	if st.federation == nil {
 		return ActiveDrain{}
 	}
 	return st.federation.drain
 }
 
-func (e *Engine) drain(_ *session, c *Drain) Result {
-	d := e.Draining()
+func (e *Engine) updateDrain(_ *session, c *Drain) Result {
+	d := e.ActiveDrain()
 	if c.DrainNumber != 0 && c.DrainNumber != d.DrainNumber {
-		return e.rejectRoutes(drainIsOver)
+		return e.rejectRouteConflict(drainEndedDetail)
 	}
 	if rejection := e.checkDrain(c.Range, c.TargetCluster); rejection != nil {
 		return rejection
@@ -107,59 +107,59 @@ func (e *Engine) drain(_ *session, c *Drain) Result {
 		d = ActiveDrain{Range: c.Range, TargetCluster: c.TargetCluster, DrainNumber: e.lastToken, Writable: true}
 	}
 	if d.Range != c.Range || d.TargetCluster != c.TargetCluster {
-		rejection := e.rejectRoutes("%v is already being moved to %s: try again when that move has finished", d.Range, d.TargetCluster)
-		rejection.RetryAfter = d.ExpiresAt.Sub(e.time)
+		rejection := e.rejectRouteConflict("%v is already being moved to %s: try again when that move has finished", d.Range, d.TargetCluster)
+		rejection.RetryAfter = d.ExpiresAt.Sub(e.logTime)
 		return rejection
 	}
-	d.ExpiresAt = logtime.Add(e.time, c.Timeout)
+	d.ExpiresAt = logtime.Add(e.logTime, c.Timeout)
 	d.Writable = d.Writable && c.Writable
-	e.putDrain(d)
-	e.lapseDrain()
+	e.storeDrain(d)
+	e.expireDrain()
 	return &Drained{DrainNumber: d.DrainNumber, Position: e.position()}
 }
 
 // checkDrain returns a rejection if r cannot be moved to the given cluster.
 func (e *Engine) checkDrain(r routes.Range, to string) Result {
-	if rejection := e.checkConfirmed(); rejection != nil {
+	if rejection := e.checkClusterActive(); rejection != nil {
 		return rejection
 	}
 	table := e.Routes()
 	target, known := table.Clusters.Find(to)
 	switch prefixes := table.Routes.Prefixes(); {
 	case !known || target.State() != routes.Active || to == table.Cluster:
-		return e.rejectRoutes("invalid target %s: must be another active cluster in the federation; see `lockstep routes`", to)
+		return e.rejectRouteConflict("invalid target %s: must be another active cluster in the federation; see `lockstep routes`", to)
 	case (r.SlotCount != 0) != table.Routes.IsSpread(r.Prefix):
-		return e.rejectRoutes("cannot move %v: spread namespaces must be moved by slot, and other namespaces as a whole", r)
+		return e.rejectRouteConflict("cannot move %v: spread namespaces must be moved by slot, and other namespaces as a whole", r)
 	case !table.ServesRange(r):
-		return e.rejectRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
+		return e.rejectRouteConflict("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
 	case len(prefixes) > routes.MaxNamespaces && !slices.Contains(prefixes, r.Prefix):
-		return e.rejectRoutes("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
+		return e.rejectRouteConflict("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
 	}
 	return nil
 }
 
-func (e *Engine) putDrain(d ActiveDrain) {
+func (e *Engine) storeDrain(d ActiveDrain) {
 	next := *e.federation
 	changed := next.drain.DrainNumber != d.DrainNumber
 	next.drain = d
 	e.federation = &next
 	if changed {
-		e.reroute()
+		e.requeueAfterRouteChange()
 	}
 }
 
-// lapseDrain cancels the current drain if it has timed out.
-func (e *Engine) lapseDrain() {
-	if f := e.federation; f != nil && f.drain.DrainNumber != 0 && f.drain.ExpiresAt <= e.time {
-		e.putDrain(ActiveDrain{})
+// expireDrain cancels the current drain if it has timed out.
+func (e *Engine) expireDrain() {
+	if f := e.federation; f != nil && f.drain.DrainNumber != 0 && f.drain.ExpiresAt <= e.logTime {
+		e.storeDrain(ActiveDrain{})
 	}
 }
 
-// RejectGive validates a TransferRange before it is proposed and returns nil if it may proceed. A
+// CheckTransferRange validates a TransferRange before it is proposed and returns nil if it may proceed. A
 // stale view is safe because an idle, frozen range cannot change, and Apply rejects the command if the
 // drain has ended. The cost is linear in the number of locks in the namespace.
-func (v *View) RejectGive(c *TransferRange) *Rejected {
-	d := v.Draining()
+func (v *View) CheckTransferRange(c *TransferRange) *Rejected {
+	d := v.ActiveDrain()
 	switch {
 	case c.DrainNumber > v.lastToken:
 		return &Rejected{Reason: ReasonRouteConflict, Detail: "the drain has not started"}
@@ -168,7 +168,7 @@ func (v *View) RejectGive(c *TransferRange) *Rejected {
 	case d.Writable:
 		return &Rejected{Reason: ReasonRouteConflict, Detail: "the range is still writable: freeze it before copying it"}
 	}
-	switch summary := v.Summarize(d.Range); {
+	switch summary := v.SummarizeRange(d.Range); {
 	case summary.BusyLocks > 0:
 		return &Rejected{Reason: ReasonRouteConflict, Detail: "the range is still in use: wait until it is idle"}
 	case summary.Digest != c.Digest:
@@ -178,53 +178,53 @@ func (v *View) RejectGive(c *TransferRange) *Rejected {
 }
 
 func (e *Engine) transferRange(s *session, c *TransferRange) Result {
-	d := e.Draining()
+	d := e.ActiveDrain()
 	if c.DrainNumber != d.DrainNumber {
-		return e.rejectRoutes(drainIsOver)
+		return e.rejectRouteConflict(drainEndedDetail)
 	}
 	next := *e.Routes()
 	next.Routes = next.Routes.With(routes.Route{
 		Range: d.Range, Cluster: d.TargetCluster, Version: uint64(e.lastToken + 1), SourceCluster: next.Cluster, Digest: c.Digest,
 	})
-	return e.putTable(s, d.Range.Prefix, next)
+	return e.storeRoutingTable(s, d.Range.Prefix, next)
 }
 
 // During a drain, requesters that already hold a lock in the range move to the front of their queues, because
 // the range cannot become idle until they finish. All other waiters in the range are parked, which means that
 // they stay queued but cannot be granted. Their order is preserved in case the move is aborted.
 
-// maxDrainScan limits the number of paths that nestedInDrain and affectedByDrain examine. Missing a path
+// maxDrainScan limits the number of paths that holdsLockInDrain and isAffectedByDrain examine. Missing a path
 // can cause a move to time out, but does not affect safety.
 const maxDrainScan = 256
 
-// isDraining reports whether a path is in the draining range.
-func (st *state) isDraining(path string) bool {
+// isPathDraining reports whether a path is in the draining range.
+func (st *state) isPathDraining(path string) bool {
 	f := st.federation
 	return f != nil && f.drain.DrainNumber != 0 && f.table.Routes.Contains(f.drain.Range, path)
 }
 
-// nestedInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
+// holdsLockInDrain reports whether an owner or any of its outer owners has a grant in the draining range.
 // Only "/" and slot ranges require a scan, because their paths are not contiguous.
-func (st *state) nestedInDrain(id SessionID, owner OwnerID) bool {
+func (st *state) holdsLockInDrain(id SessionID, owner OwnerID) bool {
 	if st.federation == nil || st.federation.drain.DrainNumber == 0 {
 		return false
 	}
 	s, _ := cow.Get(&st.sessions, id)
 	prefix, examined := st.federation.drain.Range.Prefix, 0
-	for _, o := range append([]EnclosingOwner{{id, owner}}, s.outers()...) {
+	for _, o := range append([]EnclosingOwner{{id, owner}}, s.enclosingOwners()...) {
 		holder, found := cow.Get(&st.sessions, o.Session)
 		if !found {
 			continue
 		}
-		if holder.holdsAny(o.Owner, prefix) && st.isDraining(prefix) {
+		if holder.ownerHoldsLock(o.Owner, prefix) && st.isPathDraining(prefix) {
 			return true
 		}
 		for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
-			for k := range holder.ownedFrom(ownKey{o.Owner, intent, strings.TrimSuffix(prefix, "/") + "/"}) {
+			for k := range holder.ownerGrantsFrom(ownerGrantKey{o.Owner, intent, strings.TrimSuffix(prefix, "/") + "/"}) {
 				if k.owner != o.Owner || k.intent != intent || !lockpath.Contains(prefix, k.path) || examined == maxDrainScan {
 					break
 				}
-				if st.isDraining(k.path) {
+				if st.isPathDraining(k.path) {
 					return true
 				}
 				examined++
@@ -235,23 +235,23 @@ func (st *state) nestedInDrain(id SessionID, owner OwnerID) bool {
 }
 
 func (st *state) needsDrainingRange(w *waiter) bool {
-	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return st.isDraining(r.Path) })
+	return slices.ContainsFunc(w.requested, func(r LockRequest) bool { return st.isPathDraining(r.Path) })
 }
 
-// affectedByDrain reports whether w needs a lock in the draining range, or conflicts with another
+// isAffectedByDrain reports whether w needs a lock in the draining range, or conflicts with another
 // waiter that does.
-func (lr *lockReader) affectedByDrain(w *waiter) bool {
+func (lr *lockReader) isAffectedByDrain(w *waiter) bool {
 	if lr.needsDrainingRange(w) {
 		return true
 	}
 	examined := 0
-	for _, p := range w.places {
+	for _, p := range w.slots {
 		l, found := lr.findLock(p.path)
-		if !found || l.line == nil {
+		if !found || l.queue == nil {
 			continue
 		}
-		for m := range queue.Blockers(p.mode).All() {
-			for other := range queue.InMode(&l.line.waiters, m, queue.Last) {
+		for m := range queue.BlockingModes(p.mode).All() {
+			for other := range queue.AheadInMode(&l.queue.waiters, m, queue.MaxKey) {
 				if lr.needsDrainingRange(other) {
 					return true
 				}
@@ -265,45 +265,45 @@ func (lr *lockReader) affectedByDrain(w *waiter) bool {
 	return false
 }
 
-// mustPark reports whether the drain forbids granting a waiter.
-func (st *state) mustPark(w *waiter) bool {
-	return st.needsDrainingRange(w) && w.convert == 0 && !st.nestedInDrain(w.session, w.owner)
+// mustParkForDrain reports whether the drain forbids granting a waiter.
+func (st *state) mustParkForDrain(w *waiter) bool {
+	return st.needsDrainingRange(w) && w.convertingToken == 0 && !st.holdsLockInDrain(w.session, w.owner)
 }
 
-// hasMoved reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
+// needsUnservedLock reports whether a waiter needs a lock that the cluster no longer serves. Conversions are
 // exempt because their grants remain in this cluster.
-func (st *state) hasMoved(w *waiter) bool {
-	return w.convert == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().Serves(r.Path) })
+func (st *state) needsUnservedLock(w *waiter) bool {
+	return w.convertingToken == 0 && slices.ContainsFunc(w.requested, func(r LockRequest) bool { return !st.Routes().Serves(r.Path) })
 }
 
-// park prevents w from being granted during a drain by replacing it with a copy that settle ignores.
-func (e *Engine) park(w *waiter) {
+// parkWaiter prevents w from being granted during a drain by replacing it with a copy that grantUnblocked ignores.
+func (e *Engine) parkWaiter(w *waiter) {
 	parked := *w
-	parked.parked = true
-	e.queueAgain(e.dequeue(w), &parked)
-	e.reexamine(&parked)
-	if w.key.Nested { // it no longer holds a lock in the range, so it loses its priority
-		e.requeued.from(1)
+	parked.parkedByDrain = true
+	e.insertWaiter(e.dequeueWaiter(w), &parked)
+	e.reevaluateWaiter(&parked)
+	if w.queueKey.HoldsDrainingLock { // it no longer holds a lock in the range, so it loses its priority
+		e.requeueScan.scheduleFrom(1)
 	}
 }
 
-// reroute starts updating all waiters after the drain or the routes have changed.
-func (e *Engine) reroute() {
-	if cow.Len(&e.waiting) > 0 {
-		e.requeued.from(1)
-		e.requeue(requeuedAtOnce)
+// requeueAfterRouteChange starts updating all waiters after the drain or the routes have changed.
+func (e *Engine) requeueAfterRouteChange() {
+	if cow.Len(&e.waitersByID) > 0 {
+		e.requeueScan.scheduleFrom(1)
+		e.requeueWaiters(immediateRequeueBudget)
 	}
 }
 
-// waitersFollowRoutes checks that, once requeueing has finished, no request is waiting for another
+// checkWaiterRoutes checks that, once requeueing has finished, no request is waiting for another
 // cluster's lock, and waiters are parked or promoted only during a drain.
-func waitersFollowRoutes(e *Engine, w *waiter) error {
+func checkWaiterRoutes(e *Engine, w *waiter) error {
 	switch {
-	case e.requeued.next != 0:
-	case e.hasMoved(w):
-		return violated("its lock has moved")
-	case (w.parked || w.key.Nested) && e.Draining().DrainNumber == 0:
-		return violated("parked: %v, nested: %v, without a drain", w.parked, w.key.Nested)
+	case e.requeueScan.nextID != 0:
+	case e.needsUnservedLock(w):
+		return violationf("its lock has moved")
+	case (w.parkedByDrain || w.queueKey.HoldsDrainingLock) && e.ActiveDrain().DrainNumber == 0:
+		return violationf("parked: %v, nested: %v, without a drain", w.parkedByDrain, w.queueKey.HoldsDrainingLock)
 	}
 	return nil
 }
@@ -312,7 +312,7 @@ func waitersFollowRoutes(e *Engine, w *waiter) error {
 // route's digest.
 //
 // A range may be too large to hash while applying one entry. Instead, the leader verifies Digest and Recopies
-// with View.RejectAccept before proposing, and Apply only checks that the copy has not changed since.
+// with View.CheckAcceptRange before proposing, and Apply only checks that the copy has not changed since.
 //
 //lockstep:command 41
 type AcceptRange struct {
@@ -329,16 +329,16 @@ type AcceptRange struct {
 }
 
 const (
-	notPending  = "the range is not waiting for this cluster to accept it: see `lockstep routes`"
-	copyChanged = "the copy of the range has changed since its digest was read: run `lockstep routes sync`"
+	rangeNotPendingDetail = "the range is not waiting for this cluster to accept it: see `lockstep routes`"
+	copyChangedDetail     = "the copy of the range has changed since its digest was read: run `lockstep routes sync`"
 )
 
-func (*AcceptRange) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*AcceptRange) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *AcceptRange) check() error { return cmp.Or(c.checkHeader(), c.Range.Validate()) }
+func (c *AcceptRange) validate() error { return cmp.Or(c.checkHeader(), c.Range.Validate()) }
 
-// awaitedRoute looks up a pending route to this cluster by exact range and number. The cluster must be active.
-func (st *state) awaitedRoute(r routes.Range, number Token) (routes.Route, bool) {
+// findPendingRoute looks up a pending route to this cluster by exact range and number. The cluster must be active.
+func (st *state) findPendingRoute(r routes.Range, number Token) (routes.Route, bool) {
 	table := st.Routes()
 	if table == nil || !table.Active {
 		return routes.Route{}, false
@@ -351,40 +351,40 @@ func (st *state) awaitedRoute(r routes.Range, number Token) (routes.Route, bool)
 	return routes.Route{}, false
 }
 
-// RejectAccept validates an AcceptRange before it is proposed and returns nil if it may proceed. A
+// CheckAcceptRange validates an AcceptRange before it is proposed and returns nil if it may proceed. A
 // stale view is safe because only CopyValues can modify a pending range with no holders, and Apply
 // detects that. The cost is linear in the number of locks in the namespace.
-func (v *View) RejectAccept(c *AcceptRange) *Rejected {
+func (v *View) CheckAcceptRange(c *AcceptRange) *Rejected {
 	isLater := func(r routes.Route) bool { return Token(r.Version) > c.RouteVersion }
 	if table := v.Routes(); table != nil && slices.ContainsFunc(table.Routes.In(c.Range), isLater) {
 		return nil // Apply rejects it unless it is a retry of a successful request
 	}
-	if _, pending := v.awaitedRoute(c.Range, c.RouteVersion); !pending {
-		return &Rejected{Reason: ReasonRouteConflict, Detail: notPending}
+	if _, pending := v.findPendingRoute(c.Range, c.RouteVersion); !pending {
+		return &Rejected{Reason: ReasonRouteConflict, Detail: rangeNotPendingDetail}
 	}
-	for l := range v.inRange(c.Range, "") {
+	for l := range v.locksInRange(c.Range, "") {
 		if l.holders.len() > 0 { // ending a grant could still change a value or run record
 			return &Rejected{Reason: ReasonRouteConflict, Detail: "the range still has grants from a backup: run `lockstep routes sync`"}
 		}
 	}
-	if summary := v.Summarize(c.Range); summary.Digest != c.Digest || summary.CopyRequests != c.CopyRequests {
-		return &Rejected{Reason: ReasonRouteConflict, Detail: copyChanged}
+	if summary := v.SummarizeRange(c.Range); summary.Digest != c.Digest || summary.CopyRequests != c.CopyRequests {
+		return &Rejected{Reason: ReasonRouteConflict, Detail: copyChangedDetail}
 	}
 	return nil
 }
 
 func (e *Engine) acceptRange(s *session, c *AcceptRange) Result {
-	switch route, pending := e.awaitedRoute(c.Range, c.RouteVersion); {
+	switch route, pending := e.findPendingRoute(c.Range, c.RouteVersion); {
 	case !pending:
-		return e.rejectRoutes(notPending)
-	case c.CopyRequests != e.federation.recopies:
-		return e.rejectRoutes(copyChanged)
+		return e.rejectRouteConflict(rangeNotPendingDetail)
+	case c.CopyRequests != e.federation.pendingCopyCount:
+		return e.rejectRouteConflict(copyChangedDetail)
 	case c.Digest != route.Digest && !c.AllowLoss:
-		return e.rejectRoutes("the copy of %v differs from what cluster %s sent: run `lockstep routes sync`", c.Range, route.SourceCluster)
+		return e.rejectRouteConflict("the copy of %v differs from what cluster %s sent: run `lockstep routes sync`", c.Range, route.SourceCluster)
 	}
 	// Allocate a new Route.Version instead of reusing the one that the source assigned. Otherwise,
 	// restoring a backup could reinstate a move that an earlier restore rolled back.
 	next, number := *e.Routes(), uint64(e.lastToken+1)
 	next.Routes = next.Routes.With(routes.Route{Range: c.Range, Cluster: next.Cluster, Version: number, AcceptedVersion: number})
-	return e.putTable(s, c.Range.Prefix, next)
+	return e.storeRoutingTable(s, c.Range.Prefix, next)
 }

@@ -18,54 +18,54 @@ type Engine struct {
 	usageTracker
 
 	// Each of these parts owns its indexes, and cannot change locks or sessions.
-	recordStore  recordStore
-	rateLimiter  rateLimiter
-	runRecords   runRecords
-	receiptStore receiptStore
-	detector     deadlockDetector
-	digest       digest
+	recordStore      recordStore
+	rateLimiter      rateLimiter
+	runRecords       runRecords
+	receiptStore     receiptStore
+	deadlockDetector deadlockDetector
+	digest           stateDigest
 
 	// Indexes derived from the state. Restore rebuilds them, and views do not use them.
-	bySecret      map[[32]byte]SessionID
-	leaseBySecret map[[32]byte]SessionID
-	due           cow.Tree[dueKey, dueItem]
-	// ending holds the ended sessions that are still being cleaned up.
-	ending cow.Tree[SessionID, struct{}]
-	// ready holds the waiters that can be granted, in queue order. It may be incomplete, but always
-	// includes the first grantable waiter for each lock.
-	ready cow.Tree[queue.Key, *waiter]
+	sessionsBySecret map[[32]byte]SessionID
+	leasesBySecret   map[[32]byte]SessionID
+	deadlines        cow.Tree[deadlineKey, deadlineItem]
+	// endingSessions holds the ended sessions that are still being cleaned up.
+	endingSessions cow.Tree[SessionID, struct{}]
+	// readyWaiters holds the waiters that can be granted, in queue order. It may be incomplete, but
+	// always includes the first grantable waiter for each lock.
+	readyWaiters cow.Tree[queue.Key, *waiter]
 
-	// dirty lists the modified locks that settle has not processed yet.
-	dirty []string
-	// shrunk lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
-	shrunk []SessionID
+	// dirtyPaths lists the modified locks that grantUnblocked has not processed yet.
+	dirtyPaths []string
+	// leasesWithLosses lists the leases that have lost a grant or waiter since endEmptyLeases last ran.
+	leasesWithLosses []SessionID
 
-	// budgets limits the work done per entry. Tests lower it.
-	budgets budgets
-	buffers buffers
-	pool    recordPool
+	// entryBudgets limits the work done per entry. Tests lower it.
+	entryBudgets entryBudgets
+	buffers      scratchBuffers
+	recordPool   recordPool
 }
 
-// buffers holds memory that is reused to avoid allocations. The function that fills a buffer passes it
+// scratchBuffers holds memory that is reused to avoid allocations. The function that fills a buffer passes it
 // on as an argument or result, so no function reads what another has left here.
-type buffers struct {
-	// request is the request being evaluated. It is copied if it has to wait.
-	request      waiter
-	leaseRequest Acquire
-	compared     AcquireLease
-	lockPath     []*lock
-	movers       []mover
-	settled      []string
-	encoded      []byte
+type scratchBuffers struct {
+	// newRequest is the request being evaluated. It is copied if it has to wait.
+	newRequest       waiter
+	leaseAsAcquire   Acquire
+	normalizedLease  AcquireLease
+	lockAndAncestors []*lock
+	reblocked        []reblockedWaiter
+	reevaluatedPaths []string
+	encodedBytes     []byte
 }
 
-// budgets holds the per-entry work limits. See SearchStepsPerEntry and MovesPerEntry.
-type budgets struct{ searchSteps, moves int }
+// entryBudgets holds the per-entry work limits. See SearchStepsPerEntry and WorkPerEntry.
+type entryBudgets struct{ searchSteps, workUnits int }
 
 // New returns an empty engine. It panics if cfg is invalid, so callers should validate it first.
 func New(cfg Config) *Engine {
 	if err := cfg.Validate(); err != nil {
-		bug("New: %v", err)
+		panicOnBug("New: %v", err)
 	}
 	return newEngine(newState(cfg.Epoch, cfg.Limits))
 }
@@ -73,20 +73,20 @@ func New(cfg Config) *Engine {
 func newEngine(st state) *Engine {
 	e := &Engine{
 		lockReader:   lockReader{state: st},
-		entryState:   entryState{stepsUsed: make(map[string]int)},
-		usageTracker: usageTracker{users: make(map[string]*user)},
-		recordStore:  recordStore{expiries: cow.New[expiryKey, struct{}](expiryKey.compare), running: make(map[Token]RecordKey)},
-		receiptStore: receiptStore{receiptByHash: make(map[[32]byte]uint64)},
-		detector: deadlockDetector{
-			carriers:   cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-			checkOrder: cow.New[checkKey, struct{}](checkKey.compare),
+		entryState:   entryState{stepsByPrincipal: make(map[string]int)},
+		usageTracker: usageTracker{byPrincipal: make(map[string]*principalUsage)},
+		recordStore:  recordStore{expiryIndex: cow.New[expiryKey, struct{}](expiryKey.compare), activeRuns: make(map[Token]RecordKey)},
+		receiptStore: receiptStore{sequenceByHash: make(map[[32]byte]uint64)},
+		deadlockDetector: deadlockDetector{
+			waitersHoldingLocks: cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
+			pendingCheckOrder:   cow.New[checkOrderKey, struct{}](checkOrderKey.compare),
 		},
-		bySecret:      make(map[[32]byte]SessionID),
-		leaseBySecret: make(map[[32]byte]SessionID),
-		due:           cow.New[dueKey, dueItem](dueKey.compare),
-		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
-		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
-		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.WorkPerEntry, MovesPerEntry))},
+		sessionsBySecret: make(map[[32]byte]SessionID),
+		leasesBySecret:   make(map[[32]byte]SessionID),
+		deadlines:        cow.New[deadlineKey, deadlineItem](deadlineKey.compare),
+		endingSessions:   cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
+		readyWaiters:     cow.New[queue.Key, *waiter](queue.Key.Compare),
+		entryBudgets:     entryBudgets{searchSteps: SearchStepsPerEntry, workUnits: int(cmp.Or(st.limits.WorkPerEntry, WorkPerEntry))},
 	}
 	e.connectParts()
 	return e
@@ -94,13 +94,13 @@ func newEngine(st state) *Engine {
 
 // connectParts gives each part of the engine access to the parts that it depends on.
 func (e *Engine) connectParts() {
-	e.entryState.st = &e.state
+	e.entryState.replicated = &e.state
 	deps := storeDeps{state: &e.state, entry: &e.entryState, usage: &e.usageTracker, digest: &e.digest}
 	e.recordStore.storeDeps = deps
 	e.receiptStore.storeDeps = deps
 	e.rateLimiter.recordStore = &e.recordStore
 	e.runRecords = runRecords{recordStore: &e.recordStore, reader: &e.lockReader}
-	e.detector.lockReader, e.detector.digest = &e.lockReader, &e.digest
+	e.deadlockDetector.lockReader, e.deadlockDetector.digest = &e.lockReader, &e.digest
 }
 
 // storeDeps holds what a store needs to keep records in the state, charge for them and build responses.
@@ -108,7 +108,7 @@ type storeDeps struct {
 	*state
 	entry  *entryState
 	usage  *usageTracker
-	digest *digest
+	digest *stateDigest
 }
 
 // Apply applies a committed entry. It first fires up to Limits.DeadlinesPerEntry deadlines and removes up to
@@ -116,80 +116,80 @@ type storeDeps struct {
 //
 // Apply panics if entries arrive out of order, because continuing would corrupt the replica. The
 // contents of a batch returned by DecodeBatch never cause a panic.
-func (e *Engine) Apply(entry Entry) Outcome {
-	if entry.Index <= e.index || entry.Term < e.term || entry.Time > MaxLogTime {
-		bug("entry %d of term %d at %d applied after entry %d of term %d at %d",
-			entry.Index, entry.Term, entry.Time, e.index, e.term, e.time)
+func (e *Engine) Apply(entry Entry) ApplyResult {
+	if entry.Index <= e.appliedIndex || entry.Term < e.appliedTerm || entry.Time > MaxLogTime {
+		panicOnBug("entry %d of term %d at %d applied after entry %d of term %d at %d",
+			entry.Index, entry.Term, entry.Time, e.appliedIndex, e.appliedTerm, e.logTime)
 	}
-	e.index, e.term = entry.Index, entry.Term
-	if entry.Time < e.time {
+	e.appliedIndex, e.appliedTerm = entry.Index, entry.Term
+	if entry.Time < e.logTime {
 		testprobe.Reached(testprobe.EngineTimeStoodStill)
 	}
-	before := e.time
-	e.time = max(e.time, entry.Time)
-	e.entryState.reset(len(entry.Commands), e.budgets.moves)
-	e.searchSteps = e.budgets.searchSteps
+	before := e.logTime
+	e.logTime = max(e.logTime, entry.Time)
+	e.entryState.reset(len(entry.Commands), e.entryBudgets.workUnits)
+	e.searchStepsLeft = e.entryBudgets.searchSteps
 
-	e.catchUp(before)
+	e.runDeferredWork(before)
 	var results []Result
-	e.step(func() { results = e.executeAll(entry.Commands) })
+	e.runPhase(func() { results = e.executeCommands(entry.Commands) })
 
-	e.digest.settle()
-	return Outcome{Results: results, Events: e.events, Runs: e.runChanges}
+	e.digest.rehashIfTooDirty()
+	return ApplyResult{Results: results, Events: e.events, RunChanges: e.runChanges}
 }
 
-// catchUp processes expired deadlines and work deferred from earlier entries. before is the previous
+// runDeferredWork processes expired deadlines and work deferred from earlier entries. previousTime is the previous
 // entry's log time.
-func (e *Engine) catchUp(before LogTime) {
-	e.lapseDrain()
-	e.step(e.settle)
-	e.step(e.fireDue)
-	e.step(e.freePending)
-	e.step(func() { e.requeueMore(before) })
-	if e.acl != nil && e.acl.review.next != 0 {
-		e.step(e.review)
+func (e *Engine) runDeferredWork(previousTime LogTime) {
+	e.expireDrain()
+	e.runPhase(e.grantUnblocked)
+	e.runPhase(e.processDeadlines)
+	e.runPhase(e.continueSessionCleanup)
+	e.runPhase(func() { e.continueRequeue(previousTime) })
+	if e.acl != nil && e.acl.permissionScan.nextID != 0 {
+		e.runPhase(e.recheckPermissions)
 	}
-	e.searchMore(before) // has a separate search budget
+	e.runDeferredSearches(previousTime) // has a separate search budget
 	e.endEmptyLeases()
-	e.receiptStore.forgetReceipts()
-	e.rateLimiter.forgetRateReceipts()
+	e.receiptStore.expireReceipts()
+	e.rateLimiter.expireRateReceipts()
 	e.expireRecords()
 }
 
-// step runs one phase of Apply. Each phase is guaranteed at least an eighth of the entry's work
+// runPhase runs one phase of Apply. Each phase is guaranteed at least an eighth of the entry's work
 // budget, so that earlier phases cannot starve later ones.
-func (e *Engine) step(run func()) {
-	e.moves = max(e.moves, e.budgets.moves/8)
+func (e *Engine) runPhase(run func()) {
+	e.workBudget = max(e.workBudget, e.entryBudgets.workUnits/8)
 	run()
 }
 
-func (e *Engine) executeAll(commands []Command) []Result {
+func (e *Engine) executeCommands(commands []Command) []Result {
 	results := make([]Result, len(commands))
 	for i, c := range commands {
-		e.command = uint32(i + 1)
-		results[i] = e.execute(c)
+		e.commandIndex = uint32(i + 1)
+		results[i] = e.executeCommand(c)
 		e.endEmptyLeases()
 	}
-	e.command = 0
+	e.commandIndex = 0
 	return results
 }
 
-// NoteIndex advances the index past an entry that is not a batch, such as a Raft configuration.
-func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
+// AdvanceIndex advances the index past an entry that is not a batch, such as a Raft configuration.
+func (e *Engine) AdvanceIndex(index uint64) { e.appliedIndex = max(e.appliedIndex, index) }
 
-func (e *Engine) execute(c Command) Result {
-	if rejection := Check(c); rejection != nil {
+func (e *Engine) executeCommand(c Command) Result {
+	if rejection := ValidateCommand(c); rejection != nil {
 		rejection.Position = e.position()
 		return rejection
 	}
 	if c.header() == nil {
-		return e.decide(c)
+		return e.dispatchSessionless(c)
 	}
-	return e.request(c)
+	return e.executeOnce(c)
 }
 
-// bug panics on an internal inconsistency, since the state can no longer be trusted.
-func bug(format string, args ...any) {
+// panicOnBug panics on an internal inconsistency, since the state can no longer be trusted.
+func panicOnBug(format string, args ...any) {
 	panic("engine: bug: " + fmt.Sprintf(format, args...))
 }
 
@@ -206,50 +206,50 @@ type Entry struct {
 	Batch
 }
 
-// Outcome is the result of applying an entry.
-type Outcome struct {
+// ApplyResult is the result of applying an entry.
+type ApplyResult struct {
 	// Results holds one response per command, in order. Callers must not modify them, because the engine
 	// caches them for retries.
 	Results []Result
 	// Events is sorted by Position. The slice is reused by the next Apply, so callers must copy any
 	// events that they retain.
 	Events []Event
-	// Runs lists the changes to run records, in order.
-	Runs []RunChange
+	// RunChanges lists the changes to run records, in order.
+	RunChanges []RunChange
 }
 
 // entryState holds the output and the remaining work budgets of the entry being applied. It also builds
 // rejections, because they include the current position.
 type entryState struct {
-	st         *state
+	replicated *state
 	events     []Event
 	runChanges []RunChange
-	// command is the 1-based index of the current command, or 0 before the first.
-	command uint32
-	// freeable and moves are what is left of Limits.CleanupsPerEntry and MovesPerEntry.
-	freeable uint32
-	moves    int
-	// stepsUsed is the number of search steps that each principal has used in this entry.
-	stepsUsed map[string]int
+	// commandIndex is the 1-based index of the current command, or 0 before the first.
+	commandIndex uint32
+	// cleanupBudget and workBudget are what is left of Limits.FreedPerEntry and WorkPerEntry.
+	cleanupBudget uint32
+	workBudget    int
+	// stepsByPrincipal is the number of search steps that each principal has used in this entry.
+	stepsByPrincipal map[string]int
 }
 
-// maxEventsKept is the largest event buffer that is reused between entries. Only entries that end a
+// maxReusedEvents is the largest event buffer that is reused between entries. Only entries that end a
 // very large number of grants or waits need more.
-const maxEventsKept = 1024
+const maxReusedEvents = 1024
 
 // reset starts a new entry with the given number of commands and work budget.
-func (es *entryState) reset(commands, moves int) {
-	if cap(es.events) < commands+1 || cap(es.events) > maxEventsKept {
+func (es *entryState) reset(commands, workBudget int) {
+	if cap(es.events) < commands+1 || cap(es.events) > maxReusedEvents {
 		es.events = make([]Event, 0, commands+1)
 	}
-	clear(es.stepsUsed)
-	*es = entryState{st: es.st, events: es.events[:0], freeable: es.st.limits.CleanupsPerEntry, moves: moves, stepsUsed: es.stepsUsed}
+	clear(es.stepsByPrincipal)
+	*es = entryState{replicated: es.replicated, events: es.events[:0], cleanupBudget: es.replicated.limits.CleanupsPerEntry, workBudget: workBudget, stepsByPrincipal: es.stepsByPrincipal}
 }
 
-// emit records an event and returns its position.
-func (es *entryState) emit(ev Event) Position {
-	ev.Position = Position{Index: es.st.index, Ordinal: uint32(len(es.events) + 1)}
-	ev.Time, ev.Command = es.st.time, es.command
+// emitEvent records an event and returns its position.
+func (es *entryState) emitEvent(ev Event) Position {
+	ev.Position = Position{Index: es.replicated.appliedIndex, Ordinal: uint32(len(es.events) + 1)}
+	ev.Time, ev.Command = es.replicated.logTime, es.commandIndex
 	es.events = append(es.events, ev)
 	return ev.Position
 }
@@ -257,7 +257,7 @@ func (es *entryState) emit(ev Event) Position {
 // position returns the position of the most recent event. A client receives all of its events up to a
 // response's position before it receives that response.
 func (es *entryState) position() Position {
-	return Position{Index: es.st.index, Ordinal: uint32(len(es.events))}
+	return Position{Index: es.replicated.appliedIndex, Ordinal: uint32(len(es.events))}
 }
 
 // Config configures an engine.
@@ -273,10 +273,10 @@ func DefaultConfig(epoch uint64) Config {
 	return Config{Epoch: epoch, Limits: DefaultLimits()}
 }
 
-// Validate returns a wrapped ErrConfig that names the first invalid field.
+// Validate returns a wrapped ErrInvalidConfig that names the first invalid field.
 func (c Config) Validate() error {
 	if c.Epoch == 0 {
-		return fmt.Errorf("%w: epoch must be at least 1", ErrConfig)
+		return fmt.Errorf("%w: epoch must be at least 1", ErrInvalidConfig)
 	}
 	return c.Limits.Validate()
 }
@@ -299,40 +299,40 @@ type Counts struct {
 }
 
 var (
-	// ErrVersion is returned by DecodeBatch and Restore for data written by a newer release. The node
+	// ErrNewerVersion is returned by DecodeBatch and Restore for data written by a newer release. The node
 	// must stop because it cannot apply the log.
-	ErrVersion = errors.New("engine: written by a newer version: upgrade this node")
+	ErrNewerVersion = errors.New("engine: written by a newer version: upgrade this node")
 
-	// ErrObsolete is returned by DecodeBatch and Restore for a format that is no longer supported. The
+	// ErrObsoleteFormat is returned by DecodeBatch and Restore for a format that is no longer supported. The
 	// node must stop because it would apply the data incorrectly.
-	ErrObsolete = errors.New("engine: written by a pre-release build whose format is no longer supported: " +
+	ErrObsoleteFormat = errors.New("engine: written by a pre-release build whose format is no longer supported: " +
 		"use that build, or start a new cluster")
 
 	// ErrCorrupt is returned by DecodeBatch and Restore for malformed data. The node must stop because
 	// its log or snapshot is damaged.
 	ErrCorrupt = errors.New("engine: corrupt data")
 
-	// ErrEpoch is returned by Restore if the snapshot's epoch differs from the configured one, and by
-	// Renew if the new epoch is out of range.
-	ErrEpoch = errors.New("engine: epoch mismatch")
+	// ErrEpochMismatch is returned by Restore if the snapshot's epoch differs from the configured one, and by
+	// StartEpoch if the new epoch is out of range.
+	ErrEpochMismatch = errors.New("engine: epoch mismatch")
 
-	// ErrLimits is returned by Restore if the snapshot was written under limits that differ from
+	// ErrLimitsMismatch is returned by Restore if the snapshot was written under limits that differ from
 	// the configured ones. Replicas with different limits would diverge.
-	ErrLimits = errors.New("engine: snapshot written with different limits")
+	ErrLimitsMismatch = errors.New("engine: snapshot written with different limits")
 
-	// ErrConfig is returned by Config.Validate, wrapped with the name of the field.
-	ErrConfig = errors.New("engine: invalid configuration")
+	// ErrInvalidConfig is returned by Config.Validate, wrapped with the name of the field.
+	ErrInvalidConfig = errors.New("engine: invalid configuration")
 
-	// ErrInvariant is returned by Engine.CheckInvariants, wrapped with the invariant's name and the
+	// ErrInvariantViolated is returned by Engine.CheckInvariants, wrapped with the invariant's name and the
 	// values that violate it.
-	ErrInvariant = errors.New("engine: invariant violated")
+	ErrInvariantViolated = errors.New("engine: invariant violated")
 )
 
-// formatError returns the error for an unsupported batch or snapshot version.
-func formatError(what string, got, want byte) error {
-	err := ErrVersion
+// newFormatVersionError returns the error for an unsupported batch or snapshot version.
+func newFormatVersionError(what string, got, want byte) error {
+	err := ErrNewerVersion
 	if got < want {
-		err = ErrObsolete
+		err = ErrObsoleteFormat
 	}
 	return fmt.Errorf("%w (%s format %d; this binary supports %d)", err, what, got, want)
 }

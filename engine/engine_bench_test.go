@@ -14,8 +14,8 @@ import (
 	"lockstep/engine/mode"
 )
 
-// openSessions returns an engine with a leader and n sessions.
-func openSessions(tb testing.TB, n int) *Engine {
+// newEngineWithSessions returns an engine with a leader and n sessions.
+func newEngineWithSessions(tb testing.TB, n int) *Engine {
 	tb.Helper()
 	e := New(DefaultConfig(1))
 	batch := []Command{&BecomeLeader{Node: "n1", Term: 1}}
@@ -24,7 +24,7 @@ func openSessions(tb testing.TB, n int) *Engine {
 		open.SecretHash[0], open.SecretHash[1], open.SecretHash[2] = byte(i), byte(i>>8), 1
 		batch = append(batch, open)
 	}
-	for chunk := range chunks(batch, MaxBatchCommands) {
+	for chunk := range chunkCommands(batch, MaxBatchCommands) {
 		for _, r := range e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: 1, Commands: chunk}}).Results {
 			if rejected, bad := r.(*Rejected); bad {
 				require.FailNow(tb, "set-up rejected", "%+v", rejected)
@@ -34,7 +34,7 @@ func openSessions(tb testing.TB, n int) *Engine {
 	return e
 }
 
-func chunks(commands []Command, n int) func(func([]Command) bool) {
+func chunkCommands(commands []Command, n int) func(func([]Command) bool) {
 	return func(yield func([]Command) bool) {
 		for len(commands) > 0 {
 			k := min(n, len(commands))
@@ -46,43 +46,43 @@ func chunks(commands []Command, n int) func(func([]Command) bool) {
 	}
 }
 
-// pairs generates a log in which sessions acquire and release locks.
-type pairs struct {
-	sequence []uint64
-	paths    []string
-	tokens   Token
+// acquireReleaseLoad generates a log in which sessions acquire and release locks.
+type acquireReleaseLoad struct {
+	lastSequences []uint64
+	paths         []string
+	lastToken     Token
 }
 
-func newPairs(sessions int) *pairs {
-	p := &pairs{sequence: make([]uint64, sessions)}
+func newAcquireReleaseLoad(sessions int) *acquireReleaseLoad {
+	p := &acquireReleaseLoad{lastSequences: make([]uint64, sessions)}
 	for i := range 16 * sessions {
 		p.paths = append(p.paths, fmt.Sprintf("/bench/locks/%08d", i))
 	}
 	return p
 }
 
-func (p *pairs) header(i int) Request {
-	p.sequence[i]++
-	q := p.sequence[i]
+func (p *acquireReleaseLoad) nextHeader(i int) Request {
+	p.lastSequences[i]++
+	q := p.lastSequences[i]
 	return Request{Session: SessionID(i + 1), Sequence: q, AckedThrough: q - 1}
 }
 
-// batch returns a batch in which each session acquires a lock, or releases the one from its last
+// nextBatch returns a batch in which each session acquires a lock, or releases the one from its last
 // batch.
-func (p *pairs) batch(n int, t LogTime) Batch {
+func (p *acquireReleaseLoad) nextBatch(n int, t LogTime) Batch {
 	b := Batch{Time: t}
-	for i := range p.sequence {
+	for i := range p.lastSequences {
 		path := p.paths[(i*16+n/2)%len(p.paths)]
 		if n%2 == 0 {
 			b.Commands = append(b.Commands, &Acquire{
-				Request: p.header(i), Owner: 1, Path: path, Mode: Exclusive, Wait: Waiting(10 * time.Second),
+				Request: p.nextHeader(i), Owner: 1, Path: path, Mode: Exclusive, Wait: WaitTimeout(10 * time.Second),
 			})
 		} else {
-			b.Commands = append(b.Commands, &Release{Request: p.header(i), Owner: 1, Path: path, Token: p.tokens + Token(i) + 1})
+			b.Commands = append(b.Commands, &Release{Request: p.nextHeader(i), Owner: 1, Path: path, Token: p.lastToken + Token(i) + 1})
 		}
 	}
 	if n%2 == 1 {
-		p.tokens += Token(len(p.sequence))
+		p.lastToken += Token(len(p.lastSequences))
 	}
 	return b
 }
@@ -94,23 +94,23 @@ func (p *pairs) batch(n int, t LogTime) Batch {
 // time, it is unaffected by system load.
 func BenchmarkApplyAcquireRelease(b *testing.B) {
 	const sessions = 64
-	e := openSessions(b, sessions)
-	p := newPairs(sessions)
+	e := newEngineWithSessions(b, sessions)
+	p := newAcquireReleaseLoad(sessions)
 	const ahead = 32 // kept small so that prebuilt batches add little GC load
 	var batches []Batch
 	b.ReportAllocs()
 	b.ResetTimer()
-	done, computed := 0, -processTime()
+	done, computed := 0, -processCPUTime()
 	for n := 0; done < b.N; n++ {
 		if n%ahead == 0 {
-			computed += processTime()
+			computed += processCPUTime()
 			b.StopTimer()
 			batches = batches[:0]
 			for i := range ahead {
-				batches = append(batches, p.batch(n+i, LogTime(n+i)*LogTime(time.Millisecond)))
+				batches = append(batches, p.nextBatch(n+i, LogTime(n+i)*LogTime(time.Millisecond)))
 			}
 			b.StartTimer()
-			computed -= processTime()
+			computed -= processCPUTime()
 		}
 		out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batches[n%ahead]})
 		done += len(out.Results)
@@ -118,7 +118,7 @@ func BenchmarkApplyAcquireRelease(b *testing.B) {
 			e.Digest()
 		}
 	}
-	computed += processTime()
+	computed += processCPUTime()
 	b.StopTimer()
 	require.LessOrEqual(b, e.Counts().Grants, uint64(sessions))
 	require.EqualValues(b, (done+sessions)/2/sessions*sessions, e.LastToken(), "every acquire was granted")
@@ -128,11 +128,11 @@ func BenchmarkApplyAcquireRelease(b *testing.B) {
 	}
 }
 
-// million returns an engine in which 100 sessions hold 1,000,000 locks.
-func million(tb testing.TB) *Engine {
+// newMillionLockEngine returns an engine in which 100 sessions hold 1,000,000 locks.
+func newMillionLockEngine(tb testing.TB) *Engine {
 	tb.Helper()
 	const sessions, each = 100, 10_000
-	e := openSessions(tb, sessions)
+	e := newEngineWithSessions(tb, sessions)
 	for i := range each {
 		b := Batch{Time: 1}
 		for s := range sessions {
@@ -147,7 +147,7 @@ func million(tb testing.TB) *Engine {
 	return e
 }
 
-func liveHeap() float64 {
+func liveHeapBytes() float64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()
@@ -158,15 +158,15 @@ func liveHeap() float64 {
 // This benchmark reports the live heap size while a million locks are held.
 func BenchmarkMillionLocks(b *testing.B) {
 	for b.Loop() {
-		before := liveHeap()
-		e := million(b)
-		b.ReportMetric((liveHeap()-before)/(1<<20), "live-MB")
+		before := liveHeapBytes()
+		e := newMillionLockEngine(b)
+		b.ReportMetric((liveHeapBytes()-before)/(1<<20), "live-MB")
 		runtime.KeepAlive(e)
 	}
 }
 
 func BenchmarkAppendBatch(b *testing.B) {
-	batch := newPairs(64).batch(0, 1)
+	batch := newAcquireReleaseLoad(64).nextBatch(0, 1)
 	buf := AppendBatch(nil, batch)
 	b.SetBytes(int64(len(buf)))
 	b.ReportAllocs()
@@ -176,7 +176,7 @@ func BenchmarkAppendBatch(b *testing.B) {
 }
 
 func BenchmarkDecodeBatch(b *testing.B) {
-	data := AppendBatch(nil, newPairs(64).batch(0, 1))
+	data := AppendBatch(nil, newAcquireReleaseLoad(64).nextBatch(0, 1))
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()
 	for b.Loop() {
@@ -188,7 +188,7 @@ func BenchmarkDecodeBatch(b *testing.B) {
 
 // This benchmark reports the snapshot cost per held lock.
 func BenchmarkWriteSnapshot(b *testing.B) {
-	view := heldLocks(b, 10_000).View()
+	view := newEngineWithLocks(b, 10_000).View()
 	b.ReportAllocs()
 	b.ResetTimer()
 	for done := 0; done < b.N; done += 10_000 {
@@ -201,21 +201,21 @@ func BenchmarkWriteSnapshot(b *testing.B) {
 // Each iteration restores 400,000 Redis keys that were not created in path order.
 func BenchmarkRestore(b *testing.B) {
 	const n = 400_000
-	d := &testDriver{tb: b, e: openSessions(b, 0)}
+	d := &testDriver{tb: b, e: newEngineWithSessions(b, 0)}
 	for i := range n {
 		d.now += LogTime(time.Millisecond)
 		k := KeyChange{Path: fmt.Sprintf("/redis/0/job:%08x", uint32(i)*0x9e3779b1), Action: KeyPut, Data: "v", Hold: time.Hour}
-		d.do(&ChangeKeys{SecretHash: hashOf(i), Principal: "bench", Label: "redis 10.0.0.1", Host: "10.0.0.1", Keys: []KeyChange{k}})
+		d.mustApply(&ChangeKeys{SecretHash: testHash(i), Principal: "bench", Label: "redis 10.0.0.1", Host: "10.0.0.1", Keys: []KeyChange{k}})
 	}
-	image := snapshot(b, d.e)
+	image := encodeSnapshot(b, d.e)
 	d.e = nil
-	before := liveHeap()
-	computed(b, func() {
+	before := liveHeapBytes()
+	reportCPUPerOp(b, func() {
 		var err error
 		d.e, err = Restore(bytes.NewReader(image), Config{})
 		require.NoError(b, err)
 	})
-	b.ReportMetric((liveHeap()-before)/n, "B/key")
+	b.ReportMetric((liveHeapBytes()-before)/n, "B/key")
 	runtime.KeepAlive(d)
 	runtime.KeepAlive(image)
 }
@@ -224,29 +224,29 @@ func BenchmarkRestore(b *testing.B) {
 func BenchmarkFullSemaphore(b *testing.B) {
 	for _, n := range []int{10, 50_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			d := newTestDriver(b, 1, SetRules{DeadlockScheme: Detect})
+			d := newTestDriver(b, 1, SetRules{DeadlockScheme: SchemeDetect})
 			owner := OwnerID(0)
 			acquire := func() {
 				owner++
-				d.do(&Acquire{
-					Request: d.header(0), Owner: owner, Path: "/s", Mode: mode.Permit, Permits: 1, TotalPermits: uint32(n), Wait: WaitForever,
+				d.mustApply(&Acquire{
+					Request: d.nextHeader(0), Owner: owner, Path: "/s", Mode: mode.Permit, Permits: 1, TotalPermits: uint32(n), Wait: WaitForever,
 				})
 			}
 			for range n {
 				acquire()
 			}
-			computed(b, func() {
+			reportCPUPerOp(b, func() {
 				acquire()
-				d.do(&Release{Request: d.header(0), Owner: owner - OwnerID(n), Path: "/s", Token: d.e.lastToken + 1 - Token(n)})
+				d.mustApply(&Release{Request: d.nextHeader(0), Owner: owner - OwnerID(n), Path: "/s", Token: d.e.lastToken + 1 - Token(n)})
 				d.e.Digest()
 			})
 		})
 	}
 }
 
-func heldLocks(tb testing.TB, n int) *Engine {
+func newEngineWithLocks(tb testing.TB, n int) *Engine {
 	tb.Helper()
-	e := openSessions(tb, 1)
+	e := newEngineWithSessions(tb, 1)
 	for i := range n {
 		e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{&Acquire{
 			Request: Request{Session: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
@@ -258,19 +258,19 @@ func heldLocks(tb testing.TB, n int) *Engine {
 
 // This benchmark computes the digest after every entry, as the simulator does.
 func BenchmarkDigestAtEveryEntry(b *testing.B) {
-	e := openSessions(b, 64)
-	p := newPairs(64)
+	e := newEngineWithSessions(b, 64)
+	p := newAcquireReleaseLoad(64)
 	b.ReportAllocs()
 	done := 0
 	for n := 0; done < b.N; n++ {
-		done += len(e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: p.batch(n, LogTime(n))}).Results)
+		done += len(e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: p.nextBatch(n, LogTime(n))}).Results)
 		e.Digest()
 	}
 }
 
 // BenchmarkKeys measures the cost of one key change, with 64 clients making 25,000 changes per second.
 func BenchmarkKeys(b *testing.B) {
-	e, commands := openSessions(b, 0), make([]Command, 64)
+	e, commands := newEngineWithSessions(b, 0), make([]Command, 64)
 	for i := range commands {
 		k := KeyChange{Path: fmt.Sprint("/redis/0/orders:", i), Action: KeyPut, Data: "0123456789abcdef", Hold: time.Minute}
 		commands[i] = &ChangeKeys{Principal: "p", Label: "redis 10.0.0.1", Keys: []KeyChange{k}}
@@ -279,8 +279,8 @@ func BenchmarkKeys(b *testing.B) {
 		for i, c := range commands {
 			binary.BigEndian.PutUint64(c.(*ChangeKeys).SecretHash[:], uint64(1+n+i))
 		}
-		batch := Batch{Time: e.time + LogTime(2500*time.Microsecond), Commands: commands}
-		for i, result := range e.Apply(Entry{Index: e.index + 1, Term: e.term, Batch: batch}).Results {
+		batch := Batch{Time: e.logTime + LogTime(2500*time.Microsecond), Commands: commands}
+		for i, result := range e.Apply(Entry{Index: e.appliedIndex + 1, Term: e.appliedTerm, Batch: batch}).Results {
 			k, response := &commands[i].(*ChangeKeys).Keys[0], result.(*Keys)
 			if !response.Changed {
 				b.Fatal(response)
@@ -290,17 +290,17 @@ func BenchmarkKeys(b *testing.B) {
 	}
 }
 
-const benchLimiters = 10_000
+const benchLimiterCount = 10_000
 
 // benchKey returns the limiter key for the nth call. Successive keys are scattered to mimic hashes.
 func benchKey(n int) string {
-	return fmt.Sprintf("%016x%016[1]x", uint64(n%benchLimiters)*0x9e3779b97f4a7c15)
+	return fmt.Sprintf("%016x%016[1]x", uint64(n%benchLimiterCount)*0x9e3779b97f4a7c15)
 }
 
-// dailyTake returns the nth request. The request is always allowed, and its limiter does not expire
+// newDailyLimitTake returns the nth request. The request is always allowed, and its limiter does not expire
 // during the benchmark.
-func dailyTake(n int) Command {
-	return &TakePermits{Principal: "bench", RequestHash: hashOf(n), Limits: []RateLimit{
+func newDailyLimitTake(n int) Command {
+	return &TakePermits{Principal: "bench", RequestHash: testHash(n), Limits: []RateLimit{
 		{Path: "/bench/limit", Key: benchKey(n), Rate: 1000, Period: 24 * time.Hour, Burst: 1_000_000, Cost: 1},
 	}}
 }
@@ -309,18 +309,18 @@ func dailyTake(n int) Command {
 // after the retry window.
 func BenchmarkMemoryOfLimiters(b *testing.B) {
 	for b.Loop() {
-		d := &testDriver{tb: b, e: openSessions(b, 0), now: 1}
-		before := liveHeap()
+		d := &testDriver{tb: b, e: newEngineWithSessions(b, 0), now: 1}
+		before := liveHeapBytes()
 		for n := range 1_000_000 {
-			d.do(dailyTake(n))
+			d.mustApply(newDailyLimitTake(n))
 		}
-		b.ReportMetric((liveHeap()-before)/(1<<20), "MiB-peak")
-		d.now += LogTime(ReceiptsKept)
+		b.ReportMetric((liveHeapBytes()-before)/(1<<20), "MiB-peak")
+		d.now += LogTime(ReceiptRetention)
 		for d.e.Counts().RateReceipts > 0 {
-			d.do(&Tick{Term: 1})
+			d.mustApply(&Tick{Term: 1})
 		}
-		require.EqualValues(b, benchLimiters, d.e.Counts().Limiters)
-		b.ReportMetric((liveHeap()-before)/benchLimiters, "B/limiter")
+		require.EqualValues(b, benchLimiterCount, d.e.Counts().Limiters)
+		b.ReportMetric((liveHeapBytes()-before)/benchLimiterCount, "B/limiter")
 		runtime.KeepAlive(d)
 	}
 }
@@ -331,38 +331,38 @@ func BenchmarkMemoryOfLimiters(b *testing.B) {
 func BenchmarkTakeVersusAcquire(b *testing.B) {
 	for _, kind := range []string{"take", "acquire", "lease"} {
 		b.Run(kind, func(b *testing.B) {
-			e, sessions := openSessions(b, 1), newPairs(1)
+			e, sessions := newEngineWithSessions(b, 1), newAcquireReleaseLoad(1)
 			apply := func(command func(i int) Command) time.Duration {
-				commands := make([]Command, benchLimiters)
+				commands := make([]Command, benchLimiterCount)
 				for i := range commands {
 					commands[i] = command(i)
 				}
-				began := processTime()
-				for chunk := range chunks(commands, 50) {
+				began := processCPUTime()
+				for chunk := range chunkCommands(commands, 50) {
 					out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time() + LogTime(5*time.Millisecond), Commands: chunk}})
 					if r, rejected := out.Results[0].(*Rejected); rejected {
 						b.Fatal(r)
 					}
 				}
-				return processTime() - began
+				return processCPUTime() - began
 			}
 			path := func(i int) string { return "/bench/" + benchKey(i) }
 			var spent time.Duration
 			calls := 0
-			for ; b.Loop(); calls += benchLimiters {
+			for ; b.Loop(); calls += benchLimiterCount {
 				switch kind {
 				case "take":
-					spent += apply(func(i int) Command { return dailyTake(calls + i) })
+					spent += apply(func(i int) Command { return newDailyLimitTake(calls + i) })
 				case "acquire":
 					spent += apply(func(i int) Command {
-						return &Acquire{Request: sessions.header(0), Owner: 1, Path: path(i), Mode: Exclusive}
+						return &Acquire{Request: sessions.nextHeader(0), Owner: 1, Path: path(i), Mode: Exclusive}
 					})
 					apply(func(i int) Command {
-						return &Release{Request: sessions.header(0), Owner: 1, Path: path(i), Token: Token(calls + i + 1)}
+						return &Release{Request: sessions.nextHeader(0), Owner: 1, Path: path(i), Token: Token(calls + i + 1)}
 					})
 				case "lease":
-					spent += apply(func(i int) Command { return leaseOf(calls+i, path(i)) })
-					apply(func(i int) Command { return &ReleaseLease{SecretHash: hashOf(calls + i), Principal: "p"} })
+					spent += apply(func(i int) Command { return newLeaseCommand(calls+i, path(i)) })
+					apply(func(i int) Command { return &ReleaseLease{SecretHash: testHash(calls + i), Principal: "p"} })
 				}
 			}
 			b.ReportMetric(float64(spent)/float64(calls), "cpu-ns/call")

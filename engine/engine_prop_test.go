@@ -14,9 +14,9 @@ import (
 	"lockstep/engine/cow"
 )
 
-// searchesLong skips a slow test under -short. These tests are single-threaded, so they gain nothing
+// skipIfShort skips a slow test under -short. These tests are single-threaded, so they gain nothing
 // from the race detector.
-func searchesLong(t *testing.T) {
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("not with -short: a long search of a single goroutine")
@@ -25,7 +25,7 @@ func searchesLong(t *testing.T) {
 
 // Random logs must preserve all invariants and must cover every kind of event.
 func TestProp_InvariantsHold(t *testing.T) {
-	searchesLong(t)
+	skipIfShort(t)
 	happened := map[string]int{}
 	round := 0
 	draw := func(t *rapid.T) {
@@ -36,27 +36,27 @@ func TestProp_InvariantsHold(t *testing.T) {
 		limits := smallLimits()
 		limits.DeadlinesPerEntry = rapid.SampledFrom([]uint32{1, 2, 100}).Draw(t, "due per entry")
 		limits.CleanupsPerEntry = rapid.SampledFrom([]uint32{1, 3, 100}).Draw(t, "freed per entry")
-		w := newWorld(limits)
-		w.federated = round%4 == 3
+		w := newLogGenerator(limits)
+		w.routingEnabled = round%4 == 3
 		e := New(Config{Epoch: 1, Limits: limits})
-		for range 1 + pick(t, 300, "entries") {
-			entry := w.entry(t, 1+pick(t, 3, "commands"))
+		for range 1 + randomInt(t, 300, "entries") {
+			entry := w.randomEntry(t, 1+randomInt(t, 3, "commands"))
 			w.apply(entry)
 			got := e.Apply(entry)
 			require.NoError(t, e.CheckInvariants())
-			noDeadlockStands(t, e)
-			count(happened, got)
+			requireNoDeadlock(t, e)
+			tallyOutcomes(happened, got)
 		}
 	}
 	// Keep running rounds until every rare event has been covered.
 	const atLeast, atMost = 8, 100
-	for ; round < atLeast || round < atMost && len(neverHappened(happened)) > 0; round++ {
+	for ; round < atLeast || round < atMost && len(uncoveredOutcomes(happened)) > 0; round++ {
 		rapid.Check(t, draw)
 	}
-	require.Empty(t, neverHappened(happened))
+	require.Empty(t, uncoveredOutcomes(happened))
 }
 
-func neverHappened(happened map[string]int) (missing []string) {
+func uncoveredOutcomes(happened map[string]int) (missing []string) {
 	want := func(what string) {
 		if happened[what] == 0 {
 			missing = append(missing, what)
@@ -78,19 +78,19 @@ func neverHappened(happened map[string]int) (missing []string) {
 	return missing
 }
 
-// noDeadlockStands checks that no deadlock remains where detection is on. It skips the check while
+// requireNoDeadlock checks that no deadlock remains where detection is on. It skips the check while
 // searches are deferred.
-func noDeadlockStands(t require.TestingT, e *Engine) {
-	if cow.Len(&e.pendingChecks) > 0 {
+func requireNoDeadlock(t require.TestingT, e *Engine) {
+	if cow.Len(&e.deadlockChecks) > 0 {
 		return
 	}
-	for _, w := range cow.All(&e.waiting) {
-		if s, _ := cow.Get(&e.sessions, w.session); e.rulesOf(w.path()).DeadlockScheme != Detect || !e.fit(s, w) {
+	for _, w := range cow.All(&e.waitersByID) {
+		if s, _ := cow.Get(&e.sessions, w.session); e.effectiveRules(w.firstPath()).DeadlockScheme != SchemeDetect || !e.isEligible(s, w) {
 			continue
 		}
 		newest := true
-		e.searchSteps = SearchStepsPerEntry
-		g := e.detector.graphOf(w)
+		e.searchStepsLeft = SearchStepsPerEntry
+		g := e.deadlockDetector.buildGraph(w)
 		g.Resolve()
 		cycle := g.ShortestCycle(true /* isComplete */)
 		for _, edge := range cycle {
@@ -101,8 +101,8 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 	}
 }
 
-// count tallies an entry's events and responses.
-func count(happened map[string]int, out Outcome) {
+// tallyOutcomes tallies an entry's events and responses.
+func tallyOutcomes(happened map[string]int, out ApplyResult) {
 	for _, ev := range out.Events {
 		happened[ev.Kind.String()]++
 		if ev.Reason != 0 {
@@ -119,7 +119,7 @@ func count(happened map[string]int, out Outcome) {
 	}
 }
 
-func replay(log []Entry, limits Limits) *Engine {
+func replayLog(log []Entry, limits Limits) *Engine {
 	e := New(Config{Epoch: 1, Limits: limits})
 	for _, entry := range log {
 		e.Apply(entry)
@@ -131,8 +131,8 @@ func replay(log []Entry, limits Limits) *Engine {
 // compute it or whether they restart.
 func TestProp_ReplayGivesSameDigest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(smallLimits())
-		log := w.log(t, 1+pick(t, 60, "entries"), 3)
+		w := newLogGenerator(smallLimits())
+		log := w.generateLog(t, 1+randomInt(t, 60, "entries"), 3)
 		first, second := New(Config{Epoch: 1, Limits: w.limits}), New(Config{Epoch: 1, Limits: w.limits})
 		for _, entry := range log {
 			batch, err := DecodeBatch(AppendBatch(nil, entry.Batch))
@@ -148,21 +148,21 @@ func TestProp_ReplayGivesSameDigest(t *testing.T) {
 			}
 		}
 		require.Equal(t, first.Digest(), second.Digest())
-		require.Equal(t, snapshot(t, first), snapshot(t, second))
+		require.Equal(t, encodeSnapshot(t, first), encodeSnapshot(t, second))
 	})
 }
 
 func TestProp_SnapshotRestoreIsIdentity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(smallLimits())
-		log := w.log(t, 1+pick(t, 60, "entries"), 3)
+		w := newLogGenerator(smallLimits())
+		log := w.generateLog(t, 1+randomInt(t, 60, "entries"), 3)
 		cut := rapid.IntRange(0, len(log)).Draw(t, "cut")
-		whole := replay(log[:cut], w.limits)
-		data := snapshot(t, whole)
+		whole := replayLog(log[:cut], w.limits)
+		data := encodeSnapshot(t, whole)
 		restored, err := Restore(bytes.NewReader(data), Config{Epoch: 1, Limits: w.limits})
 		require.NoError(t, err)
 		require.Equal(t, whole.Digest(), restored.Digest())
-		require.True(t, bytes.Equal(data, snapshot(t, restored)))
+		require.True(t, bytes.Equal(data, encodeSnapshot(t, restored)))
 		for _, entry := range log[cut:] {
 			want, got := whole.Apply(entry), restored.Apply(entry)
 			require.Equal(t, want, got)
@@ -172,8 +172,8 @@ func TestProp_SnapshotRestoreIsIdentity(t *testing.T) {
 	})
 }
 
-// unplaced formats an outcome without its log positions, which depend on how commands are batched.
-func unplaced(t require.TestingT, out Outcome) (lines []string) {
+// formatWithoutPositions formats an outcome without its log positions, which depend on how commands are batched.
+func formatWithoutPositions(t require.TestingT, out ApplyResult) (lines []string) {
 	for _, r := range out.Results {
 		switch r := r.(type) {
 		case *Granted:
@@ -200,14 +200,14 @@ func unplaced(t require.TestingT, out Outcome) (lines []string) {
 }
 
 // Results do not depend on how commands are batched, as long as no budget is exhausted.
-func TestProp_BatchingChangesNothing(t *testing.T) {
+func TestProp_ResultsIndependentOfBatching(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
 		limits.DeadlinesPerEntry, limits.CleanupsPerEntry = 1000, 1000
-		w := newWorld(limits)
+		w := newLogGenerator(limits)
 		together, apart := New(Config{Epoch: 1, Limits: limits}), New(Config{Epoch: 1, Limits: limits})
-		for range 1 + pick(t, 30, "entries") {
-			entry := w.entry(t, 1+pick(t, 8, "commands"))
+		for range 1 + randomInt(t, 30, "entries") {
+			entry := w.randomEntry(t, 1+randomInt(t, 8, "commands"))
 			for _, c := range entry.Commands {
 				switch c.(type) {
 				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *EndSession, *Revoke, *AckRevocation:
@@ -220,31 +220,31 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 			}
 			w.apply(entry)
 			want := together.Apply(entry)
-			var got Outcome
+			var got ApplyResult
 			for _, c := range entry.Commands {
 				one := apart.Apply(Entry{Index: apart.Index() + 1, Term: entry.Term, Batch: Batch{Time: entry.Time, Commands: []Command{c}}})
 				got.Results = append(got.Results, one.Results...)
 				got.Events = append(got.Events, one.Events...)
 			}
-			require.Equal(t, unplaced(t, want), unplaced(t, got))
+			require.Equal(t, formatWithoutPositions(t, want), formatWithoutPositions(t, got))
 			require.Equal(t, together.Counts(), apart.Counts())
 		}
 	})
 }
 
 // An immediate retry returns the same response and does not change the state.
-func TestProp_RetriesChangeNothing(t *testing.T) {
+func TestProp_RetriesAreIdempotent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
 		limits.DeadlinesPerEntry, limits.CleanupsPerEntry = 1000, 1000
-		w := newWorld(limits)
+		w := newLogGenerator(limits)
 		e := New(Config{Epoch: 1, Limits: limits})
-		for range 1 + pick(t, 80, "entries") {
-			entry := w.entry(t, 1)
+		for range 1 + randomInt(t, 80, "entries") {
+			entry := w.randomEntry(t, 1)
 			entry.Index = max(entry.Index, e.Index()+1)
 			w.apply(entry)
 			first := e.Apply(entry)
-			before := without(e)
+			before := snapshotWithoutIndex(e)
 			entry.Index++
 			w.index++
 			again := e.Apply(entry)
@@ -256,13 +256,13 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				continue // leader commands are never retried
 			}
 			require.Empty(t, again.Events)
-			require.True(t, bytes.Equal(before, without(e)), "the state has changed")
+			require.True(t, bytes.Equal(before, snapshotWithoutIndex(e)), "the state has changed")
 			r, rejected := first.Results[0].(*Rejected)
-			if keys, is := again.Results[0].(*Keys); is && rejected && !keys.Changed {
+			if keys, ok := again.Results[0].(*Keys); ok && rejected && !keys.Changed {
 				continue // the receipt only records that nothing changed
 			}
-			if c, is := entry.Commands[0].(*ChangeKeys); is {
-				if _, kept := e.receiptStore.receiptOf(c.SecretHash); !kept {
+			if c, ok := entry.Commands[0].(*ChangeKeys); ok {
+				if _, kept := e.receiptStore.findReceipt(c.SecretHash); !kept {
 					continue // memory is full
 				}
 			}
@@ -271,15 +271,15 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				require.Equal(t, []any{r.Reason, r.Cause}, []any{same.Reason, same.Cause})
 				continue // receipts do not store the remaining fields
 			}
-			require.Equal(t, unplaced(t, Outcome{Results: first.Results}), unplaced(t, Outcome{Results: again.Results}))
+			require.Equal(t, formatWithoutPositions(t, ApplyResult{Results: first.Results}), formatWithoutPositions(t, ApplyResult{Results: again.Results}))
 		}
 	})
 }
 
-// without encodes the engine's state, excluding the log index.
-func without(e *Engine) []byte {
+// snapshotWithoutIndex encodes the engine's state, excluding the log index.
+func snapshotWithoutIndex(e *Engine) []byte {
 	st := e.state
-	st.index = 0
+	st.appliedIndex = 0
 	var b bytes.Buffer
 	_ = (&View{state: st}).WriteSnapshot(&b)
 	return b.Bytes()
@@ -288,7 +288,7 @@ func without(e *Engine) []byte {
 // A view produces the same snapshot whether it is written immediately, later, or concurrently with Apply.
 func TestProp_ViewsAreImmutable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(smallLimits())
+		w := newLogGenerator(smallLimits())
 		e := New(Config{Epoch: 1, Limits: w.limits})
 		type seen struct {
 			view  *View
@@ -296,13 +296,13 @@ func TestProp_ViewsAreImmutable(t *testing.T) {
 			later chan []byte
 		}
 		var views []seen
-		for _, entry := range w.log(t, 1+pick(t, 60, "entries"), 3) {
+		for _, entry := range w.generateLog(t, 1+randomInt(t, 60, "entries"), 3) {
 			e.Apply(entry)
 			switch rapid.IntRange(0, 3).Draw(t, "look") {
 			case 0:
-				views = append(views, seen{view: e.View(), bytes: snapshot(t, e)})
+				views = append(views, seen{view: e.View(), bytes: encodeSnapshot(t, e)})
 			case 1:
-				s := seen{bytes: snapshot(t, e), later: make(chan []byte, 1)}
+				s := seen{bytes: encodeSnapshot(t, e), later: make(chan []byte, 1)}
 				view := e.View()
 				go func() {
 					var b bytes.Buffer
@@ -326,28 +326,28 @@ func TestProp_ViewsAreImmutable(t *testing.T) {
 	})
 }
 
-// routesOne generates a routing command. It also transfers busy ranges, because Apply must tolerate
+// randomRoutingCommand generates a routing command. It also transfers busy ranges, because Apply must tolerate
 // any log contents.
-func (w *world) routesOne(t *rapid.T) Command {
-	header, table, last := w.header(t), w.known.Routes(), w.known.LastToken()
-	path := oneOf(t, propPaths, "path")
-	r := routes.Range{Prefix: oneOf(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
+func (w *logGenerator) randomRoutingCommand(t *rapid.T) Command {
+	header, table, last := w.randomHeader(t), w.engine.Routes(), w.engine.LastToken()
+	path := randomElement(t, generatedPaths, "path")
+	r := routes.Range{Prefix: randomElement(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
 	if table != nil && table.Routes.IsSpread(r.Prefix) {
 		r.FirstSlot, r.SlotCount = routes.Slot(path), 1
 	}
-	switch kind := pick(t, 10, "step"); {
+	switch kind := randomInt(t, 10, "step"); {
 	case table == nil:
 		return &InitRoutes{Request: header, Federation: "f", Cluster: "here"}
 	case len(table.Clusters) == 1:
 		return &SetClusters{Request: header, Federation: "f", Clusters: routes.Clusters{{Name: "there"}}}
 	case kind < 4:
-		return &Drain{Request: header, Range: r, TargetCluster: "there", Timeout: MaxDrain, Writable: kind < 2}
+		return &Drain{Request: header, Range: r, TargetCluster: "there", Timeout: MaxDrainTimeout, Writable: kind < 2}
 	case kind < 6:
-		return &TransferRange{Request: header, DrainNumber: w.known.Draining().DrainNumber}
+		return &TransferRange{Request: header, DrainNumber: w.engine.ActiveDrain().DrainNumber}
 	case kind < 7:
 		return &SpreadNamespace{Request: header, Path: "/a"}
 	case kind < 8:
-		value := oneOf(t, []CopiedValue{{Path: path}, {Path: path, Data: "12345", Version: Version(last + 2), Principal: "r"}}, "value")
+		value := randomElement(t, []CopiedValue{{Path: path}, {Path: path, Data: "12345", Version: Version(last + 2), Principal: "r"}}, "value")
 		return &CopyValues{Request: header, Range: r, FencingNumber: last, Values: []CopiedValue{value}}
 	}
 	back := *table
@@ -355,29 +355,29 @@ func (w *world) routesOne(t *rapid.T) Command {
 	return &SetRoutes{Request: header, Table: back}
 }
 
-// RejectGive validates transfers against a stale view, so an idle range must not change once it is read-only.
-func TestProp_IdleRangeDoesNotChangeUnderItsDrain(t *testing.T) {
+// CheckTransferRange validates transfers against a stale view, so an idle range must not change once it is read-only.
+func TestProp_FrozenIdleRangeIsImmutable(t *testing.T) {
 	compared := 0
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(smallLimits())
-		w.federated = true
+		w := newLogGenerator(smallLimits())
+		w.routingEnabled = true
 		for range 200 {
-			before := w.known.View()
-			w.apply(w.entry(t, 1))
-			d := before.Draining()
-			if d.DrainNumber == 0 || d.DrainNumber != w.known.Draining().DrainNumber || before.Summarize(d.Range).BusyLocks > 0 {
+			before := w.engine.View()
+			w.apply(w.randomEntry(t, 1))
+			d := before.ActiveDrain()
+			if d.DrainNumber == 0 || d.DrainNumber != w.engine.ActiveDrain().DrainNumber || before.SummarizeRange(d.Range).BusyLocks > 0 {
 				continue
 			}
-			after := w.known.View().Summarize(d.Range)
+			after := w.engine.View().SummarizeRange(d.Range)
 			require.Zero(t, after.BusyLocks)
 			if !d.Writable {
-				require.Equal(t, before.Summarize(d.Range).Digest, after.Digest)
+				require.Equal(t, before.SummarizeRange(d.Range).Digest, after.Digest)
 				compared++
 			}
 		}
-		restored, err := Restore(bytes.NewReader(snapshot(t, w.known)), Config{})
+		restored, err := Restore(bytes.NewReader(encodeSnapshot(t, w.engine)), Config{})
 		require.NoError(t, err)
-		require.Equal(t, w.known.Digest(), restored.Digest())
+		require.Equal(t, w.engine.Digest(), restored.Digest())
 	})
 	require.Positive(t, compared)
 }

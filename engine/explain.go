@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// MaxObstacles is the maximum number of blockers that Explain reports per request.
-	MaxObstacles = 8
+	// MaxBlockersListed is the maximum number of blockers that Explain reports per request.
+	MaxBlockersListed = 8
 	// maxLocksExamined limits how many descendant locks are searched for lock delays.
 	maxLocksExamined = 1000
 )
@@ -47,47 +47,47 @@ type Blocker struct {
 
 // Explain returns up to limit waiters for a lock, in queue order, along with their blockers.
 func (st *state) Explain(path string, limit int) []ExplainedWaiter {
-	lr := lockReader{state: *st, searchSteps: SearchStepsPerEntry}
-	return lr.explainAll(path, limit)
+	lr := lockReader{state: *st, searchStepsLeft: SearchStepsPerEntry}
+	return lr.explainWaiters(path, limit)
 }
 
-func (lr *lockReader) explainAll(path string, limit int) (all []ExplainedWaiter) {
+func (lr *lockReader) explainWaiters(path string, limit int) (all []ExplainedWaiter) {
 	l, found := cow.Get(&lr.locks, path)
-	if !found || l.line == nil {
+	if !found || l.queue == nil {
 		return nil
 	}
 	ahead := 0
-	for _, w := range queue.All(&l.line.waiters) {
-		if len(all) == limit || !lr.spendStep() {
+	for _, w := range queue.All(&l.queue.waiters) {
+		if len(all) == limit || !lr.spendSearchStep() {
 			break
 		}
-		if w.wanted(path) != nil {
-			all = append(all, lr.explain(w, path, ahead))
+		if w.requestFor(path) != nil {
+			all = append(all, lr.explainWaiter(w, path, ahead))
 		}
 		ahead++
 	}
 	return all
 }
 
-func (lr *lockReader) explain(queued *waiter, path string, ahead int) ExplainedWaiter {
-	x := ExplainedWaiter{Waiter: queued.info(path, ahead), LockIsMoving: queued.parked || lr.mustPark(queued)}
-	tell := func(o Blocker) bool {
-		x.HasMoreBlockers = len(x.Blockers) == MaxObstacles
+func (lr *lockReader) explainWaiter(queued *waiter, path string, ahead int) ExplainedWaiter {
+	x := ExplainedWaiter{Waiter: queued.info(path, ahead), LockIsMoving: queued.parkedByDrain || lr.mustParkForDrain(queued)}
+	report := func(o Blocker) bool {
+		x.HasMoreBlockers = len(x.Blockers) == MaxBlockersListed
 		if !x.HasMoreBlockers {
 			x.Blockers = append(x.Blockers, o)
 		}
 		return !x.HasMoreBlockers
 	}
 	s, _ := cow.Get(&lr.sessions, queued.session)
-	w := lr.detached(queued)
-	for _, p := range w.places {
+	w := lr.copyWaiterForRead(queued)
+	for _, p := range w.slots {
 		l, _ := cow.Get(&lr.locks, p.path)
 		expired := l.expiredOwnGrant(s, w)
-		if expired != nil && !tell(lr.holding(blocker{lock: l, grant: expired}, p.mode)) {
+		if expired != nil && !report(lr.describeHolder(blocker{lock: l, grant: expired}, p.mode)) {
 			return x
 		}
-		if w.inside > 0 {
-			if _, own := lr.splitModes(l, s, w.owner); hasAlready(own, p.mode) {
+		if w.ownOverlaps > 0 {
+			if _, own := lr.splitModesByOwner(l, s, w.owner); coversMode(own, p.mode) {
 				continue
 			}
 		}
@@ -95,77 +95,77 @@ func (lr *lockReader) explain(queued *waiter, path string, ahead int) ExplainedW
 			if o.grant == expired {
 				return true // already listed
 			}
-			want := w.wanted(p.path)
-			return o.permit && l.taken+want.Permits <= want.TotalPermits || tell(lr.holding(o, p.mode)) // not a blocker if enough permits are free
+			want := w.requestFor(p.path)
+			return o.isPermitHolder && l.usedPermits+want.Permits <= want.TotalPermits || report(lr.describeHolder(o, p.mode)) // not a blocker if enough permits are free
 		}
-		if !lr.holdersBlockers(l, w, p.mode, holder) {
+		if !lr.yieldBlockingHolders(l, w, p.mode, holder) {
 			return x
 		}
-		if first := firstAhead(l, w, lr.blockersOf(l, s, w, p.mode)); first != nil {
-			info := first.info(l.path, queue.Ahead(&l.line.waiters, first.key))
-			if !tell(Blocker{Path: p.path, Mode: p.mode, WaiterAhead: &info}) {
+		if first := firstWaiterAhead(l, w, lr.blockingModesAhead(l, s, w, p.mode)); first != nil {
+			info := first.info(l.path, queue.CountAhead(&l.queue.waiters, first.queueKey))
+			if !report(Blocker{Path: p.path, Mode: p.mode, WaiterAhead: &info}) {
 				return x
 			}
 		}
 	}
 	for i := range w.requested {
-		if !lr.belowBlockers(w, &w.requested[i], func(o blocker) bool { return tell(lr.holding(o, 0)) }) {
+		if !lr.yieldBlockersBelow(w, &w.requested[i], func(o blocker) bool { return report(lr.describeHolder(o, 0)) }) {
 			return x
 		}
 	}
-	lr.lockDelaysBlockers(w, tell)
+	lr.yieldBlockingDelays(w, report)
 	return x
 }
 
 // expiredOwnGrant returns the grant that w's owner still has on l, if w requests l. It blocks w in
 // every mode until it is removed. s is w's session, and may be nil if the owner holds nothing.
 func (l *lock) expiredOwnGrant(s *session, w *waiter) *grant {
-	if s == nil || w.convert != 0 || w.wanted(l.path) == nil {
+	if s == nil || w.convertingToken != 0 || w.requestFor(l.path) == nil {
 		return nil
 	}
-	if g, held := l.ofOwner(s, w.owner); held {
+	if g, held := l.grantOfOwner(s, w.owner); held {
 		return g
 	}
 	return nil
 }
 
-// detached copies a waiter without the fields that the engine changes concurrently.
-func (st *state) detached(queued *waiter) *waiter {
+// copyWaiterForRead copies a waiter without the fields that the engine changes concurrently.
+func (st *state) copyWaiterForRead(queued *waiter) *waiter {
 	s, _ := cow.Get(&st.sessions, queued.session)
 	w := &waiter{
-		key: queued.key, session: queued.session, owner: queued.owner,
-		convert: queued.convert, requested: queued.requested, places: queued.places,
+		queueKey: queued.queueKey, session: queued.session, owner: queued.owner,
+		convertingToken: queued.convertingToken, requested: queued.requested, slots: queued.slots,
 	}
-	w.inside = st.insideOf(s, w)
+	w.ownOverlaps = st.countOwnOverlaps(s, w)
 	return w
 }
 
-// holding describes a holder that blocks a request.
-func (lr *lockReader) holding(o blocker, m Mode) Blocker {
-	holder := o.lock.listed(o.grant)
-	at := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
-	if s, lives := cow.Get(&lr.sessions, holder.Session); lives {
-		at.WaitsFor, at.NestedSessionWaits = lr.awaitedBy(s, holder.Owner)
+// describeHolder describes a holder that blocks a request.
+func (lr *lockReader) describeHolder(o blocker, m Mode) Blocker {
+	holder := o.lock.exportGrantWithSource(o.grant)
+	described := Blocker{Path: o.lock.path, Mode: m, Holder: &holder}
+	if s, exists := cow.Get(&lr.sessions, holder.Session); exists {
+		described.WaitsFor, described.NestedSessionWaits = lr.pathAwaitedBy(s, holder.Owner)
 	}
-	return at
+	return described
 }
 
-// awaitedBy returns the path that an owner is waiting for, either directly or through a nested session.
-func (lr *lockReader) awaitedBy(s *session, owner OwnerID) (path string, nested bool) {
-	if w := lr.waitOf(s.id, owner); w != nil {
-		return w.path(), false
+// pathAwaitedBy returns the path that an owner is waiting for, either directly or through a nested session.
+func (lr *lockReader) pathAwaitedBy(s *session, owner OwnerID) (path string, nested bool) {
+	if w := lr.eligibleWaiterOf(s.id, owner); w != nil {
+		return w.firstPath(), false
 	}
-	if w := lr.nextInside(EnclosingOwner{s.id, owner}, 0); w != nil && s.state != SessionExpired {
-		return w.path(), true
+	if w := lr.nextNestedWaiter(EnclosingOwner{s.id, owner}, 0); w != nil && s.state != SessionExpired {
+		return w.firstPath(), true
 	}
 	return "", false
 }
 
-// firstAhead returns the first waiter that is ahead of w in one of the given modes, or nil.
-func firstAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
-	for as := range modes.All() {
-		for v := range queue.InMode(&l.line.waiters, as, w.key) {
-			if first == nil || v.key.Compare(first.key) < 0 {
+// firstWaiterAhead returns the first waiter that is ahead of w in one of the given modes, or nil.
+func firstWaiterAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
+	for otherMode := range modes.All() {
+		for v := range queue.AheadInMode(&l.queue.waiters, otherMode, w.queueKey) {
+			if first == nil || v.queueKey.Compare(first.queueKey) < 0 {
 				first = v
 			}
 			break
@@ -174,38 +174,38 @@ func firstAhead(l *lock, w *waiter, modes mode.Set) (first *waiter) {
 	return first
 }
 
-// lockDelaysBlockers reports the lock delays that block w, including delays on ancestor and descendant locks.
-func (st *state) lockDelaysBlockers(w *waiter, tell func(Blocker) bool) {
-	at := func(l *lock, as Mode, wanted Mode, announced bool) bool {
-		if l.line == nil {
+// yieldBlockingDelays reports the lock delays that block w, including delays on ancestor and descendant locks.
+func (st *state) yieldBlockingDelays(w *waiter, report func(Blocker) bool) {
+	visitDelays := func(l *lock, slotMode Mode, wanted Mode, asIntent bool) bool {
+		if l.queue == nil {
 			return true
 		}
-		for _, closed := range cow.All(&l.line.lockDelays) {
-			c := closed.LockDelay
-			has := c.Mode
-			if announced {
-				has = mode.Intent(has)
+		for _, delay := range cow.All(&l.queue.lockDelays) {
+			c := delay.LockDelay
+			delayMode := c.Mode
+			if asIntent {
+				delayMode = mode.Intent(delayMode)
 			}
-			if queue.Blockers(wanted).Has(has) && !tell(Blocker{Path: l.path, Mode: as, LockDelay: &c}) {
+			if queue.BlockingModes(wanted).Has(delayMode) && !report(Blocker{Path: l.path, Mode: slotMode, LockDelay: &c}) {
 				return false
 			}
 		}
 		return true
 	}
-	for _, p := range w.places {
-		if l, found := cow.Get(&st.locks, p.path); found && !at(l, p.mode, p.mode, false) {
+	for _, p := range w.slots {
+		if l, found := cow.Get(&st.locks, p.path); found && !visitDelays(l, p.mode, p.mode, false) {
 			return
 		}
 	}
 	for i := range w.requested {
 		want := &w.requested[i]
-		if !st.rulesOf(want.Path).Hierarchy {
+		if !st.effectiveRules(want.Path).Hierarchy {
 			continue
 		}
 		searchSteps := 0
-		for path, l := range cow.From(&st.locks, want.Path+"/") {
+		for path, l := range cow.AllFrom(&st.locks, want.Path+"/") {
 			searchSteps++
-			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !at(l, 0, want.Mode, true) {
+			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !visitDelays(l, 0, want.Mode, true) {
 				break
 			}
 		}
@@ -220,39 +220,39 @@ const MaxNeighbors = 2000
 type Neighbors struct {
 	// HeldPaths, DelayedPaths and AwaitedPaths list the paths with holders, lock delays and waiters.
 	HeldPaths, DelayedPaths, AwaitedPaths []string
-	// Holders lists the first few grants on the locks in Held.
+	// Holders lists the first few grants on the locks in HeldPaths.
 	Holders []Grant
 	// DelayedUntil is the log time by which all of the lock delays will have expired.
 	DelayedUntil LogTime
-	// More is set if there are more than MaxNeighbors descendant locks.
-	More bool
+	// Truncated is set if there are more than MaxNeighbors descendant locks.
+	Truncated bool
 }
 
 // Neighbors returns a lock's readable neighbors, listing at most limit holders. The result is empty if
 // hierarchy is off.
 func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
-	if !s.view.rulesOf(path).Hierarchy {
+	if !s.view.effectiveRules(path).Hierarchy {
 		return n
 	}
-	for up := range lockpath.Ancestors(path) {
-		if l, found := cow.Get(&s.view.locks, up); found && s.Reads(up) {
-			n.add(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
+	for ancestor := range lockpath.Ancestors(path) {
+		if l, found := cow.Get(&s.view.locks, ancestor); found && s.CanRead(ancestor) {
+			n.addLock(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
 		}
 	}
 	examined := 0
-	for _, l := range s.below(path, path+"/") {
+	for _, l := range s.servedLocks(path, path+"/") {
 		if examined == MaxNeighbors {
-			n.More = true
+			n.Truncated = true
 			break
 		}
 		examined++
-		n.add(l, limit, func(Mode) bool { return true })
+		n.addLock(l, limit, func(Mode) bool { return true })
 	}
 	return n
 }
 
-func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
-	held, closed, info := false, false, l.besideHolders()
+func (n *Neighbors) addLock(l *lock, limit int, blocks func(Mode) bool) {
+	held, delayed, info := false, false, l.infoWithoutHolders()
 	for g := range l.holders.all() {
 		if !blocks(g.mode) {
 			continue
@@ -261,18 +261,18 @@ func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
 		if len(n.Holders) >= limit {
 			break
 		}
-		n.Holders = append(n.Holders, l.listed(g))
+		n.Holders = append(n.Holders, l.exportGrantWithSource(g))
 	}
 	for _, d := range info.LockDelays {
 		if blocks(d.Mode) {
-			closed = true
+			delayed = true
 			n.DelayedUntil = max(n.DelayedUntil, d.ExpiresAt)
 		}
 	}
 	if held {
 		n.HeldPaths = append(n.HeldPaths, l.path)
 	}
-	if closed {
+	if delayed {
 		n.DelayedPaths = append(n.DelayedPaths, l.path)
 	}
 	if info.Waiters > 0 {
@@ -299,29 +299,29 @@ type GrantDetails struct {
 // GrantDetails returns the details of a grant, or the zero value if there is no such grant.
 func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	l, found := cow.Get(&s.view.locks, path)
-	if !found || !s.Reads(path) {
+	if !found || !s.CanRead(path) {
 		return d
 	}
 	g, found := l.holders.get(token)
 	if !found {
 		return d
 	}
-	creator, left := cow.Get(&s.view.left, OrphanedResource{path, OrphanedGrant, token})
-	d.LockDelay = g.terms().delay
-	d.MayRevoke = s.of.May(authz.Force, path) || left && creator == s.principal
-	holder, lives := cow.Get(&s.view.sessions, g.session)
-	if !lives {
+	creator, left := cow.Get(&s.view.orphanCreators, OrphanedResource{path, OrphanedGrant, token})
+	d.LockDelay = g.terms().lockDelay
+	d.MayRevoke = s.permissions.Allows(authz.Force, path) || left && creator == s.principal
+	holder, exists := cow.Get(&s.view.sessions, g.session)
+	if !exists {
 		return d
 	}
 	lr := lockReader{state: s.view.state}
-	if awaited, nested := lr.awaitedBy(holder, g.owner); s.Reads(awaited) {
+	if awaited, nested := lr.pathAwaitedBy(holder, g.owner); s.CanRead(awaited) {
 		d.WaitsFor, d.NestedSessionWaits = awaited, nested
 	}
 	if holder.lease != nil {
 		d.IsKey = holder.isKey()
-		d.CannotExtend = holder.lost != 0
+		d.CannotExtend = holder.leaseLossReason != 0
 		for _, other := range lr.grantsOf(holder) {
-			d.CannotExtend = d.CannotExtend || other.terms().revocation != 0
+			d.CannotExtend = d.CannotExtend || other.terms().revocationNumber != 0
 		}
 	}
 	return d

@@ -14,15 +14,15 @@ import (
 
 // Explain reports at least one blocker for every waiter, and every reported blocker exists.
 func TestProp_EveryWaitIsExplained(t *testing.T) {
-	told := 0
+	explained := 0
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 11))
-		c := newRandomOwners(t, rng, []Scheme{Timeout, Detect, WoundWait}[seed%3])
+		c := newRandomLockWorkload(t, rng, []DeadlockScheme{SchemeTimeout, SchemeDetect, SchemeWoundWait}[seed%3])
 		for range 60 {
-			c.apply(c.draw(rng))
+			c.apply(c.randomCommand(rng))
 			for path := range cow.All(&c.e.locks) {
 				for _, x := range c.e.Explain(path, 100) {
-					told++
+					explained++
 					require.NotEmpty(t, x.Blockers, "seed %d: waiter %d waits for %s, and for no reason", seed, x.Waiter.ID, path)
 					for _, by := range x.Blockers {
 						require.True(t, by.Holder != nil || by.WaiterAhead != nil, "there are no lock-delays here")
@@ -32,7 +32,7 @@ func TestProp_EveryWaitIsExplained(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, told, 1000)
+	require.Greater(t, explained, 1000)
 }
 
 func TestExplainReportsLockDelaysInHierarchy(t *testing.T) {
@@ -41,7 +41,7 @@ func TestExplainReportsLockDelaysInHierarchy(t *testing.T) {
 	open(&OpenSession{SecretHash: [32]byte{1}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "p"})
 	q := uint64(0)
 	next := func() Request { q++; return Request{Session: 1, Sequence: q} }
-	open(&SetRules{Request: next(), Path: "/a", Hierarchy: On})
+	open(&SetRules{Request: next(), Path: "/a", Hierarchy: SwitchOn})
 	open(&Acquire{Request: next(), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, LockDelay: time.Hour})
 	s.now = 2 * time.Second
 	open(&Acquire{Request: next(), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever})
@@ -56,14 +56,14 @@ func TestExplainReportsLockDelaysInHierarchy(t *testing.T) {
 
 // A view's sessions and waiters do not change while the engine applies entries. Run with -race.
 func TestExplainDuringApply(t *testing.T) {
-	type told struct {
+	type viewContents struct {
 		Sessions    []SessionInfo
 		Grants      [][]Grant
 		Waiters     [][]Waiter
 		Revocations [][]Revocation
 		Explained   [][]ExplainedWaiter
 	}
-	ask := func(v *View) (all told) {
+	readAll := func(v *View) (all viewContents) {
 		for s := range v.Sessions(0) {
 			all.Sessions = append(all.Sessions, s)
 			all.Grants, all.Waiters = append(all.Grants, v.SessionGrants(s.ID)), append(all.Waiters, v.SessionWaiters(s.ID))
@@ -77,13 +77,13 @@ func TestExplainDuringApply(t *testing.T) {
 	var wg sync.WaitGroup
 	for seed := range uint64(12) {
 		rng := rand.New(rand.NewPCG(seed, 13))
-		c := newRandomOwners(t, rng, []Scheme{Detect, WoundWait}[seed%2])
+		c := newRandomLockWorkload(t, rng, []DeadlockScheme{SchemeDetect, SchemeWoundWait}[seed%2])
 		for range 60 {
 			v := c.e.View()
-			first := ask(v)
-			c.apply(c.draw(rng))
-			wg.Go(func() { assert.Equal(t, first, ask(v)) })
-			c.apply(c.draw(rng))
+			first := readAll(v)
+			c.apply(c.randomCommand(rng))
+			wg.Go(func() { assert.Equal(t, first, readAll(v)) })
+			c.apply(c.randomCommand(rng))
 		}
 		wg.Wait()
 	}

@@ -13,19 +13,19 @@ import (
 // In a federation, each cluster serves only the paths assigned to it by its routing table. Table
 // updates are specified in tla/Move.tla.
 
-// federation holds a cluster's routing state. It is immutable.
-type federation struct {
+// federationState holds a cluster's routing state. It is immutable.
+type federationState struct {
 	// table is the routing table. Its Counter field is filled in only when an operator reads it.
 	table *routes.Table
 	drain ActiveDrain
-	// copies records the highest CopyValues.FencingNumber seen for each range, so that stale copies can be rejected.
-	copies []copyMark
-	// recopies counts the CopyValues commands applied to pending ranges. See AcceptRange.
-	recopies uint64
+	// copyFences records the highest CopyValues.FencingNumber seen for each range, so that stale copies can be rejected.
+	copyFences []copyFence
+	// pendingCopyCount counts the CopyValues commands applied to pending ranges. See AcceptRange.
+	pendingCopyCount uint64
 }
 
-// movingHint is the RetryAfter value used during a drain. It is roughly the time needed to move an idle range.
-const movingHint = 50 * time.Millisecond
+// movingRetryAfter is the RetryAfter value used during a drain. It is roughly the time needed to move an idle range.
+const movingRetryAfter = 50 * time.Millisecond
 
 // Routes returns the routing table with Counter unset, or nil for a standalone cluster. It returns the
 // same pointer until the table changes.
@@ -43,87 +43,87 @@ func (s *FilteredView) Routes() *routes.Table {
 		return nil
 	}
 	table := *s.view.Routes()
-	if s.of.Operator() {
+	if s.permissions.IsOperator() {
 		table.LastToken = uint64(s.view.lastToken)
 		return &table
 	}
-	table.Routes = table.Routes.Redact(s.ReadsAnyBelow)
+	table.Routes = table.Routes.Redact(s.CanReadAnyBelow)
 	return &table
 }
 
 // ServesAll reports whether the cluster serves all paths at and below a prefix.
 func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesAll(prefix) }
 
-// Draining is like View.Draining, but returns the zero value to non-operators.
-func (s *FilteredView) Draining() ActiveDrain {
-	if !s.of.Operator() {
+// ActiveDrain is like View.Draining, but returns the zero value to non-operators.
+func (s *FilteredView) ActiveDrain() ActiveDrain {
+	if !s.permissions.IsOperator() {
 		return ActiveDrain{}
 	}
-	return s.view.Draining()
+	return s.view.ActiveDrain()
 }
 
-// RejectRead returns a rejection if this cluster does not serve prefix. Any active cluster accepts
+// CheckReadRoute returns a rejection if this cluster does not serve prefix. Any active cluster accepts
 // reads of "/" or a spread namespace and returns the part that it serves.
-func (s *FilteredView) RejectRead(prefix string) *Rejected {
+func (s *FilteredView) CheckReadRoute(prefix string) *Rejected {
 	table := s.view.Routes()
 	switch {
 	case table == nil:
 		return nil
 	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
-		return s.view.rejectForeign(prefix)
+		return s.view.checkPathServed(prefix)
 	case !table.Active:
-		return routeRejection(ReasonMoving, Cause{Inactive: true}, RetryHint)
+		return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 	}
 	return nil
 }
 
-func routeRejection(reason Reason, cause Cause, retryAfter time.Duration) *Rejected {
-	return &Rejected{Reason: reason, Detail: detail(reason, cause), Cause: cause, RetryAfter: retryAfter}
+func newRouteRejection(reason Reason, cause Cause, retryAfter time.Duration) *Rejected {
+	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, RetryAfter: retryAfter}
 }
 
-// rejectForeign returns a rejection if this cluster does not serve path.
-func (st *state) rejectForeign(path string) *Rejected {
+// checkPathServed returns a rejection if this cluster does not serve path.
+func (st *state) checkPathServed(path string) *Rejected {
 	table := st.Routes()
 	if table.Serves(path) {
 		return nil
 	}
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
-		return routeRejection(ReasonMoved, Cause{Cluster: owner}, 0)
+		return newRouteRejection(ReasonMoved, Cause{Cluster: owner}, 0)
 	}
 	if table.Active { // the route is pending
-		return routeRejection(ReasonMoving, Cause{}, movingHint)
+		return newRouteRejection(ReasonMoving, Cause{}, movingRetryAfter)
 	}
-	return routeRejection(ReasonMoving, Cause{Inactive: true}, RetryHint)
+	return newRouteRejection(ReasonMoving, Cause{Inactive: true}, DefaultRetryAfter)
 }
 
-// use describes how a command accesses a path.
-type use struct {
+// pathUse describes how a command accesses a path.
+type pathUse struct {
 	path string
-	// isNew is set if the command could acquire a lock in a range that is otherwise idle.
-	isNew bool
-	// writes is set if the command could change the data of an idle range.
-	writes bool
+	// mayAcquire is set if the command could acquire a lock in a range that is otherwise idle.
+	mayAcquire bool
+	// mayWrite is set if the command could change the data of an idle range.
+	mayWrite bool
 }
 
-// usesOf returns the paths that this cluster must own to execute c. Commands on existing grants need
+// pathUsesOf returns the paths that this cluster must own to execute c. Commands on existing grants need
 // none, because held locks never move. s is nil for sessionless commands.
-func (lr *lockReader) usesOf(s *session, c Command) (uses []use) {
+func (lr *lockReader) pathUsesOf(s *session, c Command) (uses []pathUse) {
 	switch c := c.(type) {
 	case *Acquire:
-		nested := s != nil && (s.holdsAny(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.nestedInDrain(s.id, c.Owner))
+		nested := s != nil && (s.ownerHoldsLock(c.Owner, c.Path) && len(c.AdditionalLocks) == 0 || lr.holdsLockInDrain(s.id, c.Owner))
 		for _, want := range c.appendRequested(nil) {
-			uses = append(uses, use{path: want.Path, isNew: !nested})
+			uses = append(uses, pathUse{path: want.Path, mayAcquire: !nested})
 		}
 	case *SetValue:
-		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
+		uses = append(uses, pathUse{path: c.Path, mayWrite: c.Token == 0})
 	case *ChangeKeys:
 		for _, k := range c.Keys {
-			uses = append(uses, use{path: k.Path, isNew: k.Action == KeyPut && k.ExpectedToken == 0})
+			uses = append(uses, pathUse{path: k.Path, mayAcquire: k.Action == KeyPut && k.ExpectedToken == 0})
 		}
 	case *Revoke:
 		// A restored cluster may have grants in other clusters' ranges. Allow those to be revoked.
 		if l, found := lr.findLock(c.Path); !found || l.holders.len() == 0 {
-			uses = append(uses, use{path: c.Path})
+			uses = append(uses, pathUse{path: c.Path})
 		}
 	}
 	return uses
@@ -138,11 +138,11 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	if rejection := e.rejectIfRemoved(c); rejection != nil {
 		return rejection
 	}
-	uses := e.usesOf(s, c)
+	uses := e.pathUsesOf(s, c)
 	if len(uses) == 0 {
 		return nil
 	}
-	rejection := e.rejectUses(uses)
+	rejection := e.checkPathUses(uses)
 	if rejection == nil {
 		return nil
 	}
@@ -150,29 +150,29 @@ func (e *Engine) checkRoutes(s *session, c Command) Result {
 	return rejection
 }
 
-func (st *state) rejectUses(uses []use) *Rejected {
+func (st *state) checkPathUses(uses []pathUse) *Rejected {
 	table, drain, first := st.federation.table, st.federation.drain, uses[0].path
-	if rejection := st.rejectForeign(first); rejection != nil {
+	if rejection := st.checkPathServed(first); rejection != nil {
 		return rejection // only the cluster that owns the first path can check the others
 	}
 	for _, u := range uses {
 		if table.Routes.IsSpread(u.path) {
-			return routeRejection(ReasonSpreadRoot, Cause{}, 0)
+			return newRouteRejection(ReasonSpreadRoot, Cause{}, 0)
 		}
-		if u.path != first && (!table.Serves(u.path) || !moveTogether(table.Routes, first, u.path)) {
-			return routeRejection(ReasonCrossShard, Cause{}, 0)
+		if u.path != first && (!table.Serves(u.path) || !alwaysShareCluster(table.Routes, first, u.path)) {
+			return newRouteRejection(ReasonCrossShard, Cause{}, 0)
 		}
 	}
 	for _, u := range uses {
-		if (u.isNew || u.writes && !drain.Writable) && st.isDraining(u.path) {
-			return routeRejection(ReasonMoving, Cause{}, movingHint)
+		if (u.mayAcquire || u.mayWrite && !drain.Writable) && st.isPathDraining(u.path) {
+			return newRouteRejection(ReasonMoving, Cause{}, movingRetryAfter)
 		}
 	}
 	return nil
 }
 
-// moveTogether reports whether two paths always stay in the same cluster when slots are moved.
-func moveTogether(all routes.Routes, a, b string) bool {
+// alwaysShareCluster reports whether two paths always stay in the same cluster when slots are moved.
+func alwaysShareCluster(all routes.Routes, a, b string) bool {
 	if !all.IsSpread(lockpath.Namespace(a)) && !all.IsSpread(lockpath.Namespace(b)) {
 		return true
 	}
@@ -186,8 +186,8 @@ func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
 	if rejection == nil {
 		return nil
 	}
-	of := e.PermissionsOf(principal)
-	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !of.May(authz.Acquire, want.Path) }) {
+	permissions := e.PermissionsOf(principal)
+	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !permissions.Allows(authz.Acquire, want.Path) }) {
 		return nil // let the permission check reject it without revealing routes
 	}
 	return rejection
@@ -202,26 +202,26 @@ func (st *state) routeFloor(path string) Token {
 	return Token(st.federation.table.Routes.Find(path).Version)
 }
 
-// unconfirm returns the inactive routing state for a new epoch. A restored table cannot be trusted,
+// deactivatedCopy returns the inactive routing state for a new epoch. A restored table cannot be trusted,
 // because ranges may have moved since the backup.
-func (f *federation) unconfirm(first Token) *federation {
+func (f *federationState) deactivatedCopy(first Token) *federationState {
 	if f == nil {
 		return nil
 	}
 	table := *f.table
 	table.Active = false
 	table.Clusters = table.Clusters.Merge(routes.Cluster{Name: table.Cluster, Epoch: uint64(first)})
-	return &federation{table: &table}
+	return &federationState{table: &table}
 }
 
-// rejectRoutes returns a ReasonRouteConflict rejection with a formatted message.
-func (es *entryState) rejectRoutes(format string, args ...any) *Rejected {
+// rejectRouteConflict returns a ReasonRouteConflict rejection with a formatted message.
+func (es *entryState) rejectRouteConflict(format string, args ...any) *Rejected {
 	return &Rejected{Reason: ReasonRouteConflict, Detail: fmt.Sprintf(format, args...), Position: es.position()}
 }
 
-// routesWellFormed checks that the table is valid, that no Route.Version or drain number exceeds the
+// checkRoutingTable checks that the table is valid, that no Route.Version or drain number exceeds the
 // token counter, and that any draining range is served by this cluster.
-func routesWellFormed(e *Engine) error {
+func checkRoutingTable(e *Engine) error {
 	f := e.federation
 	if f == nil {
 		return nil
@@ -230,10 +230,10 @@ func routesWellFormed(e *Engine) error {
 		return err
 	}
 	if highest := max(Token(f.table.Highest()), f.drain.DrainNumber); highest > e.lastToken {
-		return violated("number %d after the last token, %d", highest, e.lastToken)
+		return violationf("number %d after the last token, %d", highest, e.lastToken)
 	}
 	if f.drain != (ActiveDrain{}) && (f.drain.Range.Validate() != nil || e.checkDrain(f.drain.Range, f.drain.TargetCluster) != nil) {
-		return violated("%v cannot be drained for %q", f.drain.Range, f.drain.TargetCluster)
+		return violationf("%v cannot be drained for %q", f.drain.Range, f.drain.TargetCluster)
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ const (
 	minRouteBytes       = 8
 	minClusterBytes     = 6
 	minCopiedValueBytes = 11
-	minCopyMarkBytes    = 4
+	minCopyFenceBytes   = 4
 )
 
 func (x codec) pathRange(r *routes.Range) codec {
@@ -251,7 +251,7 @@ func (x codec) pathRange(r *routes.Range) codec {
 }
 
 func (x codec) clusters(all *routes.Clusters) codec {
-	x = elements(x, (*[]routes.Cluster)(all), minClusterBytes)
+	x = listLength(x, (*[]routes.Cluster)(all), minClusterBytes)
 	for i := range *all {
 		c := &(*all)[i]
 		x = x.string(&c.Name).uint(&c.Epoch).uint32(&c.StateChanges).uint32(&c.AddressRevision).
@@ -261,7 +261,7 @@ func (x codec) clusters(all *routes.Clusters) codec {
 }
 
 func (x codec) addresses(all *[]string) codec {
-	x = elements(x, all, 1)
+	x = listLength(x, all, 1)
 	for i := range *all {
 		x = x.string(&(*all)[i])
 	}
@@ -270,7 +270,7 @@ func (x codec) addresses(all *[]string) codec {
 
 func (x codec) table(t *routes.Table) codec {
 	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Active).uint(&t.LastToken).clusters(&t.Clusters)
-	x = elements(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
+	x = listLength(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
 	for i := range t.Routes {
 		r := &t.Routes[i]
 		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Version).string(&r.SourceCluster).uint(&r.Digest).uint(&r.AcceptedVersion)
@@ -280,13 +280,13 @@ func (x codec) table(t *routes.Table) codec {
 
 func (x codec) copiedValue(v *CopiedValue) codec {
 	x = x.string(&v.Path).string(&v.Data).version(&v.Version).string(&v.Principal).byte((*byte)(&v.Kind)).string(&v.ID)
-	x = optional(x, &v.Bucket, codec.bucket)
-	x = optional(x, &v.Run, codec.run)
+	x = optionalValue(x, &v.Bucket, codec.bucket)
+	x = optionalValue(x, &v.Run, codec.run)
 	return x.string(&v.NonceHash).duration(&v.ExpiresIn).string(&v.Floor)
 }
 
 func (x codec) copiedValues(values *[]CopiedValue) codec {
-	x = elements(x, values, minCopiedValueBytes)
+	x = listLength(x, values, minCopiedValueBytes)
 	for i := range *values {
 		x = x.copiedValue(&(*values)[i])
 	}
@@ -295,8 +295,8 @@ func (x codec) copiedValues(values *[]CopiedValue) codec {
 
 // federation encodes the last section of the snapshot header. The section is omitted for standalone clusters.
 func (x codec) federation(st *state) codec {
-	if !x.writes() && len(x.data) > 0 {
-		st.federation = &federation{table: new(routes.Table)}
+	if !x.isEncoding() && len(x.data) > 0 {
+		st.federation = &federationState{table: new(routes.Table)}
 	}
 	f := st.federation
 	if f == nil {
@@ -304,9 +304,9 @@ func (x codec) federation(st *state) codec {
 	}
 	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.TargetCluster).token(&f.drain.DrainNumber).logTime(&f.drain.ExpiresAt)
 	x = x.bool(&f.drain.Writable)
-	x = elements(x.uint(&f.recopies), &f.copies, minCopyMarkBytes)
-	for i := range f.copies {
-		x = x.pathRange(&f.copies[i].Range).token(&f.copies[i].number)
+	x = listLength(x.uint(&f.pendingCopyCount), &f.copyFences, minCopyFenceBytes)
+	for i := range f.copyFences {
+		x = x.pathRange(&f.copyFences[i].Range).token(&f.copyFences[i].fencingNumber)
 	}
 	return x
 }

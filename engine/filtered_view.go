@@ -12,14 +12,14 @@ import (
 // FilteredView is a View that hides everything a principal is not allowed to read. Nodes serve all
 // client reads through it so that handlers cannot accidentally skip a permission check.
 type FilteredView struct {
-	view      *View
-	principal string
-	of        *authz.Of
+	view        *View
+	principal   string
+	permissions *authz.PrincipalAccess
 }
 
-// For returns a view filtered by the principal's permissions.
-func (v *View) For(principal string) *FilteredView {
-	return &FilteredView{view: v, principal: principal, of: v.PermissionsOf(principal)}
+// FilterFor returns a view filtered by the principal's permissions.
+func (v *View) FilterFor(principal string) *FilteredView {
+	return &FilteredView{view: v, principal: principal, permissions: v.PermissionsOf(principal)}
 }
 
 // Unfiltered returns a FilteredView that hides nothing, for the node's internal use.
@@ -28,14 +28,16 @@ func (v *View) Unfiltered() *FilteredView { return &FilteredView{view: v} }
 // Principal returns the principal that the view is filtered for.
 func (s *FilteredView) Principal() string { return s.principal }
 
-// ReadsAll reports whether the principal may read everything.
-func (s *FilteredView) ReadsAll() bool { return s.of.May(authz.Read, everything) }
+// CanReadAll reports whether the principal may read everything.
+func (s *FilteredView) CanReadAll() bool { return s.permissions.Allows(authz.Read, rootPath) }
 
-// Reads reports whether the principal may read the lock at a path.
-func (s *FilteredView) Reads(path string) bool { return s.of.May(authz.Read, path) }
+// CanRead reports whether the principal may read the lock at a path.
+func (s *FilteredView) CanRead(path string) bool { return s.permissions.Allows(authz.Read, path) }
 
-// ReadsAnyBelow reports whether the principal may read any path at or below a prefix.
-func (s *FilteredView) ReadsAnyBelow(prefix string) bool { return len(s.of.Readable(prefix)) > 0 }
+// CanReadAnyBelow reports whether the principal may read any path at or below a prefix.
+func (s *FilteredView) CanReadAnyBelow(prefix string) bool {
+	return len(s.permissions.ReadableSpans(prefix)) > 0
+}
 
 // Index returns the index of the last applied entry.
 func (s *FilteredView) Index() uint64 { return s.view.Index() }
@@ -43,15 +45,15 @@ func (s *FilteredView) Index() uint64 { return s.view.Index() }
 // Time returns the log time.
 func (s *FilteredView) Time() LogTime { return s.view.Time() }
 
-// below is like readable, but also skips paths owned by other clusters. Records for those paths can
-// exist during a move or after a restore.
-func (s *FilteredView) below(prefix, from string) iter.Seq2[string, *lock] {
+// servedLocks is like readableLocks, but also skips paths owned by other clusters. Records for those
+// paths can exist during a move or after a restore.
+func (s *FilteredView) servedLocks(prefix, from string) iter.Seq2[string, *lock] {
 	table := s.view.Routes()
 	if table == nil {
-		return s.readable(prefix, from)
+		return s.readableLocks(prefix, from)
 	}
 	return func(yield func(string, *lock) bool) {
-		for path, l := range s.readable(prefix, from) {
+		for path, l := range s.readableLocks(prefix, from) {
 			if table.Serves(path) && !yield(path, l) {
 				return
 			}
@@ -59,15 +61,15 @@ func (s *FilteredView) below(prefix, from string) iter.Seq2[string, *lock] {
 	}
 }
 
-// readable yields the readable locks at and below prefix, in path order. Its cost does not depend on
+// readableLocks yields the readable locks at and below prefix, in path order. Its cost does not depend on
 // the number of hidden locks.
-func (s *FilteredView) readable(prefix, from string) iter.Seq2[string, *lock] {
-	if s.ReadsAll() {
-		return s.view.below(prefix, from)
+func (s *FilteredView) readableLocks(prefix, from string) iter.Seq2[string, *lock] {
+	if s.CanReadAll() {
+		return s.view.locksAtOrBelow(prefix, from)
 	}
 	return func(yield func(string, *lock) bool) {
-		for _, span := range s.of.Readable(prefix) {
-			for path, l := range cow.From(&s.view.locks, max(span.From, from)) {
+		for _, span := range s.permissions.ReadableSpans(prefix) {
+			for path, l := range cow.AllFrom(&s.view.locks, max(span.From, from)) {
 				if path >= span.To {
 					break
 				}
@@ -81,17 +83,17 @@ func (s *FilteredView) readable(prefix, from string) iter.Seq2[string, *lock] {
 
 // Locks is like View.Locks, but omits locks that the principal cannot read.
 func (s *FilteredView) Locks(prefix, after string) iter.Seq[LockInfo] {
-	return locksOf(s.below(prefix, after), after)
+	return lockInfosOf(s.servedLocks(prefix, after), after)
 }
 
-// Parts is like View.Parts, but omits locks that the principal cannot read.
-func (s *FilteredView) Parts(prefix, after string, limit int) iter.Seq[LockInfo] {
-	return partsOf(s.below(prefix, after), after, limit)
+// LockChunks is like View.LockChunks, but omits locks that the principal cannot read.
+func (s *FilteredView) LockChunks(prefix, after string, limit int) iter.Seq[LockInfo] {
+	return lockChunksOf(s.servedLocks(prefix, after), after, limit)
 }
 
 // Lock is like View.Lock, but returns false if the lock is unreadable or belongs to another cluster.
 func (s *FilteredView) Lock(path string) (LockInfo, bool) {
-	if !s.Reads(path) || !s.view.Routes().Serves(path) {
+	if !s.CanRead(path) || !s.view.Routes().Serves(path) {
 		return LockInfo{}, false
 	}
 	return s.view.Lock(path)
@@ -99,63 +101,63 @@ func (s *FilteredView) Lock(path string) (LockInfo, bool) {
 
 // Waiters is like View.Waiters, but omits unreadable locks from multi-lock requests.
 func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	if s.ReadsAll() {
+	if s.CanReadAll() {
 		return s.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
-		for w := range waitersOf(s.readable(prefix, afterPath), afterPath, afterWaiter) {
-			if !yield(s.waiter(w)) {
+		for w := range waiterInfosOf(s.readableLocks(prefix, afterPath), afterPath, afterWaiter) {
+			if !yield(s.redactWaiter(w)) {
 				return
 			}
 		}
 	}
 }
 
-// first returns the first readable path in a request. At least one must be readable.
-func (s *FilteredView) first(w *waiter) string {
-	return w.requested[slices.IndexFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) })].Path
+// firstReadablePath returns the first readable path in a request. At least one must be readable.
+func (s *FilteredView) firstReadablePath(w *waiter) string {
+	return w.requested[slices.IndexFunc(w.requested, func(r LockRequest) bool { return s.CanRead(r.Path) })].Path
 }
 
-// waiter removes unreadable locks from w.And. w.Path must be readable.
-func (s *FilteredView) waiter(w Waiter) Waiter {
-	if s.ReadsAll() {
+// redactWaiter removes unreadable locks from w.And. w.Path must be readable.
+func (s *FilteredView) redactWaiter(w Waiter) Waiter {
+	if s.CanReadAll() {
 		return w
 	}
-	w.AdditionalLocks = slices.DeleteFunc(slices.Clone(w.AdditionalLocks), func(r LockRequest) bool { return !s.Reads(r.Path) })
+	w.AdditionalLocks = slices.DeleteFunc(slices.Clone(w.AdditionalLocks), func(r LockRequest) bool { return !s.CanRead(r.Path) })
 	if len(w.AdditionalLocks) == 0 {
 		w.AdditionalLocks = nil
 	}
 	return w
 }
 
-// usage counts a session's grants and waiters on readable paths.
-type usage struct{ grants, waiters uint32 }
+// visibleCounts counts a session's grants and waiters on readable paths.
+type visibleCounts struct{ grants, waiters uint32 }
 
 // Sessions is like View.Sessions, but yields only the principal's own sessions and sessions that hold or are
 // waiting for a readable lock. For other principals' sessions, activity on unreadable paths is hidden.
 func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
-	if s.ReadsAll() {
+	if s.CanReadAll() {
 		return s.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
-		var seen map[SessionID]usage
-		for id, record := range cow.From(&s.view.sessions, after) {
+		var seen map[SessionID]visibleCounts
+		for id, record := range cow.AllFrom(&s.view.sessions, after) {
 			if id == after {
 				continue
 			}
-			if info, visible := s.session(record, &seen); visible && !yield(info) {
+			if info, visible := s.redactSession(record, &seen); visible && !yield(info) {
 				return
 			}
 		}
 	}
 }
 
-// SessionsAt looks up sessions by ID, skipping any that are hidden from the principal.
-func (s *FilteredView) SessionsAt(ids []SessionID) (all []SessionInfo) {
-	var seen map[SessionID]usage
+// SessionsByID looks up sessions by ID, skipping any that are hidden from the principal.
+func (s *FilteredView) SessionsByID(ids []SessionID) (all []SessionInfo) {
+	var seen map[SessionID]visibleCounts
 	for _, id := range ids {
 		if record, found := cow.Get(&s.view.sessions, id); found {
-			if info, visible := s.session(record, &seen); visible {
+			if info, visible := s.redactSession(record, &seen); visible {
 				all = append(all, info)
 			}
 		}
@@ -165,66 +167,66 @@ func (s *FilteredView) SessionsAt(ids []SessionID) (all []SessionInfo) {
 
 // IsLease reports whether id is a lease. The caller must ensure that id is visible to the principal.
 func (s *FilteredView) IsLease(id SessionID) bool {
-	if s.view.leases == 0 {
+	if s.view.leaseCount == 0 {
 		return false
 	}
 	record, found := cow.Get(&s.view.sessions, id)
 	return found && record.lease != nil
 }
 
-// LeaseEnd returns a lease's expiry time, or 0 if it has no TTL or is still waiting. The caller must
+// LeaseExpiry returns a lease's expiry time, or 0 if it has no TTL or is still waiting. The caller must
 // ensure that id is visible to the principal.
-func (s *FilteredView) LeaseEnd(id SessionID) LogTime {
+func (s *FilteredView) LeaseExpiry(id SessionID) LogTime {
 	record, found := cow.Get(&s.view.sessions, id)
-	if !found || record.grants == 0 {
+	if !found || record.grantCount == 0 {
 		return 0
 	}
 	token, path := record.firstGrant() // all grants in a lease expire together
 	l, _ := cow.Get(&s.view.locks, path)
 	g, _ := l.holders.get(token)
-	return g.terms().until
+	return g.terms().expiresAt
 }
 
-// fewLocks is the largest number of locks for which usageOf scans a session directly.
-const fewLocks = 4
+// maxLocksForDirectScan is the largest number of locks for which visibleCountsOf scans a session directly.
+const maxLocksForDirectScan = 4
 
-// usageOf counts a session's grants and waiters on readable paths. A large session may have many hidden locks,
+// visibleCountsOf counts a session's grants and waiters on readable paths. A large session may have many hidden locks,
 // so in that case it scans all readable locks once and caches the result in seen. Small sessions are scanned
 // directly, because a full scan per page would be too slow when listing 100,000 leases.
-func (s *FilteredView) usageOf(record *session, seen *map[SessionID]usage) (u usage) {
-	if *seen == nil && record.grants+record.wanted > fewLocks {
-		*seen = s.usages()
+func (s *FilteredView) visibleCountsOf(record *session, seen *map[SessionID]visibleCounts) (u visibleCounts) {
+	if *seen == nil && record.grantCount+record.requestedLockCount > maxLocksForDirectScan {
+		*seen = s.allVisibleCounts()
 	}
 	if *seen != nil {
 		return (*seen)[record.id]
 	}
 	for _, path := range record.grantsFrom(0) {
-		if s.Reads(path) {
+		if s.CanRead(path) {
 			u.grants++
 		}
 	}
-	for _, w := range cow.All(&record.own.waits) {
-		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) }) {
+	for _, w := range cow.All(&record.index.waitersByID) {
+		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return s.CanRead(r.Path) }) {
 			u.waiters++
 		}
 	}
 	return u
 }
 
-// usages counts every session's grants and waiters on readable paths.
-func (s *FilteredView) usages() map[SessionID]usage {
-	seen := map[SessionID]usage{}
-	for path, l := range s.readable(everything, "") {
+// allVisibleCounts counts every session's grants and waiters on readable paths.
+func (s *FilteredView) allVisibleCounts() map[SessionID]visibleCounts {
+	seen := map[SessionID]visibleCounts{}
+	for path, l := range s.readableLocks(rootPath, "") {
 		for g := range l.holders.all() {
 			u := seen[g.session]
 			u.grants++
 			seen[g.session] = u
 		}
-		if l.line == nil {
+		if l.queue == nil {
 			continue
 		}
-		for _, w := range queue.All(&l.line.waiters) {
-			if s.first(w) == path {
+		for _, w := range queue.All(&l.queue.waiters) {
+			if s.firstReadablePath(w) == path {
 				u := seen[w.session]
 				u.waiters++
 				seen[w.session] = u
@@ -234,43 +236,43 @@ func (s *FilteredView) usages() map[SessionID]usage {
 	return seen
 }
 
-func (s *FilteredView) session(record *session, seen *map[SessionID]usage) (SessionInfo, bool) {
+func (s *FilteredView) redactSession(record *session, seen *map[SessionID]visibleCounts) (SessionInfo, bool) {
 	info := record.info()
-	if s.ReadsAll() || info.Principal == s.principal {
+	if s.CanReadAll() || info.Principal == s.principal {
 		return info, true
 	}
-	u := s.usageOf(record, seen)
+	u := s.visibleCountsOf(record, seen)
 	info.Grants = u.grants
 	info.Waiters = u.waiters
 	info.LastGrantChange = Position{}
 	info.LastSequence = 0
-	visible := u != usage{}
+	visible := u != visibleCounts{}
 	return info, visible
 }
 
 // Explain is like View.Explain. For hidden blockers, it reports only that they exist.
 func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
-	if !s.Reads(path) {
+	if !s.CanRead(path) {
 		return nil
 	}
 	all := s.view.Explain(path, limit)
-	if s.ReadsAll() {
+	if s.CanReadAll() {
 		return all
 	}
 	for i := range all {
 		x := &all[i]
-		x.Waiter = s.waiter(x.Waiter)
+		x.Waiter = s.redactWaiter(x.Waiter)
 		by := x.Blockers[:0]
 		for _, o := range x.Blockers {
-			if !s.Reads(o.Path) {
+			if !s.CanRead(o.Path) {
 				x.HasHiddenBlockers = true
 				continue
 			}
-			if !s.Reads(o.WaitsFor) {
+			if !s.CanRead(o.WaitsFor) {
 				o.WaitsFor, o.NestedSessionWaits = "", false
 			}
 			if o.WaiterAhead != nil {
-				ahead := s.waiter(*o.WaiterAhead)
+				ahead := s.redactWaiter(*o.WaiterAhead)
 				o.WaiterAhead = &ahead
 			}
 			by = append(by, o)
@@ -282,12 +284,12 @@ func (s *FilteredView) Explain(path string, limit int) []ExplainedWaiter {
 
 // Deadlocks returns the deadlocks that involve only readable locks.
 func (s *FilteredView) Deadlocks() []Deadlock {
-	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.Links(d.Links) })
+	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.CanReadLinks(d.Links) })
 }
 
-// Links reports whether the principal can read every lock in a deadlock cycle.
-func (s *FilteredView) Links(links []Link) bool {
-	return !slices.ContainsFunc(links, func(l Link) bool { return !s.Reads(l.Path) })
+// CanReadLinks reports whether the principal can read every lock in a deadlock cycle.
+func (s *FilteredView) CanReadLinks(links []DeadlockLink) bool {
+	return !slices.ContainsFunc(links, func(l DeadlockLink) bool { return !s.CanRead(l.Path) })
 }
 
 // RulesOf is like View.RulesOf. The default rules are visible to all principals.
@@ -297,7 +299,7 @@ func (s *FilteredView) RulesOf(path string) (r Rules, at string) { return s.view
 func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
 		for path, r := range s.view.AllRules() {
-			if (path == everything || s.ReadsAnyBelow(path)) && !yield(path, r) {
+			if (path == rootPath || s.CanReadAnyBelow(path)) && !yield(path, r) {
 				return
 			}
 		}
@@ -306,22 +308,22 @@ func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 
 // ACL returns the access control list and its version. Non-operators see only the rules and quotas
 // that apply to them.
-func (s *FilteredView) ACL() (list authz.List, version uint64) {
+func (s *FilteredView) ACL() (list authz.ACL, version uint64) {
 	list, version = s.view.ACL()
-	if !s.of.Operator() {
-		list = list.Own(s.principal)
+	if !s.permissions.IsOperator() {
+		list = list.EntriesFor(s.principal)
 	}
 	return list, version
 }
 
 // LockRef is a reference to a lock in a view. Unlike LockInfo, it requires no allocation, which makes
 // it suitable for full scans.
-type LockRef struct{ l *lock }
+type LockRef struct{ record *lock }
 
-// Scan yields the readable locks at and below prefix in path order, including locks for which Used is false.
-func (s *FilteredView) Scan(prefix string) iter.Seq2[string, LockRef] {
+// LockRefs yields the readable locks at and below prefix in path order, including locks for which InUse is false.
+func (s *FilteredView) LockRefs(prefix string) iter.Seq2[string, LockRef] {
 	return func(yield func(string, LockRef) bool) {
-		for path, l := range s.below(prefix, "") {
+		for path, l := range s.servedLocks(prefix, "") {
 			if !yield(path, LockRef{l}) {
 				return
 			}
@@ -329,11 +331,11 @@ func (s *FilteredView) Scan(prefix string) iter.Seq2[string, LockRef] {
 	}
 }
 
-// Ref returns the lock at path. It returns false if the lock does not exist, is unreadable or belongs
+// LockRef returns the lock at path. It returns false if the lock does not exist, is unreadable or belongs
 // to another cluster.
-func (s *FilteredView) Ref(path string) (LockRef, bool) {
+func (s *FilteredView) LockRef(path string) (LockRef, bool) {
 	l, found := cow.Get(&s.view.locks, path)
-	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
+	if !found || !s.CanRead(path) || !s.view.Routes().Serves(path) {
 		return LockRef{}, false
 	}
 	return LockRef{l}, true
@@ -360,70 +362,70 @@ func (s *FilteredView) Clients() (all iter.Seq2[SessionID, *Client], n int) {
 	}, cow.Len(&s.view.sessions)
 }
 
-// GrantEnds is the bulk form of LeaseEnd. It yields each grant's session and expiry time, which is 0
+// GrantExpiries is the bulk form of LeaseExpiry. It yields each grant's session and expiry time, which is 0
 // if the grant does not expire. As with Clients, the results are unfiltered.
-func (s *FilteredView) GrantEnds() (all iter.Seq2[SessionID, LogTime], n int) {
+func (s *FilteredView) GrantExpiries() (all iter.Seq2[SessionID, LogTime], n int) {
 	return func(yield func(SessionID, LogTime) bool) {
 		for _, l := range cow.All(&s.view.locks) {
 			for g := range l.holders.all() {
-				if !yield(g.session, g.terms().until) {
+				if !yield(g.session, g.terms().expiresAt) {
 					return
 				}
 			}
 		}
-	}, max(int(s.view.grants), cow.Len(&s.view.locks))
+	}, max(int(s.view.grantCount), cow.Len(&s.view.locks))
 }
 
-// Used reports whether the lock is held, waited for, under a lock delay, or has a value.
-func (r LockRef) Used() bool { return r.l.used() }
+// InUse reports whether the lock is held, waited for, under a lock delay, or has a value.
+func (r LockRef) InUse() bool { return r.record.isInUse() }
 
-// Waiters returns the number of requests waiting for the lock.
-func (r LockRef) Waiters() int {
-	if r.l.line == nil {
+// WaiterCount returns the number of requests waiting for the lock.
+func (r LockRef) WaiterCount() int {
+	if r.record.queue == nil {
 		return 0
 	}
-	return r.l.line.wanted
+	return r.record.queue.directWaiterCount
 }
 
 // HeldSince returns the log time of the oldest grant.
 func (r LockRef) HeldSince() (since LogTime, held bool) {
-	if only := &r.l.holders.only; only.token != 0 {
-		return only.sinceTime, true
+	if only := &r.record.holders.inlineGrant; only.token != 0 {
+		return only.grantedAt, true
 	}
-	if r.l.holders.len() == 0 {
+	if r.record.holders.len() == 0 {
 		return 0, false
 	}
-	_, first, _ := cow.Min(&r.l.holders.tree.Tree) // the lowest token is the oldest
-	return first.sinceTime, true
+	_, first, _ := cow.Min(&r.record.holders.tree.Tree) // the lowest token is the oldest
+	return first.grantedAt, true
 }
 
 // OldestWaiter returns the session and queue time of the longest-waiting request, or zeros if there
 // are no waiters.
 func (r LockRef) OldestWaiter() (SessionID, LogTime) {
-	if r.Waiters() == 0 {
+	if r.WaiterCount() == 0 {
 		return 0, 0
 	}
 	var oldest *waiter
-	for _, w := range queue.All(&r.l.line.waiters) {
-		if (oldest == nil || w.id < oldest.id) && w.wanted(r.l.path) != nil {
+	for _, w := range queue.All(&r.record.queue.waiters) {
+		if (oldest == nil || w.id < oldest.id) && w.requestFor(r.record.path) != nil {
 			oldest = w
 		}
 	}
-	return oldest.session, oldest.sinceTime
+	return oldest.session, oldest.queuedAt
 }
 
-// Involves reports whether matches returns true for any holder's or waiter's session.
-func (r LockRef) Involves(matches func(SessionID) bool) bool {
-	for g := range r.l.holders.all() {
+// InvolvesSession reports whether matches returns true for any holder's or waiter's session.
+func (r LockRef) InvolvesSession(matches func(SessionID) bool) bool {
+	for g := range r.record.holders.all() {
 		if g.session != 0 && matches(g.session) {
 			return true
 		}
 	}
-	if r.Waiters() == 0 {
+	if r.WaiterCount() == 0 {
 		return false
 	}
-	for _, w := range queue.All(&r.l.line.waiters) {
-		if w.wanted(r.l.path) != nil && matches(w.session) {
+	for _, w := range queue.All(&r.record.queue.waiters) {
+		if w.requestFor(r.record.path) != nil && matches(w.session) {
 			return true
 		}
 	}
@@ -432,12 +434,12 @@ func (r LockRef) Involves(matches func(SessionID) bool) bool {
 
 // Info describes the lock and up to limit of its oldest holders. It also returns the number of holders omitted.
 func (r LockRef) Info(limit int) (info LockInfo, more int) {
-	info = r.l.besideHolders()
-	for g := range r.l.holders.all() {
+	info = r.record.infoWithoutHolders()
+	for g := range r.record.holders.all() {
 		if len(info.Holders) == limit {
 			break
 		}
-		info.Holders = append(info.Holders, r.l.listed(g))
+		info.Holders = append(info.Holders, r.record.exportGrantWithSource(g))
 	}
-	return info, r.l.holders.len() - len(info.Holders)
+	return info, r.record.holders.len() - len(info.Holders)
 }

@@ -9,299 +9,298 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// give grants a request that is not blocked, and returns the first token. A multi-lock request gets
+// issueGrants grants a request that is not blocked, and returns the first token. A multi-lock request gets
 // consecutive tokens in path order. s must be writable.
-func (e *Engine) give(s *session, w *waiter) Token {
+func (e *Engine) issueGrants(s *session, w *waiter) Token {
 	if len(w.requested) == 1 {
-		locks, floor := e.reach(w.places)
-		e.giveOne(s, w, &w.requested[0], w.places, locks, floor)
+		locks, floor := e.loadLockPath(w.slots)
+		e.issueGrant(s, w, &w.requested[0], w.slots, locks, floor)
 	} else {
-		e.giveSeveral(s, w)
+		e.issueMultiLockGrants(s, w)
 	}
-	if w.key.Nested {
-		e.reordered = e.position()
+	if w.queueKey.HoldsDrainingLock {
+		e.lastReorderPosition = e.position()
 	}
-	s.forgetAge(w.owner)
+	s.clearVictimAge(w.owner)
 	first := e.lastToken + 1 - Token(len(w.requested))
 	if w.id != 0 {
-		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: first, Position: s.grantsChanged})
+		e.recordWaitOutcome(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: first, Position: s.lastGrantChange})
 	}
 	return first
 }
 
-// giveSeveral grants a multi-lock request. It computes all floors first so that the locks in the
+// issueMultiLockGrants grants a multi-lock request. It computes all floors first so that the locks in the
 // request do not fence each other out.
-func (e *Engine) giveSeveral(s *session, w *waiter) {
+func (e *Engine) issueMultiLockGrants(s *session, w *waiter) {
 	floors := make([]Token, len(w.requested))
-	places := make([]place, 0, len(w.places))
+	slots := make([]queueSlot, 0, len(w.slots))
 	for i := range w.requested {
-		_, floors[i] = e.reach(e.places(places, w.requested[i:i+1]))
+		_, floors[i] = e.loadLockPath(e.appendSlots(slots, w.requested[i:i+1]))
 	}
 	for i := range w.requested {
-		at := e.places(places, w.requested[i:i+1])
-		locks, _ := e.reach(at)
-		e.giveOne(s, w, &w.requested[i], at, locks, floors[i])
+		lockSlots := e.appendSlots(slots, w.requested[i:i+1])
+		locks, _ := e.loadLockPath(lockSlots)
+		e.issueGrant(s, w, &w.requested[i], lockSlots, locks, floors[i])
 	}
 }
 
-// reach returns writable records for a lock and its ancestors, as listed in places. Missing records are
+// loadLockPath returns writable records for a lock and its ancestors, as listed in slots. Missing records are
 // created. The slice is valid until the next call. floor is the token of the most recent conflicting
 // grant on any of those locks.
-func (e *Engine) reach(places []place) (locks []*lock, floor Token) {
-	locks = e.buffers.lockPath[:0]
-	floor = e.routeFloor(places[len(places)-1].path)
-	for _, p := range places {
-		l := e.lockAt(p.path)
-		floor = max(floor, l.floor(p.mode))
+func (e *Engine) loadLockPath(slots []queueSlot) (locks []*lock, floor Token) {
+	locks = e.buffers.lockAndAncestors[:0]
+	floor = e.routeFloor(slots[len(slots)-1].path)
+	for _, p := range slots {
+		l := e.ensureMutableLock(p.path)
+		floor = max(floor, l.floorFor(p.mode))
 		locks = append(locks, l)
 	}
-	e.buffers.lockPath = locks
+	e.buffers.lockAndAncestors = locks
 	return locks, floor
 }
 
-// giveOne grants one lock with the next fencing token. locks holds the writable record for each place.
-func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []place, locks []*lock, floor Token) {
+// issueGrant grants one lock with the next fencing token. locks holds the writable record for each slot.
+func (e *Engine) issueGrant(s *session, w *waiter, req *LockRequest, slots []queueSlot, locks []*lock, floor Token) {
 	l := locks[len(locks)-1]
 	e.lastToken++
-	announce(locks, places, e.lastToken)
+	addIntents(locks, slots, e.lastToken)
 	g := grant{
-		session: s.id, owner: w.owner, mode: want.Mode, count: 1,
-		token: e.lastToken, floor: floor, sinceTime: e.time, age: w.age, persistent: w.persistent,
+		session: s.id, owner: w.owner, mode: req.Mode, holdCount: 1,
+		token: e.lastToken, floor: floor, grantedAt: e.logTime, ownerAge: w.ownerAge, persistent: w.persistent,
 	}
-	t := terms{delay: w.delay, waiter: w.id, permits: want.Permits}
-	if w.hold > 0 {
-		t.until = logtime.Add(e.time, w.hold)
+	t := grantTerms{lockDelay: w.lockDelay, waiterID: w.id, permits: req.Permits}
+	if w.holdLimit > 0 {
+		t.expiresAt = logtime.Add(e.logTime, w.holdLimit)
 	}
-	if w.source != nil && l.holders.len() < MaxSources {
+	if w.source != nil && l.holders.len() < MaxSourcesPerLock {
 		t.source = w.source
 	}
 	g.setTerms(t)
 	ev := Event{
 		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits,
-		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.terms().until, Client: s.client, Source: w.source,
+		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.terms().expiresAt, Client: s.client, Source: w.source,
 	}
 	if w.id != 0 {
 		ev.Waiter = w.id
 		ev.Sequence = w.sequence
-		ev.StartedAt = w.sinceTime
+		ev.StartedAt = w.queuedAt
 	}
-	g.setSince(e.emit(ev))
-	s.grantsChanged = g.since()
-	l.taken = l.taken + want.Permits
-	l.kept = l.kept + want.Permits
-	l.of = want.TotalPermits
-	l.holders.add(e.generation, g)
+	g.setPosition(e.emitEvent(ev))
+	s.lastGrantChange = g.position()
+	l.usedPermits = l.usedPermits + req.Permits
+	l.unrevokedPermits = l.unrevokedPermits + req.Permits
+	l.totalPermits = req.TotalPermits
+	l.holders.add(e.viewGeneration, g)
 	e.countLockIfNewlyUsed(l)
 	e.indexGrant(s, l, &g)
-	e.detector.deferNestedChecks(s, w.owner)
+	e.deadlockDetector.deferNestedChecks(s, w.owner)
 }
 
-// announce records a grant's mode and token on the lock and its ancestors.
-func announce(locks []*lock, places []place, token Token) {
+// addIntents records a grant's mode and token on the lock and its ancestors.
+func addIntents(locks []*lock, slots []queueSlot, token Token) {
 	for i, l := range locks {
-		l.granted.Add(places[i].mode)
-		l.last.set(places[i].mode, token)
+		l.heldModes.Add(slots[i].mode)
+		l.lastTokens.set(slots[i].mode, token)
 	}
 }
 
-// withdraw removes the intent locks that a grant or lock delay placed on its ancestors.
-func (e *Engine) withdraw(path string, m Mode) {
-	if e.rulesOf(path).Hierarchy {
-		for up := range lockpath.Ancestors(path) {
-			l, _ := e.findLock(up)
-			e.touchLock(l).granted.Remove(mode.Intent(m))
+// removeIntents removes the intent locks that a grant or lock delay placed on its ancestors.
+func (e *Engine) removeIntents(path string, m Mode) {
+	if e.effectiveRules(path).Hierarchy {
+		for ancestor := range lockpath.Ancestors(path) {
+			l, _ := e.findLock(ancestor)
+			e.mutableLock(l).heldModes.Remove(mode.Intent(m))
 		}
 	}
 }
 
-// touchAll calls touch on l and, if hierarchy is on, on its ancestors.
-func (e *Engine) touchAll(l *lock) {
-	if e.rulesOf(l.path).Hierarchy {
-		for up := range lockpath.Ancestors(l.path) {
-			l, _ := e.findLock(up)
-			e.touch(l)
+// markPathDirty marks l and, if hierarchy is on, its ancestors.
+func (e *Engine) markPathDirty(l *lock) {
+	if e.effectiveRules(l.path).Hierarchy {
+		for ancestor := range lockpath.Ancestors(l.path) {
+			l, _ := e.findLock(ancestor)
+			e.markDirty(l)
 		}
 	}
-	e.touch(l)
+	e.markDirty(l)
 }
 
 // indexGrant adds a grant to all indexes. s is nil if the grant has no owner.
 func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
-	var u *user
+	var u *principalUsage
 	if s != nil {
-		u = s.user
+		u = s.usage
 		s.addGrant(l, g)
-		s.grants++
+		s.grantCount++
 		u.Grants++
 	} else {
-		u = e.creatorOf(OrphanedResource{l.path, OrphanedGrant, g.token})
+		u = e.orphanCreator(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.charge(u, shareOf(l.path), g.memory())
-	e.grants++
-	if g.terms().until != 0 {
-		cow.Insert(&e.due, 0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
+	e.chargeUsage(u, lockShare(l.path), g.memoryBytes())
+	e.grantCount++
+	if g.terms().expiresAt != 0 {
+		cow.Insert(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()}, deadlineItem{kind: deadlineHold, path: l.path, token: g.token})
 	}
 }
 
-// dropGrant removes a grant from all indexes. It returns the user that was charged for it.
-func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
+// unindexGrant removes a grant from all indexes. It returns the usage that was charged for it.
+func (e *Engine) unindexGrant(s *session, l *lock, g *grant) (u *principalUsage) {
 	if s != nil {
-		u = s.user
+		u = s.usage
 		s.removeGrant(l, g)
-		s.grants--
+		s.grantCount--
 		u.Grants--
 	} else {
-		u = e.removeLeftover(OrphanedResource{l.path, OrphanedGrant, g.token})
+		u = e.removeOrphan(OrphanedResource{l.path, OrphanedGrant, g.token})
 	}
-	e.charge(u, -shareOf(l.path), -g.memory())
-	e.grants--
+	e.chargeUsage(u, -lockShare(l.path), -g.memoryBytes())
+	e.grantCount--
 	e.runRecords.interruptRun(g.token)
-	if g.terms().until != 0 {
-		cow.Delete(&e.due, 0, dueKey{g.terms().until, g.since()})
+	if g.terms().expiresAt != 0 {
+		cow.Delete(&e.deadlines, 0, deadlineKey{g.terms().expiresAt, g.position()})
 	}
 	return u
 }
 
 // endGrant ends a grant. If the grant expired or was broken, its lock delay starts.
 func (e *Engine) endGrant(path string, token Token, reason EndReason) {
-	e.endGrantBy(path, token, reason, nil)
+	e.endGrantWithRevoker(path, token, reason, nil)
 }
 
-// endGrantBy is like endGrant, but also records the revoking operator. by may be nil.
-func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revoker) {
+// endGrantWithRevoker is like endGrant, but also records the revoking operator, which may be nil.
+func (e *Engine) endGrantWithRevoker(path string, token Token, reason EndReason, revoker *Revoker) {
 	l, _ := e.findLock(path)
-	l = e.touchLock(l)
-	stood, _ := l.holders.get(token)
-	g := *stood
-	s := e.holderOf(&g)
-	e.dropConversion(s, &g, EndGrantGone)
-	l.holders.remove(e.generation, token)
+	l = e.mutableLock(l)
+	stored, _ := l.holders.get(token)
+	g := *stored
+	s := e.mutableHolderSession(&g)
+	e.cancelConversion(s, &g, EndGrantGone)
+	l.holders.remove(e.viewGeneration, token)
 	e.uncountLockIfUnused(l)
-	if g.terms().revocation == 0 {
-		l.kept -= g.terms().permits
+	if g.terms().revocationNumber == 0 {
+		l.unrevokedPermits -= g.terms().permits
 	}
-	maker := e.dropGrant(s, l, &g)
+	chargedUser := e.unindexGrant(s, l, &g)
 	ev := Event{
 		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits, Token: token,
-		Reason: reason, StartedAt: g.sinceTime, Revoker: by, Source: g.terms().source,
+		Reason: reason, StartedAt: g.grantedAt, Revoker: revoker, Source: g.terms().source,
 	}
 	if s != nil {
 		ev.Client = s.client
 	}
-	at := e.emit(ev)
+	position := e.emitEvent(ev)
 	if s != nil {
-		s.grantsChanged = at
-		e.noteLoss(s, reason)
+		s.lastGrantChange = position
+		e.recordLeaseLoss(s, reason)
 		if reason == EndHoldExpired && s.state == SessionJeopardy {
 			testprobe.Reached(testprobe.EngineHoldExpiredInJeopardy)
 		}
 	}
-	e.dropValue(l, &g, reason, ev.Client)
-	if g.terms().delay > 0 && (reason == EndSessionExpired || reason == EndHoldExpired || reason == EndBroken) {
-		e.close(l, &g, maker) // the lock delay keeps blocking the same requests
+	e.clearEphemeralValue(l, &g, reason, ev.Client)
+	if g.terms().lockDelay > 0 && (reason == EndSessionExpired || reason == EndHoldExpired || reason == EndBroken) {
+		e.startLockDelay(l, &g, chargedUser) // the lock delay keeps blocking the same requests
 	} else {
-		l.part(g.mode, g.terms().permits)
-		e.withdraw(path, g.mode)
+		l.subtractHolding(g.mode, g.terms().permits)
+		e.removeIntents(path, g.mode)
 	}
-	again := e.reindexWaiter(s, path, &g)
-	e.touchAll(l)
-	e.settle()
-	e.recheckWaiter(again)
+	affectedWaiter := e.reindexAfterGrantLoss(s, path, &g)
+	e.markPathDirty(l)
+	e.grantUnblocked()
+	e.recheckDeadlock(affectedWaiter)
 }
 
-// holderOf returns the writable session record for a grant, or nil if the grant has no owner.
-func (e *Engine) holderOf(g *grant) *session {
+// mutableHolderSession returns the writable session record for a grant, or nil if the grant has no owner.
+func (e *Engine) mutableHolderSession(g *grant) *session {
 	if g.session == 0 {
 		return nil
 	}
 	s, _ := cow.Get(&e.sessions, g.session)
-	return e.touchSession(s)
+	return e.mutableSession(s)
 }
 
-// dropConversion cancels the grant's pending conversion, if any.
-func (e *Engine) dropConversion(s *session, g *grant, reason EndReason) {
+// cancelConversion cancels the grant's pending conversion, if any.
+func (e *Engine) cancelConversion(s *session, g *grant, reason EndReason) {
 	if s == nil {
 		return
 	}
-	if w, asks := cow.Get(&s.own.asking, g.owner); asks && w.convert == g.token {
+	if w, isWaiting := cow.Get(&s.index.waitersByOwner, g.owner); isWaiting && w.convertingToken == g.token {
 		testprobe.Reached(testprobe.EngineConversionLostItsGrant)
-		e.loseWait(w, reason)
+		e.removeWaiter(w, reason)
 	}
 }
 
-// part subtracts a grant or lock delay from the lock's mode and permit counts.
-func (l *lock) part(m Mode, permits uint32) {
-	l.granted.Remove(m)
-	l.taken -= permits
-	l.unbind()
+// subtractHolding subtracts a grant or lock delay from the lock's mode and permit counts.
+func (l *lock) subtractHolding(m Mode, permits uint32) {
+	l.heldModes.Remove(m)
+	l.usedPermits -= permits
+	l.resetPermitsIfUnused()
 }
 
-// unbind clears the semaphore size of an unused lock so that the path can be reused with a different
+// resetPermitsIfUnused clears the semaphore size of an unused lock so that the path can be reused with a different
 // size or mode.
-func (l *lock) unbind() {
-	if l.requests() == 0 {
-		l.of = 0
+func (l *lock) resetPermitsIfUnused() {
+	if l.requestCount() == 0 {
+		l.totalPermits = 0
 	}
 }
 
-// close starts a lock delay and charges it to the same principal as the grant.
-func (e *Engine) close(l *lock, g *grant, maker *user) {
+// startLockDelay charges the delay to the same principal as the grant.
+func (e *Engine) startLockDelay(l *lock, g *grant, chargedUser *principalUsage) {
 	t := g.terms()
-	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, ExpiresAt: logtime.Add(e.time, t.delay)}}
-	c.since = e.emit(Event{Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt})
-	if l.line == nil {
-		l.line = newLine()
+	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, ExpiresAt: logtime.Add(e.logTime, t.lockDelay)}}
+	c.startPosition = e.emitEvent(Event{Kind: EventDelayStarted, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, ExpiresAt: c.ExpiresAt})
+	if l.queue == nil {
+		l.queue = newWaitQueue()
 	}
-	cow.Insert(&l.line.lockDelays, e.generation, c.since, c)
-	l.line.delaySum += c.fingerprint()
+	cow.Insert(&l.queue.lockDelays, e.viewGeneration, c.startPosition, c)
+	l.queue.delayFingerprintSum += c.fingerprint()
 	e.countLockIfNewlyUsed(l)
-	e.addLeftover(OrphanedResource{l.path, OrphanedDelay, c.Token}, maker)
+	e.addOrphan(OrphanedResource{l.path, OrphanedDelay, c.Token}, chargedUser)
 	e.indexLockDelay(l, &c)
 }
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
-	e.charge(e.creatorOf(OrphanedResource{l.path, OrphanedDelay, c.Token}), shareOf(l.path), lockEntryBytes)
-	cow.Insert(&e.due, 0, dueKey{c.ExpiresAt, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
+	e.chargeUsage(e.orphanCreator(OrphanedResource{l.path, OrphanedDelay, c.Token}), lockShare(l.path), lockEntryBytes)
+	cow.Insert(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition}, deadlineItem{kind: deadlineLockDelay, path: l.path, token: c.Token})
 }
 
-// reopen ends a lock delay.
-func (e *Engine) reopen(path string, since Position) {
+func (e *Engine) endLockDelay(path string, since Position) {
 	l, _ := e.findLock(path)
-	l = e.touchLock(l)
-	c, _ := cow.Get(&l.line.lockDelays, since)
-	cow.Delete(&l.line.lockDelays, e.generation, since)
-	l.line.delaySum -= c.fingerprint()
+	l = e.mutableLock(l)
+	c, _ := cow.Get(&l.queue.lockDelays, since)
+	cow.Delete(&l.queue.lockDelays, e.viewGeneration, since)
+	l.queue.delayFingerprintSum -= c.fingerprint()
 	e.uncountLockIfUnused(l)
-	if queue.Len(&l.line.waiters) > 0 {
+	if queue.Len(&l.queue.waiters) > 0 {
 		testprobe.Reached(testprobe.EngineReopenedForWaiters)
 	}
-	cow.Delete(&e.due, 0, dueKey{c.ExpiresAt, c.since})
-	e.charge(e.removeLeftover(OrphanedResource{path, OrphanedDelay, c.Token}), -shareOf(path), -lockEntryBytes)
-	e.emit(Event{Kind: EventDelayEnded, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
-	l.part(c.Mode, c.Permits)
-	e.withdraw(path, c.Mode)
-	e.touchAll(l)
-	e.settle()
+	cow.Delete(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition})
+	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockShare(path), -lockEntryBytes)
+	e.emitEvent(Event{Kind: EventDelayEnded, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
+	l.subtractHolding(c.Mode, c.Permits)
+	e.removeIntents(path, c.Mode)
+	e.markPathDirty(l)
+	e.grantUnblocked()
 }
 
-// release undoes one acquisition. The token check ensures that a delayed retry cannot release a newer grant.
-func (e *Engine) release(s *session, c *Release) Result {
+// releaseGrant undoes one acquisition. The token check ensures that a delayed retry cannot release a newer grant.
+func (e *Engine) releaseGrant(s *session, c *Release) Result {
 	l, found := e.findLock(c.Path)
 	if !found {
 		return e.reject(ReasonNotHolder)
 	}
-	g, found := l.named(s, c.Owner, c.Token)
+	g, found := l.findGrantByAnyToken(s, c.Owner, c.Token)
 	if !found {
 		return e.reject(ReasonNotHolder)
 	}
-	if g.count == 1 {
+	if g.holdCount == 1 {
 		e.endGrant(c.Path, g.token, EndReleased)
 		return &Released{Position: e.position()}
 	}
-	l = e.touchLock(l)
-	g = l.holders.change(e.generation, g.token, func(g *grant) { g.count-- })
-	s.grantsChanged = e.emit(Event{
-		Kind: EventReentryReleased, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, HoldCount: g.count,
+	l = e.mutableLock(l)
+	g = l.holders.updateGrant(e.viewGeneration, g.token, func(g *grant) { g.holdCount-- })
+	s.lastGrantChange = e.emitEvent(Event{
+		Kind: EventReentryReleased, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, HoldCount: g.holdCount,
 	})
-	return &Released{RemainingHolds: g.count, Position: e.position()}
+	return &Released{RemainingHolds: g.holdCount, Position: e.position()}
 }

@@ -151,8 +151,8 @@ type Client struct {
 	// Label, Host and Kind are supplied by the client and are not interpreted by the engine. Label is a free-form
 	// description, Host is the machine name, and Kind is a tag that lets cooperating clients identify each other.
 	Label, Host, Kind string
-	// Lease is set if the client has a lease instead of a session.
-	Lease bool
+	// IsLease is set if the client has a lease instead of a session.
+	IsLease bool
 }
 
 func (c *OpenSession) client() Client {
@@ -160,15 +160,15 @@ func (c *OpenSession) client() Client {
 }
 
 func (c *AcquireLease) client() Client {
-	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, Kind: c.ClientKind, Lease: true}
+	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, Kind: c.ClientKind, IsLease: true}
 }
 
 func (c *ChangeKeys) client() Client {
-	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, Lease: true}
+	return Client{Principal: c.Principal, Label: c.Label, Host: c.Host, IsLease: true}
 }
 
-// check validates the client-supplied fields.
-func (c Client) check() error {
+// validate validates the client-supplied fields.
+func (c Client) validate() error {
 	return cmp.Or(
 		checkText("label", c.Label, MaxLabelBytes),
 		checkText("host", c.Host, MaxHostBytes),
@@ -186,14 +186,14 @@ const (
 	TraceContextBytes = 25
 	// TraceIDBytes is the length of the trace ID at the start of a trace context.
 	TraceIDBytes = 16
-	// MaxSources is the maximum number of holders per lock whose sources are stored. It limits the size
+	// MaxSourcesPerLock is the maximum number of holders per lock whose sources are stored. It limits the size
 	// of lock records and listings.
-	MaxSources = 1000
+	MaxSourcesPerLock = 1000
 
 	// sourceBytes is the fixed overhead of a Source, excluding its strings.
 	sourceBytes = 96
-	// stepsForSources is the search budget for SourcesBlockers.
-	stepsForSources = 64
+	// sourceSearchSteps is the search budget for BlockersWithSources.
+	sourceSearchSteps = 64
 )
 
 // Source identifies the job or trace that requested a lock. It is informational only and may differ
@@ -205,7 +205,7 @@ type Source struct {
 	TraceContext string
 }
 
-func (s *Source) check() error {
+func (s *Source) validate() error {
 	switch {
 	case s == nil:
 		return nil
@@ -217,46 +217,46 @@ func (s *Source) check() error {
 	return lockpath.ValidateLink(s.Link)
 }
 
-// Bytes returns the combined length of Link and TraceContext, or 0 if s is nil.
-func (s *Source) Bytes() int {
+// SizeBytes returns the combined length of Link and TraceContext, or 0 if s is nil.
+func (s *Source) SizeBytes() int {
 	if s == nil {
 		return 0
 	}
 	return len(s.Link) + len(s.TraceContext)
 }
 
-// memory returns the number of bytes charged for the source on each lock. Grants from one request
+// memoryBytes returns the number of bytes charged for the source on each lock. Grants from one request
 // initially share a Source, but each gets a copy after a restore.
-func (s *Source) memory() int {
+func (s *Source) memoryBytes() int {
 	if s == nil {
 		return 0
 	}
-	return sourceBytes + s.Bytes()
+	return sourceBytes + s.SizeBytes()
 }
 
-func (g *grant) memory() int { return lockEntryBytes + g.terms().source.memory() }
+func (g *grant) memoryBytes() int { return lockEntryBytes + g.terms().source.memoryBytes() }
 
-// listed converts a grant to its exported form, including its Source. Command responses use
-// lock.holder instead, which omits the Source to keep cached responses small.
-func (l *lock) listed(g *grant) Grant {
-	holder := l.holder(g)
+// exportGrantWithSource is for listings. Command responses omit the Source to keep cached responses
+// small.
+func (l *lock) exportGrantWithSource(g *grant) Grant {
+	holder := l.exportGrant(g)
 	holder.Source = g.terms().source
 	return holder
 }
 
-// SourcesBlockers returns up to MaxObstacles grants that block a waiter and have a source. It checks
+// BlockersWithSources returns up to MaxBlockersListed grants that block a waiter and have a source. It checks
 // only the first few holders.
-func (st *state) SourcesBlockers(id WaiterID) (holders []Grant) {
-	w, waits := cow.Get(&st.waiting, id)
+func (st *state) BlockersWithSources(id WaiterID) (holders []Grant) {
+	w, waits := cow.Get(&st.waitersByID, id)
 	if !waits {
 		return nil
 	}
-	lr := lockReader{state: *st, searchSteps: stepsForSources}
-	lr.obstacles(lr.detached(w), func(o blocker) bool {
+	lr := lockReader{state: *st, searchStepsLeft: sourceSearchSteps}
+	lr.forEachBlocker(lr.copyWaiterForRead(w), func(o blocker) bool {
 		if o.grant != nil && o.grant.terms().source != nil {
-			holders = append(holders, o.lock.listed(o.grant))
+			holders = append(holders, o.lock.exportGrantWithSource(o.grant))
 		}
-		return len(holders) < MaxObstacles
+		return len(holders) < MaxBlockersListed
 	})
 	return holders
 }
@@ -272,17 +272,17 @@ func (x codec) flagAndSource(flag *bool, s **Source) codec {
 		marks |= sourceFollows
 	}
 	x = x.byte(&marks)
-	if !x.writes() {
+	if !x.isEncoding() {
 		*flag = marks&flagSet != 0
 	}
 	if marks&sourceFollows != 0 {
 		x = x.source(s)
 	}
-	return x.must(marks <= flagSet|sourceFollows)
+	return x.require(marks <= flagSet|sourceFollows)
 }
 
 func (x codec) source(s **Source) codec {
-	if !x.writes() {
+	if !x.isEncoding() {
 		*s = new(Source)
 	}
 	return x.string(&(*s).Link).string(&(*s).TraceContext)

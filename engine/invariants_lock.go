@@ -9,34 +9,34 @@ import (
 	"lockstep/engine/queue"
 )
 
-// holdersCompatible checks that a lock's grants and lock delays do not conflict with each other or
+// checkHoldersCompatible checks that a lock's grants and lock delays do not conflict with each other or
 // with its ancestors, and that semaphores are not oversubscribed.
-func holdersCompatible(e *Engine, l *lock) error {
+func checkHoldersCompatible(e *Engine, l *lock) error {
 	var seen mode.Set
-	for p := range l.holdings {
+	for p := range l.grantsAndDelays {
 		if !mode.CompatibleWithAll(p.mode, seen) {
-			return violated("token %d in %v conflicts with another holder", p.token, p.mode)
+			return violationf("token %d in %v conflicts with another holder", p.token, p.mode)
 		}
 		seen = seen.With(p.mode)
 	}
-	if l.taken > l.of {
-		return violated("%d permits of %d are taken", l.taken, l.of)
+	if l.usedPermits > l.totalPermits {
+		return violationf("%d permits of %d are taken", l.usedPermits, l.totalPermits)
 	}
-	if !e.rulesOf(l.path).Hierarchy || seen == 0 {
+	if !e.effectiveRules(l.path).Hierarchy || seen == 0 {
 		return nil
 	}
-	for up := range lockpath.Ancestors(l.path) {
-		whole, found := e.findLock(up)
+	for ancestor := range lockpath.Ancestors(l.path) {
+		ancestorLock, found := e.findLock(ancestor)
 		if !found {
-			return violated("%q has no record", up)
+			return violationf("%q has no record", ancestor)
 		}
-		for p := range l.holdings {
-			if mode.CompatibleWithAll(mode.Intent(p.mode), whole.granted.Set()) {
+		for p := range l.grantsAndDelays {
+			if mode.CompatibleWithAll(mode.Intent(p.mode), ancestorLock.heldModes.Modes()) {
 				continue // ModesCounted verifies the counts
 			}
-			for q := range whole.holdings {
-				if !p.compatibleWith(q) && !mode.Compatible(mode.Intent(p.mode), q.mode) {
-					return violated("token %d in %v under token %d in %v of %q", p.token, p.mode, q.token, q.mode, up)
+			for q := range ancestorLock.grantsAndDelays {
+				if !p.mayHaveSameOwner(q) && !mode.Compatible(mode.Intent(p.mode), q.mode) {
+					return violationf("token %d in %v under token %d in %v of %q", p.token, p.mode, q.token, q.mode, ancestor)
 				}
 			}
 		}
@@ -46,100 +46,100 @@ func holdersCompatible(e *Engine, l *lock) error {
 
 // grantOrDelay is either a grant or a lock delay. Lock delays have no owner.
 type grantOrDelay struct {
-	mode    Mode
-	token   Token
-	since   Position
-	session SessionID
-	owner   OwnerID
-	// converted is set if since refers to a conversion rather than the original grant.
+	mode     Mode
+	token    Token
+	position Position
+	session  SessionID
+	owner    OwnerID
+	// converted is set if position refers to a conversion rather than the original grant.
 	converted bool
 	// age is the current or former owner's age, or 0 for a lock delay.
 	age uint64
 }
 
-// compatibleWith reports whether p and q may coexist on a lock and its ancestor even though their
+// mayHaveSameOwner reports whether p and q may coexist on a lock and its ancestor even though their
 // modes conflict. This is allowed if they were acquired by the same owner.
-func (p grantOrDelay) compatibleWith(q grantOrDelay) bool {
+func (p grantOrDelay) mayHaveSameOwner(q grantOrDelay) bool {
 	switch {
 	case p.age != 0 && q.age != 0 && (p.session == 0 || q.session == 0):
 		return p.age == q.age
 	case p.session != 0 && q.session != 0:
 		return p.session == q.session && p.owner == q.owner
 	case p.session != 0:
-		return p.converted || p.since.Compare(q.since) < 0
+		return p.converted || p.position.Compare(q.position) < 0
 	case q.session != 0:
-		return q.converted || q.since.Compare(p.since) < 0
+		return q.converted || q.position.Compare(p.position) < 0
 	default:
 		return true
 	}
 }
 
-// holdings yields the grants and then the lock delays.
-func (l *lock) holdings(yield func(grantOrDelay) bool) {
+// grantsAndDelays yields the grants and then the lock delays.
+func (l *lock) grantsAndDelays(yield func(grantOrDelay) bool) {
 	for g := range l.holders.all() {
-		if !yield(grantOrDelay{g.mode, g.token, g.since(), g.session, g.owner, g.terms().first != 0, g.age}) {
+		if !yield(grantOrDelay{g.mode, g.token, g.position(), g.session, g.owner, g.terms().originalToken != 0, g.ownerAge}) {
 			return
 		}
 	}
-	if l.line == nil {
+	if l.queue == nil {
 		return
 	}
-	for _, c := range cow.All(&l.line.lockDelays) {
-		if !yield(grantOrDelay{mode: c.Mode, token: c.Token, since: c.since}) {
+	for _, c := range cow.All(&l.queue.lockDelays) {
+		if !yield(grantOrDelay{mode: c.Mode, token: c.Token, position: c.startPosition}) {
 			return
 		}
 	}
 }
 
-// tokensStrictlyIncrease checks that later grants have higher tokens and that no token exceeds the counter.
-func tokensStrictlyIncrease(e *Engine, l *lock) error {
+// checkTokensIncrease checks that later grants have higher tokens and that no token exceeds the counter.
+func checkTokensIncrease(e *Engine, l *lock) error {
 	before, since := Token(0), Position{}
 	for g := range l.holders.all() {
-		if g.token <= before || g.token > e.lastToken || g.since().Compare(since) <= 0 {
-			return violated("token %d of %v after token %d of %v; the last is %d", g.token, g.since(), before, since, e.lastToken)
+		if g.token <= before || g.token > e.lastToken || g.position().Compare(since) <= 0 {
+			return violationf("token %d of %v after token %d of %v; the last is %d", g.token, g.position(), before, since, e.lastToken)
 		}
-		before, since = g.token, g.since()
+		before, since = g.token, g.position()
 	}
-	for i, last := range l.last.all() {
-		if last > e.lastToken || last != 0 && (last <= l.base) {
-			return violated("last token %d in mode %d, base %d, last of all %d", last, i+1, l.base, e.lastToken)
+	for i, last := range l.lastTokens.toArray() {
+		if last > e.lastToken || last != 0 && (last <= l.baseToken) {
+			return violationf("last token %d in mode %d, base %d, last of all %d", last, i+1, l.baseToken, e.lastToken)
 		}
 	}
-	if l.base > e.lastToken {
-		return violated("base %d above the last token %d", l.base, e.lastToken)
+	if l.baseToken > e.lastToken {
+		return violationf("base %d above the last token %d", l.baseToken, e.lastToken)
 	}
 	return nil
 }
 
-// floorsCoverTheIncompatible checks that each grant's floor is below its token, and that no
+// checkFloors checks that each grant's floor is below its token, and that no
 // conflicting grant has a token between the two.
-func floorsCoverTheIncompatible(_ *Engine, l *lock) error {
+func checkFloors(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.floor >= g.token || g.floor < l.base || g.terms().first >= g.token {
-			return violated("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.base, g.terms().first)
+		if g.floor >= g.token || g.floor < l.baseToken || g.terms().originalToken >= g.token {
+			return violationf("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.baseToken, g.terms().originalToken)
 		}
-		if last := l.last.of(g.mode); last < g.token {
-			return violated("token %d after the last of its mode, %d", g.token, last)
+		if last := l.lastTokens.get(g.mode); last < g.token {
+			return violationf("token %d after the last of its mode, %d", g.token, last)
 		}
-		for m, last := range l.last.all() {
+		for m, last := range l.lastTokens.toArray() {
 			if last > g.floor && last < g.token && !mode.Compatible(g.mode, Mode(m+1)) {
-				return violated("token %d has floor %d below the incompatible token %d", g.token, g.floor, last)
+				return violationf("token %d has floor %d below the incompatible token %d", g.token, g.floor, last)
 			}
 		}
 	}
 	return nil
 }
 
-// ownersHoldOnce checks that each owner has at most one grant on a lock, and that its reentrancy count is valid.
-func ownersHoldOnce(_ *Engine, l *lock) error {
+// checkOneGrantPerOwner checks that each owner has at most one grant on a lock, and that its reentrancy count is valid.
+func checkOneGrantPerOwner(_ *Engine, l *lock) error {
 	type owner struct {
 		session SessionID
 		owner   OwnerID
 	}
 	holds := make(map[owner]bool, l.holders.len())
 	for g := range l.holders.all() {
-		if o := (owner{g.session, g.owner}); holds[o] || g.count == 0 || g.count > MaxCount {
-			return violated("owner %d of session %d: count %d, holds twice: %v", g.owner, g.session, g.count, holds[o])
+		if o := (owner{g.session, g.owner}); holds[o] || g.holdCount == 0 || g.holdCount > MaxHoldCount {
+			return violationf("owner %d of session %d: count %d, holds twice: %v", g.owner, g.session, g.holdCount, holds[o])
 		}
 		if g.session != 0 && l.holders.len() > 1 { // a lock can have several ownerless grants
 			holds[owner{g.session, g.owner}] = true
@@ -148,30 +148,30 @@ func ownersHoldOnce(_ *Engine, l *lock) error {
 	return nil
 }
 
-// noOvertaking checks that, under FIFO, no request was granted ahead of an earlier conflicting waiter.
+// checkNoOvertaking checks that, under FIFO, no request was granted ahead of an earlier conflicting waiter.
 //
 // Conversions are exempt, as are owners that already had the same intent or held an ancestor that blocks the
 // waiter. That ancestor may have been released since, so only locks without ancestors are checked. Waiters
-// queued before state.reordered are skipped because they may have been legitimately reordered.
-func noOvertaking(e *Engine, l *lock) error {
-	r := e.rulesOf(l.path)
-	if l.line == nil || r.Policy != FIFO || r.Hierarchy && lockpath.Depth(l.path) > 1 {
+// queued before state.lastReorderPosition are skipped because they may have been legitimately reordered.
+func checkNoOvertaking(e *Engine, l *lock) error {
+	r := e.effectiveRules(l.path)
+	if l.queue == nil || r.Policy != PolicyFIFO || r.Hierarchy && lockpath.Depth(l.path) > 1 {
 		return nil
 	}
 	for g := range l.holders.all() {
-		if g.terms().first != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
+		if g.terms().originalToken != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
 			continue
 		}
-		for _, w := range queue.All(&l.line.waiters) {
-			if _, policy := e.orderOf(w); w.convert != 0 || policy != FIFO || w.since.Compare(e.reordered) < 0 {
+		for _, w := range queue.All(&l.queue.waiters) {
+			if _, policy := e.queuePolicyFor(w); w.convertingToken != 0 || policy != PolicyFIFO || w.queuedPosition.Compare(e.lastReorderPosition) < 0 {
 				continue
 			}
-			before := w.since.Compare(g.since()) < 0
-			if g.terms().waiter != 0 {
-				before = w.id < g.terms().waiter
+			before := w.queuedPosition.Compare(g.position()) < 0
+			if g.terms().waiterID != 0 {
+				before = w.id < g.terms().waiterID
 			}
 			if before && !mode.Compatible(g.mode, w.queuedModeAt(l.path)) {
-				return violated("token %d in %v overtook waiter %d in %v", g.token, g.mode, w.id, w.queuedModeAt(l.path))
+				return violationf("token %d in %v overtook waiter %d in %v", g.token, g.mode, w.id, w.queuedModeAt(l.path))
 			}
 		}
 	}
@@ -180,24 +180,24 @@ func noOvertaking(e *Engine, l *lock) error {
 
 // queuedModeAt returns the mode in which a request is queued at a path.
 func (w *waiter) queuedModeAt(path string) Mode {
-	return w.places[slices.IndexFunc(w.places, func(p place) bool { return p.path == path })].mode
+	return w.slots[slices.IndexFunc(w.slots, func(p queueSlot) bool { return p.path == path })].mode
 }
 
-// conversionsOfHolders checks that every waiting conversion belongs to the holder of the grant, and no two
+// checkQueuedConversions checks that every waiting conversion belongs to the holder of the grant, and no two
 // conversions wait for each other.
-func conversionsOfHolders(_ *Engine, l *lock) error {
-	if l.line == nil {
+func checkQueuedConversions(_ *Engine, l *lock) error {
+	if l.queue == nil {
 		return nil
 	}
-	for _, w := range cow.All(&l.line.ranks.conversions) {
-		g, found := l.holders.get(w.convert)
-		if !found || g.session != w.session || g.owner != w.owner || g.mode != w.from || mode.Covers(g.mode, w.mode()) {
-			return violated("conversion %d from %v to %v of token %d: grant is missing or mismatched", w.id, w.from, w.mode(), w.convert)
+	for _, w := range cow.All(&l.queue.searchIndex.conversions) {
+		g, found := l.holders.get(w.convertingToken)
+		if !found || g.session != w.session || g.owner != w.owner || g.mode != w.convertingFromMode || mode.Covers(g.mode, w.firstMode()) {
+			return violationf("conversion %d from %v to %v of token %d: grant is missing or mismatched", w.id, w.convertingFromMode, w.firstMode(), w.convertingToken)
 		}
-		for from, to := range upgradeConflicts(w.from, w.mode()) {
-			for other := range l.conversions(from, to) {
+		for from, to := range conflictingUpgrades(w.convertingFromMode, w.firstMode()) {
+			for other := range l.queuedConversions(from, to) {
 				if other != w {
-					return violated("conversions of tokens %d and %d wait for each other", w.convert, other.convert)
+					return violationf("conversions of tokens %d and %d wait for each other", w.convertingToken, other.convertingToken)
 				}
 			}
 		}
@@ -205,16 +205,16 @@ func conversionsOfHolders(_ *Engine, l *lock) error {
 	return nil
 }
 
-// noIdleRecords checks that no record is empty.
-func noIdleRecords(_ *Engine, l *lock) error {
-	if l.idle() {
-		return violated("idle record was not deleted")
+// checkLockNotEmpty checks that no record is empty.
+func checkLockNotEmpty(_ *Engine, l *lock) error {
+	if l.isEmpty() {
+		return violationf("idle record was not deleted")
 	}
 	return nil
 }
 
-// locksOfTheLiving checks that every grant is consistent with its holder's session.
-func locksOfTheLiving(e *Engine, l *lock) error {
+// checkHolderSessions checks that every grant is consistent with its holder's session.
+func checkHolderSessions(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if _, err := e.checkHolder(g); err != nil {
 			return err
@@ -228,117 +228,117 @@ func (st *state) checkHolder(g *grant) (*session, error) {
 	s, found := cow.Get(&st.sessions, g.session)
 	switch t := g.terms(); {
 	case found != (g.session != 0):
-		return nil, violated("token %d: session %d", g.token, g.session)
-	case t.until != 0 && t.until < g.sinceTime || t.waiter > st.lastWaiter:
-		return nil, violated("token %d: until %d, since %d, waiter %d", g.token, t.until, g.sinceTime, t.waiter)
+		return nil, violationf("token %d: session %d", g.token, g.session)
+	case t.expiresAt != 0 && t.expiresAt < g.grantedAt || t.waiterID > st.lastWaiter:
+		return nil, violationf("token %d: until %d, since %d, waiter %d", g.token, t.expiresAt, g.grantedAt, t.waiterID)
 	case !found || s.lease == nil:
-	case g.owner != leaseOwner || g.count != 1 || g.persistent || (t.until == 0) != (s.ttl == 0):
-		return nil, violated("token %d: owner %d, count %d, until %d, in a lease with TTL %v", g.token, g.owner, g.count, t.until, s.ttl)
-	case s.isKey() && (g.mode != Exclusive || t.delay != 0):
-		return nil, violated("token %d: a key in mode %v with a lock delay of %v", g.token, g.mode, t.delay)
+	case g.owner != leaseOwner || g.holdCount != 1 || g.persistent || (t.expiresAt == 0) != (s.ttl == 0):
+		return nil, violationf("token %d: owner %d, count %d, until %d, in a lease with TTL %v", g.token, g.owner, g.holdCount, t.expiresAt, s.ttl)
+	case s.isKey() && (g.mode != Exclusive || t.lockDelay != 0):
+		return nil, violationf("token %d: a key in mode %v with a lock delay of %v", g.token, g.mode, t.lockDelay)
 	}
 	return s, nil
 }
 
-// lockNotFromTheFuture checks that a lock's positions and timestamps are not ahead of the last entry.
-func lockNotFromTheFuture(e *Engine, l *lock) error {
+// checkLockTimestamps checks that a lock's positions and timestamps are not ahead of the last entry.
+func checkLockTimestamps(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.since().Index > e.index || g.sinceTime > e.time {
-			return violated("token %d of %v at %d", g.token, g.since(), g.sinceTime)
+		if g.position().Index > e.appliedIndex || g.grantedAt > e.logTime {
+			return violationf("token %d of %v at %d", g.token, g.position(), g.grantedAt)
 		}
 	}
-	if l.line == nil {
+	if l.queue == nil {
 		return nil
 	}
-	for _, c := range cow.All(&l.line.lockDelays) {
-		if c.since.Index > e.index || c.Token > e.lastToken || c.ExpiresAt == 0 {
-			return violated("lock delay of token %d of %v until %d", c.Token, c.since, c.ExpiresAt)
+	for _, c := range cow.All(&l.queue.lockDelays) {
+		if c.startPosition.Index > e.appliedIndex || c.Token > e.lastToken || c.ExpiresAt == 0 {
+			return violationf("lock delay of token %d of %v until %d", c.Token, c.startPosition, c.ExpiresAt)
 		}
 	}
 	return nil
 }
 
-func lockWithinLimits(e *Engine, l *lock) error {
-	if n := l.requests(); n > int(e.limits.RequestsPerLock) {
-		return violated("%d requests (maximum %d)", n, e.limits.RequestsPerLock)
+func checkLockLimits(e *Engine, l *lock) error {
+	if n := l.requestCount(); n > int(e.limits.RequestsPerLock) {
+		return violationf("%d requests (maximum %d)", n, e.limits.RequestsPerLock)
 	}
 	return nil
 }
 
-// revocationsNameGrants checks that each grant being revoked is indexed by its session and has no
+// checkRevocationsIndexed checks that each grant being revoked is indexed by its session and has no
 // pending conversion.
-func revocationsNameGrants(e *Engine, l *lock) error {
+func checkRevocationsIndexed(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.terms().revocation == 0 {
+		if g.terms().revocationNumber == 0 {
 			if g.revocationReason != 0 {
-				return violated("token %d has no revocation but has revocation reason %d", g.token, g.revocationReason)
+				return violationf("token %d has no revocation but has revocation reason %d", g.token, g.revocationReason)
 			}
 			continue
 		}
 		s, found := cow.Get(&e.sessions, g.session)
-		if !found || g.terms().revocation > e.lastRevocation || g.revocationReason == 0 {
-			return violated("token %d of session %d: revocation %d of %d for reason %d",
-				g.token, g.session, g.terms().revocation, e.lastRevocation, g.revocationReason)
+		if !found || g.terms().revocationNumber > e.lastRevocation || g.revocationReason == 0 {
+			return violationf("token %d of session %d: revocation %d of %d for reason %d",
+				g.token, g.session, g.terms().revocationNumber, e.lastRevocation, g.revocationReason)
 		}
-		if token, known := cow.Get(&s.own.revocations, g.terms().revocation); !known || token != g.token {
-			return violated("session %d indexes revocation %d of token %d under token %d", s.id, g.terms().revocation, g.token, token)
+		if token, known := cow.Get(&s.index.tokensByRevocation, g.terms().revocationNumber); !known || token != g.token {
+			return violationf("session %d indexes revocation %d of token %d under token %d", s.id, g.terms().revocationNumber, g.token, token)
 		}
-		if w, asks := cow.Get(&s.own.asking, g.owner); asks && w.convert == g.token {
-			return violated("token %d is being revoked but has a queued conversion", g.token)
+		if w, isWaiting := cow.Get(&s.index.waitersByOwner, g.owner); isWaiting && w.convertingToken == g.token {
+			return violationf("token %d is being revoked but has a queued conversion", g.token)
 		}
 	}
 	return nil
 }
 
-// revocationsAreAnswerable checks that every revocation in a session's index belongs to a grant that the
+// checkRevocationsHaveGrants checks that every revocation in a session's index belongs to a grant that the
 // session holds.
-func revocationsAreAnswerable(e *Engine, s *session) error {
-	for number, token := range cow.All(&s.own.revocations) {
+func checkRevocationsHaveGrants(e *Engine, s *session) error {
+	for number, token := range cow.All(&s.index.tokensByRevocation) {
 		path, held := s.grantPath(token)
 		if !held {
-			return violated("revocation %d of token %d, which the session does not hold", number, token)
+			return violationf("revocation %d of token %d, which the session does not hold", number, token)
 		}
 		l, _ := cow.Get(&e.locks, path)
-		if g, found := l.holders.get(token); !found || g.terms().revocation != number {
-			return violated("revocation %d of token %d does not match the grant", number, token)
+		if g, found := l.holders.get(token); !found || g.terms().revocationNumber != number {
+			return violationf("revocation %d of token %d does not match the grant", number, token)
 		}
 	}
 	return nil
 }
 
-// ownerlessArePersistent checks that every grant without an owner is persistent.
-func ownerlessArePersistent(_ *Engine, l *lock) error {
+// checkOwnerlessPersistent checks that every grant without an owner is persistent.
+func checkOwnerlessPersistent(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if nobodys := g.session == 0; nobodys != (g.owner == 0) || nobodys && !g.persistent {
-			return violated("token %d of session %d, owner %d: persistent %v", g.token, g.session, g.owner, g.persistent)
+		if isOwnerless := g.session == 0; isOwnerless != (g.owner == 0) || isOwnerless && !g.persistent {
+			return violationf("token %d of session %d, owner %d: persistent %v", g.token, g.session, g.owner, g.persistent)
 		}
 	}
 	return nil
 }
 
-// valuesWellFormed checks that a value has a valid size and version, and that an ephemeral value's
+// checkValueWellFormed checks that a value has a valid size and version, and that an ephemeral value's
 // grant still exists.
-func valuesWellFormed(e *Engine, l *lock) error {
+func checkValueWellFormed(e *Engine, l *lock) error {
 	v := l.value
 	if v == nil {
 		return nil
 	}
 	if v.Data == "" || len(v.Data) > MaxValueBytes || v.Version == 0 || v.Version > Version(e.lastToken) {
-		return violated("value of %d bytes, version %d, last token %d", len(v.Data), v.Version, e.lastToken)
+		return violationf("value of %d bytes, version %d, last token %d", len(v.Data), v.Version, e.lastToken)
 	}
 	if v.GrantToken == 0 {
 		return nil
 	}
 	for g := range l.holders.all() {
-		if g.named(v.GrantToken) {
+		if g.hadToken(v.GrantToken) {
 			return nil
 		}
 	}
-	return violated("version %d is tied to token %d, which has no grant", v.Version, v.GrantToken)
+	return violationf("version %d is tied to token %d, which has no grant", v.Version, v.GrantToken)
 }
 
-// valuesCounted checks that the value totals match the lock records.
-func valuesCounted(e *Engine) error {
+// checkValueTotals checks that the value totals match the lock records.
+func checkValueTotals(e *Engine) error {
 	sum, n := uint64(0), uint64(0)
 	for _, l := range cow.All(&e.locks) {
 		if l.value != nil {
@@ -346,8 +346,8 @@ func valuesCounted(e *Engine) error {
 		}
 		sum += l.valueBytes()
 	}
-	if n != e.values || sum != e.valueBytes || sum > uint64(e.limits.ValueBytes) {
-		return violated("%d values of %d bytes, counted %d of %d, at most %d", n, sum, e.values, e.valueBytes, e.limits.ValueBytes)
+	if n != e.valueCount || sum != e.valueBytes || sum > uint64(e.limits.ValueBytes) {
+		return violationf("%d values of %d bytes, counted %d of %d, at most %d", n, sum, e.valueCount, e.valueBytes, e.limits.ValueBytes)
 	}
 	return nil
 }

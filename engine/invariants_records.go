@@ -7,211 +7,211 @@ import (
 	"lockstep/engine/cow"
 )
 
-// recordsWellFormed checks that keyed records are valid, indexed, counted and within limits.
-func recordsWellFormed(e *Engine) error {
+// checkKeyedRecords checks that keyed records are valid, indexed, counted and within limits.
+func checkKeyedRecords(e *Engine) error {
 	var expiring, waiters int
-	for key, r := range cow.All(&e.records) {
+	for key, r := range cow.All(&e.keyedRecords) {
 		if err := e.recordStore.checkStoredRecord(r); err != nil {
-			return violated("%v: %w", key, err)
+			return violationf("%v: %w", key, err)
 		}
-		if r.expires != 0 {
+		if r.expiresAt != 0 {
 			expiring++
 		}
 		waiters += len(r.waiters)
 	}
-	if indexed := cow.Len(&e.recordStore.expiries); expiring != indexed || waiters != e.rateWaiters {
-		return violated("%d records expire, %d indexed; %d waiters, %d counted", expiring, indexed, waiters, e.rateWaiters)
+	if indexed := cow.Len(&e.recordStore.expiryIndex); expiring != indexed || waiters != e.rateWaiterCount {
+		return violationf("%d records expire, %d indexed; %d waiters, %d counted", expiring, indexed, waiters, e.rateWaiterCount)
 	}
-	if limiters, runs := e.recordTotals(); uint64(limiters) > e.limits.Limiters() || uint64(runs) > e.limits.Runs() {
-		return violated("%d limiters, %d run records", limiters, runs)
+	if limiters, runs := e.countLimitersAndRuns(); uint64(limiters) > e.limits.MaxLimiters() || uint64(runs) > e.limits.MaxRunRecords() {
+		return violationf("%d limiters, %d run records", limiters, runs)
 	}
 	return nil
 }
 
 func (rs *recordStore) checkStoredRecord(r *keyedRecord) error {
-	_, indexed := cow.Get(&rs.expiries, expiryKey{r.expires, r.key})
+	_, indexed := cow.Get(&rs.expiryIndex, expiryKey{r.expiresAt, r.key})
 	switch {
-	case indexed != (r.expires != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
+	case indexed != (r.expiresAt != 0) || indexed && (r.key.Kind == RecordFloor || r.isRunning()):
 		return errors.New("wrong expiry")
-	case r.key.Kind == RecordLimiter && (!indexed || r.updated > rs.time || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
+	case r.key.Kind == RecordLimiter && (!indexed || r.updatedAt > rs.logTime || len(r.waiters) > MaxRateWaiters || checkBucket(r.bucket) != nil):
 		return errors.New("invalid limiter")
 	}
 	for i, w := range r.waiters {
-		if w.cost > MaxRate || w.arrival > rs.lastArrival || i > 0 && w.arrival < r.waiters[i-1].arrival {
+		if w.cost > MaxRate || w.arrivalSeq > rs.lastRateWaiterSeq || i > 0 && w.arrivalSeq < r.waiters[i-1].arrivalSeq {
 			return errors.New("invalid queue")
 		}
 	}
-	v := r.copyAt(rs.time)
-	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkSome("content", v.hasRecord()), v.checkRecord())
+	v := r.exportAt(rs.logTime)
+	return cmp.Or(checkPath(v.Path), checkPrincipal(v.Principal), checkPresent("content", v.hasRecord()), v.checkRecord())
 }
 
-// runsHoldTheirLock checks that each active run has its own exclusive grant, so that a job's runs never overlap.
-func runsHoldTheirLock(e *Engine) error {
+// checkRunsHoldLocks checks that each active run has its own exclusive grant, so that a job's runs never overlap.
+func checkRunsHoldLocks(e *Engine) error {
 	running := 0
-	for key, r := range cow.All(&e.records) {
+	for key, r := range cow.All(&e.keyedRecords) {
 		if !r.isRunning() {
 			continue
 		}
 		running++
 		l, found := cow.Get(&e.locks, key.Path)
 		if !found {
-			return violated("%v is running without a lock", key)
+			return violationf("%v is running without a lock", key)
 		}
-		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.recordStore.running[g.token] != key {
-			return violated("%v is running without its own exclusive grant, token %d", key, r.run.Token)
+		if g, held := l.holders.get(r.run.Token); !held || g.mode != Exclusive || e.recordStore.activeRuns[g.token] != key {
+			return violationf("%v is running without its own exclusive grant, token %d", key, r.run.Token)
 		}
 	}
-	if running != len(e.recordStore.running) {
-		return violated("%d runs are running, %d indexed", running, len(e.recordStore.running))
+	if running != len(e.recordStore.activeRuns) {
+		return violationf("%d runs are running, %d indexed", running, len(e.recordStore.activeRuns))
 	}
 	return nil
 }
 
-// rateReceiptsWellFormed checks that rate limit receipts are indexed and in time order.
-func rateReceiptsWellFormed(e *Engine) error {
+// checkRateReceipts checks that rate limit receipts are indexed and in time order.
+func checkRateReceipts(e *Engine) error {
 	var last LogTime
 	for number, r := range e.rateReceipts.All() {
-		if r.at < last || r.at > e.time || e.rateLimiter.rateReceiptOf(r.request) != r {
-			return violated("rate limit receipt %d from %d follows one from %d, or is not indexed", number, r.at, last)
+		if r.createdAt < last || r.createdAt > e.logTime || e.rateLimiter.findRateReceipt(r.requestID) != r {
+			return violationf("rate limit receipt %d from %d follows one from %d, or is not indexed", number, r.createdAt, last)
 		}
-		last = r.at
+		last = r.createdAt
 	}
 	return nil
 }
 
-// usersAreCharged checks that each principal's recorded usage matches the resources that it actually owns.
-func usersAreCharged(e *Engine) error {
-	c := &census{Engine: e, users: map[string]*user{}}
+// checkUsageTotals checks that each principal's recorded usage matches the resources that it actually owns.
+func checkUsageTotals(e *Engine) error {
+	c := &usageRecount{Engine: e, byPrincipal: map[string]*principalUsage{}}
 	for _, s := range cow.All(&e.sessions) {
-		if e.users[s.client.Principal] != s.user {
-			return violated("session %d is not linked to user %q", s.id, s.client.Principal)
+		if e.byPrincipal[s.client.Principal] != s.usage {
+			return violationf("session %d is not linked to user %q", s.id, s.client.Principal)
 		}
-		c.session(s)
+		c.countSession(s)
 	}
-	for _, w := range cow.All(&e.waiting) {
+	for _, w := range cow.All(&e.waitersByID) {
 		s, _ := cow.Get(&e.sessions, w.session)
-		c.charge(c.of(s.client.Principal), totalShare(w.requested), w.memory())
+		c.addUsage(c.usageOf(s.client.Principal), totalLockShare(w.requested), w.memoryBytes())
 	}
 	for _, l := range cow.All(&e.locks) {
-		c.lock(l)
+		c.countLock(l)
 	}
 	for _, r := range e.receipts.All() {
-		c.of(r.principal).receipts++
-		c.charge(c.of(r.principal), 0, r.memory())
+		c.usageOf(r.principal).receiptCount++
+		c.addUsage(c.usageOf(r.principal), 0, r.memoryBytes())
 	}
-	c.keyedRecords()
-	for path := range cow.All(&e.rules) {
-		c.maker(OrphanedResource{Path: path, Kind: OrphanedRules})
+	c.countKeyedRecords()
+	for path := range cow.All(&e.rulesByPath) {
+		c.countOrphan(OrphanedResource{Path: path, Kind: OrphanedRules})
 	}
-	if len(c.uncharged) > 0 {
-		return violated("no principal is charged for %+v", c.uncharged[0])
+	if len(c.unchargedOrphans) > 0 {
+		return violationf("no principal is charged for %+v", c.unchargedOrphans[0])
 	}
-	if c.left != cow.Len(&e.left) || c.memory != e.memory {
-		return violated("found %d of %d leftovers; %d bytes taken, counted %d", c.left, cow.Len(&e.left), c.memory, e.memory)
+	if c.orphanCount != cow.Len(&e.orphanCreators) || c.memoryBytes != e.memoryBytes {
+		return violationf("found %d of %d leftovers; %d bytes taken, counted %d", c.orphanCount, cow.Len(&e.orphanCreators), c.memoryBytes, e.memoryBytes)
 	}
-	if len(c.users) != len(e.users) {
-		return violated("%d users, counted %d", len(c.users), len(e.users))
+	if len(c.byPrincipal) != len(e.byPrincipal) {
+		return violationf("%d users, counted %d", len(c.byPrincipal), len(e.byPrincipal))
 	}
-	for principal, u := range e.users {
-		has := c.of(principal)
-		if u.Usage != has.Usage || u.share != has.share || u.receipts != has.receipts || u.unclaimed != has.unclaimed ||
-			u.rateWaiters != has.rateWaiters || u.rateReceipts != has.rateReceipts {
-			return violated("%q is charged for %+v, share %d; want %+v, share %d", principal, u.Usage, u.share, has.Usage, has.share)
+	for principal, u := range e.byPrincipal {
+		recounted := c.usageOf(principal)
+		if u.Usage != recounted.Usage || u.lockShare != recounted.lockShare || u.receiptCount != recounted.receiptCount || u.unclaimedLeases != recounted.unclaimedLeases ||
+			u.rateWaiterCount != recounted.rateWaiterCount || u.rateReceiptCount != recounted.rateReceiptCount {
+			return violationf("%q is charged for %+v, share %d; want %+v, share %d", principal, u.Usage, u.lockShare, recounted.Usage, recounted.lockShare)
 		}
 	}
 	return nil
 }
 
-// census recomputes each principal's usage from scratch.
-type census struct {
+// usageRecount recomputes each principal's usage from scratch.
+type usageRecount struct {
 	*Engine
-	users        map[string]*user
-	left, memory int
-	uncharged    []OrphanedResource
+	byPrincipal              map[string]*principalUsage
+	orphanCount, memoryBytes int
+	unchargedOrphans         []OrphanedResource
 }
 
-func (c *census) of(principal string) *user {
-	if c.users[principal] == nil {
-		c.users[principal] = &user{Usage: Usage{Principal: principal}}
+func (c *usageRecount) usageOf(principal string) *principalUsage {
+	if c.byPrincipal[principal] == nil {
+		c.byPrincipal[principal] = &principalUsage{Usage: Usage{Principal: principal}}
 	}
-	return c.users[principal]
+	return c.byPrincipal[principal]
 }
 
-func (c *census) charge(u *user, share, memory int) {
-	c.memory += memory
+func (c *usageRecount) addUsage(u *principalUsage, share, memory int) {
+	c.memoryBytes += memory
 	if u != nil {
-		u.share += share
+		u.lockShare += share
 		u.MemoryBytes += memory
 	}
 }
 
-// maker counts a leftover and returns the user that it is charged to.
-func (c *census) maker(l OrphanedResource) *user {
-	principal, known := cow.Get(&c.Engine.left, l)
+// countOrphan counts a leftover and returns the usage that it is charged to.
+func (c *usageRecount) countOrphan(l OrphanedResource) *principalUsage {
+	principal, known := cow.Get(&c.Engine.orphanCreators, l)
 	if !known {
-		c.uncharged = append(c.uncharged, l)
+		c.unchargedOrphans = append(c.unchargedOrphans, l)
 		return nil
 	}
-	c.left++
-	u := c.of(principal)
-	*u.counterOf(l.Kind)++
+	c.orphanCount++
+	u := c.usageOf(principal)
+	*u.orphanCounter(l.Kind)++
 	return u
 }
 
-func (c *census) session(s *session) {
-	u := c.of(s.client.Principal)
+func (c *usageRecount) countSession(s *session) {
+	u := c.usageOf(s.client.Principal)
 	if s.lease == nil {
 		u.Sessions++
 	} else {
 		u.Leases++
-		c.charge(u, 0, leaseBytes+len(s.lease.data))
-		if s.lease.claimBy != 0 {
-			u.unclaimed++
+		c.addUsage(u, 0, leaseBytes+len(s.lease.keyValue))
+		if s.lease.claimDeadline != 0 {
+			u.unclaimedLeases++
 		}
 	}
 	for _, path := range s.grantsFrom(0) {
-		c.charge(u, shareOf(path), lockEntryBytes)
+		c.addUsage(u, lockShare(path), lockEntryBytes)
 	}
-	u.Grants += s.grants
-	u.Waiters += s.waiters
-	u.RequestedLocks += s.wanted
-	memory := len(s.endedWaits) * outcomeBytes
-	for i := range s.replies {
-		memory += memoryOf(s.replies[i].result)
+	u.Grants += s.grantCount
+	u.Waiters += s.waiterCount
+	u.RequestedLocks += s.requestedLockCount
+	memory := len(s.waitOutcomes) * waitOutcomeBytes
+	for i := range s.cachedResponses {
+		memory += responseBytes(s.cachedResponses[i].result)
 	}
-	c.charge(u, 0, memory)
+	c.addUsage(u, 0, memory)
 }
 
-func (c *census) lock(l *lock) {
+func (c *usageRecount) countLock(l *lock) {
 	for g := range l.holders.all() {
 		if g.session == 0 {
-			c.charge(c.maker(OrphanedResource{l.path, OrphanedGrant, g.token}), shareOf(l.path), g.memory())
-		} else if extra := g.memory() - lockEntryBytes; extra > 0 { // census.session has counted the rest
+			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedGrant, g.token}), lockShare(l.path), g.memoryBytes())
+		} else if extra := g.memoryBytes() - lockEntryBytes; extra > 0 { // usageRecount.countSession has counted the rest
 			s, _ := cow.Get(&c.sessions, g.session)
-			c.charge(c.of(s.client.Principal), 0, extra)
+			c.addUsage(c.usageOf(s.client.Principal), 0, extra)
 		}
 	}
-	if l.line != nil {
-		for _, d := range cow.All(&l.line.lockDelays) {
-			c.charge(c.maker(OrphanedResource{l.path, OrphanedDelay, d.Token}), shareOf(l.path), lockEntryBytes)
+	if l.queue != nil {
+		for _, d := range cow.All(&l.queue.lockDelays) {
+			c.addUsage(c.countOrphan(OrphanedResource{l.path, OrphanedDelay, d.Token}), lockShare(l.path), lockEntryBytes)
 		}
 	}
 	if l.value != nil {
-		if u := c.maker(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
+		if u := c.countOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
-			c.charge(u, shareOf(l.path), 0)
+			c.addUsage(u, lockShare(l.path), 0)
 		}
 	}
 }
 
-func (c *census) keyedRecords() {
-	for key, r := range cow.All(&c.records) {
-		*c.of(r.principal).recordsOf(key.Kind)++
+func (c *usageRecount) countKeyedRecords() {
+	for key, r := range cow.All(&c.keyedRecords) {
+		*c.usageOf(r.principal).recordCounter(key.Kind)++
 		for _, w := range r.waiters {
-			c.of(w.principal).rateWaiters++
+			c.usageOf(w.principal).rateWaiterCount++
 		}
 	}
 	for _, r := range c.rateReceipts.All() {
-		c.of(r.principal).rateReceipts++
+		c.usageOf(r.principal).rateReceiptCount++
 	}
 }

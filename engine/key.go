@@ -89,13 +89,13 @@ type KeyState struct {
 // isKey reports whether the record is a key, which is a lease without a secret.
 func (s *session) isKey() bool { return s.lease != nil && s.secretHash == [32]byte{} }
 
-// Changes reports whether the command has an action for any key.
-func (c *ChangeKeys) Changes() bool {
+// HasChanges reports whether the command has an action for any key.
+func (c *ChangeKeys) HasChanges() bool {
 	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action != 0 })
 }
 
-// Puts reports whether the command would create a key.
-func (c *ChangeKeys) Puts() bool {
+// HasPuts reports whether the command would create a key.
+func (c *ChangeKeys) HasPuts() bool {
 	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut })
 }
 
@@ -103,19 +103,19 @@ func (c *ChangeKeys) fingerprint() uint64 { return binary.BigEndian.Uint64(c.Sec
 
 func (c *ChangeKeys) weight() (weight int) {
 	for i := range c.Keys {
-		weight += 1 + len(c.Keys[i].Path)/pathPerWeight + len(c.Keys[i].Data)/bytesPerWeight
+		weight += 1 + len(c.Keys[i].Path)/pathBytesPerWeight + len(c.Keys[i].Data)/bytesPerWeight
 	}
 	return max(1, weight)
 }
 
-func (c *ChangeKeys) check() error {
-	if len(c.Keys) == 0 || len(c.Keys) > MaxKeysAtOnce {
-		return fmt.Errorf("invalid number of keys %d: must be between 1 and %d", len(c.Keys), MaxKeysAtOnce)
+func (c *ChangeKeys) validate() error {
+	if len(c.Keys) == 0 || len(c.Keys) > MaxKeysPerRequest {
+		return fmt.Errorf("invalid number of keys %d: must be between 1 and %d", len(c.Keys), MaxKeysPerRequest)
 	}
 	values := 0
 	for i := range c.Keys {
 		k := &c.Keys[i]
-		if err := cmp.Or(checkPath(k.Path), k.check()); err != nil {
+		if err := cmp.Or(checkPath(k.Path), k.validate()); err != nil {
 			return err
 		}
 		if i > 0 && (k.Path <= c.Keys[i-1].Path || lockpath.Depth(k.Path) != lockpath.Depth(c.Keys[0].Path)) {
@@ -125,16 +125,16 @@ func (c *ChangeKeys) check() error {
 			values++
 		}
 	}
-	if values > MaxLocksAtOnce {
-		return fmt.Errorf("too many values in one request: %d (maximum %d)", values, MaxLocksAtOnce)
+	if values > MaxLocksPerRequest {
+		return fmt.Errorf("too many values in one request: %d (maximum %d)", values, MaxLocksPerRequest)
 	}
-	return cmp.Or(checkBearer(c.SecretHash, c.Principal), c.client().check())
+	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), c.client().validate())
 }
 
-func (k *KeyChange) check() error {
+func (k *KeyChange) validate() error {
 	switch {
-	case lockpath.Depth(k.Path) > plainPlaces:
-		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), plainPlaces)
+	case lockpath.Depth(k.Path) > baseSlotCount:
+		return fmt.Errorf("key path is too deep: %d segments (maximum %d)", lockpath.Depth(k.Path), baseSlotCount)
 	case k.Action > KeyDelete:
 		return errors.New("unknown key action")
 	case k.Action != 0 && k.ExpectedBlocked, k.Action > KeyPut && k.ExpectedToken == 0:
@@ -142,7 +142,7 @@ func (k *KeyChange) check() error {
 	case len(k.Data) > MaxValueBytes:
 		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(k.Data), MaxValueBytes)
 	case k.Hold != 0:
-		return checkSpan("hold", k.Hold, MinHold, MaxKeyHold)
+		return checkDuration("hold", k.Hold, MinHold, MaxKeyTTL)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (k *KeyChange) check() error {
 const minKeyChangeBytes = 8
 
 func (x codec) keyChanges(keys *[]KeyChange) codec {
-	x = elements(x, keys, minKeyChangeBytes)
+	x = listLength(x, keys, minKeyChangeBytes)
 	for i := range *keys {
 		k := &(*keys)[i]
 		x = x.string(&k.Path).token(&k.ExpectedToken).int((*int64)(&k.ExpectedExpiry)).bool(&k.ExpectedBlocked)
@@ -159,32 +159,32 @@ func (x codec) keyChanges(keys *[]KeyChange) codec {
 	return x
 }
 
-// DryRun evaluates a valid command without applying it. If no key would change, it returns the
-// response. Otherwise, needsLog is true and the command must be proposed. DryRun updates internal
+// DryRunKeys evaluates a valid command without applying it. If no key would change, it returns the
+// response. Otherwise, needsLog is true and the command must be proposed. DryRunKeys updates internal
 // caches, so it requires exclusive access to the engine.
-func (e *Engine) DryRun(c *ChangeKeys) (response Result, needsLog bool) {
-	if c.IsRetry && c.Changes() {
+func (e *Engine) DryRunKeys(c *ChangeKeys) (response Result, needsLog bool) {
+	if c.IsRetry && c.HasChanges() {
 		return nil, true
 	}
-	u := e.userOf(c.Principal)
-	defer e.forgetUser(u)
+	u := e.ensureUsage(c.Principal)
+	defer e.dropUsageIfEmpty(u)
 	response = e.validateKeys(u, c)
 	return response, response == nil
 }
 
-// Admits reports whether a valid command creates exactly one key and passes the permission and quota
-// checks. Like DryRun, it requires exclusive access to the engine.
-func (e *Engine) Admits(c *ChangeKeys) bool {
-	u, k := e.userOf(c.Principal), &c.Keys[0]
-	defer e.forgetUser(u)
+// IsAllowedKeyCreation reports whether a valid command creates exactly one key and passes the permission and quota
+// checks. Like DryRunKeys, it requires exclusive access to the engine.
+func (e *Engine) IsAllowedKeyCreation(c *ChangeKeys) bool {
+	u, k := e.ensureUsage(c.Principal), &c.Keys[0]
+	defer e.dropUsageIfEmpty(u)
 	return len(c.Keys) == 1 && k.Action == KeyPut && k.ExpectedToken == 0 && e.checkRoutes(nil, c) == nil &&
-		e.hidesKeys(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
+		e.checkKeysReadable(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
 // validateKeys returns nil if all changes can be applied. Otherwise, it returns a rejection or the
 // current key states.
-func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
-	if rejection := e.hidesKeys(u, c); rejection != nil {
+func (e *Engine) validateKeys(u *principalUsage, c *ChangeKeys) Result {
+	if rejection := e.checkKeysReadable(u, c); rejection != nil {
 		return rejection
 	}
 	if rejection := e.checkRoutes(nil, c); rejection != nil {
@@ -193,9 +193,9 @@ func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	var rejection Result
 	for i := range c.Keys {
 		k := &c.Keys[i]
-		state, s := e.keyAt(k.Path)
+		state, s := e.findKey(k.Path)
 		if state.Token != k.ExpectedToken || state.ExpiresAt != k.ExpectedExpiry || state.Blocked != k.ExpectedBlocked {
-			return e.keys(c, false /* changed */)
+			return e.keysResponse(c, false /* changed */)
 		}
 		if rejection == nil && k.Action != 0 {
 			rejection = e.checkKeyAction(u, s, k)
@@ -204,23 +204,23 @@ func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	switch {
 	case rejection != nil: // checked after the preconditions, since a caller with stale state may choose another action
 		return rejection
-	case !c.Changes():
-		return e.keys(c, false /* changed */)
-	case c.Puts():
+	case !c.HasChanges():
+		return e.keysResponse(c, false /* changed */)
+	case c.HasPuts():
 		return e.checkKeyCapacity(u, c)
 	}
 	return nil
 }
 
-// hidesKeys returns a rejection unless the principal can read every key in the command.
-func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
+// checkKeysReadable returns a rejection unless the principal can read every key in the command.
+func (e *Engine) checkKeysReadable(u *principalUsage, c *ChangeKeys) Result {
 	e.refreshPermissions(u)
 	for i := range c.Keys {
-		if k := &c.Keys[i]; !u.permissions.May(authz.Read, k.Path) {
+		if k := &c.Keys[i]; !u.permissions.Allows(authz.Read, k.Path) {
 			if k.Action == KeyPut {
-				return e.permissionDenied(authz.Acquire, k.Path)
+				return e.rejectForbidden(authz.Acquire, k.Path)
 			}
-			return e.permissionDenied(authz.Read, k.Path)
+			return e.rejectForbidden(authz.Read, k.Path)
 		}
 	}
 	return nil
@@ -228,82 +228,82 @@ func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
 
 // checkKeyAction returns a rejection if the action is not allowed. The key must be in the expected
 // state. s is nil if the key does not exist.
-func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
+func (e *Engine) checkKeyAction(u *principalUsage, s *session, k *KeyChange) Result {
 	switch {
-	case k.Action != KeyDelete && !u.permissions.May(authz.Acquire, k.Path):
-		return e.permissionDenied(authz.Acquire, k.Path)
+	case k.Action != KeyDelete && !u.permissions.Allows(authz.Acquire, k.Path):
+		return e.rejectForbidden(authz.Acquire, k.Path)
 	case s == nil:
 		return nil
-	case s.user != u && !u.permissions.May(authz.Force, k.Path): // any reader can see the value, so it does not prove ownership
-		return e.permissionDenied(authz.Force, k.Path)
+	case s.usage != u && !u.permissions.Allows(authz.Force, k.Path): // any reader can see the value, so it does not prove ownership
+		return e.rejectForbidden(authz.Force, k.Path)
 	case k.Action == KeyDelete, k.Action == KeySetExpiry && k.Hold != 0 &&
-		(k.ExpectedExpiry == 0 || logtime.Add(e.time, k.Hold) <= k.ExpectedExpiry):
+		(k.ExpectedExpiry == 0 || logtime.Add(e.logTime, k.Hold) <= k.ExpectedExpiry):
 		return nil // the action does not extend the key's lifetime
-	case k.Action == KeyPut && e.blockers(k.Path, false /* grants */): // do not jump the queue
+	case k.Action == KeyPut && e.isKeyBlocked(k.Path, false /* grants */): // do not jump the queue
 		return e.reject(ReasonHeld)
 	}
-	return e.unreliable(s)
+	return e.checkLeaseIntact(s)
 }
 
 // checkKeyCapacity checks new keys against limits and quotas, treating them as one multi-lock request.
-func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
-	w, memory := &e.buffers.request, receiptBytes
-	*w = waiter{requested: w.requested[:0], places: w.places}
+func (e *Engine) checkKeyCapacity(u *principalUsage, c *ChangeKeys) Result {
+	w, memory := &e.buffers.newRequest, receiptBytes
+	*w = waiter{requested: w.requested[:0], slots: w.slots}
 	for i := range c.Keys {
 		if k := &c.Keys[i]; k.Action == KeyPut {
 			memory += leaseBytes + lockEntryBytes + len(k.Data)
-			if k.ExpectedToken == 0 || e.keyRecord(k.Path).user != u {
+			if k.ExpectedToken == 0 || e.keySession(k.Path).usage != u {
 				w.requested = append(w.requested, LockRequest{Path: k.Path, Mode: Exclusive})
 			}
 		}
 	}
-	if rejection := e.exceeded(u.permissions, limitMemory, e.limits.Memory(), e.memory+memory, u.MemoryBytes+memory); rejection != nil {
+	if rejection := e.checkLimit(u.permissions, limitMemory, e.limits.MemoryBytes(), e.memoryBytes+memory, u.MemoryBytes+memory); rejection != nil {
 		return rejection
 	}
 	if len(w.requested) == 0 {
 		return nil
 	}
-	w.places = e.places(w.places[:0], w.requested)
-	return e.checkCapacity(&session{clientState: &noClientState, user: u}, w, false /* waits */)
+	w.slots = e.appendSlots(w.slots[:0], w.requested)
+	return e.checkCapacity(&session{clientState: &emptyClientState, usage: u}, w, false /* waits */)
 }
 
-// keys returns the current states of a command's keys.
-func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
-	response := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
+// keysResponse returns the current states of a command's keys.
+func (e *Engine) keysResponse(c *ChangeKeys, changed bool) Result {
+	response := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.logTime, Position: e.position()}
 	for i := range c.Keys {
-		state, s := e.keyAt(c.Keys[i].Path)
-		state.Created = s != nil && s.lease.request == c.fingerprint()
+		state, s := e.findKey(c.Keys[i].Path)
+		state.Created = s != nil && s.lease.requestFingerprint == c.fingerprint()
 		response.Keys[i] = state
 	}
 	return response
 }
 
-// keyAt returns the state of a key, and its record if it exists.
-func (lr *lockReader) keyAt(path string) (KeyState, *session) {
+// findKey returns the state of a key, and its record if it exists.
+func (lr *lockReader) findKey(path string) (KeyState, *session) {
 	if l, found := lr.findLock(path); found && l.holders.len() == 1 {
 		for g := range l.holders.all() {
-			if s, lives := cow.Get(&lr.sessions, g.session); lives && s.isKey() {
-				return KeyState{Token: g.token, ExpiresAt: g.terms().until, Data: s.lease.data}, s
+			if s, exists := cow.Get(&lr.sessions, g.session); exists && s.isKey() {
+				return KeyState{Token: g.token, ExpiresAt: g.terms().expiresAt, Data: s.lease.keyValue}, s
 			}
 		}
 	}
-	return KeyState{Blocked: lr.blockers(path, true /* grants */)}, nil
+	return KeyState{Blocked: lr.isKeyBlocked(path, true /* grants */)}, nil
 }
 
-func (lr *lockReader) keyRecord(path string) *session {
-	_, s := lr.keyAt(path)
+func (lr *lockReader) keySession(path string) *session {
+	_, s := lr.findKey(path)
 	return s
 }
 
-// blockers reports whether any waiter conflicts with a key, regardless of queue position. This ensures
+// isKeyBlocked reports whether any waiter conflicts with a key, regardless of queue position. This ensures
 // that one change in a command cannot wake a waiter that takes a lock needed by a later change. If
 // grants is true, grants and lock delays are checked as well.
-func (lr *lockReader) blockers(path string, grants bool) bool {
-	var room [plainPlaces]place
-	for _, p := range lr.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
+func (lr *lockReader) isKeyBlocked(path string, grants bool) bool {
+	var buf [baseSlotCount]queueSlot
+	for _, p := range lr.appendSlots(buf[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
 		l, found := lr.findLock(p.path)
-		if found && (grants && !mode.CompatibleWithAll(p.mode, l.granted.Set()) ||
-			l.line != nil && !mode.CompatibleWithAll(p.mode, queue.Modes(&l.line.waiters))) {
+		if found && (grants && !mode.CompatibleWithAll(p.mode, l.heldModes.Modes()) ||
+			l.queue != nil && !mode.CompatibleWithAll(p.mode, queue.Modes(&l.queue.waiters))) {
 			return true
 		}
 	}
@@ -311,29 +311,29 @@ func (lr *lockReader) blockers(path string, grants bool) bool {
 }
 
 // A ChangeKeys receipt records whether the changes were applied.
-var keysChanged, keysUnchanged = receipt{reason: ReasonSecretReused}, receipt{reason: ReasonCancelled}
+var keysChangedReceipt, keysUnchangedReceipt = receipt{reason: ReasonSecretReused}, receipt{reason: ReasonCancelled}
 
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
-	u := e.userOf(c.Principal)
-	if r, repeated := e.receiptStore.receiptOf(c.SecretHash); repeated {
+	u := e.ensureUsage(c.Principal)
+	if r, repeated := e.receiptStore.findReceipt(c.SecretHash); repeated {
 		testprobe.Reached(testprobe.EngineRepeatedKeys)
-		defer e.forgetUser(u)
-		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChanged.reason {
-			return cmp.Or(e.hidesKeys(u, c), rejection) // do not report the state of keys owned by another cluster
+		defer e.dropUsageIfEmpty(u)
+		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChangedReceipt.reason {
+			return cmp.Or(e.checkKeysReadable(u, c), rejection) // do not report the state of keys owned by another cluster
 		}
-		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
+		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.reason == keysChangedReceipt.reason))
 	}
 	if response := e.validateKeys(u, c); response != nil {
 		testprobe.Reached(testprobe.EngineFoundOtherKeys)
 		// Record a receipt so that a delayed duplicate cannot create an orphaned key.
-		return cmp.Or(e.receiptStore.addReceipt(c.SecretHash, c.Principal, keysUnchanged), response)
+		return cmp.Or(e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, keysUnchangedReceipt), response)
 	}
 	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
-		e.receiptStore.keepReceipt(e.time, c.SecretHash, u, keysChanged) // memory was checked earlier, or is freed by the deletion
+		e.receiptStore.storeReceipt(e.logTime, c.SecretHash, u, keysChangedReceipt) // memory was checked earlier, or is freed by the deletion
 	} else {
 		// Extending a key must succeed even at the memory limit. The receipt is optional because a retry
 		// would see a different expiry and do nothing.
-		_ = e.receiptStore.addReceipt(c.SecretHash, c.Principal, keysChanged)
+		_ = e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, keysChangedReceipt)
 	}
 	for i := range c.Keys {
 		switch k := &c.Keys[i]; k.Action {
@@ -341,12 +341,12 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 			e.deleteKey(c, k)
 			e.putKey(u, c, k)
 		case KeySetExpiry:
-			e.holdKey(k)
+			e.setKeyExpiry(k)
 		case KeyDelete:
 			e.deleteKey(c, k)
 		}
 	}
-	return e.keys(c, true /* changed */)
+	return e.keysResponse(c, true /* changed */)
 }
 
 // deleteKey deletes a key if it exists.
@@ -354,7 +354,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 	if k.ExpectedToken == 0 {
 		return
 	}
-	if !k.Forced && e.keyRecord(k.Path).client.Principal == c.Principal {
+	if !k.Forced && e.keySession(k.Path).client.Principal == c.Principal {
 		e.endGrant(k.Path, k.ExpectedToken, EndReleased)
 		return
 	}
@@ -362,27 +362,27 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 	if k.Action == KeyPut {
 		by.Reason = "the key was overwritten"
 	}
-	e.endGrantBy(k.Path, k.ExpectedToken, EndBroken, by)
+	e.endGrantWithRevoker(k.Path, k.ExpectedToken, EndBroken, by)
 }
 
-func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
-	s, w := e.beginLease(u, c.client(), [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.buffers.request
+func (e *Engine) putKey(u *principalUsage, c *ChangeKeys, k *KeyChange) {
+	s, w := e.createLease(u, c.client(), [32]byte{}, k.Hold, leaseState{requestFingerprint: c.fingerprint(), path: k.Path, keyValue: k.Data}), &e.buffers.newRequest
 	*w = waiter{
-		session: s.id, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner),
-		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), places: w.places,
+		session: s.id, owner: leaseOwner, holdLimit: k.Hold, ownerAge: e.assignOwnerAge(s, leaseOwner),
+		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), slots: w.slots,
 	}
-	w.places = e.places(w.places[:0], w.requested)
-	e.give(s, w)
+	w.slots = e.appendSlots(w.slots[:0], w.requested)
+	e.issueGrants(s, w)
 }
 
-func (e *Engine) holdKey(k *KeyChange) {
-	s, until := e.touchSession(e.keyRecord(k.Path)), LogTime(0)
-	s.longestHold = max(s.longestHold, s.ttl)
+func (e *Engine) setKeyExpiry(k *KeyChange) {
+	s, until := e.mutableSession(e.keySession(k.Path)), LogTime(0)
+	s.longestLeaseTTL = max(s.longestLeaseTTL, s.ttl)
 	s.ttl = k.Hold
 	if k.Hold != 0 {
-		until = logtime.Add(e.time, k.Hold)
+		until = logtime.Add(e.logTime, k.Hold)
 	}
 	l, _ := e.findLock(k.Path)
 	g, _ := l.holders.get(k.ExpectedToken)
-	e.moveEnd(s, l, g, until)
+	e.setGrantExpiry(s, l, g, until)
 }

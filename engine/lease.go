@@ -21,17 +21,16 @@ import (
 // leaseOwner is the only owner of each lease.
 const leaseOwner OwnerID = 1
 
-// lease holds the lease-specific fields of a session record. The TTL that it was acquired or
+// leaseState holds the lease-specific fields of a session record. The TTL that it was acquired or
 // adopted with is stored in session.ttl.
-type lease struct {
-	// request and path are the fingerprint and primary path of the command that created the lease.
-	request uint64
-	path    string
-	// claimBy is the deadline for the caller's next retry. It is 0 once the grants have been returned in
+type leaseState struct {
+	// requestFingerprint and path identify the command that created the lease.
+	requestFingerprint uint64
+	path               string
+	// claimDeadline is the deadline for the caller's next retry. It is 0 once the grants have been returned in
 	// a response.
-	claimBy LogTime
-	// data is the value of a key.
-	data string
+	claimDeadline LogTime
+	keyValue      string
 }
 
 // Leased is the response to AcquireLease and ExtendLease.
@@ -54,13 +53,13 @@ type Leased struct {
 	Position     Position
 }
 
-// WaitingLease looks up a lease by secret hash and reports whether it is waiting.
-func (e *Engine) WaitingLease(secretHash [32]byte) (id SessionID, waits bool) {
+// FindWaitingLease looks up a lease by secret hash and reports whether it is waiting.
+func (e *Engine) FindWaitingLease(secretHash [32]byte) (id SessionID, waits bool) {
 	s, found := e.findLease(secretHash)
 	if !found {
 		return 0, false
 	}
-	return s.id, s.waiters > 0
+	return s.id, s.waiterCount > 0
 }
 
 // HasLease reports whether principal has a lease or receipt with the given secret hash.
@@ -68,43 +67,43 @@ func (e *Engine) HasLease(principal string, secretHash [32]byte) bool {
 	if s, found := e.findLease(secretHash); found {
 		return s.client.Principal == principal
 	}
-	r, used := e.receiptStore.receiptOf(secretHash)
+	r, used := e.receiptStore.findReceipt(secretHash)
 	return used && r.principal == principal
 }
 
 func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {
-	id, found := e.leaseBySecret[secretHash]
+	id, found := e.leasesBySecret[secretHash]
 	if !found {
 		return nil, false
 	}
 	return cow.Get(&e.sessions, id)
 }
 
-// secretsOf returns the secret index that s belongs in.
-func (e *Engine) secretsOf(s *session) map[[32]byte]SessionID {
+// secretIndexFor returns the secret index that s belongs in.
+func (e *Engine) secretIndexFor(s *session) map[[32]byte]SessionID {
 	if s.lease != nil {
-		return e.leaseBySecret
+		return e.leasesBySecret
 	}
-	return e.bySecret
+	return e.sessionsBySecret
 }
 
-// leased builds the response for a lease that is still waiting or holds all of its locks.
-func (e *Engine) leased(s *session) Result {
-	response := &Leased{Session: s.id, Time: e.time, Position: e.position()}
-	if s.waiters > 0 {
-		_, w, _ := cow.Min(&s.own.waits)
-		l, _ := e.findLock(w.path())
-		response.Waiter, response.WaitersAhead = w.id, uint32(queue.Ahead(&l.line.waiters, w.key))
+// leaseResponse builds the response for a lease that is still waiting or holds all of its locks.
+func (e *Engine) leaseResponse(s *session) Result {
+	response := &Leased{Session: s.id, Time: e.logTime, Position: e.position()}
+	if s.waiterCount > 0 {
+		_, w, _ := cow.Min(&s.index.waitersByID)
+		l, _ := e.findLock(w.firstPath())
+		response.Waiter, response.WaitersAhead = w.id, uint32(queue.CountAhead(&l.queue.waiters, w.queueKey))
 	}
 	for l, g := range e.grantsOf(s) {
 		if l.path == s.lease.path {
-			response.Grant = l.holder(g)
+			response.Grant = l.exportGrant(g)
 		} else {
-			response.AdditionalGrants = append(response.AdditionalGrants, l.holder(g))
+			response.AdditionalGrants = append(response.AdditionalGrants, l.exportGrant(g))
 		}
 	}
 	if response.Grant.ExpiresAt != 0 {
-		response.HoldRemaining = response.Grant.ExpiresAt.Sub(e.time)
+		response.HoldRemaining = response.Grant.ExpiresAt.Sub(e.logTime)
 	}
 	return response
 }
@@ -121,24 +120,24 @@ func (lr *lockReader) grantsOf(s *session) func(yield func(*lock, *grant) bool) 
 	}
 }
 
-// overdue reports whether a lease has expired but has not been removed yet.
-func (lr *lockReader) overdue(s *session) bool {
+// isLeaseExpired reports whether a lease has expired but has not been removed yet.
+func (lr *lockReader) isLeaseExpired(s *session) bool {
 	for _, g := range lr.grantsOf(s) {
-		return logtime.Passed(g.terms().until, lr.time) // all grants in a lease expire together
+		return logtime.HasPassed(g.terms().expiresAt, lr.logTime) // all grants in a lease expire together
 	}
 	return false
 }
 
-// unreliable returns a rejection if the lease has expired, has lost a lock or is being revoked.
-func (e *Engine) unreliable(s *session) Result {
+// checkLeaseIntact returns a rejection if the lease has expired, has lost a lock or is being revoked.
+func (e *Engine) checkLeaseIntact(s *session) Result {
 	switch {
-	case s.lost != 0:
-		return e.rejectionIn(endReceipt(s.lost))
-	case e.overdue(s):
-		return e.rejectionIn(endReceipt(EndHoldExpired))
+	case s.leaseLossReason != 0:
+		return e.rejectFromReceipt(endedLeaseReceipt(s.leaseLossReason))
+	case e.isLeaseExpired(s):
+		return e.rejectFromReceipt(endedLeaseReceipt(EndHoldExpired))
 	}
 	for _, g := range e.grantsOf(s) {
-		if g.terms().revocation != 0 {
+		if g.terms().revocationNumber != 0 {
 			return e.reject(ReasonRevoked)
 		}
 	}
@@ -148,123 +147,123 @@ func (e *Engine) unreliable(s *session) Result {
 // indexLease indexes a lease and charges it to its principal.
 func (e *Engine) indexLease(s *session) {
 	if !s.isKey() {
-		e.leaseBySecret[s.secretHash] = s.id
+		e.leasesBySecret[s.secretHash] = s.id
 	}
-	e.leases++
-	s.user.Leases++
-	e.charge(s.user, 0, leaseBytes+len(s.lease.data))
-	claimBy := s.lease.claimBy
-	s.lease.claimBy = 0
-	e.setClaim(s, claimBy)
+	e.leaseCount++
+	s.usage.Leases++
+	e.chargeUsage(s.usage, 0, leaseBytes+len(s.lease.keyValue))
+	claimBy := s.lease.claimDeadline
+	s.lease.claimDeadline = 0
+	e.setClaimDeadline(s, claimBy)
 }
 
-// claimsFollow is larger than any log index, so claim deadlines sort after other deadlines with the same time.
-const claimsFollow = 1 << 63
+// claimSortOffset is larger than any log index, so claim deadlines sort after other deadlines with the same time.
+const claimSortOffset = 1 << 63
 
-func (s *session) claimKey() dueKey {
-	return dueKey{s.lease.claimBy, Position{Index: claimsFollow + uint64(s.id)}}
+func (s *session) claimDeadlineKey() deadlineKey {
+	return deadlineKey{s.lease.claimDeadline, Position{Index: claimSortOffset + uint64(s.id)}}
 }
 
-// setClaim sets the deadline by which the caller must retry its lease request, or clears it if by is
+// setClaimDeadline sets the deadline by which the caller must retry its lease request, or clears it if by is
 // 0. s must be writable.
-func (e *Engine) setClaim(s *session, by LogTime) {
-	if s.lease.claimBy != 0 {
-		cow.Delete(&e.due, 0, s.claimKey())
-		s.user.unclaimed--
+func (e *Engine) setClaimDeadline(s *session, by LogTime) {
+	if s.lease.claimDeadline != 0 {
+		cow.Delete(&e.deadlines, 0, s.claimDeadlineKey())
+		s.usage.unclaimedLeases--
 	}
-	s.lease.claimBy = by
+	s.lease.claimDeadline = by
 	if by != 0 {
-		cow.Insert(&e.due, 0, s.claimKey(), dueItem{kind: dueClaim})
-		s.user.unclaimed++
+		cow.Insert(&e.deadlines, 0, s.claimDeadlineKey(), deadlineItem{kind: deadlineClaim})
+		s.usage.unclaimedLeases++
 	}
 }
 
-// abandon ends a lease whose caller has stopped retrying. This is safe even if the lease was granted,
+// endUnclaimedLease ends a lease whose caller has stopped retrying. This is safe even if the lease was granted,
 // because the caller never received the grants.
-func (e *Engine) abandon(id SessionID) {
+func (e *Engine) endUnclaimedLease(id SessionID) {
 	testprobe.Reached(testprobe.EngineAbandonedALease)
 	s, _ := cow.Get(&e.sessions, id)
-	s = e.touchSession(s)
-	e.setClaim(s, 0)
-	for _, w := range cow.All(&s.own.waits) {
-		e.spend(movesPerEnd * movesOf(w))
+	s = e.mutableSession(s)
+	e.setClaimDeadline(s, 0)
+	for _, w := range cow.All(&s.index.waitersByID) {
+		e.chargeWork(workPerRemoval * workCost(w))
 	}
 	for _, path := range s.grantsFrom(0) {
-		e.spend(lockpath.Depth(path))
+		e.chargeWork(lockpath.Depth(path))
 	}
-	e.empty(s, EndAbandoned, EndAbandoned)
+	e.clearLease(s, EndAbandoned, EndAbandoned)
 }
 
-// empty removes a lease's waiter and grants. s must be writable.
-func (e *Engine) empty(s *session, ofWait, ofGrants EndReason) {
-	if s.waiters > 0 {
-		_, w, _ := cow.Min(&s.own.waits)
-		e.endWait(w, ofWait)
+// clearLease removes a lease's waiter and grants. s must be writable.
+func (e *Engine) clearLease(s *session, waitReason, grantReason EndReason) {
+	if s.waiterCount > 0 {
+		_, w, _ := cow.Min(&s.index.waitersByID)
+		e.endWaitAndGrant(w, waitReason)
 	}
-	for s.grants > 0 {
+	for s.grantCount > 0 {
 		token, path := s.firstGrant()
-		e.endGrant(path, token, ofGrants)
+		e.endGrant(path, token, grantReason)
 	}
 }
 
-// noteLoss records that a lease has lost a grant or waiter. Deletion is deferred to endEmptyLeases
+// recordLeaseLoss records that a lease has lost a grant or waiter. Deletion is deferred to endEmptyLeases
 // because callers are still using the record. s must be writable.
-func (e *Engine) noteLoss(s *session, reason EndReason) {
+func (e *Engine) recordLeaseLoss(s *session, reason EndReason) {
 	if s.lease != nil {
-		s.lost = cmp.Or(s.lost, reason)
-		e.shrunk = append(e.shrunk, s.id)
+		s.leaseLossReason = cmp.Or(s.leaseLossReason, reason)
+		e.leasesWithLosses = append(e.leasesWithLosses, s.id)
 	}
 }
 
 // endEmptyLeases deletes leases that have no grants or waiters, so that commands never observe an empty lease.
 func (e *Engine) endEmptyLeases() {
-	for _, id := range e.shrunk {
-		if s, found := cow.Get(&e.sessions, id); found && s.grants+s.waiters == 0 {
-			e.endLease(s, endReceipt(s.lost))
+	for _, id := range e.leasesWithLosses {
+		if s, found := cow.Get(&e.sessions, id); found && s.grantCount+s.waiterCount == 0 {
+			e.endLease(s, endedLeaseReceipt(s.leaseLossReason))
 		}
 	}
-	e.shrunk = e.shrunk[:0]
+	e.leasesWithLosses = e.leasesWithLosses[:0]
 }
 
 // endLease deletes a lease that has no grants or waiters, and stores a receipt for use by retries. s must be
 // writable. No receipt is stored for keys, or if the lock has moved and a retry needs to be redirected.
 func (e *Engine) endLease(s *session, r receipt) {
-	e.setClaim(s, 0)
-	cow.Delete(&e.sessions, e.generation, s.id)
+	e.setClaimDeadline(s, 0)
+	cow.Delete(&e.sessions, e.viewGeneration, s.id)
 	e.digest.dropSession(s)
-	e.leases--
-	s.user.Leases--
-	e.charge(s.user, 0, -leaseBytes-len(s.lease.data)-int(s.memory))
-	delete(e.leaseBySecret, s.secretHash)
-	if s.isKey() || s.lost == EndMoved {
-		e.forgetUser(s.user)
+	e.leaseCount--
+	s.usage.Leases--
+	e.chargeUsage(s.usage, 0, -leaseBytes-len(s.lease.keyValue)-int(s.cachedBytes))
+	delete(e.leasesBySecret, s.secretHash)
+	if s.isKey() || s.leaseLossReason == EndMoved {
+		e.dropUsageIfEmpty(s.usage)
 	} else {
-		e.receiptStore.keepReceipt(e.time, s.secretHash, s.user, r)
+		e.receiptStore.storeReceipt(e.logTime, s.secretHash, s.usage, r)
 	}
-	e.pool.recycleLease(s)
+	e.recordPool.recycleLease(s)
 }
 
-// stepsPerLock is the number of search steps charged for each additional lock in a lease.
-const stepsPerLock = 8
+// stepsPerLeaseLock is the number of search steps charged for each additional lock in a lease.
+const stepsPerLeaseLock = 8
 
-// chargeForLease deducts the cost of a command on a multi-lock lease from the principal's per-entry
+// chargeLeaseWork deducts the cost of a command on a multi-lock lease from the principal's per-entry
 // work budget. Weight cannot account for this cost because the command does not list the locks. It
 // returns a rejection if the budget is already exhausted.
-func (e *Engine) chargeForLease(principal string, s *session) Result {
-	if s.grants+s.wanted == 1 {
+func (e *Engine) chargeLeaseWork(principal string, s *session) Result {
+	if s.grantCount+s.requestedLockCount == 1 {
 		return nil
 	}
-	if e.stepsUsed[principal] >= e.budgets.searchSteps {
-		return e.exhausted(limitAtOnce)
+	if e.stepsByPrincipal[principal] >= e.entryBudgets.searchSteps {
+		return e.rejectExhausted(limitLeaseWork)
 	}
 	weight := 0
 	for _, path := range s.grantsFrom(0) {
-		weight += weightOf(lockpath.Depth(path))
+		weight += slotWeight(lockpath.Depth(path))
 	}
-	for _, w := range cow.All(&s.own.waits) {
-		weight += max(len(w.requested), weightOf(len(w.places)))
+	for _, w := range cow.All(&s.index.waitersByID) {
+		weight += max(len(w.requested), slotWeight(len(w.slots)))
 	}
-	e.stepsUsed[principal] = min(e.stepsUsed[principal]+(weight-1)*stepsPerLock, e.budgets.searchSteps)
+	e.stepsByPrincipal[principal] = min(e.stepsByPrincipal[principal]+(weight-1)*stepsPerLeaseLock, e.entryBudgets.searchSteps)
 	return nil
 }
 
@@ -275,145 +274,145 @@ type receipt struct {
 	principal string
 	// These fields store the rejection's Reason and a subset of its Cause. Storing the full Cause would
 	// exceed receiptBytes.
-	reason      Reason
-	endReason   EndReason
-	permission  authz.Permissions
-	quota       uint32
-	limit, path string
-	// at is the creation time, and hash is the secret hash.
-	at   LogTime
-	hash [32]byte
+	reason          Reason
+	endReason       EndReason
+	permission      authz.Permissions
+	quota           uint32
+	limitName, path string
+	// createdAt is the log time at which the request was rejected or the lease ended.
+	createdAt  LogTime
+	secretHash [32]byte
 }
 
-// endReceipt returns the receipt for a lease that ended for the given reason.
-func endReceipt(how EndReason) receipt {
-	if how == EndWaitTimedOut {
+// endedLeaseReceipt returns the receipt for a lease that ended for the given reason.
+func endedLeaseReceipt(reason EndReason) receipt {
+	if reason == EndWaitTimedOut {
 		return receipt{reason: ReasonTimedOut}
 	}
-	return receipt{reason: ReasonLeaseEnded, endReason: how}
+	return receipt{reason: ReasonLeaseEnded, endReason: reason}
 }
 
 func rejectionReceipt(r *Rejected) receipt {
-	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limit: r.Limit, path: r.Path}
+	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limitName: r.Limit, path: r.Path}
 }
 
-func (es *entryState) rejectionIn(r receipt) Result {
-	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limit, Path: r.path}
-	return &Rejected{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: es.position()}
+func (es *entryState) rejectFromReceipt(r receipt) Result {
+	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limitName, Path: r.path}
+	return &Rejected{Reason: r.reason, Detail: leaseRejectionDetail(r.reason, cause), Cause: cause, Position: es.position()}
 }
 
-// rejectAgain replays a cached rejection. The original cause may no longer apply, so the message
+// replayRejection replays a cached rejection. The original cause may no longer apply, so the message
 // explains that the response is cached.
-func (es *entryState) rejectAgain(r receipt) Result {
-	rejection := es.rejectionIn(r).(*Rejected)
+func (es *entryState) replayRejection(r receipt) Result {
+	rejection := es.rejectFromReceipt(r).(*Rejected)
 	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
 		rejection.Detail += " (this is the cached response for this secret; use a new secret to try again)"
 	}
 	return rejection
 }
 
-// receiptStore keeps the receipts of lease and key requests for ReceiptsKept.
+// receiptStore keeps the receipts of lease and key requests for ReceiptRetention.
 type receiptStore struct {
 	storeDeps
-	// receiptByHash maps a secret hash to the sequence number of its entry in the receipts queue.
-	receiptByHash map[[32]byte]uint64
+	// sequenceByHash maps a secret hash to the sequence number of its entry in the receipts queue.
+	sequenceByHash map[[32]byte]uint64
 }
 
-func (rs *receiptStore) receiptOf(hash [32]byte) (receipt, bool) {
-	number, found := rs.receiptByHash[hash]
+func (rs *receiptStore) findReceipt(hash [32]byte) (receipt, bool) {
+	number, found := rs.sequenceByHash[hash]
 	if !found {
 		return receipt{}, false
 	}
 	return *rs.receipts.At(number), true
 }
 
-// userWithCapacity returns the user for principal, or a rejection if the additional bytes would exceed
-// its memory limit. On success, the caller must charge the memory to the user.
-func (rs *receiptStore) userWithCapacity(principal string, more int) (*user, Result) {
-	u := rs.usage.userOf(principal)
+// usageWithFreeMemory returns the usage for principal, or a rejection if the additional bytes would exceed
+// its memory limit. On success, the caller must charge the memory to the usage.
+func (rs *receiptStore) usageWithFreeMemory(principal string, more int) (*principalUsage, Result) {
+	u := rs.usage.ensureUsage(principal)
 	rs.refreshPermissions(u)
-	rejection := rs.entry.exceeded(u.permissions, limitMemory, rs.limits.Memory(), rs.usage.memory+more, u.MemoryBytes+more)
+	rejection := rs.entry.checkLimit(u.permissions, limitMemory, rs.limits.MemoryBytes(), rs.usage.memoryBytes+more, u.MemoryBytes+more)
 	if rejection != nil {
-		rs.usage.forgetUser(u)
+		rs.usage.dropUsageIfEmpty(u)
 	}
 	return u, rejection
 }
 
-// addReceipt stores a receipt for which no memory has been reserved. It returns a rejection if the
+// tryAddReceipt stores a receipt for which no memory has been reserved. It returns a rejection if the
 // memory limit has been reached.
-func (rs *receiptStore) addReceipt(hash [32]byte, principal string, r receipt) Result {
-	u, rejection := rs.userWithCapacity(principal, r.memory())
+func (rs *receiptStore) tryAddReceipt(hash [32]byte, principal string, r receipt) Result {
+	u, rejection := rs.usageWithFreeMemory(principal, r.memoryBytes())
 	if rejection == nil {
-		rs.keepReceipt(rs.time, hash, u, r)
+		rs.storeReceipt(rs.logTime, hash, u, r)
 	}
 	return rejection
 }
 
-// memory returns the number of bytes charged for the receipt. The size varies because the path and
+// memoryBytes returns the number of bytes charged for the receipt. The size varies because the path and
 // limit fields may be long.
-func (r receipt) memory() int {
-	return receiptBytes * (1 + (len(r.limit)+len(r.path))/(receiptBytes/2))
+func (r receipt) memoryBytes() int {
+	return receiptBytes * (1 + (len(r.limitName)+len(r.path))/(receiptBytes/2))
 }
 
-func (rs *receiptStore) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
-	if _, used := rs.receiptByHash[hash]; used {
-		rs.usage.forgetUser(u)
+func (rs *receiptStore) storeReceipt(at LogTime, hash [32]byte, u *principalUsage, r receipt) {
+	if _, used := rs.sequenceByHash[hash]; used {
+		rs.usage.dropUsageIfEmpty(u)
 		return // duplicate hashes can occur only in a hand-crafted log
 	}
-	r.at = at
-	r.hash = hash
+	r.createdAt = at
+	r.secretHash = hash
 	r.principal = u.Principal
-	rs.receiptByHash[hash] = rs.receipts.Push(r)
-	rs.digest.sum += rs.receiptSum(&r)
-	u.receipts++
-	rs.usage.charge(u, 0, r.memory())
+	rs.sequenceByHash[hash] = rs.receipts.Push(r)
+	rs.digest.fingerprintSum += rs.receiptFingerprint(&r)
+	u.receiptCount++
+	rs.usage.chargeUsage(u, 0, r.memoryBytes())
 }
 
-// HasOldReceipts reports whether applying an entry at time now would free expired receipts.
-func (e *Engine) HasOldReceipts(now LogTime) bool {
-	return e.receipts.Len() > 0 && now.Sub(e.receipts.Oldest().at) >= ReceiptsKept
+// HasExpiredReceipts reports whether applying an entry at time now would free expired receipts.
+func (e *Engine) HasExpiredReceipts(now LogTime) bool {
+	return e.receipts.Len() > 0 && now.Sub(e.receipts.Oldest().createdAt) >= ReceiptRetention
 }
 
-// forgetReceipts deletes expired receipts, at most MaxBatchCommands per log entry. Receipt expiry does
+// expireReceipts deletes expired receipts, at most MaxBatchCommands per log entry. Receipt expiry does
 // not trigger a Tick, so an idle cluster retains them.
-func (rs *receiptStore) forgetReceipts() {
+func (rs *receiptStore) expireReceipts() {
 	for range min(rs.receipts.Len(), MaxBatchCommands) {
 		r := rs.receipts.Oldest()
-		if rs.time.Sub(r.at) < ReceiptsKept {
+		if rs.logTime.Sub(r.createdAt) < ReceiptRetention {
 			return
 		}
 		rs.receipts.Pop()
-		delete(rs.receiptByHash, r.hash)
-		rs.digest.sum -= rs.receiptSum(r)
-		u := rs.usage.users[r.principal]
-		u.receipts--
-		rs.usage.charge(u, 0, -r.memory())
-		rs.usage.forgetUser(u)
+		delete(rs.sequenceByHash, r.secretHash)
+		rs.digest.fingerprintSum -= rs.receiptFingerprint(r)
+		u := rs.usage.byPrincipal[r.principal]
+		u.receiptCount--
+		rs.usage.chargeUsage(u, 0, -r.memoryBytes())
+		rs.usage.dropUsageIfEmpty(u)
 	}
 }
 
-func (rs *receiptStore) receiptSum(r *receipt) uint64 {
+func (rs *receiptStore) receiptFingerprint(r *receipt) uint64 {
 	rs.digest.scratch = appendReceipt(rs.digest.scratch[:0], r)
 	return fingerprint.Of(seedReceipt, rs.digest.scratch)
 }
 
 func (x codec) receipt(r *receipt) codec {
-	x = x.logTime(&r.at).hash(&r.hash).string(&r.principal).byte((*byte)(&r.reason))
-	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.permission)).uint32(&r.quota).string(&r.limit).string(&r.path)
+	x = x.logTime(&r.createdAt).hash(&r.secretHash).string(&r.principal).byte((*byte)(&r.reason))
+	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.permission)).uint32(&r.quota).string(&r.limitName).string(&r.path)
 }
 
-func appendReceipt(dst []byte, r *receipt) []byte { return writer(dst).receipt(r).data }
+func appendReceipt(dst []byte, r *receipt) []byte { return newEncoder(dst).receipt(r).data }
 
-func (rs restorer) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r receipt
-		if !reader(s.record(seedReceipt)).receipt(&r).done() {
+		if !newDecoder(s.readRecord(seedReceipt)).receipt(&r).isFullyDecoded() {
 			return false
 		}
-		if _, twice := rs.receiptStore.receiptByHash[r.hash]; twice {
+		if _, twice := rs.receiptStore.sequenceByHash[r.secretHash]; twice {
 			return false
 		}
-		rs.receiptStore.keepReceipt(r.at, r.hash, rs.userOf(r.principal), r)
+		rs.receiptStore.storeReceipt(r.createdAt, r.secretHash, rs.ensureUsage(r.principal), r)
 	}
 	return true
 }

@@ -20,9 +20,9 @@ import (
 // AcquireLease creates a lease. The secret identifies the request, so a retry returns the lease's
 // current state or the reason that it was rejected or ended.
 //
-// A queued request must be retried within ClaimWithin to stay in the queue. The first retry after the
+// A queued request must be retried within ClaimTimeout to stay in the queue. The first retry after the
 // grant claims the lease. If a waiting caller disappears, its locks are therefore released within
-// ClaimWithin, regardless of Hold.
+// ClaimTimeout, regardless of Hold.
 //
 //lockstep:command 24
 type AcquireLease struct {
@@ -37,7 +37,7 @@ type AcquireLease struct {
 	Permits         uint32
 	TotalPermits    uint32
 	AdditionalLocks []LockRequest
-	Wait            Waiting
+	Wait            WaitTimeout
 	Priority        uint32
 	Hold            time.Duration
 	LockDelay       time.Duration
@@ -52,21 +52,21 @@ type AcquireLease struct {
 	Source *Source
 }
 
-// acquire returns the equivalent Acquire command.
-func (c *AcquireLease) acquire() Acquire {
+// toAcquire returns the equivalent Acquire command.
+func (c *AcquireLease) toAcquire() Acquire {
 	a := Acquire{
 		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
 		Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits, AdditionalLocks: c.AdditionalLocks,
 		Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, LockDelay: c.LockDelay,
 	}
 	if len(c.AdditionalLocks) > 0 {
-		a.sort()
+		a.sortLocks()
 	}
 	return a
 }
 
-func (c *Acquire) sort() {
-	if len(c.AdditionalLocks) >= MaxLocksAtOnce {
+func (c *Acquire) sortLocks() {
+	if len(c.AdditionalLocks) >= MaxLocksPerRequest {
 		return // validation will reject the request anyway
 	}
 	all := c.appendRequested(nil)
@@ -78,7 +78,7 @@ func (c *Acquire) sort() {
 	c.AdditionalLocks = all[1:]
 }
 
-func (c *AcquireLease) check() error {
+func (c *AcquireLease) validate() error {
 	switch {
 	case len(c.Data) > MaxValueBytes:
 		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
@@ -87,101 +87,101 @@ func (c *AcquireLease) check() error {
 	case c.IfVersion != 0 && !c.CheckVersion:
 		return errors.New("a version was specified without enabling the version check")
 	}
-	request := c.acquire()
-	return cmp.Or(checkBearer(c.SecretHash, c.Principal), c.client().check(), request.check())
+	request := c.toAcquire()
+	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), c.client().validate(), request.validate())
 }
 
-func checkBearer(secretHash [32]byte, principal string) error {
-	return cmp.Or(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
+func checkSecretAndPrincipal(secretHash [32]byte, principal string) error {
+	return cmp.Or(checkPresent("secret", secretHash != [32]byte{}), checkPrincipal(principal))
 }
 
-// fingerprintOf hashes a request, ignoring the client description, wait and source because they may
+// leaseFingerprint hashes a request, ignoring the client description, wait and source because they may
 // change between retries.
-func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
-	compared := &e.buffers.compared
+func (e *Engine) leaseFingerprint(c *AcquireLease) uint64 {
+	compared := &e.buffers.normalizedLease
 	*compared = *c
 	compared.Label, compared.Host, compared.ClientKind = "", "", ""
 	compared.Wait = NoWait
 	compared.Source = nil
-	e.buffers.encoded = writer(e.buffers.encoded[:0]).body(compared).data
-	return fingerprint.Of(uint64(c.Kind()), e.buffers.encoded)
+	e.buffers.encodedBytes = newEncoder(e.buffers.encodedBytes[:0]).body(compared).data
+	return fingerprint.Of(uint64(c.Kind()), e.buffers.encodedBytes)
 }
 
 func (e *Engine) acquireLease(c *AcquireLease) Result {
-	if r, used := e.receiptStore.receiptOf(c.SecretHash); used {
+	if r, used := e.receiptStore.findReceipt(c.SecretHash); used {
 		testprobe.Reached(testprobe.EngineAnsweredFromAReceipt)
-		return e.rejectAgain(r)
+		return e.replayRejection(r)
 	}
 	if s, found := e.findLease(c.SecretHash); found {
-		return e.acquireAgain(s, c)
+		return e.handleRetriedLease(s, c)
 	}
-	request := &e.buffers.leaseRequest
-	*request = c.acquire()
+	request := &e.buffers.leaseAsAcquire
+	*request = c.toAcquire()
 	if rejection := e.checkLeaseRoutes(c.Principal, request); rejection != nil {
 		return rejection
 	}
-	u, rejection := e.receiptStore.userWithCapacity(c.Principal, leaseBytes)
+	u, rejection := e.receiptStore.usageWithFreeMemory(c.Principal, leaseBytes)
 	if rejection != nil {
 		return rejection
 	}
-	s := e.beginLease(u, c.client(), c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path})
-	result := e.forbidden(s, request)
+	s := e.createLease(u, c.client(), c.SecretHash, c.Hold, leaseState{requestFingerprint: e.leaseFingerprint(c), path: c.Path})
+	result := e.checkPermissions(s, request)
 	if result == nil {
 		result = e.checkLeaseValue(s, c)
 	}
 	if result == nil {
-		result = e.performWithOwnBudget(s, request)
+		result = e.dispatchWithSearchBudget(s, request)
 	}
-	if rejected, is := result.(*Rejected); is {
+	if rejected, ok := result.(*Rejected); ok {
 		e.endLease(s, rejectionReceipt(rejected))
-		rejected.Detail = detailForLease(rejected.Reason, rejected.Cause)
+		rejected.Detail = leaseRejectionDetail(rejected.Reason, rejected.Cause)
 		return rejected
 	}
-	return e.claim(s, c)
+	return e.claimLease(s, c)
 }
 
-func (e *Engine) beginLease(u *user, client Client, secretHash [32]byte, hold time.Duration, rest lease) *session {
+func (e *Engine) createLease(u *principalUsage, client Client, secretHash [32]byte, hold time.Duration, rest leaseState) *session {
 	e.lastSession++
 	client.Principal = u.Principal // the principal's leases share one copy of the string
-	s := e.pool.allocLease()
+	s := e.recordPool.allocLease()
 	if s.client == nil || *s.client != client {
-		s.client = e.sharedClient(new(client))
+		s.client = e.internClient(new(client))
 	}
 	*s.lease = rest
 	*s = session{
-		record: record{generation: e.generation}, id: e.lastSession, state: SessionAlive, secretHash: secretHash,
-		client: s.client, ttl: hold, opened: e.position(), openedTime: e.time, lease: s.lease, user: u,
-		clientState: &noClientState, own: &emptySessionIndex,
+		recordHeader: recordHeader{generation: e.viewGeneration}, id: e.lastSession, state: SessionAlive, secretHash: secretHash,
+		client: s.client, ttl: hold, openedPosition: e.position(), openedAt: e.logTime, lease: s.lease, usage: u,
+		clientState: &emptyClientState, index: &emptySessionIndex,
 	}
-	cow.Insert(&e.sessions, e.generation, s.id, s)
-	e.digest.session(s)
+	cow.Insert(&e.sessions, e.viewGeneration, s.id, s)
+	e.digest.markSessionDirty(s)
 	e.indexLease(s)
 	return s
 }
 
-func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
-	if s.lease.request != e.fingerprintOf(c) {
+func (e *Engine) handleRetriedLease(s *session, c *AcquireLease) Result {
+	if s.lease.requestFingerprint != e.leaseFingerprint(c) {
 		return e.reject(ReasonSecretReused)
 	}
-	rejection := cmp.Or(e.checkAdopter(s, 0 /* adopter */), e.unreliable(s))
-	if s.lease.claimBy == 0 {
+	rejection := cmp.Or(e.checkAdopter(s, 0 /* adopter */), e.checkLeaseIntact(s))
+	if s.lease.claimDeadline == 0 {
 		if rejection != nil {
 			return rejection
 		}
-		return e.leased(s)
+		return e.leaseResponse(s)
 	}
-	s = e.touchSession(s)
-	if rejection == nil && s.grants > 0 {
+	s = e.mutableSession(s)
+	if rejection == nil && s.grantCount > 0 {
 		testprobe.Reached(testprobe.EngineClaimedALease)
 		rejection = e.checkLeaseValue(s, c)
 	}
-	if rejected, is := rejection.(*Rejected); is { // the caller never saw the grants, so release them
-		e.empty(s, EndCancelled, EndAbandoned)
+	if rejected, ok := rejection.(*Rejected); ok { // the caller never saw the grants, so release them
+		e.clearLease(s, EndCancelled, EndAbandoned)
 		e.endLease(s, rejectionReceipt(rejected))
 		rejected.Position = e.position()
 		return rejected
 	}
-	return e.claim(s, c)
+	return e.claimLease(s, c)
 }
 
 // checkLeaseValue returns a rejection if the version check fails or the lease's value cannot be written.
@@ -190,9 +190,9 @@ func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
 		return nil
 	}
 	switch l, _ := e.findLock(c.Path); {
-	case c.Data != "" && !e.permissionsOf(s).May(authz.Value, c.Path):
-		return e.permissionDenied(authz.Value, c.Path)
-	case c.CheckVersion && c.IfVersion != l.version():
+	case c.Data != "" && !e.sessionPermissions(s).Allows(authz.Value, c.Path):
+		return e.rejectForbidden(authz.Value, c.Path)
+	case c.CheckVersion && c.IfVersion != l.valueVersion():
 		return e.reject(ReasonVersionMismatch)
 	case c.Data != "":
 		return e.checkValueCapacity(s, l, &SetValue{Path: c.Path, Data: c.Data})
@@ -200,19 +200,19 @@ func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
 	return nil
 }
 
-// claim records that the caller has received the lease's grants. If the lease is still waiting, it
+// claimLease records that the caller has received the lease's grants. If the lease is still waiting, it
 // extends the deadline for the next retry instead. s must be writable.
-func (e *Engine) claim(s *session, c *AcquireLease) Result {
-	if s.waiters > 0 {
-		e.setClaim(s, logtime.Add(e.time, ClaimWithin))
-		return e.leased(s)
+func (e *Engine) claimLease(s *session, c *AcquireLease) Result {
+	if s.waiterCount > 0 {
+		e.setClaimDeadline(s, logtime.Add(e.logTime, ClaimTimeout))
+		return e.leaseResponse(s)
 	}
-	e.setClaim(s, 0)
+	e.setClaimDeadline(s, 0)
 	if c.Data != "" {
-		token, _ := s.holds(leaseOwner, c.Path)
+		token, _ := s.findOwnerToken(leaseOwner, c.Path)
 		e.writeValue(s, &SetValue{Path: c.Path, Token: token, Data: c.Data, Ephemeral: true})
 	}
-	return e.leased(s)
+	return e.leaseResponse(s)
 }
 
 // ExtendLease extends a lease so that it expires no earlier than Hold from now. Like Extend, it never
@@ -249,16 +249,16 @@ type ReleaseLease struct {
 	Adopter uint64
 }
 
-func (c *ExtendLease) check() error {
+func (c *ExtendLease) validate() error {
 	hold := cmp.Or(c.Hold, MinHold)
-	return cmp.Or(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", hold, MinHold, MaxHold))
+	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), checkOptionalPath(c.Path), checkDuration("hold", hold, MinHold, MaxHold))
 }
 
-func (c *ReleaseLease) check() error {
-	return cmp.Or(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path))
+func (c *ReleaseLease) validate() error {
+	return cmp.Or(checkSecretAndPrincipal(c.SecretHash, c.Principal), checkOptionalPath(c.Path))
 }
 
-func checkCondition(path string) error {
+func checkOptionalPath(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -268,54 +268,54 @@ func checkCondition(path string) error {
 func (e *Engine) extendLease(c *ExtendLease) Result {
 	s, found := e.findLease(c.SecretHash)
 	if !found {
-		r, _ := e.receiptStore.receiptOf(c.SecretHash)
-		return e.noLease(r)
+		r, _ := e.receiptStore.findReceipt(c.SecretHash)
+		return e.rejectMissingLease(r)
 	}
-	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
+	if rejection := e.chargeLeaseWork(c.Principal, s); rejection != nil {
 		return rejection
 	}
-	if rejection := cmp.Or(e.forbidsLease(c.Principal, s), e.checkAdopter(s, c.Adopter), e.unreliable(s)); rejection != nil {
+	if rejection := cmp.Or(e.checkLeasePermissions(c.Principal, s), e.checkAdopter(s, c.Adopter), e.checkLeaseIntact(s)); rejection != nil {
 		return rejection
 	}
-	if s.lease.claimBy != 0 || !s.fulfills(c.Path, c.Token) {
-		return e.rejectionIn(receipt{reason: ReasonNotHolder})
+	if s.lease.claimDeadline != 0 || !s.hasMatchingGrant(c.Path, c.Token) {
+		return e.rejectFromReceipt(receipt{reason: ReasonNotHolder})
 	}
-	if c.Adopter != s.adopter {
+	if c.Adopter != s.adopterID {
 		if s.ttl == 0 {
-			return e.invalid("a lease without a TTL cannot be adopted, because it would outlive its adopter: acquire it with a TTL")
+			return e.rejectInvalid("a lease without a TTL cannot be adopted, because it would outlive its adopter: acquire it with a TTL")
 		}
-		s = e.touchSession(s)
+		s = e.mutableSession(s)
 		e.adoptLease(s, c.Adopter, cmp.Or(c.Hold, s.ttl)) // even if the nonce turns out to be a duplicate
 	}
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
 		hash[0] ^= 1 // otherwise a caller could choose a secret with this hash
-		if _, repeated := e.receiptStore.receiptOf(hash); repeated {
-			return e.leased(s)
+		if _, repeated := e.receiptStore.findReceipt(hash); repeated {
+			return e.leaseResponse(s)
 		}
 		// Extending a lease must succeed even at the memory limit. Without the receipt, a retry harmlessly
 		// extends it again.
-		_ = e.receiptStore.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
+		_ = e.receiptStore.tryAddReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
 	}
-	s = e.touchSession(s)
-	s.longestHold = max(s.longestHold, c.Hold)
+	s = e.mutableSession(s)
+	s.longestLeaseTTL = max(s.longestLeaseTTL, c.Hold)
 	for l, g := range e.grantsOf(s) {
-		e.prolong(s, l, g, cmp.Or(c.Hold, s.ttl))
+		e.extendExpiry(s, l, g, cmp.Or(c.Hold, s.ttl))
 	}
-	return e.leased(s)
+	return e.leaseResponse(s)
 }
 
 // adoptLease hands a lease to its adopter, and makes it expire exactly ttl from now. Shortening it is
 // safe because the sender has stopped using the locks, and the adopter has not been given an expiry
 // time yet. s must be writable.
 func (e *Engine) adoptLease(s *session, adopter uint64, ttl time.Duration) {
-	s.adopter = adopter
-	s.longestHold = max(s.longestHold, s.ttl)
+	s.adopterID = adopter
+	s.longestLeaseTTL = max(s.longestLeaseTTL, s.ttl)
 	s.ttl = ttl
-	until := logtime.Add(e.time, ttl)
+	until := logtime.Add(e.logTime, ttl)
 	for l, g := range e.grantsOf(s) {
-		if g.terms().until != until {
-			e.moveEnd(s, l, g, until)
+		if g.terms().expiresAt != until {
+			e.setGrantExpiry(s, l, g, until)
 		}
 	}
 }
@@ -323,13 +323,13 @@ func (e *Engine) adoptLease(s *session, adopter uint64, ttl time.Duration) {
 func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	s, found := e.findLease(c.SecretHash)
 	if !found {
-		return e.releaseNothing(c.SecretHash, c.Principal)
+		return e.releaseUnknownLease(c.SecretHash, c.Principal)
 	}
-	if rejection := e.chargeForLease(c.Principal, s); rejection != nil {
+	if rejection := e.chargeLeaseWork(c.Principal, s); rejection != nil {
 		return rejection
 	}
 	if c.Principal != s.client.Principal {
-		if rejection := e.forbidsLease(c.Principal, s); rejection != nil {
+		if rejection := e.checkLeasePermissions(c.Principal, s); rejection != nil {
 			return rejection
 		}
 	}
@@ -337,73 +337,73 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 		return rejection
 	}
 	switch {
-	case e.overdue(s): // let it expire so that the lock delay applies
-		return e.unreliable(s)
-	case !s.fulfills(c.Path, c.Token):
-		return e.rejectionIn(receipt{reason: ReasonNotHolder})
+	case e.isLeaseExpired(s): // let it expire so that the lock delay applies
+		return e.checkLeaseIntact(s)
+	case !s.hasMatchingGrant(c.Path, c.Token):
+		return e.rejectFromReceipt(receipt{reason: ReasonNotHolder})
 	}
-	s = e.touchSession(s)
-	e.empty(s, EndCancelled, EndReleased)
-	e.endLease(s, endReceipt(EndReleased))
+	s = e.mutableSession(s)
+	e.clearLease(s, EndCancelled, EndReleased)
+	e.endLease(s, endedLeaseReceipt(EndReleased))
 	return &Done{Position: e.position()}
 }
 
 // checkAdopter returns a rejection if another caller has adopted the lease, and otherwise nil.
 func (e *Engine) checkAdopter(s *session, adopter uint64) Result {
-	if s.adopter != 0 && s.adopter != adopter {
+	if s.adopterID != 0 && s.adopterID != adopter {
 		return e.reject(ReasonAdopted)
 	}
 	return nil
 }
 
-// releaseNothing handles a release for a secret that matches no lease.
-func (e *Engine) releaseNothing(hash [32]byte, principal string) Result {
-	r, used := e.receiptStore.receiptOf(hash)
+// releaseUnknownLease handles a release for a secret that matches no lease.
+func (e *Engine) releaseUnknownLease(hash [32]byte, principal string) Result {
+	r, used := e.receiptStore.findReceipt(hash)
 	if r.reason == ReasonLeaseEnded && r.endReason == EndReleased {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be in flight
-		if rejection := e.receiptStore.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
+		if rejection := e.receiptStore.tryAddReceipt(hash, principal, receipt{reason: ReasonCancelled}); rejection != nil {
 			return rejection
 		}
 	}
-	return e.noLease(r)
+	return e.rejectMissingLease(r)
 }
 
-// noLease returns the rejection for a missing lease. r is the secret's receipt, or zero if there is none.
-func (e *Engine) noLease(r receipt) Result {
+// rejectMissingLease returns the rejection for a missing lease. r is the secret's receipt, or zero if there is none.
+func (e *Engine) rejectMissingLease(r receipt) Result {
 	if r.reason == ReasonLeaseEnded {
-		return e.rejectionIn(r)
+		return e.rejectFromReceipt(r)
 	}
 	return e.reject(ReasonLeaseUnknown)
 }
 
-// fulfills reports whether the lease has a grant that matches path and token. Zero values match anything.
-func (s *session) fulfills(path string, token Token) bool {
+// hasMatchingGrant reports whether the lease has a grant that matches path and token. Zero values match anything.
+func (s *session) hasMatchingGrant(path string, token Token) bool {
 	if token == 0 {
-		return path == "" || s.holdsAny(leaseOwner, path)
+		return path == "" || s.ownerHoldsLock(leaseOwner, path)
 	}
-	held, has := s.grantPath(token)
-	return has && (path == "" || path == held)
+	heldPath, found := s.grantPath(token)
+	return found && (path == "" || path == heldPath)
 }
 
-// forbidsLease returns a rejection unless principal can acquire every lock in the lease. The rejection
+// checkLeasePermissions returns a rejection unless principal can acquire every lock in the lease. The rejection
 // does not reveal the lock paths.
-func (e *Engine) forbidsLease(principal string, s *session) Result {
-	of, may := e.permissionsOf(s), true
+func (e *Engine) checkLeasePermissions(principal string, s *session) Result {
+	permissions, may := e.sessionPermissions(s), true
 	if principal != s.client.Principal {
-		of = e.PermissionsOf(principal)
+		permissions = e.PermissionsOf(principal)
 	}
 	for _, path := range s.grantsFrom(0) {
-		may = may && of.May(authz.Acquire, path)
+		may = may && permissions.Allows(authz.Acquire, path)
 	}
-	for _, w := range cow.All(&s.own.waits) {
+	for _, w := range cow.All(&s.index.waitersByID) {
 		for i := range w.requested {
-			may = may && of.May(authz.Acquire, w.requested[i].Path)
+			may = may && permissions.Allows(authz.Acquire, w.requested[i].Path)
 		}
 	}
 	if may {
 		return nil
 	}
-	return e.rejectWith(ReasonForbidden, Cause{Permission: authz.Acquire})
+	return e.rejectWithCause(ReasonForbidden, Cause{Permission: authz.Acquire})
 }

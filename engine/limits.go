@@ -19,78 +19,78 @@ const (
 	// MinHold and MaxHold are the allowed range for a hold limit.
 	MinHold = time.Millisecond
 	MaxHold = 30 * 24 * time.Hour
-	// MaxKeyHold is the maximum TTL of a key. It is much higher than MaxHold because Redis applications
+	// MaxKeyTTL is the maximum TTL of a key. It is much higher than MaxHold because Redis applications
 	// often use a TTL of many years to mean "never".
-	MaxKeyHold = 100 * 365 * 24 * time.Hour
-	// MaxDelay is the maximum lock delay.
-	MaxDelay = time.Hour
+	MaxKeyTTL = 100 * 365 * 24 * time.Hour
+	// MaxLockDelay is the maximum lock delay.
+	MaxLockDelay = time.Hour
 	// MinWait and MaxWait are the allowed range for a finite wait timeout.
 	MinWait = time.Millisecond
 	MaxWait = 30 * 24 * time.Hour
 	// MaxLogTime is the maximum entry timestamp, chosen so that deadlines cannot overflow.
-	MaxLogTime = logtime.End
+	MaxLogTime = logtime.MaxTime
 
-	// MaxPrincipalBytes, MaxLabelBytes and MaxNodeBytes are maximum name lengths.
+	// MaxPrincipalBytes, MaxLabelBytes and MaxNodeNameBytes are maximum name lengths.
 	MaxPrincipalBytes = 256
 	MaxLabelBytes     = 256
-	MaxNodeBytes      = 128
+	MaxNodeNameBytes  = 128
 	// MaxHostBytes and MaxClientKindBytes are the maximum lengths of Client.Host and Client.Kind.
 	MaxHostBytes       = 64
 	MaxClientKindBytes = 32
 	// MaxReasonBytes is the maximum length of a revocation reason.
 	MaxReasonBytes = 256
 
-	// ReplyWindow is how far a sequence number may be ahead of AckedThrough. It is also the maximum
+	// ResponseWindow is how far a sequence number may be ahead of AckedThrough. It is also the maximum
 	// number of cached responses per session.
-	ReplyWindow = 64
-	// MaxSequence is the maximum sequence number, chosen so that the reply window cannot overflow.
+	ResponseWindow = 64
+	// MaxSequence is the maximum sequence number, chosen so that the response window cannot overflow.
 	MaxSequence = 1 << 62
-	// RetryHint is the RetryAfter value used when a limit is reached.
-	RetryHint = time.Second
-	// MaxCount is the maximum number of reentrant acquisitions per grant.
-	MaxCount = 1 << 16
+	// DefaultRetryAfter is the RetryAfter value used when a limit is reached.
+	DefaultRetryAfter = time.Second
+	// MaxHoldCount is the maximum number of reentrant acquisitions per grant.
+	MaxHoldCount = 1 << 16
 	// MaxBatchCommands is the maximum number of commands per entry.
 	MaxBatchCommands = 4096
-	// AgesKept is the maximum number of deadlock victims whose ages are saved per session.
-	AgesKept = 64
-	// MaxOuters is the maximum number of owners that a session can be nested in.
-	MaxOuters = 16
-	// MaxLocksAtOnce is the maximum number of locks per request. MaxPermits is the maximum semaphore size.
-	MaxLocksAtOnce = 64
-	MaxPermits     = 1 << 30
-	// MaxKeysAtOnce is the maximum number of keys per ChangeKeys. At most MaxLocksAtOnce of them can use KeyPut.
-	MaxKeysAtOnce = 512
-	// MaxPlaces is the maximum number of queues that one request can join, including ancestor locks if
+	// MaxVictimAges is the maximum number of deadlock victims whose ages are saved per session.
+	MaxVictimAges = 64
+	// MaxEnclosingOwners is the maximum number of owners that a session can be nested in.
+	MaxEnclosingOwners = 16
+	// MaxLocksPerRequest is the maximum number of locks per request. MaxPermits is the maximum semaphore size.
+	MaxLocksPerRequest = 64
+	MaxPermits         = 1 << 30
+	// MaxKeysPerRequest is the maximum number of keys per ChangeKeys. At most MaxLocksPerRequest of them can use KeyPut.
+	MaxKeysPerRequest = 512
+	// MaxQueueSlots is the maximum number of queues that one request can join, including ancestor locks if
 	// hierarchy is on.
-	MaxPlaces = 256
+	MaxQueueSlots = 256
 	// MaxPriority is the highest priority of a request.
 	MaxPriority = queue.MaxPriority
-	// DefaultStep is the default for Rules.AgingStep. MinStep and MaxStep are the allowed range.
-	DefaultStep = time.Second
-	MinStep     = time.Millisecond
-	MaxStep     = time.Hour
+	// DefaultAgingStep is the default for Rules.AgingStep. MinAgingStep and MaxAgingStep are the allowed range.
+	DefaultAgingStep = time.Second
+	MinAgingStep     = time.Millisecond
+	MaxAgingStep     = time.Hour
 	// MaxRules is the maximum number of paths with their own rules.
 	MaxRules = 1024
-	// MaxValued is the maximum number of values that a namespace can have when its hierarchy setting changes.
-	MaxValued = 4_096
-	// MaxLinks is the maximum number of links reported per deadlock. DeadlocksKept is the size of the
+	// MaxValuesOnHierarchyChange is the maximum number of values that a namespace can have when its hierarchy setting changes.
+	MaxValuesOnHierarchyChange = 4_096
+	// MaxDeadlockLinks is the maximum number of links reported per deadlock. MaxRecentDeadlocks is the size of the
 	// deadlock history.
-	MaxLinks      = 16
-	DeadlocksKept = 16
-	// MovesPerEntry is the work budget for granting and requeueing waiters in one log entry. Each request
+	MaxDeadlockLinks   = 16
+	MaxRecentDeadlocks = 16
+	// WorkPerEntry is the work budget for granting and requeueing waiters in one log entry. Each request
 	// costs 4 units, plus 1 for each queue that it is in. Requests that are in many queues cost extra.
-	MovesPerEntry = 4_096
+	WorkPerEntry = 4_096
 	// SearchStepsPerEntry limits the number of requests and locks that deadlock detection visits in one
 	// entry. The budget applies separately to each principal's commands and to deferred searches.
 	SearchStepsPerEntry = 16_384
-	// ClaimWithin is how long a queued lease request is kept if the caller stops retrying it.
-	ClaimWithin = 10 * time.Second
-	// ReceiptsKept is how long a secret is retained after its lease ends or is rejected. It is also the
+	// ClaimTimeout is how long a queued lease request is kept if the caller stops retrying it.
+	ClaimTimeout = 10 * time.Second
+	// ReceiptRetention is how long a secret is retained after its lease ends or is rejected. It is also the
 	// retry window for rate limit requests.
-	ReceiptsKept = 30 * time.Second
+	ReceiptRetention = 30 * time.Second
 
-	// MaxLimitsAtOnce is the maximum number of rate limits per request.
-	MaxLimitsAtOnce = 8
+	// MaxLimitsPerRequest is the maximum number of rate limits per request.
+	MaxLimitsPerRequest = 8
 	// MaxRate is the maximum rate or burst. It is small enough to be represented exactly in JSON.
 	MaxRate uint64 = 1e15
 	// MinPeriod and MaxPeriod are the shortest and longest periods allowed in a rate limit. MaxPeriod is
@@ -100,11 +100,11 @@ const (
 	// MaxRateWaiters is the maximum queue length per rate limiter. Additional callers poll without being queued.
 	MaxRateWaiters = 1024
 	// MaxPollInterval is the longest time between polls for a queued rate limit request. The request is
-	// dropped if its next poll is overdue by PollGrace.
+	// dropped if its next poll is overdue by PollGracePeriod.
 	MaxPollInterval = 5 * time.Second
-	PollGrace       = 3 * time.Second
-	// HashTextBytes is the maximum length of a hashed limiter key or run nonce.
-	HashTextBytes = 32
+	PollGracePeriod = 3 * time.Second
+	// MaxHashTextBytes is the maximum length of a hashed limiter key or run nonce.
+	MaxHashTextBytes = 32
 	// MaxRunIDBytes is the maximum length of a run ID. MaxRetention is the longest retention period.
 	MaxRunIDBytes = 256
 	MaxRetention  = MaxPeriod
@@ -134,45 +134,45 @@ type Limits struct {
 	// Tests use the next two fields to make small workloads defer work to later entries. They are not
 	// stored in snapshots, so Restore copies them from its Config.
 
-	// WorkPerEntry overrides MovesPerEntry if it is nonzero. The minimum is 8.
+	// WorkPerEntry overrides WorkPerEntry if it is nonzero. The minimum is 8.
 	WorkPerEntry uint32
 	// DeferDeadlockSearch defers all deadlock searches to later entries, as if earlier requests had used up the budget.
 	DeferDeadlockSearch bool
 }
 
-// all returns the limits in the order in which they are encoded.
-func (l *Limits) all() [8]*uint32 {
+// encodedFields returns the limits in the order in which they are encoded.
+func (l *Limits) encodedFields() [8]*uint32 {
 	return [...]*uint32{
 		&l.Sessions, &l.Locks, &l.RequestsPerLock, &l.LocksPerSession,
 		&l.WaitsPerSession, &l.DeadlinesPerEntry, &l.CleanupsPerEntry, &l.ValueBytes,
 	}
 }
 
-// WaitingLeases returns the maximum number of waiting or unclaimed leases per principal. Each one
+// MaxWaitingLeases returns the maximum number of waiting or unclaimed leases per principal. Each one
 // generates a command every few seconds.
-func (l Limits) WaitingLeases() uint32 { return (l.WaitsPerSession + 3) / 4 }
+func (l Limits) MaxWaitingLeases() uint32 { return (l.WaitsPerSession + 3) / 4 }
 
-// Limiters returns the maximum number of active rate limiters. This limit and the following ones scale
+// MaxLimiters returns the maximum number of active rate limiters. This limit and the following ones scale
 // with Locks but are tracked separately.
-func (l Limits) Limiters() uint64 { return max(4, uint64(l.Locks)/2) }
+func (l Limits) MaxLimiters() uint64 { return max(4, uint64(l.Locks)/2) }
 
-// RateReceipts returns the maximum number of rate limit requests that can be allowed within ReceiptsKept.
-func (l Limits) RateReceipts() uint64 { return max(64, 2*uint64(l.Locks)) }
+// MaxRateReceipts returns the maximum number of rate limit requests that can be allowed within ReceiptRetention.
+func (l Limits) MaxRateReceipts() uint64 { return max(64, 2*uint64(l.Locks)) }
 
-// RateWaiters returns the maximum number of queued requests across all rate limiters.
-func (l Limits) RateWaiters() uint64 { return max(8, uint64(l.Locks)/20) }
+// MaxTotalRateWaiters returns the maximum number of queued requests across all rate limiters.
+func (l Limits) MaxTotalRateWaiters() uint64 { return max(8, uint64(l.Locks)/20) }
 
-// Runs returns the maximum number of run records. A job's floor only counts as a record if the
+// MaxRunRecords returns the maximum number of run records. A job's floor only counts as a record if the
 // job has no scheduled runs.
-func (l Limits) Runs() uint64 { return max(8, uint64(l.Locks)/2) }
+func (l Limits) MaxRunRecords() uint64 { return max(8, uint64(l.Locks)/2) }
 
-// scheduledRunsKept returns how many scheduled runs to keep per job, given the total number of run
+// scheduledRunsToKeep returns how many scheduled runs to keep per job, given the total number of run
 // records. By default it is 10,000, dropping to 1,000 when the total exceeds half the limit.
-func (l Limits) scheduledRunsKept(runs int) int {
-	if uint64(runs) > l.Runs()/2 {
-		return max(2, int(l.Runs()/1000))
+func (l Limits) scheduledRunsToKeep(runs int) int {
+	if uint64(runs) > l.MaxRunRecords()/2 {
+		return max(2, int(l.MaxRunRecords()/1000))
 	}
-	return max(3, int(l.Runs()/100))
+	return max(3, int(l.MaxRunRecords()/100))
 }
 
 // DefaultLimits returns limits suitable for a node with a few GB of memory.
@@ -189,7 +189,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Validate returns a wrapped ErrConfig if a limit is out of range. The per-lock and per-session ranges
+// Validate returns a wrapped ErrInvalidConfig if a limit is out of range. The per-lock and per-session ranges
 // ensure that every record fits in a snapshot.
 func (l Limits) Validate() error {
 	for _, f := range [...]struct {
@@ -205,10 +205,10 @@ func (l Limits) Validate() error {
 		{"due per entry", l.DeadlinesPerEntry, 1, 1 << 20},
 		{"freed per entry", l.CleanupsPerEntry, 1, 1 << 20},
 		{"bytes of values", l.ValueBytes, 1, 1 << 30},
-		{"moves per entry", cmp.Or(l.WorkPerEntry, MovesPerEntry), 8, MovesPerEntry},
+		{"moves per entry", cmp.Or(l.WorkPerEntry, WorkPerEntry), 8, WorkPerEntry},
 	} {
 		if f.value < f.low || f.value > f.high {
-			return fmt.Errorf("%w: limit %s is %d: must be between %d and %d", ErrConfig, f.name, f.value, f.low, f.high)
+			return fmt.Errorf("%w: limit %s is %d: must be between %d and %d", ErrInvalidConfig, f.name, f.value, f.low, f.high)
 		}
 	}
 	return nil

@@ -11,60 +11,60 @@ import (
 	"lockstep/engine/cow"
 )
 
-// trial is a test fixture with a leader and two sessions.
-type trial struct {
+// engineFixture is a test fixture with a leader and two sessions.
+type engineFixture struct {
 	*testing.T
 	*Engine
-	sequence map[SessionID]uint64
+	lastSequences map[SessionID]uint64
 }
 
-func newTrial(t *testing.T, change func(*Limits)) *trial {
+func newEngineFixture(t *testing.T, change func(*Limits)) *engineFixture {
 	t.Helper()
 	limits := DefaultLimits()
 	if change != nil {
 		change(&limits)
 	}
-	tr := &trial{t, New(Config{Epoch: 1, Limits: limits}), map[SessionID]uint64{}}
-	tr.do(&BecomeLeader{Node: "n1", Term: 1})
-	tr.do(openOf(1))
-	tr.do(openOf(2))
+	tr := &engineFixture{t, New(Config{Epoch: 1, Limits: limits}), map[SessionID]uint64{}}
+	tr.apply(&BecomeLeader{Node: "n1", Term: 1})
+	tr.apply(newOpenCommand(1))
+	tr.apply(newOpenCommand(2))
 	return tr
 }
 
-func openOf(n byte) *OpenSession {
+func newOpenCommand(n byte) *OpenSession {
 	return &OpenSession{SecretHash: [32]byte{n}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p"}
 }
 
-// at applies a single command at the given log time.
-func (tr *trial) at(now time.Duration, c Command) Result {
+// applyAt applies a single command at the given log time.
+func (tr *engineFixture) applyAt(now time.Duration, c Command) Result {
 	tr.Helper()
 	out := tr.Apply(Entry{Index: tr.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(now), Commands: []Command{c}}})
 	require.NoError(tr, tr.CheckInvariants())
 	return out.Results[0]
 }
 
-func (tr *trial) do(c Command) Result {
+func (tr *engineFixture) apply(c Command) Result {
 	tr.Helper()
-	return tr.at(0, c)
+	return tr.applyAt(0, c)
 }
 
-func (tr *trial) request(id SessionID) Request {
-	tr.sequence[id]++
-	q := tr.sequence[id]
+func (tr *engineFixture) nextHeader(id SessionID) Request {
+	tr.lastSequences[id]++
+	q := tr.lastSequences[id]
 	return Request{Session: id, Sequence: q, AckedThrough: q - 1}
 }
 
-func (tr *trial) rejected(limit string, r Result) {
+func (tr *engineFixture) requireLimitRejection(limit string, r Result) {
 	tr.Helper()
 	rejected, ok := r.(*Rejected)
 	require.True(tr, ok, "%v", r)
 	assert.Equal(tr, ReasonResourceExhausted, rejected.Reason)
 	assert.Equal(tr, limit, rejected.Limit)
-	assert.Equal(tr, RetryHint, rejected.RetryAfter)
+	assert.Equal(tr, DefaultRetryAfter, rejected.RetryAfter)
 	assert.Contains(tr, rejected.Detail, limit)
 }
 
-func (tr *trial) invalid(what string, r Result) {
+func (tr *engineFixture) requireInvalid(what string, r Result) {
 	tr.Helper()
 	rejected, ok := r.(*Rejected)
 	require.True(tr, ok, "%v", r)
@@ -72,58 +72,58 @@ func (tr *trial) invalid(what string, r Result) {
 	assert.Contains(tr, rejected.Detail, what)
 }
 
-func (tr *trial) fine(r Result) {
+func (tr *engineFixture) requireAccepted(r Result) {
 	tr.Helper()
 	_, rejected := r.(*Rejected)
 	require.False(tr, rejected, "%v", r)
 }
 
 func TestLimitSessions(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.Sessions = 2 })
-	tr.rejected("sessions", tr.do(openOf(3)))
-	tr.fine(tr.do(openOf(2))) // a retry needs no free capacity
+	tr := newEngineFixture(t, func(l *Limits) { l.Sessions = 2 })
+	tr.requireLimitRejection("sessions", tr.apply(newOpenCommand(3)))
+	tr.requireAccepted(tr.apply(newOpenCommand(2))) // a retry needs no free capacity
 }
 
 func TestLimitLocks(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.Locks = 1 })
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared}))
-	tr.rejected("locks", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/b", Mode: Shared}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr := newEngineFixture(t, func(l *Limits) { l.Locks = 1 })
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.requireLimitRejection("locks", tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/b", Mode: Shared}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
 }
 
 func TestLimitRequestsPerLock(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.RequestsPerLock = 2 })
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, LockDelay: time.Hour}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/a", Mode: Shared}))
-	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
-	tr.rejected("requests per lock", tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr := newEngineFixture(t, func(l *Limits) { l.RequestsPerLock = 2 })
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Shared, Hold: time.Second, LockDelay: time.Hour}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 2, Path: "/a", Mode: Shared}))
+	tr.requireLimitRejection("requests per lock", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.requireLimitRejection("requests per lock", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 	// The expired grant is replaced by a lock delay, which still counts toward the limit.
-	tr.rejected("requests per lock", tr.at(time.Second, &Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Shared}))
+	tr.requireLimitRejection("requests per lock", tr.applyAt(time.Second, &Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Shared}))
 }
 
 func TestLimitValuesOnHierarchyChange(t *testing.T) {
-	c := newLoaded(t, worstStates["a value on every lock"], MaxValued)
-	c.do(&Release{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token})
+	c := newWorstCaseState(t, worstCaseStates["a value on every lock"], MaxValuesOnHierarchyChange)
+	c.mustApply(&Release{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token})
 	set := func() Result {
-		return c.enter(&SetRules{Request: c.header(worstOther), Path: c.hot, Hierarchy: Off}).Results[0]
+		return c.applyCommand(&SetRules{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath, Hierarchy: SwitchOff}).Results[0]
 	}
-	c.do(&SetValue{Request: c.header(worstOther), Path: c.hot + "/more", Data: "value"})
-	require.Equal(t, limitValued, set().(*Rejected).Limit)
-	c.do(&SetValue{Request: c.header(worstOther), Path: c.hot + "/more"})
+	c.mustApply(&SetValue{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath + "/more", Data: "value"})
+	require.Equal(t, limitHierarchyValues, set().(*Rejected).Limit)
+	c.mustApply(&SetValue{Request: c.nextHeader(secondSessionIndex), Path: c.hotPath + "/more"})
 	require.IsType(t, &Done{}, set())
 }
 
 // Grants that exceed one entry's budget are completed by later entries, without being overtaken.
-func TestLimitMovesPerEntry(t *testing.T) {
-	const n = MovesPerEntry / 2
-	c := newLoaded(t, worstStates["readers wait for one lock"], n)
-	c.do(&Release{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token})
+func TestLimitWorkPerEntry(t *testing.T) {
+	const n = WorkPerEntry / 2
+	c := newWorstCaseState(t, worstCaseStates["readers wait for one lock"], n)
+	c.mustApply(&Release{Request: c.nextHeader(oldestSessionIndex), Owner: 1, Path: c.blockingGrant.Path, Token: c.blockingGrant.Token})
 	granted := int(c.e.Counts().Grants)
 	require.Less(t, granted, n)
-	twin := (&randomOwners{t: t}).twin(c.e.View()).e // a restored replica must behave identically
-	writer := &Acquire{Request: c.header(worstOther), Owner: 1, Path: c.hot, Mode: Exclusive, Wait: WaitForever}
-	for next := Command(writer); next != nil; next = c.follows() {
-		c.enter(next)
+	twin := (&randomLockWorkload{t: t}).restoreCopy(c.e.View()).e // a restored replica must behave identically
+	writer := &Acquire{Request: c.nextHeader(secondSessionIndex), Owner: 1, Path: c.hotPath, Mode: Exclusive, Wait: WaitForever}
+	for next := Command(writer); next != nil; next = c.followUpTick() {
+		c.applyCommand(next)
 		twin.Apply(Entry{Index: c.e.Index(), Term: 1, Batch: Batch{Time: c.now, Commands: []Command{next}}})
 		require.Equal(t, c.e.Digest(), twin.Digest())
 		require.Greater(t, int(c.e.Counts().Grants), granted)
@@ -134,109 +134,109 @@ func TestLimitMovesPerEntry(t *testing.T) {
 }
 
 func TestLimitGrantsPerSession(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.LocksPerSession = 2 })
-	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/b", Mode: Exclusive}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 2, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
-	tr.rejected("locks held per session", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/c", Mode: Exclusive}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive})) // re-enters the same lock
+	tr := newEngineFixture(t, func(l *Limits) { l.LocksPerSession = 2 })
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/b", Mode: Exclusive}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 2, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireLimitRejection("locks held per session", tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/c", Mode: Exclusive}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive})) // re-enters the same lock
 }
 
 func TestLimitWaitsPerSession(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.WaitsPerSession = 1 })
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
-	tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: Waiting(time.Second)}))
-	tr.rejected("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
-	tr.fine(tr.at(time.Second, &Tick{Term: 1}))
-	tr.rejected("waits per session", tr.do(&Acquire{Request: tr.request(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
-	seen := tr.request(2)
+	tr := newEngineFixture(t, func(l *Limits) { l.WaitsPerSession = 1 })
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitTimeout(time.Second)}))
+	tr.requireLimitRejection("waits per session", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireAccepted(tr.applyAt(time.Second, &Tick{Term: 1}))
+	tr.requireLimitRejection("waits per session", tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	seen := tr.nextHeader(2)
 	seen.EventsSeenThrough = Position{Index: tr.Index()}
-	tr.fine(tr.do(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
+	tr.requireAccepted(tr.apply(&Acquire{Request: seen, Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever}))
 }
 
-func TestHotLockLeavesWaitsForOtherLocks(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.WaitsPerSession = 16 })
+func TestHotLockCannotUseAllSessionWaits(t *testing.T) {
+	tr := newEngineFixture(t, func(l *Limits) { l.WaitsPerSession = 16 })
 	wait := func(path string, and ...LockRequest) Result {
-		r := tr.request(2)
-		return tr.do(&Acquire{Request: r, Owner: OwnerID(r.Sequence), Path: path, Mode: Exclusive, AdditionalLocks: and, Wait: WaitForever})
+		r := tr.nextHeader(2)
+		return tr.apply(&Acquire{Request: r, Owner: OwnerID(r.Sequence), Path: path, Mode: Exclusive, AdditionalLocks: and, Wait: WaitForever})
 	}
 	for i, path := range []string{"/b", "/c", "/d"} {
-		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: path, Mode: Exclusive}))
+		tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: path, Mode: Exclusive}))
 		for range 8 >> i {
 			require.IsType(t, &Queued{}, wait(path))
 		}
-		tr.rejected(limitWaitsOnLock, wait(path))
-		tr.rejected(limitWaitsOnLock, wait("/a", LockRequest{Path: path, Mode: Exclusive}))
+		tr.requireLimitRejection(limitWaitsOnLock, wait(path))
+		tr.requireLimitRejection(limitWaitsOnLock, wait("/a", LockRequest{Path: path, Mode: Exclusive}))
 	}
 }
 
 func TestLimitDuePerEntry(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.DeadlinesPerEntry = 3 })
+	tr := newEngineFixture(t, func(l *Limits) { l.DeadlinesPerEntry = 3 })
 	for i := range 7 {
-		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared, Hold: time.Second}))
+		tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared, Hold: time.Second}))
 	}
 	for _, left := range []uint64{4, 1, 0} {
-		tr.fine(tr.at(2*time.Second, &Tick{Term: 1}))
+		tr.requireAccepted(tr.applyAt(2*time.Second, &Tick{Term: 1}))
 		assert.Equal(t, left, tr.Counts().Grants)
 	}
 }
 
 func TestLimitFreedPerEntry(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.CleanupsPerEntry = 3 })
+	tr := newEngineFixture(t, func(l *Limits) { l.CleanupsPerEntry = 3 })
 	for i := range 7 {
-		tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared}))
+		tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: OwnerID(i + 1), Path: "/a", Mode: Shared}))
 	}
-	tr.fine(tr.do(&ExpireSession{Term: 1, Session: 1}))
+	tr.requireAccepted(tr.apply(&ExpireSession{Term: 1, Session: 1}))
 	for _, left := range []uint64{4, 1, 0} {
 		assert.Equal(t, left, tr.Counts().Grants)
-		tr.fine(tr.do(&Tick{Term: 1}))
+		tr.requireAccepted(tr.apply(&Tick{Term: 1}))
 	}
 	assert.EqualValues(t, 1, tr.Counts().Sessions)
 }
 
-func TestLimitCount(t *testing.T) {
-	tr := newTrial(t, nil)
-	for range MaxCount {
+func TestLimitHoldCount(t *testing.T) {
+	tr := newEngineFixture(t, nil)
+	for range MaxHoldCount {
 		tr.Apply(Entry{Index: tr.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{
-			&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive},
+			&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive},
 		}}})
 	}
-	tr.rejected("acquisitions per grant", tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	tr.requireLimitRejection("acquisitions per grant", tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	g, _ := tr.FindGrant("/a", 1, 1)
-	assert.EqualValues(t, MaxCount, g.HoldCount)
+	assert.EqualValues(t, MaxHoldCount, g.HoldCount)
 }
 
 func TestLimitValues(t *testing.T) {
-	tr := newTrial(t, func(l *Limits) { l.ValueBytes, l.Locks = 10, 2 })
+	tr := newEngineFixture(t, func(l *Limits) { l.ValueBytes, l.Locks = 10, 2 })
 	set := func(path, data string) Result {
-		return tr.do(&SetValue{Request: tr.request(1), Path: path, Data: data})
+		return tr.apply(&SetValue{Request: tr.nextHeader(1), Path: path, Data: data})
 	}
-	tr.fine(set("/a", "12345678"))
-	tr.rejected("bytes of values", set("/b", "123"))
-	tr.fine(set("/b", "1"))
-	tr.rejected("bytes of values", set("/b", "123"))
-	tr.rejected("locks", set("/c", "1"))
-	tr.fine(set("/a", ""))
-	tr.fine(set("/c", "12345"))
+	tr.requireAccepted(set("/a", "12345678"))
+	tr.requireLimitRejection("bytes of values", set("/b", "123"))
+	tr.requireAccepted(set("/b", "1"))
+	tr.requireLimitRejection("bytes of values", set("/b", "123"))
+	tr.requireLimitRejection("locks", set("/c", "1"))
+	tr.requireAccepted(set("/a", ""))
+	tr.requireAccepted(set("/c", "12345"))
 }
 
-func TestReplyWindow(t *testing.T) {
-	tr := newTrial(t, nil)
+func TestResponseWindow(t *testing.T) {
+	tr := newEngineFixture(t, nil)
 	release := func(q, acked uint64) Result {
-		return tr.do(&Release{Request: Request{Session: 1, Sequence: q, AckedThrough: acked}, Owner: 1, Path: "/a", Token: 1})
+		return tr.apply(&Release{Request: Request{Session: 1, Sequence: q, AckedThrough: acked}, Owner: 1, Path: "/a", Token: 1})
 	}
-	for q := range uint64(ReplyWindow) {
-		assert.Equal(t, ReasonNotHolder, release(ReplyWindow-q, 0).(*Rejected).Reason)
+	for q := range uint64(ResponseWindow) {
+		assert.Equal(t, ReasonNotHolder, release(ResponseWindow-q, 0).(*Rejected).Reason)
 	}
 	s, _ := cow.Get(&tr.sessions, 1)
-	assert.Len(t, s.replies, ReplyWindow)
-	assert.Equal(t, ReasonSequenceTooHigh, release(ReplyWindow+1, 0).(*Rejected).Reason)
-	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Rejected).Reason)
-	assert.Equal(t, ReasonSequenceTooHigh, tr.do(&Cancel{
-		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, TargetSequence: ReplyWindow + 3,
+	assert.Len(t, s.cachedResponses, ResponseWindow)
+	assert.Equal(t, ReasonSequenceTooHigh, release(ResponseWindow+1, 0).(*Rejected).Reason)
+	assert.Equal(t, ReasonNotHolder, release(ResponseWindow+1, 1).(*Rejected).Reason)
+	assert.Equal(t, ReasonSequenceTooHigh, tr.apply(&Cancel{
+		Request: Request{Session: 1, Sequence: ResponseWindow + 2, AckedThrough: 2}, TargetSequence: ResponseWindow + 3,
 	}).(*Rejected).Reason)
 	s, _ = cow.Get(&tr.sessions, 1)
-	assert.Len(t, s.replies, ReplyWindow)
+	assert.Len(t, s.cachedResponses, ResponseWindow)
 }
 
 // Each field is tested at its limit and just past it.
@@ -253,7 +253,7 @@ func TestCommandLimits(t *testing.T) {
 		return c
 	}
 	open := func(change func(*OpenSession)) Command {
-		c := openOf(9)
+		c := newOpenCommand(9)
 		change(c)
 		return c
 	}
@@ -282,8 +282,8 @@ func TestCommandLimits(t *testing.T) {
 		{"too long a host", open(func(c *OpenSession) { c.Host = strings.Repeat("h", MaxHostBytes+1) }), "host is too long: 65"},
 		{"too long a kind", open(func(c *OpenSession) { c.ClientKind = strings.Repeat("k", MaxClientKindBytes+1) }), "kind is too long: 33"},
 		{"label of no text", open(func(c *OpenSession) { c.Label = "\xff" }), "not valid UTF-8"},
-		{"longest node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeBytes), Term: 1}, ""},
-		{"too long a node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeBytes+1), Term: 1}, "node is too long: 129"},
+		{"longest node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeNameBytes), Term: 1}, ""},
+		{"too long a node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeNameBytes+1), Term: 1}, "node is too long: 129"},
 		{"no node name", &BecomeLeader{Term: 1}, "no node"},
 		{"no term", &BecomeLeader{Node: "n"}, "no term"},
 		{"tick without term", &Tick{}, "no term"},
@@ -298,18 +298,18 @@ func TestCommandLimits(t *testing.T) {
 		{"last sequence", &EndSession{Request{Session: 1, Sequence: MaxSequence, AckedThrough: MaxSequence - 1}}, ""},
 		{"beyond the last sequence", &EndSession{Request{Session: 1, Sequence: MaxSequence + 1}}, "invalid sequence number"},
 		{"acknowledging itself", &EndSession{Request{Session: 1, Sequence: 3, AckedThrough: 3}}, "acknowledge its own response"},
-		{"longest wait", acquire(func(c *Acquire) { c.Wait = Waiting(MaxWait) }), ""},
-		{"shortest wait", acquire(func(c *Acquire) { c.Wait = Waiting(MinWait) }), ""},
-		{"too short a wait", acquire(func(c *Acquire) { c.Wait = Waiting(MinWait - 1) }), "invalid wait"},
-		{"too long a wait", acquire(func(c *Acquire) { c.Wait = Waiting(MaxWait + 1) }), "invalid wait"},
+		{"longest wait", acquire(func(c *Acquire) { c.Wait = WaitTimeout(MaxWait) }), ""},
+		{"shortest wait", acquire(func(c *Acquire) { c.Wait = WaitTimeout(MinWait) }), ""},
+		{"too short a wait", acquire(func(c *Acquire) { c.Wait = WaitTimeout(MinWait - 1) }), "invalid wait"},
+		{"too long a wait", acquire(func(c *Acquire) { c.Wait = WaitTimeout(MaxWait + 1) }), "invalid wait"},
 		{"negative wait", acquire(func(c *Acquire) { c.Wait = -2 }), "invalid wait"},
 		{"shortest hold", acquire(func(c *Acquire) { c.Hold = MinHold }), ""},
 		{"longest hold", acquire(func(c *Acquire) { c.Hold = MaxHold }), ""},
 		{"too short a hold", acquire(func(c *Acquire) { c.Hold = MinHold - 1 }), "invalid hold"},
 		{"too long a hold", acquire(func(c *Acquire) { c.Hold = MaxHold + 1 }), "invalid hold"},
 		{"negative hold", acquire(func(c *Acquire) { c.Hold = -1 }), "invalid hold"},
-		{"longest delay", acquire(func(c *Acquire) { c.LockDelay = MaxDelay }), ""},
-		{"too long a delay", acquire(func(c *Acquire) { c.LockDelay = MaxDelay + 1 }), "invalid delay"},
+		{"longest delay", acquire(func(c *Acquire) { c.LockDelay = MaxLockDelay }), ""},
+		{"too long a delay", acquire(func(c *Acquire) { c.LockDelay = MaxLockDelay + 1 }), "invalid delay"},
 		{"negative delay", acquire(func(c *Acquire) { c.LockDelay = -1 }), "invalid delay"},
 		{"no owner", acquire(func(c *Acquire) { c.Owner = 0 }), "no owner"},
 		{"a mode to come", acquire(func(c *Acquire) { c.Mode = 7 }), "unknown mode 7"},
@@ -326,7 +326,7 @@ func TestCommandLimits(t *testing.T) {
 		{"conversion of no path", &Convert{Request: r, Owner: 1, Token: 1, Mode: Shared}, "must not be empty"},
 		{
 			"conversion that waits too long",
-			&Convert{Request: r, Owner: 1, Path: "/a", Token: 1, Mode: Shared, Wait: Waiting(MaxWait) + 1}, "invalid wait",
+			&Convert{Request: r, Owner: 1, Path: "/a", Token: 1, Mode: Shared, Wait: WaitTimeout(MaxWait) + 1}, "invalid wait",
 		},
 		{"conversion without session", &Convert{Owner: 1, Path: "/a", Token: 1, Mode: Shared}, "no session"},
 		{"longest value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes) }), ""},
@@ -342,24 +342,24 @@ func TestCommandLimits(t *testing.T) {
 		{"cancel without session", &Cancel{TargetSequence: 5}, "no session"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rejection := Check(c.c)
-			tr := newTrial(t, nil)
+			rejection := ValidateCommand(c.c)
+			tr := newEngineFixture(t, nil)
 			if c.want == "" {
 				require.Nil(t, rejection)
-				if r, rejected := tr.do(c.c).(*Rejected); rejected {
+				if r, rejected := tr.apply(c.c).(*Rejected); rejected {
 					require.NotEqual(t, ReasonInvalid, r.Reason)
 				}
 				return
 			}
-			tr.invalid(c.want, rejection)
-			tr.invalid(c.want, tr.do(c.c)) // Apply must validate too
+			tr.requireInvalid(c.want, rejection)
+			tr.requireInvalid(c.want, tr.apply(c.c)) // Apply must validate too
 		})
 	}
 }
 
 func TestConfigRejectsInvalidLimits(t *testing.T) {
 	require.NoError(t, DefaultConfig(1).Validate())
-	require.ErrorIs(t, DefaultConfig(0).Validate(), ErrConfig)
+	require.ErrorIs(t, DefaultConfig(0).Validate(), ErrInvalidConfig)
 	require.Panics(t, func() { New(Config{}) })
 	for i, name := range []string{
 		"sessions", "locks", "requests per lock", "locks held per session",
@@ -367,25 +367,25 @@ func TestConfigRejectsInvalidLimits(t *testing.T) {
 	} {
 		for _, bad := range []uint32{0, 1<<31 + 1} {
 			cfg := DefaultConfig(1)
-			*cfg.Limits.all()[i] = bad
+			*cfg.Limits.encodedFields()[i] = bad
 			err := cfg.Validate()
-			require.ErrorIs(t, err, ErrConfig)
+			require.ErrorIs(t, err, ErrInvalidConfig)
 			require.ErrorContains(t, err, name)
 		}
 	}
 }
 
 func TestOverflowingDeadlinesAreClamped(t *testing.T) {
-	tr := newTrial(t, nil)
-	tr.fine(tr.at(time.Duration(MaxLogTime),
-		&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, LockDelay: MaxDelay}))
+	tr := newEngineFixture(t, nil)
+	tr.requireAccepted(tr.applyAt(time.Duration(MaxLogTime),
+		&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, LockDelay: MaxLockDelay}))
 	g, held := tr.FindGrant("/a", 1, 1)
 	require.True(t, held)
 	assert.Equal(t, MaxLogTime, g.ExpiresAt)
 }
 
 func TestOutOfOrderEntriesPanic(t *testing.T) {
-	tr := newTrial(t, nil)
+	tr := newEngineFixture(t, nil)
 	for name, entry := range map[string]Entry{
 		"an index again":        {Index: tr.Index(), Term: 1},
 		"a term that goes back": {Index: tr.Index() + 1, Term: 0},
@@ -396,42 +396,42 @@ func TestOutOfOrderEntriesPanic(t *testing.T) {
 			assert.Panics(t, func() { tr.Apply(entry) })
 		})
 	}
-	assert.Panics(t, func() { AppendBatch(nil, Batch{Commands: []Command{&foreign{}}}) })
-	unencodable := &clientState{replies: []reply{{result: &Opened{}}}}
+	assert.Panics(t, func() { AppendBatch(nil, Batch{Commands: []Command{&unknownCommand{}}}) })
+	unencodable := &clientState{cachedResponses: []cachedResponse{{result: &Opened{}}}}
 	assert.Panics(t, func() { appendSession(nil, &session{client: new(Client), clientState: unencodable}) })
 }
 
-type foreign struct{ Request }
+type unknownCommand struct{ Request }
 
-func (*foreign) Kind() CommandKind { return 99 }
-func (*foreign) check() error      { return nil }
+func (*unknownCommand) Kind() CommandKind { return 99 }
+func (*unknownCommand) validate() error   { return nil }
 
 // Requeueing is rate limited by log time, so repeated rule changes cannot overload replicas that have
 // long queues.
 func TestRequeueingIsPaced(t *testing.T) {
-	searchesLong(t)
+	skipIfShort(t)
 	const n = 1000
-	tr := newTrial(t, nil)
-	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+	tr := newEngineFixture(t, nil)
+	tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	for i := range n {
-		tr.fine(tr.do(&Acquire{
-			Request: tr.request(2), Owner: OwnerID(i + 1), Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: uint32(i % 10),
+		tr.requireAccepted(tr.apply(&Acquire{
+			Request: tr.nextHeader(2), Owner: OwnerID(i + 1), Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: uint32(i % 10),
 		}))
 	}
-	left := func() WaiterID { return tr.requeued.next }
-	tr.fine(tr.do(&SetRules{Request: tr.request(1), Path: "/a", Policy: Priority}))
+	left := func() WaiterID { return tr.requeueScan.nextID }
+	tr.requireAccepted(tr.apply(&SetRules{Request: tr.nextHeader(1), Path: "/a", Policy: PolicyPriority}))
 	began := left()
 	require.NotZero(t, began)
 	for range 10 {
-		tr.fine(tr.do(&Tick{Term: 1}))
+		tr.requireAccepted(tr.apply(&Tick{Term: 1}))
 	}
 	require.Equal(t, began, left(), "log time stands still")
 	steps := 0
 	for ; left() != 0; steps++ {
-		due, found := tr.NextDue()
+		due, found := tr.NextDeadline()
 		require.True(t, found)
 		require.Greater(t, due, tr.Time())
-		tr.fine(tr.at(time.Duration(due), &Tick{Term: 1}))
+		tr.requireAccepted(tr.applyAt(time.Duration(due), &Tick{Term: 1}))
 	}
-	require.InDelta(t, n*(movesPerRequest+2)/requeuedLater, steps, 3)
+	require.InDelta(t, n*(workPerRequest+2)/intervalRequeueBudget, steps, 3)
 }

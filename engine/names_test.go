@@ -9,7 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-func TestEveryValueHasAName(t *testing.T) {
+func TestEveryEnumValueHasAName(t *testing.T) {
 	seen := map[string]bool{}
 	check := func(set, name string) {
 		t.Helper()
@@ -18,7 +18,7 @@ func TestEveryValueHasAName(t *testing.T) {
 		seen[set+name] = true
 	}
 	// The enum values for commands, events and reasons are not contiguous.
-	for _, c := range everyCommand() {
+	for _, c := range commandsOfEveryKind() {
 		assert.NotContains(t, c.Kind().String(), "unknown ")
 	}
 	for number := range lockstepv1.EventKind_name {
@@ -40,11 +40,11 @@ func TestEveryValueHasAName(t *testing.T) {
 			continue
 		}
 		check("reason ", r.String())
-		check("detail ", strings.ReplaceAll(detail(r, Cause{Limit: "x"}), "unknown ", ""))
+		check("detail ", strings.ReplaceAll(rejectionDetail(r, Cause{Limit: "x"}), "unknown ", ""))
 	}
 	assert.Equal(t, "unknown 0", CommandKind(0).String())
 	assert.Equal(t, "unknown 99", Reason(99).String())
-	assert.Equal(t, "rejected", detail(99, Cause{}))
+	assert.Equal(t, "rejected", rejectionDetail(99, Cause{}))
 }
 
 func TestPositionsAreOrdered(t *testing.T) {

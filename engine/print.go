@@ -8,73 +8,73 @@ import (
 	"time"
 )
 
-// printer builds a space-separated list of nonzero fields.
-type printer struct{ strings.Builder }
+// fieldPrinter builds a space-separated list of nonzero fields.
+type fieldPrinter struct{ strings.Builder }
 
-func (p *printer) word(format string, args ...any) {
+func (p *fieldPrinter) printf(format string, args ...any) {
 	if p.Len() > 0 {
 		p.WriteByte(' ')
 	}
 	fmt.Fprintf(&p.Builder, format, args...)
 }
 
-// number prints name=v unless v is zero.
-func (p *printer) number(name string, v uint64) {
+// printNumber prints name=v unless v is zero.
+func (p *fieldPrinter) printNumber(name string, v uint64) {
 	if v != 0 {
-		p.word("%s=%d", name, v)
+		p.printf("%s=%d", name, v)
 	}
 }
 
-// duration prints name=d unless d is zero.
-func (p *printer) duration(name string, d time.Duration) {
+// printDuration prints name=d unless d is zero.
+func (p *fieldPrinter) printDuration(name string, d time.Duration) {
 	if d != 0 {
-		p.word("%s=%v", name, d)
+		p.printf("%s=%v", name, d)
 	}
 }
 
-// text prints a string unless it is empty.
-func (p *printer) text(s string) {
+// printText prints a string unless it is empty.
+func (p *fieldPrinter) printText(s string) {
 	if s != "" {
-		p.word("%s", s)
+		p.printf("%s", s)
 	}
 }
 
-func (p *printer) mode(m Mode) {
+func (p *fieldPrinter) printMode(m Mode) {
 	if m != 0 {
-		p.word("%v", m)
+		p.printf("%v", m)
 	}
 }
 
 // String formats the event's position, kind and nonzero fields.
 func (ev Event) String() string {
-	var p printer
-	p.word("%v %v", ev.Position, ev.Kind)
-	p.text(ev.Path)
-	p.mode(ev.Mode)
-	p.number("permits", uint64(ev.Permits))
-	p.number("session", uint64(ev.Session))
-	p.number("owner", uint64(ev.Owner))
-	p.number("token", uint64(ev.Token))
-	p.number("previous", uint64(ev.PreviousToken))
-	p.number("floor", uint64(ev.Floor))
-	p.number("count", uint64(ev.HoldCount))
-	p.number("waiter", uint64(ev.Waiter))
-	p.number("sequence", ev.Sequence)
-	p.duration("until", time.Duration(ev.ExpiresAt))
-	p.number("age", ev.OwnerAge)
-	p.number("revocation", ev.RevocationNumber)
-	p.number("term", ev.Term)
-	p.text(ev.Name)
+	var p fieldPrinter
+	p.printf("%v %v", ev.Position, ev.Kind)
+	p.printText(ev.Path)
+	p.printMode(ev.Mode)
+	p.printNumber("permits", uint64(ev.Permits))
+	p.printNumber("session", uint64(ev.Session))
+	p.printNumber("owner", uint64(ev.Owner))
+	p.printNumber("token", uint64(ev.Token))
+	p.printNumber("previous", uint64(ev.PreviousToken))
+	p.printNumber("floor", uint64(ev.Floor))
+	p.printNumber("count", uint64(ev.HoldCount))
+	p.printNumber("waiter", uint64(ev.Waiter))
+	p.printNumber("sequence", ev.Sequence)
+	p.printDuration("until", time.Duration(ev.ExpiresAt))
+	p.printNumber("age", ev.OwnerAge)
+	p.printNumber("revocation", ev.RevocationNumber)
+	p.printNumber("term", ev.Term)
+	p.printText(ev.Name)
 	if ev.Value != nil {
-		p.word("%v", ev.Value)
+		p.printf("%v", ev.Value)
 	}
 	if ev.Reason != 0 {
-		p.word("(%v)", ev.Reason)
+		p.printf("(%v)", ev.Reason)
 	}
 	if by := ev.Revoker; by != nil {
-		p.word("by %s", by.Principal)
+		p.printf("by %s", by.Principal)
 		if by.Reason != "" {
-			p.word("because %s", by.Reason)
+			p.printf("because %s", by.Reason)
 		}
 	}
 	return p.String()
@@ -82,37 +82,37 @@ func (ev Event) String() string {
 
 // String formats the grant's path, mode and nonzero fields.
 func (g Grant) String() string {
-	var p printer
-	p.text(g.Path)
-	p.mode(g.Mode)
-	p.number("permits", uint64(g.Permits))
-	p.number("session", uint64(g.Session))
-	p.number("owner", uint64(g.Owner))
-	p.number("token", uint64(g.Token))
-	p.number("floor", uint64(g.Floor))
-	p.number("count", uint64(g.HoldCount))
-	p.number("waiter", uint64(g.Waiter))
-	p.duration("until", time.Duration(g.ExpiresAt))
-	p.number("first", uint64(g.FirstToken))
-	p.number("revocation", g.RevocationNumber)
+	var p fieldPrinter
+	p.printText(g.Path)
+	p.printMode(g.Mode)
+	p.printNumber("permits", uint64(g.Permits))
+	p.printNumber("session", uint64(g.Session))
+	p.printNumber("owner", uint64(g.Owner))
+	p.printNumber("token", uint64(g.Token))
+	p.printNumber("floor", uint64(g.Floor))
+	p.printNumber("count", uint64(g.HoldCount))
+	p.printNumber("waiter", uint64(g.Waiter))
+	p.printDuration("until", time.Duration(g.ExpiresAt))
+	p.printNumber("first", uint64(g.FirstToken))
+	p.printNumber("revocation", g.RevocationNumber)
 	if g.Persistent {
-		p.text("persistent")
+		p.printText("persistent")
 	}
 	return p.String()
 }
 
 // String formats the waiter's path, mode and nonzero fields.
 func (w Waiter) String() string {
-	var p printer
-	p.word("waiter=%d %s %v session=%d owner=%d ahead=%d", w.ID, w.Path, w.Mode, w.Session, w.Owner, w.WaitersAhead)
-	p.number("converts", uint64(w.ConvertingToken))
-	p.number("permits", uint64(w.Permits))
-	p.number("priority", uint64(w.Priority))
+	var p fieldPrinter
+	p.printf("waiter=%d %s %v session=%d owner=%d ahead=%d", w.ID, w.Path, w.Mode, w.Session, w.Owner, w.WaitersAhead)
+	p.printNumber("converts", uint64(w.ConvertingToken))
+	p.printNumber("permits", uint64(w.Permits))
+	p.printNumber("priority", uint64(w.Priority))
 	for _, want := range w.AdditionalLocks {
-		p.word("and %v", want)
+		p.printf("and %v", want)
 	}
-	p.number("sequence", w.Sequence)
-	p.duration("deadline", time.Duration(w.Deadline))
+	p.printNumber("sequence", w.Sequence)
+	p.printDuration("deadline", time.Duration(w.Deadline))
 	return p.String()
 }
 
@@ -126,30 +126,30 @@ func (w LockRequest) String() string {
 
 // String formats a lock delay.
 func (c LockDelay) String() string {
-	var p printer
-	p.mode(c.Mode)
-	p.number("permits", uint64(c.Permits))
-	p.word("token=%d until=%v", c.Token, time.Duration(c.ExpiresAt))
+	var p fieldPrinter
+	p.printMode(c.Mode)
+	p.printNumber("permits", uint64(c.Permits))
+	p.printf("token=%d until=%v", c.Token, time.Duration(c.ExpiresAt))
 	return p.String()
 }
 
 // String formats the owner, the lock that it is waiting for, and the blocking grant's token.
-func (l Link) String() string {
-	var p printer
-	p.word("session=%d owner=%d waits for %s %v", l.Session, l.Owner, l.Path, l.Mode)
-	p.number("held with token", uint64(l.Token))
+func (l DeadlockLink) String() string {
+	var p fieldPrinter
+	p.printf("session=%d owner=%d waits for %s %v", l.Session, l.Owner, l.Path, l.Mode)
+	p.printNumber("held with token", uint64(l.Token))
 	return p.String()
 }
 
 // String formats the cycle of a deadlock.
 func (s Deadlock) String() string {
-	var p printer
-	p.word("%v a cycle of %d:", s.Position, s.CycleLength)
+	var p fieldPrinter
+	p.printf("%v a cycle of %d:", s.Position, s.CycleLength)
 	for i, l := range s.Links {
 		if i > 0 {
 			p.WriteByte(',')
 		}
-		p.word("%v", l)
+		p.printf("%v", l)
 	}
 	return p.String()
 }
@@ -165,39 +165,39 @@ func (r Rules) String() string {
 
 // String formats the leftover's path, kind and token.
 func (l OrphanedResource) String() string {
-	var p printer
-	p.word("%s: %v", l.Path, l.Kind)
-	p.number("token", uint64(l.Token))
+	var p fieldPrinter
+	p.printf("%s: %v", l.Path, l.Kind)
+	p.printNumber("token", uint64(l.Token))
 	return p.String()
 }
 
 // String formats the principal's nonzero usage counters.
 func (u Usage) String() string {
-	var p printer
-	p.word("%s:", u.Principal)
-	p.number("sessions", uint64(u.Sessions))
-	p.number("leases", uint64(u.Leases))
-	p.number("grants", uint64(u.Grants))
-	p.number("waiters", uint64(u.Waiters))
-	p.number("wanted", uint64(u.RequestedLocks))
-	p.number("left", uint64(u.OrphanedLocks))
-	p.number("rules", uint64(u.Rules))
-	p.number("values", uint64(u.Values))
-	p.number("bytes", uint64(u.ValueBytes))
-	p.number("limiters", uint64(u.Limiters))
-	p.number("runs", uint64(u.Runs))
-	p.number("memory", uint64(u.MemoryBytes))
+	var p fieldPrinter
+	p.printf("%s:", u.Principal)
+	p.printNumber("sessions", uint64(u.Sessions))
+	p.printNumber("leases", uint64(u.Leases))
+	p.printNumber("grants", uint64(u.Grants))
+	p.printNumber("waiters", uint64(u.Waiters))
+	p.printNumber("wanted", uint64(u.RequestedLocks))
+	p.printNumber("left", uint64(u.OrphanedLocks))
+	p.printNumber("rules", uint64(u.Rules))
+	p.printNumber("values", uint64(u.Values))
+	p.printNumber("bytes", uint64(u.ValueBytes))
+	p.printNumber("limiters", uint64(u.Limiters))
+	p.printNumber("runs", uint64(u.Runs))
+	p.printNumber("memory", uint64(u.MemoryBytes))
 	return p.String()
 }
 
 // String formats the outcome of a wait.
 func (o WaitOutcome) String() string {
-	var p printer
-	p.word("waiter=%d sequence=%d at=%v", o.Waiter, o.Sequence, o.Position)
-	p.number("token", uint64(o.Token))
-	p.number("age", o.OwnerAge)
+	var p fieldPrinter
+	p.printf("waiter=%d sequence=%d at=%v", o.Waiter, o.Sequence, o.Position)
+	p.printNumber("token", uint64(o.Token))
+	p.printNumber("age", o.OwnerAge)
 	if o.Reason != 0 {
-		p.word("(%v)", o.Reason)
+		p.printf("(%v)", o.Reason)
 	}
 	return p.String()
 }
@@ -214,12 +214,12 @@ func (a *Opened) String() string {
 func (a *Done) String() string { return "done" }
 
 func (a *Granted) String() string {
-	var p printer
-	p.word("granted %v", a.Grant)
+	var p fieldPrinter
+	p.printf("granted %v", a.Grant)
 	for _, g := range a.AdditionalGrants {
-		p.word("and %v", g)
+		p.printf("and %v", g)
 	}
-	p.duration("remaining", a.HoldRemaining)
+	p.printDuration("remaining", a.HoldRemaining)
 	return p.String()
 }
 
@@ -233,14 +233,14 @@ func (a *Leased) String() string {
 }
 
 func (a *Keys) String() string {
-	var p printer
+	var p fieldPrinter
 	if a.Changed {
-		p.word("changed")
+		p.printf("changed")
 	} else {
-		p.word("unchanged")
+		p.printf("unchanged")
 	}
 	for _, k := range a.Keys {
-		p.word("[%v]", k)
+		p.printf("[%v]", k)
 	}
 	return p.String()
 }
@@ -252,11 +252,11 @@ func (k KeyState) String() string {
 	case k.Token == 0:
 		return "free"
 	}
-	var p printer
-	p.word("%q token=%d", k.Data, k.Token)
-	p.duration("until", time.Duration(k.ExpiresAt))
+	var p fieldPrinter
+	p.printf("%q token=%d", k.Data, k.Token)
+	p.printDuration("until", time.Duration(k.ExpiresAt))
 	if k.Created {
-		p.word("made")
+		p.printf("made")
 	}
 	return p.String()
 }
@@ -275,39 +275,39 @@ func (a *Revoked) String() string {
 func (a *Released) String() string { return fmt.Sprintf("released remaining=%d", a.RemainingHolds) }
 
 func (a *Cancelled) String() string {
-	var p printer
-	p.word("cancelled (%v)", a.Outcome)
-	p.text(a.Grant.String())
+	var p fieldPrinter
+	p.printf("cancelled (%v)", a.Outcome)
+	p.printText(a.Grant.String())
 	for _, g := range a.AdditionalGrants {
-		p.word("and %v", g)
+		p.printf("and %v", g)
 	}
-	p.duration("remaining", a.HoldRemaining)
+	p.printDuration("remaining", a.HoldRemaining)
 	return p.String()
 }
 
 func (a *Rejected) String() string {
-	var p printer
-	p.word("rejected (%v)", a.Reason)
+	var p fieldPrinter
+	p.printf("rejected (%v)", a.Reason)
 	if a.Reason.hasCustomDetail() {
-		p.text(a.Detail)
+		p.printText(a.Detail)
 	}
-	p.text(a.describe())
+	p.printText(a.summary())
 	if a.Holder != nil {
-		p.word("holder: %v", *a.Holder)
+		p.printf("holder: %v", *a.Holder)
 	}
 	if a.Run != nil {
-		p.word("%v", a.Run)
+		p.printf("%v", a.Run)
 	}
 	for _, l := range a.Links {
-		p.word("| %v", l)
+		p.printf("| %v", l)
 	}
-	p.number("age", a.OwnerAge)
-	p.duration("retry after", a.RetryAfter)
+	p.printNumber("age", a.OwnerAge)
+	p.printDuration("retry after", a.RetryAfter)
 	return p.String()
 }
 
-// describe returns a short phrase such as "acquire at /deploy", or "" for the zero Cause.
-func (c Cause) describe() string {
+// summary returns a short phrase such as "acquire at /deploy", or "" for the zero Cause.
+func (c Cause) summary() string {
 	switch {
 	case c.Permission != 0:
 		return fmt.Sprintf("%v at %s", c.Permission, cmp.Or(c.Path, "the locks of this lease"))
@@ -327,25 +327,25 @@ func (c Cause) describe() string {
 func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.DrainNumber) }
 
 func (a *RateDecision) String() string {
-	var p printer
+	var p fieldPrinter
 	switch {
 	case a.Allowed:
-		p.word("allowed")
+		p.printf("allowed")
 	case a.Queued:
-		p.word("queued")
+		p.printf("queued")
 	default:
-		p.word("denied")
+		p.printf("denied")
 	}
-	p.word("remaining=%d", a.Remaining)
-	p.duration("retry after", a.RetryAfter)
+	p.printf("remaining=%d", a.Remaining)
+	p.printDuration("retry after", a.RetryAfter)
 	return p.String()
 }
 
 // String formats the run for logs and tests.
 func (r Run) String() string {
-	var p printer
-	p.word("%s %s %v attempts=%d token=%d", r.Path, r.ID, r.State, r.Attempts, r.Token)
-	p.duration("duration", time.Duration(r.DurationMs)*time.Millisecond)
+	var p fieldPrinter
+	p.printf("%s %s %v attempts=%d token=%d", r.Path, r.ID, r.State, r.Attempts, r.Token)
+	p.printDuration("duration", time.Duration(r.DurationMs)*time.Millisecond)
 	return p.String()
 }
 
@@ -355,7 +355,7 @@ func (a *RunFinished) String() string { return "finished " + a.Run.String() }
 
 // These enum names are used consistently in logs, scenarios, failure reports and traces.
 
-func named(names []string, v uint8) string {
+func enumName(names []string, v uint8) string {
 	if int(v) < len(names) && names[v] != "" {
 		return names[v]
 	}
@@ -363,24 +363,24 @@ func named(names []string, v uint8) string {
 }
 
 // String returns the name of the command.
-func (k CommandKind) String() string { return named(commandKindNames, uint8(k)) }
+func (k CommandKind) String() string { return enumName(commandKindNames, uint8(k)) }
 
 // String returns the name of the event.
-func (k EventKind) String() string { return named(eventKindNames, uint8(k)) }
+func (k EventKind) String() string { return enumName(eventKindNames, uint8(k)) }
 
 // String returns the name of the reason.
-func (r EndReason) String() string { return named(endReasonNames, uint8(r)) }
+func (r EndReason) String() string { return enumName(endReasonNames, uint8(r)) }
 
 var schemeNames = []string{
-	Timeout:   "timeout",
-	Detect:    "detect",
-	WaitDie:   "wait-die",
-	WoundWait: "wound-wait",
-	Ordered:   "ordered",
+	SchemeTimeout:   "timeout",
+	SchemeDetect:    "detect",
+	SchemeWaitDie:   "wait-die",
+	SchemeWoundWait: "wound-wait",
+	SchemeOrdered:   "ordered",
 }
 
 // String returns the scheme's user-facing name.
-func (s Scheme) String() string { return named(schemeNames, uint8(s)) }
+func (s DeadlockScheme) String() string { return enumName(schemeNames, uint8(s)) }
 
 var sessionStateNames = []string{
 	SessionAlive:    "ALIVE",
@@ -389,9 +389,9 @@ var sessionStateNames = []string{
 }
 
 // String returns the name of the state.
-func (s SessionState) String() string { return named(sessionStateNames, uint8(s)) }
+func (s SessionState) String() string { return enumName(sessionStateNames, uint8(s)) }
 
-var leftKindNames = []string{
+var orphanKindNames = []string{
 	OrphanedGrant: "persistent lock",
 	OrphanedDelay: "lock delay",
 	OrphanedValue: "value",
@@ -399,7 +399,7 @@ var leftKindNames = []string{
 }
 
 // String returns the name of the kind.
-func (k OrphanKind) String() string { return named(leftKindNames, uint8(k)) }
+func (k OrphanKind) String() string { return enumName(orphanKindNames, uint8(k)) }
 
 var cancelOutcomeNames = []string{
 	NeverExecuted: "never executed",
@@ -410,13 +410,13 @@ var cancelOutcomeNames = []string{
 }
 
 // String returns the name of the outcome.
-func (o CancelOutcome) String() string { return named(cancelOutcomeNames, uint8(o)) }
+func (o CancelOutcome) String() string { return enumName(cancelOutcomeNames, uint8(o)) }
 
 // String returns the name of the reason.
-func (r Reason) String() string { return named(reasonNames, uint8(r)) }
+func (r Reason) String() string { return enumName(reasonNames, uint8(r)) }
 
 // String returns the name of the kind.
-func (k RecordKind) String() string { return named(recordKindNames, uint8(k)) }
+func (k RecordKind) String() string { return enumName(recordKindNames, uint8(k)) }
 
 // String returns the name of the state.
-func (s RunState) String() string { return named(runStateNames, uint8(s)) }
+func (s RunState) String() string { return enumName(runStateNames, uint8(s)) }

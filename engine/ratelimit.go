@@ -24,7 +24,7 @@ type TakePermits struct {
 	RequestHash [32]byte
 	Limits      []RateLimit
 	// Wait is how much longer the caller is willing to wait.
-	Wait Waiting
+	Wait WaitTimeout
 	// Withdraw removes the request from its queue without taking any permits.
 	Withdraw bool
 	// Peek reports whether the request would be allowed, without taking permits or creating limiters.
@@ -68,11 +68,11 @@ type ResetLimiter struct {
 // Bucket is the token bucket of a rate limiter.
 type Bucket = tokenbucket.Bucket
 
-// limiter is the state of a rate limiter. If no record exists for a limiter, its bucket is full.
-type limiter struct {
-	// bucket is the state as of the updated timestamp.
-	bucket  Bucket
-	updated LogTime
+// limiterState is the state of a rate limiter. If no record exists for a limiter, its bucket is full.
+type limiterState struct {
+	// bucket is the state as of updatedAt.
+	bucket    Bucket
+	updatedAt LogTime
 	// waiters is sorted by arrival.
 	waiters []rateWaiter
 }
@@ -95,38 +95,38 @@ func (k RecordKey) limiterID() LimiterID {
 	return LimiterID{Path: k.Path, Key: key, PeriodMs: periodMs}
 }
 
-// periodMsOf rounds a period up to the resolution of the HTTP API, so that all clients find the same limiter.
-func periodMsOf(period time.Duration) uint64 {
+// periodMillis rounds a period up to the resolution of the HTTP API, so that all clients find the same limiter.
+func periodMillis(period time.Duration) uint64 {
 	return uint64((period + time.Millisecond - 1) / time.Millisecond)
 }
 
-func (l *RateLimit) id() LimiterID {
-	return LimiterID{Path: l.Path, Key: l.Key, PeriodMs: periodMsOf(l.Period)}
+func (l *RateLimit) limiterID() LimiterID {
+	return LimiterID{Path: l.Path, Key: l.Key, PeriodMs: periodMillis(l.Period)}
 }
 
-// keyedShare returns how much of a limit or quota can be in use before requests with a key are rejected.
+// keyedPortion returns how much of a limit or quota can be in use before requests with a key are rejected.
 // End users can invent keys, so the rest is reserved for limiters without one. A smaller reserve than a
 // quarter would not be enough, because a flooded principal could already exceed its fair share of it.
 // A quota of 0 remains 0, which means that it is not set.
-func keyedShare[N uint32 | uint64](limit N) N { return max(N(uint64(limit)*3/4), min(limit, 1)) }
+func keyedPortion[N uint32 | uint64](limit N) N { return max(N(uint64(limit)*3/4), min(limit, 1)) }
 
-// limitFor returns the part of a limit that is available to a request.
-func limitFor(hasKey bool, limit uint64) uint64 {
+// availableLimit returns the part of a limit that is available to a request.
+func availableLimit(hasKey bool, limit uint64) uint64 {
 	if hasKey {
-		return keyedShare(limit)
+		return keyedPortion(limit)
 	}
 	return limit
 }
 
-func (c *TakePermits) check() error {
-	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsAtOnce {
-		return fmt.Errorf("invalid number of limits %d: must be between 1 and %d", len(c.Limits), MaxLimitsAtOnce)
+func (c *TakePermits) validate() error {
+	if len(c.Limits) == 0 || len(c.Limits) > MaxLimitsPerRequest {
+		return fmt.Errorf("invalid number of limits %d: must be between 1 and %d", len(c.Limits), MaxLimitsPerRequest)
 	}
 	for i, l := range c.Limits {
-		if err := l.check(); err != nil {
+		if err := l.validate(); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.id() == l.id() }) {
+		if slices.ContainsFunc(c.Limits[:i], func(other RateLimit) bool { return other.limiterID() == l.limiterID() }) {
 			return errors.New(l.Path + " appears twice with the same key and period: give each limit its own path")
 		}
 	}
@@ -139,7 +139,7 @@ func (c *TakePermits) check() error {
 	return checkPrincipal(c.Principal)
 }
 
-func (l *RateLimit) check() error {
+func (l *RateLimit) validate() error {
 	switch err := cmp.Or(checkPath(l.Path), checkHash(l.Key), checkRate(l.Rate, l.Period)); {
 	case err != nil:
 		return err
@@ -172,10 +172,10 @@ func checkRate(rate uint64, period time.Duration) error {
 	}
 }
 
-func checkHash(hash string) error { return checkText("hash", hash, HashTextBytes) }
+func checkHash(hash string) error { return checkText("hash", hash, MaxHashTextBytes) }
 
-func (c *ResetLimiter) check() error {
-	if c.PeriodMs == 0 || c.PeriodMs > periodMsOf(MaxPeriod) {
+func (c *ResetLimiter) validate() error {
+	if c.PeriodMs == 0 || c.PeriodMs > periodMillis(MaxPeriod) {
 		return fmt.Errorf("invalid period of %d ms: specify the limiter's period, between %v and 10 years", c.PeriodMs, MinPeriod)
 	}
 	return cmp.Or(checkPath(c.Path), checkHash(c.Key), checkPrincipal(c.Principal))
@@ -184,20 +184,20 @@ func (c *ResetLimiter) check() error {
 // rateLimiter executes rate limit commands.
 type rateLimiter struct {
 	*recordStore
-	rateReceiptIndex receiptIndex
+	rateReceiptIndex rateReceiptIndex
 }
 
-// demand is the working state for one limit in a request.
-type demand struct {
+// limitDemand is the working state for one limit in a request.
+type limitDemand struct {
 	*RateLimit
 	// record is the limiter's up-to-date, writable record, or nil if none exists.
 	record *keyedRecord
-	// ahead is the total cost of the waiters that come before the request.
-	ahead uint64
+	// costAhead is the total cost of the waiters that come before the request.
+	costAhead uint64
 }
 
-// available returns the number of permits left after reserving setAside.
-func (d *demand) available(setAside uint64) uint64 {
+// availablePermits returns the number of permits left after reserving setAside.
+func (d *limitDemand) availablePermits(setAside uint64) uint64 {
 	if d.record != nil {
 		setAside += d.record.bucket.InUse()
 	}
@@ -206,113 +206,113 @@ func (d *demand) available(setAside uint64) uint64 {
 
 func (rl *rateLimiter) takePermits(c *TakePermits) Result {
 	id := requestIDOf(&c.RequestHash)
-	if r := rl.rateReceiptOf(id); r != nil && !c.Peek {
-		return &RateDecision{Allowed: true, Remaining: r.remaining, Position: rl.entry.position()}
+	if r := rl.findRateReceipt(id); r != nil && !c.Peek {
+		return &RateDecision{Allowed: true, Remaining: r.remainingPermits, Position: rl.entry.position()}
 	}
-	u := rl.caller(c.Principal)
-	uses := make([]use, 0, MaxLimitsAtOnce)
+	u := rl.callerUsage(c.Principal)
+	uses := make([]pathUse, 0, MaxLimitsPerRequest)
 	for i := range c.Limits {
-		uses = append(uses, use{path: c.Limits[i].Path, writes: !c.Withdraw && !c.Peek})
+		uses = append(uses, pathUse{path: c.Limits[i].Path, mayWrite: !c.Withdraw && !c.Peek})
 	}
-	if rejection := rl.admitCaller(u, authz.Acquire, uses...); rejection != nil {
+	if rejection := rl.checkCallerAccess(u, authz.Acquire, uses...); rejection != nil {
 		return rejection
 	}
-	demands := make([]demand, 0, MaxLimitsAtOnce)
+	demands := make([]limitDemand, 0, MaxLimitsPerRequest)
 	for i := range c.Limits {
-		demands = append(demands, demand{RateLimit: &c.Limits[i], record: rl.findLimiter(c.Limits[i].id())})
+		demands = append(demands, limitDemand{RateLimit: &c.Limits[i], record: rl.findLimiter(c.Limits[i].limiterID())})
 	}
 	if c.Peek {
-		return rl.peek(demands)
+		return rl.peekDecision(demands)
 	}
 	arrival := rl.leaveRateQueue(demands, id)
 	if c.Withdraw {
-		return rl.decided(demands, RateDecision{})
+		return rl.finishDecision(demands, RateDecision{})
 	}
 	allowed := true
 	for i := range demands {
 		d := &demands[i]
-		d.ahead = rl.costAhead(d.record, arrival)
-		allowed = allowed && d.available(d.ahead) >= d.Cost
+		d.costAhead = rl.costAhead(d.record, arrival)
+		allowed = allowed && d.availablePermits(d.costAhead) >= d.Cost
 	}
 	if allowed {
-		return rl.allow(u, id, demands)
+		return rl.consumePermits(u, id, demands)
 	}
-	blocker, turn := longestWait(demands)
-	if c.Wait != WaitForever && turn > time.Duration(c.Wait) {
-		return rl.decided(demands, RateDecision{RetryAfter: turn})
+	blocker, waitTime := longestWait(demands)
+	if c.Wait != WaitForever && waitTime > time.Duration(c.Wait) {
+		return rl.finishDecision(demands, RateDecision{RetryAfter: waitTime})
 	}
-	poll := rl.joinRateQueue(u, blocker, rateWaiter{request: id, arrival: arrival}, turn, c.Wait)
-	return rl.decided(demands, RateDecision{Queued: true, RetryAfter: poll})
+	poll := rl.joinRateQueue(u, blocker, rateWaiter{requestID: id, arrivalSeq: arrival}, waitTime, c.Wait)
+	return rl.finishDecision(demands, RateDecision{Queued: true, RetryAfter: poll})
 }
 
-// peek returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
-func (rl *rateLimiter) peek(demands []demand) Result {
-	var turn time.Duration
+// peekDecision returns the decision that a new request would get. Unlike a denial, it never raises a limiter's rate.
+func (rl *rateLimiter) peekDecision(demands []limitDemand) Result {
+	var waitTime time.Duration
 	for _, d := range demands {
 		if d.record != nil {
-			turn = max(turn, d.record.bucket.WaitTime(rl.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
+			waitTime = max(waitTime, d.record.bucket.WaitTime(rl.costAhead(d.record, 0 /* arrival */)+d.Cost, d.Burst))
 		}
 	}
-	return rl.decided(demands, RateDecision{Allowed: turn == 0, RetryAfter: turn})
+	return rl.finishDecision(demands, RateDecision{Allowed: waitTime == 0, RetryAfter: waitTime})
 }
 
-// allow consumes the permits for an allowed request. It fails if the cluster has no capacity to record
+// consumePermits consumes the permits for an allowed request. It fails if the cluster has no capacity to record
 // the result.
-func (rl *rateLimiter) allow(u *user, id requestID, demands []demand) Result {
+func (rl *rateLimiter) consumePermits(u *principalUsage, id requestID, demands []limitDemand) Result {
 	if rejection := rl.checkRateCapacity(u, demands); rejection != nil {
 		return rejection
 	}
 	for i := range demands {
 		d := &demands[i]
 		if d.record == nil {
-			d.record = &keyedRecord{key: d.id().recordKey(), principal: u.Principal, limiter: limiter{updated: rl.time}}
+			d.record = &keyedRecord{key: d.limiterID().recordKey(), principal: u.Principal, limiterState: limiterState{updatedAt: rl.logTime}}
 			rl.insertRecord(d.record)
 		}
 		d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		d.record.bucket.Used += d.Cost
 	}
-	decision := rl.decided(demands, RateDecision{Allowed: true})
-	rl.keepRateReceipt(rateReceipt{request: id, principal: u.Principal, at: rl.time, remaining: decision.Remaining})
+	decision := rl.finishDecision(demands, RateDecision{Allowed: true})
+	rl.storeRateReceipt(rateReceipt{requestID: id, principal: u.Principal, createdAt: rl.logTime, remainingPermits: decision.Remaining})
 	return decision
 }
 
 // checkRateCapacity rejects a request if caching its response or creating its limiters would exceed a
 // limit or quota.
-func (rl *rateLimiter) checkRateCapacity(u *user, demands []demand) Result {
-	rejection := rl.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d demand) bool { return d.Key != "" }))
-	budget := &limiterBudget
+func (rl *rateLimiter) checkRateCapacity(u *principalUsage, demands []limitDemand) Result {
+	rejection := rl.checkRateReceiptCapacity(u, slices.ContainsFunc(demands, func(d limitDemand) bool { return d.Key != "" }))
+	budget := &limiterRecordLimit
 	var missing []string
 	for _, d := range demands {
 		if d.record == nil {
 			missing = append(missing, d.Path)
 			if d.Key != "" {
-				budget = &keyedLimiterBudget
+				budget = &keyedLimiterRecordLimit
 			}
 		}
 	}
 	if rejection != nil || len(missing) == 0 {
 		return rejection
 	}
-	limiters, _ := rl.recordTotals()
+	limiters, _ := rl.countLimitersAndRuns()
 	return rl.checkRecordCapacity(u, budget, limiters, missing...)
 }
 
-// keyedLimiterBudget applies instead of limiterBudget to a request that creates a limiter with a key.
-var keyedLimiterBudget = recordBudget{
-	name: limitKeyedLimiters, kinds: []RecordKind{RecordLimiter},
-	limit: func(l Limits) uint64 { return keyedShare(l.Limiters()) },
-	quota: func(q authz.Quota) uint32 { return keyedShare(q.Limiters) },
+// keyedLimiterRecordLimit applies instead of limiterRecordLimit to a request that creates a limiter with a key.
+var keyedLimiterRecordLimit = recordLimit{
+	limitName: limitKeyedLimiters, kinds: []RecordKind{RecordLimiter},
+	limit: func(l Limits) uint64 { return keyedPortion(l.MaxLimiters()) },
+	quota: func(q authz.Quota) uint32 { return keyedPortion(q.Limiters) },
 }
 
-func (rl *rateLimiter) checkRateReceiptCapacity(u *user, hasKey bool) Result {
-	limit := limitFor(hasKey, rl.limits.RateReceipts())
-	return rl.entry.exceeded(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceipts+1)
+func (rl *rateLimiter) checkRateReceiptCapacity(u *principalUsage, hasKey bool) Result {
+	limit := availableLimit(hasKey, rl.limits.MaxRateReceipts())
+	return rl.entry.checkLimit(u.permissions, limitRateReceipts, limit, rl.rateReceipts.Len()+1, u.rateReceiptCount+1)
 }
 
 // longestWait returns the limit that blocks a request the longest, and the wait time. It also applies
 // rate increases so that they benefit callers that are already blocked. Decreases are not applied
 // here, because refilling a large burst at a slower rate could block a key for years.
-func longestWait(demands []demand) (blocker *demand, longest time.Duration) {
+func longestWait(demands []limitDemand) (blocker *limitDemand, longest time.Duration) {
 	for i := range demands {
 		d := &demands[i]
 		if d.record == nil {
@@ -321,21 +321,21 @@ func longestWait(demands []demand) (blocker *demand, longest time.Duration) {
 		if d.record.bucket.IsSlowerThan(d.Rate, d.Period) {
 			d.record.bucket = d.record.bucket.WithRate(d.Rate, d.Period)
 		}
-		if wait := d.record.bucket.WaitTime(d.ahead+d.Cost, d.Burst); wait > longest {
+		if wait := d.record.bucket.WaitTime(d.costAhead+d.Cost, d.Burst); wait > longest {
 			blocker, longest = d, wait
 		}
 	}
 	return blocker, longest
 }
 
-// decided reschedules expiry for a request's limiters and fills in the rest of the response.
-func (rl *rateLimiter) decided(demands []demand, decision RateDecision) *RateDecision {
+// finishDecision reschedules expiry for a request's limiters and fills in the rest of the response.
+func (rl *rateLimiter) finishDecision(demands []limitDemand, decision RateDecision) *RateDecision {
 	decision.Remaining = math.MaxUint64
 	decision.Position = rl.entry.position()
 	for _, d := range demands {
-		decision.Remaining = min(decision.Remaining, d.available(rl.costAhead(d.record, 0 /* arrival */)))
+		decision.Remaining = min(decision.Remaining, d.availablePermits(rl.costAhead(d.record, 0 /* arrival */)))
 		if d.record != nil {
-			rl.scheduleLimiter(d.record)
+			rl.scheduleLimiterExpiry(d.record)
 		}
 	}
 	return &decision
@@ -343,11 +343,11 @@ func (rl *rateLimiter) decided(demands []demand, decision RateDecision) *RateDec
 
 func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 	id := requestIDOf(&c.RequestHash)
-	if rl.rateReceiptOf(id) != nil {
+	if rl.findRateReceipt(id) != nil {
 		return &Done{Position: rl.entry.position()}
 	}
-	u := rl.caller(c.Principal)
-	if rejection := rl.admitCaller(u, authz.Acquire, use{path: c.Path, writes: true}); rejection != nil {
+	u := rl.callerUsage(c.Principal)
+	if rejection := rl.checkCallerAccess(u, authz.Acquire, pathUse{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	if rejection := rl.checkRateReceiptCapacity(u, c.Key != ""); rejection != nil {
@@ -357,14 +357,14 @@ func (rl *rateLimiter) resetLimiter(c *ResetLimiter) Result {
 		r.bucket.Used, r.bucket.Fraction = 0, 0
 		rl.expireLimiter(r)
 	}
-	rl.keepRateReceipt(rateReceipt{request: id, principal: c.Principal, at: rl.time})
+	rl.storeRateReceipt(rateReceipt{requestID: id, principal: c.Principal, createdAt: rl.logTime})
 	return &Done{Position: rl.entry.position()}
 }
 
 // findLimiter looks up a limiter and refills it to the current time. It returns nil if the limiter has
 // no record.
 func (rl *rateLimiter) findLimiter(id LimiterID) *keyedRecord {
-	r, found := cow.Get(&rl.records, id.recordKey())
+	r, found := cow.Get(&rl.keyedRecords, id.recordKey())
 	if !found {
 		return nil
 	}
@@ -373,27 +373,27 @@ func (rl *rateLimiter) findLimiter(id LimiterID) *keyedRecord {
 
 // refreshLimiter makes a limiter writable, refills it and drops waiters that have stopped polling.
 func (rl *rateLimiter) refreshLimiter(r *keyedRecord) *keyedRecord {
-	r = rl.touchRecord(r)
-	r.bucket = r.bucket.Refilled(rl.time.Sub(r.updated))
-	r.updated = rl.time
-	rl.dropRateWaiters(r, func(w *rateWaiter) bool { return rl.time.Sub(w.pollAt) >= PollGrace })
+	r = rl.mutableRecord(r)
+	r.bucket = r.bucket.Refilled(rl.logTime.Sub(r.updatedAt))
+	r.updatedAt = rl.logTime
+	rl.dropRateWaiters(r, func(w *rateWaiter) bool { return rl.logTime.Sub(w.nextPollAt) >= PollGracePeriod })
 	return r
 }
 
-// scheduleLimiter schedules an expiry check for when the bucket will be full or, if there are waiters,
+// scheduleLimiterExpiry schedules an expiry check for when the bucket will be full or, if there are waiters,
 // when the first may time out. It never postpones an existing check, so most requests do not update
 // the index. The caller must have called refreshLimiter.
-func (rl *rateLimiter) scheduleLimiter(r *keyedRecord) {
+func (rl *rateLimiter) scheduleLimiterExpiry(r *keyedRecord) {
 	at := MaxLogTime
 	if len(r.waiters) == 0 {
-		at = expiryAfter(rl.time, r.bucket.RefillTime())
+		at = roundedExpiry(rl.logTime, r.bucket.RefillTime())
 	} else {
 		for i := range r.waiters {
-			at = min(at, r.waiters[i].pollAt)
+			at = min(at, r.waiters[i].nextPollAt)
 		}
-		at = expiryAfter(at, PollGrace)
+		at = roundedExpiry(at, PollGracePeriod)
 	}
-	if r.expires == 0 || at < r.expires {
+	if r.expiresAt == 0 || at < r.expiresAt {
 		rl.setExpiry(r, at)
 	}
 }
@@ -406,5 +406,5 @@ func (rl *rateLimiter) expireLimiter(r *keyedRecord) {
 		return
 	}
 	rl.setExpiry(r, 0)
-	rl.scheduleLimiter(r)
+	rl.scheduleLimiterExpiry(r)
 }

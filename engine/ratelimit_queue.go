@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// overflowPoll is the minimum poll interval for callers that do not fit in the queue.
-	overflowPoll = time.Second
+	// overflowPollInterval is the minimum poll interval for callers that do not fit in the queue.
+	overflowPollInterval = time.Second
 	// maxStallBackoff is the maximum backoff while the first waiter in the queue has missed its next poll time.
 	maxStallBackoff = 250 * time.Millisecond
 )
@@ -20,24 +20,24 @@ const (
 // rateWaiter is an entry in a limiter's queue. It prevents later requests from taking its permits, but
 // the permits are consumed only when the caller polls. A caller that disappears is never charged.
 type rateWaiter struct {
-	request   requestID
+	requestID requestID
 	principal string
 	cost      uint64
-	// arrival is a sequence number that orders waiters across all limiters. A request keeps it when it
+	// arrivalSeq is a sequence number that orders waiters across all limiters. A request keeps it when it
 	// moves to another limiter's queue.
-	arrival uint64
-	// pollAt is when the caller's next poll is due. It excludes any backoff, so that new requests cannot
+	arrivalSeq uint64
+	// nextPollAt is when the caller's next poll is due. It excludes any backoff, so that new requests cannot
 	// jump the queue while the caller is backing off.
-	pollAt LogTime
+	nextPollAt LogTime
 }
 
-func anyRateWaiter(*rateWaiter) bool { return true }
+func matchAllRateWaiters(*rateWaiter) bool { return true }
 
-func (rs *recordStore) countRateWaiter(w *rateWaiter, delta int) {
-	u := rs.usage.userOf(w.principal)
-	u.rateWaiters += delta
-	rs.rateWaiters += delta
-	rs.usage.forgetUser(u)
+func (rs *recordStore) adjustRateWaiterCount(w *rateWaiter, delta int) {
+	u := rs.usage.ensureUsage(w.principal)
+	u.rateWaiterCount += delta
+	rs.rateWaiterCount += delta
+	rs.usage.dropUsageIfEmpty(u)
 }
 
 // dropRateWaiters removes the matching waiters. r must be writable.
@@ -45,7 +45,7 @@ func (rs *recordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter)
 	kept := 0
 	for i := range r.waiters {
 		if matches(&r.waiters[i]) {
-			rs.countRateWaiter(&r.waiters[i], -1)
+			rs.adjustRateWaiterCount(&r.waiters[i], -1)
 			continue
 		}
 		if kept != i {
@@ -60,16 +60,16 @@ func (rs *recordStore) dropRateWaiters(r *keyedRecord, matches func(*rateWaiter)
 }
 
 // leaveRateQueue dequeues a request and returns its arrival number, or 0 if it was not queued.
-func (rl *rateLimiter) leaveRateQueue(demands []demand, id requestID) (arrival uint64) {
+func (rl *rateLimiter) leaveRateQueue(demands []limitDemand, id requestID) (arrival uint64) {
 	for _, d := range demands {
 		if d.record == nil {
 			continue
 		}
 		rl.dropRateWaiters(d.record, func(w *rateWaiter) bool {
-			if w.request == id {
-				arrival = w.arrival
+			if w.requestID == id {
+				arrival = w.arrivalSeq
 			}
-			return w.request == id
+			return w.requestID == id
 		})
 	}
 	return arrival
@@ -84,44 +84,44 @@ func (rl *rateLimiter) costAhead(r *keyedRecord, arrival uint64) (cost uint64) {
 	// The bucket is full but the first waiter is not due to poll yet, because the waiters ahead of it
 	// left early. Let new requests use the spare permits. Otherwise, no request would ever succeed if
 	// all callers time out before their next poll.
-	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].pollAt > rl.time {
+	if arrival == 0 && r.bucket.InUse() == 0 && r.waiters[0].nextPollAt > rl.logTime {
 		return 0
 	}
-	for i := 0; i < len(r.waiters) && (arrival == 0 || r.waiters[i].arrival < arrival); i++ {
+	for i := 0; i < len(r.waiters) && (arrival == 0 || r.waiters[i].arrivalSeq < arrival); i++ {
 		cost += r.waiters[i].cost
 	}
 	return cost
 }
 
 // joinRateQueue queues a request on the limiter that blocks it, if there is capacity, and returns the
-// time until the next poll. turn is the estimated wait. Only w.request and w.arrival need to be set.
-func (rl *rateLimiter) joinRateQueue(u *user, d *demand, w rateWaiter, turn time.Duration, wait Waiting) time.Duration {
+// time until the next poll. waitTime is the estimated wait. Only w.request and w.arrival need to be set.
+func (rl *rateLimiter) joinRateQueue(u *principalUsage, d *limitDemand, w rateWaiter, waitTime time.Duration, wait WaitTimeout) time.Duration {
 	latest := MaxPollInterval
 	if wait != WaitForever {
 		latest = min(latest, time.Duration(wait))
 	}
-	r, limit := d.record, limitFor(d.Key != "", rl.limits.RateWaiters())
-	if len(r.waiters) >= MaxRateWaiters || w.arrival == 0 &&
-		rl.entry.exceeded(u.permissions, limitRateWaiters, limit, rl.rateWaiters+1, u.rateWaiters+1) != nil {
-		return min(max(turn, overflowPoll), latest)
+	r, limit := d.record, availableLimit(d.Key != "", rl.limits.MaxTotalRateWaiters())
+	if len(r.waiters) >= MaxRateWaiters || w.arrivalSeq == 0 &&
+		rl.entry.checkLimit(u.permissions, limitRateWaiters, limit, rl.rateWaiterCount+1, u.rateWaiterCount+1) != nil {
+		return min(max(waitTime, overflowPollInterval), latest)
 	}
 	var backoff time.Duration
-	if d.ahead+d.Cost > d.Burst {
+	if d.costAhead+d.Cost > d.Burst {
 		// This request cannot succeed until earlier waiters poll. Back off to avoid busy polling if the first waiter
 		// has crashed. Use only a fraction of its delay, because backing off makes this waiter late too.
-		backoff = min(rl.time.Sub(r.waiters[0].pollAt)/4, maxStallBackoff, latest)
+		backoff = min(rl.logTime.Sub(r.waiters[0].nextPollAt)/4, maxStallBackoff, latest)
 	}
-	if w.arrival == 0 {
-		rl.lastArrival++
-		w.arrival = rl.lastArrival
+	if w.arrivalSeq == 0 {
+		rl.lastRateWaiterSeq++
+		w.arrivalSeq = rl.lastRateWaiterSeq
 	}
-	poll := min(turn, latest)
+	poll := min(waitTime, latest)
 	w.principal = u.Principal
 	w.cost = d.Cost
-	w.pollAt = logtime.Add(rl.time, poll)
-	i, _ := slices.BinarySearchFunc(r.waiters, w, func(a, b rateWaiter) int { return cmp.Compare(a.arrival, b.arrival) })
+	w.nextPollAt = logtime.Add(rl.logTime, poll)
+	i, _ := slices.BinarySearchFunc(r.waiters, w, func(a, b rateWaiter) int { return cmp.Compare(a.arrivalSeq, b.arrivalSeq) })
 	r.waiters = slices.Insert(r.waiters, i, w)
-	rl.countRateWaiter(&w, 1)
+	rl.adjustRateWaiterCount(&w, 1)
 	return max(poll, backoff)
 }
 
@@ -132,42 +132,42 @@ func requestIDOf(hash *[32]byte) requestID {
 	return requestID{binary.LittleEndian.Uint64(hash[:]), binary.LittleEndian.Uint64(hash[8:])}
 }
 
-// rateReceipt caches the result of an allowed request or a reset, so that retries within ReceiptsKept
+// rateReceipt caches the result of an allowed request or a reset, so that retries within ReceiptRetention
 // have no effect. Because they are so numerous, rate receipts are much smaller than lease receipts and
 // have a separate limit.
 type rateReceipt struct {
-	request   requestID
-	principal string
-	at        LogTime
-	remaining uint64
+	requestID        requestID
+	principal        string
+	createdAt        LogTime
+	remainingPermits uint64
 }
 
-// receiptIndex maps request IDs to positions in the receipt queue. Go maps never shrink, so it
+// rateReceiptIndex maps request IDs to positions in the receipt queue. Go maps never shrink, so it
 // alternates between two maps. Entries are added to the newer map and removed from the older one,
 // which is discarded once it is empty.
-type receiptIndex struct{ older, newer map[requestID]uint64 }
+type rateReceiptIndex struct{ olderByID, newerByID map[requestID]uint64 }
 
-func (x *receiptIndex) add(id requestID, number uint64) {
-	if x.newer == nil {
-		x.newer = map[requestID]uint64{}
+func (x *rateReceiptIndex) add(id requestID, number uint64) {
+	if x.newerByID == nil {
+		x.newerByID = map[requestID]uint64{}
 	}
-	x.newer[id] = number
+	x.newerByID[id] = number
 }
 
-func (x *receiptIndex) removeOldest(id requestID) {
-	if x.older == nil {
-		x.older, x.newer = x.newer, nil
+func (x *rateReceiptIndex) removeOldest(id requestID) {
+	if x.olderByID == nil {
+		x.olderByID, x.newerByID = x.newerByID, nil
 	}
-	delete(x.older, id)
-	if len(x.older) == 0 {
-		x.older = nil
+	delete(x.olderByID, id)
+	if len(x.olderByID) == 0 {
+		x.olderByID = nil
 	}
 }
 
-func (rl *rateLimiter) rateReceiptOf(id requestID) *rateReceipt {
-	number, found := rl.rateReceiptIndex.newer[id]
+func (rl *rateLimiter) findRateReceipt(id requestID) *rateReceipt {
+	number, found := rl.rateReceiptIndex.newerByID[id]
 	if !found {
-		number, found = rl.rateReceiptIndex.older[id]
+		number, found = rl.rateReceiptIndex.olderByID[id]
 	}
 	if !found {
 		return nil
@@ -175,31 +175,31 @@ func (rl *rateLimiter) rateReceiptOf(id requestID) *rateReceipt {
 	return rl.rateReceipts.At(number)
 }
 
-func (rl *rateLimiter) keepRateReceipt(r rateReceipt) {
-	u := rl.usage.userOf(r.principal)
-	u.rateReceipts++
-	r.principal = u.Principal // reuse the user's copy of the string to save memory
-	rl.rateReceiptIndex.add(r.request, rl.rateReceipts.Push(r))
-	rl.digest.sum += rl.rateReceiptSum(&r)
+func (rl *rateLimiter) storeRateReceipt(r rateReceipt) {
+	u := rl.usage.ensureUsage(r.principal)
+	u.rateReceiptCount++
+	r.principal = u.Principal // reuse the principal's copy of the string to save memory
+	rl.rateReceiptIndex.add(r.requestID, rl.rateReceipts.Push(r))
+	rl.digest.fingerprintSum += rl.rateReceiptFingerprint(&r)
 }
 
-// forgetRateReceipts deletes expired receipts, at most MaxBatchCommands per log entry.
-func (rl *rateLimiter) forgetRateReceipts() {
+// expireRateReceipts deletes expired receipts, at most MaxBatchCommands per log entry.
+func (rl *rateLimiter) expireRateReceipts() {
 	for range min(rl.rateReceipts.Len(), MaxBatchCommands) {
 		r := rl.rateReceipts.Oldest()
-		if rl.time.Sub(r.at) < ReceiptsKept {
+		if rl.logTime.Sub(r.createdAt) < ReceiptRetention {
 			return
 		}
 		rl.rateReceipts.Pop()
-		rl.rateReceiptIndex.removeOldest(r.request)
-		rl.digest.sum -= rl.rateReceiptSum(r)
-		u := rl.usage.users[r.principal]
-		u.rateReceipts--
-		rl.usage.forgetUser(u)
+		rl.rateReceiptIndex.removeOldest(r.requestID)
+		rl.digest.fingerprintSum -= rl.rateReceiptFingerprint(r)
+		u := rl.usage.byPrincipal[r.principal]
+		u.rateReceiptCount--
+		rl.usage.dropUsageIfEmpty(u)
 	}
 }
 
-func (rl *rateLimiter) rateReceiptSum(r *rateReceipt) uint64 {
-	rl.digest.scratch = writer(rl.digest.scratch[:0]).rateReceipt(r).data
+func (rl *rateLimiter) rateReceiptFingerprint(r *rateReceipt) uint64 {
+	rl.digest.scratch = newEncoder(rl.digest.scratch[:0]).rateReceipt(r).data
 	return fingerprint.Of(seedRateReceipt, rl.digest.scratch)
 }

@@ -41,28 +41,28 @@ func (k RecordKey) compare(l RecordKey) int {
 }
 
 type keyedRecord struct {
-	record
-	dirty uint32
-	key   RecordKey
+	recordHeader
+	dirtyIndex uint32
+	key        RecordKey
 	// principal is the record's creator, whose quota it counts toward.
 	principal string
-	// expires is the time of the record's next expiry check, or 0 if it never expires.
-	expires LogTime
+	// expiresAt is the time of the record's next expiry check, or 0 if it never expires.
+	expiresAt LogTime
 
 	// The key's kind determines which of these is set. A job's oldest scheduled run can also have a floor.
-	limiter
-	run   *attempt
-	floor string
+	limiterState
+	run      *runAttempt
+	runFloor string
 }
 
 type expiryKey struct {
-	at  LogTime
-	key RecordKey
+	expiresAt LogTime
+	key       RecordKey
 }
 
 func (k expiryKey) compare(l expiryKey) int {
-	if k.at != l.at {
-		return cmp.Compare(k.at, l.at)
+	if k.expiresAt != l.expiresAt {
+		return cmp.Compare(k.expiresAt, l.expiresAt)
 	}
 	return k.key.compare(l.key)
 }
@@ -71,111 +71,110 @@ func (k expiryKey) compare(l expiryKey) int {
 // rateLimiter and runRecords implement the commands on top of it.
 type recordStore struct {
 	storeDeps
-	// expiries indexes keyed records by expiry time. running indexes active runs by grant token.
-	expiries cow.Tree[expiryKey, struct{}]
-	running  map[Token]RecordKey
+	// expiryIndex orders keyed records by expiry time. activeRuns indexes runs by grant token.
+	expiryIndex cow.Tree[expiryKey, struct{}]
+	activeRuns  map[Token]RecordKey
 }
 
 // insertRecord adds a record, which remains writable afterward.
 func (rs *recordStore) insertRecord(r *keyedRecord) {
-	r.generation = rs.generation
-	rs.digest.keyed(r)
+	r.generation = rs.viewGeneration
+	rs.digest.markRecordDirty(r)
 	rs.indexRecord(r)
 }
 
 func (rs *recordStore) indexRecord(r *keyedRecord) {
-	u := rs.usage.userOf(r.principal)
-	r.principal = u.Principal // reuse the user's copy of the string to save memory
-	*u.recordsOf(r.key.Kind)++
-	cow.Insert(&rs.records, rs.generation, r.key, r)
-	if r.expires != 0 {
-		cow.Insert(&rs.expiries, 0, expiryKey{r.expires, r.key}, struct{}{})
+	u := rs.usage.ensureUsage(r.principal)
+	r.principal = u.Principal // reuse the principal's copy of the string to save memory
+	*u.recordCounter(r.key.Kind)++
+	cow.Insert(&rs.keyedRecords, rs.viewGeneration, r.key, r)
+	if r.expiresAt != 0 {
+		cow.Insert(&rs.expiryIndex, 0, expiryKey{r.expiresAt, r.key}, struct{}{})
 	}
 	for i := range r.waiters {
-		rs.countRateWaiter(&r.waiters[i], 1)
+		rs.adjustRateWaiterCount(&r.waiters[i], 1)
 	}
 	if r.isRunning() {
-		rs.running[r.run.Token] = r.key
+		rs.activeRuns[r.run.Token] = r.key
 	}
 }
 
-// touchRecord returns a writable version of r. The caller must use the result instead of r.
-func (rs *recordStore) touchRecord(r *keyedRecord) *keyedRecord {
-	if r.generation != rs.generation {
+// mutableRecord returns a writable version of r. The caller must use the result instead of r.
+func (rs *recordStore) mutableRecord(r *keyedRecord) *keyedRecord {
+	if r.generation != rs.viewGeneration {
 		r = new(*r)
-		r.generation = rs.generation
+		r.generation = rs.viewGeneration
 		r.waiters = slices.Clone(r.waiters)
 		if r.run != nil {
 			r.run = new(*r.run)
 		}
-		cow.Replace(&rs.records, rs.generation, r.key, r)
+		cow.Replace(&rs.keyedRecords, rs.viewGeneration, r.key, r)
 	}
-	rs.digest.keyed(r)
+	rs.digest.markRecordDirty(r)
 	return r
 }
 
 func (rs *recordStore) deleteRecord(r *keyedRecord) {
-	r = rs.touchRecord(r)
+	r = rs.mutableRecord(r)
 	rs.setExpiry(r, 0)
-	rs.dropRateWaiters(r, anyRateWaiter)
+	rs.dropRateWaiters(r, matchAllRateWaiters)
 	if r.isRunning() {
-		delete(rs.running, r.run.Token)
+		delete(rs.activeRuns, r.run.Token)
 	}
-	cow.Delete(&rs.records, rs.generation, r.key)
-	rs.digest.dropKeyed(r)
-	u := rs.usage.users[r.principal]
-	*u.recordsOf(r.key.Kind)--
-	rs.usage.forgetUser(u)
+	cow.Delete(&rs.keyedRecords, rs.viewGeneration, r.key)
+	rs.digest.dropRecord(r)
+	u := rs.usage.byPrincipal[r.principal]
+	*u.recordCounter(r.key.Kind)--
+	rs.usage.dropUsageIfEmpty(u)
 }
 
-// recordsOf returns the user's usage counter for the given kind of record. RecordFloor shares the
+// recordCounter returns the principal's usage counter for the given kind of record. RecordFloor shares the
 // counter for runs.
-func (u *user) recordsOf(kind RecordKind) *uint32 {
+func (u *principalUsage) recordCounter(kind RecordKind) *uint32 {
 	if kind == RecordLimiter {
 		return &u.Limiters
 	}
 	return &u.Runs
 }
 
-// recordTotals returns the numbers of rate limiters and run records in the cluster.
-func (st *state) recordTotals() (limiters, runs int) {
-	limiters = cow.Rank(&st.records, RecordKey{Kind: RecordRun})
-	return limiters, cow.Len(&st.records) - limiters
+func (st *state) countLimitersAndRuns() (limiters, runs int) {
+	limiters = cow.CountBefore(&st.keyedRecords, RecordKey{Kind: RecordRun})
+	return limiters, cow.Len(&st.keyedRecords) - limiters
 }
 
 // countRecords counts the records of the given kinds within spans.
-func (st *state) countRecords(kinds []RecordKind, spans ...authz.Span) (n int) {
+func (st *state) countRecords(kinds []RecordKind, spans ...authz.PathSpan) (n int) {
 	for _, kind := range kinds {
 		for _, span := range spans {
-			n += cow.Rank(&st.records, RecordKey{Kind: kind, Path: span.To}) - cow.Rank(&st.records, RecordKey{Kind: kind, Path: span.From})
+			n += cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.To}) - cow.CountBefore(&st.keyedRecords, RecordKey{Kind: kind, Path: span.From})
 		}
 	}
 	return n
 }
 
-// caller returns the usage, permissions and quota for a sessionless command's principal. The result is
+// callerUsage returns the usage, permissions and quota for a sessionless command's principal. The result is
 // read-only because it may be a temporary value.
-func (rs *recordStore) caller(principal string) *user {
-	u := rs.usage.users[principal]
+func (rs *recordStore) callerUsage(principal string) *principalUsage {
+	u := rs.usage.byPrincipal[principal]
 	if u == nil {
-		u = &user{Usage: Usage{Principal: principal}}
+		u = &principalUsage{Usage: Usage{Principal: principal}}
 	}
 	rs.refreshPermissions(u)
 	return u
 }
 
-// admitCaller checks that the caller of a sessionless command has the required permission, and that
+// checkCallerAccess checks that the caller of a sessionless command has the required permission, and that
 // this cluster serves the paths.
-func (rs *recordStore) admitCaller(u *user, needs authz.Permissions, uses ...use) Result {
+func (rs *recordStore) checkCallerAccess(u *principalUsage, needs authz.Permissions, uses ...pathUse) Result {
 	for _, used := range uses {
-		if !u.permissions.May(needs, used.path) {
-			return rs.entry.permissionDenied(needs, used.path)
+		if !u.permissions.Allows(needs, used.path) {
+			return rs.entry.rejectForbidden(needs, used.path)
 		}
 	}
 	if rs.federation == nil {
 		return nil
 	}
-	rejection := rs.rejectUses(uses)
+	rejection := rs.checkPathUses(uses)
 	if rejection == nil {
 		return nil
 	}
@@ -183,72 +182,72 @@ func (rs *recordStore) admitCaller(u *user, needs authz.Permissions, uses ...use
 	return rejection
 }
 
-// recordBudget describes the limit and quota that apply to either rate limiters or run records.
-type recordBudget struct {
-	name  string
-	kinds []RecordKind
-	limit func(Limits) uint64
-	quota func(authz.Quota) uint32
+// recordLimit describes the limit and quota that apply to either rate limiters or run records.
+type recordLimit struct {
+	limitName string
+	kinds     []RecordKind
+	limit     func(Limits) uint64
+	quota     func(authz.Quota) uint32
 }
 
 var (
-	limiterBudget = recordBudget{
-		name: limitLimiters, kinds: []RecordKind{RecordLimiter},
-		limit: Limits.Limiters, quota: func(q authz.Quota) uint32 { return q.Limiters },
+	limiterRecordLimit = recordLimit{
+		limitName: limitLimiters, kinds: []RecordKind{RecordLimiter},
+		limit: Limits.MaxLimiters, quota: func(q authz.Quota) uint32 { return q.Limiters },
 	}
-	runBudget = recordBudget{
-		name: limitRuns, kinds: []RecordKind{RecordRun, RecordFloor},
-		limit: Limits.Runs, quota: func(q authz.Quota) uint32 { return q.Runs },
+	runRecordLimit = recordLimit{
+		limitName: limitRuns, kinds: []RecordKind{RecordRun, RecordFloor},
+		limit: Limits.MaxRunRecords, quota: func(q authz.Quota) uint32 { return q.Runs },
 	}
 )
 
 // checkRecordCapacity returns a rejection if adding one record per path would exceed a limit or quota.
-func (rs *recordStore) checkRecordCapacity(u *user, b *recordBudget, used int, paths ...string) Result {
-	own := int(*u.recordsOf(b.kinds[0])) + len(paths)
-	if rejection := rs.entry.exceeded(u.permissions, b.name, b.limit(rs.limits), used+len(paths), own); rejection != nil || rs.acl == nil {
+func (rs *recordStore) checkRecordCapacity(u *principalUsage, b *recordLimit, used int, paths ...string) Result {
+	own := int(*u.recordCounter(b.kinds[0])) + len(paths)
+	if rejection := rs.entry.checkLimit(u.permissions, b.limitName, b.limit(rs.limits), used+len(paths), own); rejection != nil || rs.acl == nil {
 		return rejection
 	}
 	if quota := b.quota(u.quota); quota != 0 && own > int(quota) {
-		return rs.entry.quotaReached(quota, b.name+" of this principal")
+		return rs.entry.rejectOverQuota(quota, b.limitName+" of this principal")
 	}
 	added := map[string]int{}
 	for _, path := range paths {
 		namespace := lockpath.Namespace(path)
 		added[namespace]++
-		quota := b.quota(rs.acl.QuotaIn(namespace))
-		if quota != 0 && rs.countRecords(b.kinds, authz.Spans(namespace)...)+added[namespace] > int(quota) {
-			return rs.entry.quotaReached(quota, b.name+" in "+namespace)
+		quota := b.quota(rs.acl.NamespaceQuota(namespace))
+		if quota != 0 && rs.countRecords(b.kinds, authz.SubtreeSpans(namespace)...)+added[namespace] > int(quota) {
+			return rs.entry.rejectOverQuota(quota, b.limitName+" in "+namespace)
 		}
 	}
 	return nil
 }
 
-// expiryAfter returns the first whole second of log time that is at least d after t, and never 0.
+// roundedExpiry returns the first whole second of log time that is at least d after t, and never 0.
 // The rounding lets one Tick expire many records.
-func expiryAfter(t LogTime, d time.Duration) LogTime {
+func roundedExpiry(t LogTime, d time.Duration) LogTime {
 	const second = LogTime(time.Second)
 	return min((logtime.Add(t, max(d, 1))+second-1)/second*second, MaxLogTime)
 }
 
 // setExpiry changes a record's expiry time. r must be writable.
 func (rs *recordStore) setExpiry(r *keyedRecord, at LogTime) {
-	if r.expires != 0 {
-		cow.Delete(&rs.expiries, 0, expiryKey{r.expires, r.key})
+	if r.expiresAt != 0 {
+		cow.Delete(&rs.expiryIndex, 0, expiryKey{r.expiresAt, r.key})
 	}
-	r.expires = at
+	r.expiresAt = at
 	if at != 0 {
-		cow.Insert(&rs.expiries, 0, expiryKey{at, r.key}, struct{}{})
+		cow.Insert(&rs.expiryIndex, 0, expiryKey{at, r.key}, struct{}{})
 	}
 }
 
 // expireRecords examines at most Limits.DeadlinesPerEntry records whose expiry has passed.
 func (e *Engine) expireRecords() {
 	for range e.limits.DeadlinesPerEntry {
-		due, _, found := cow.Min(&e.recordStore.expiries)
-		if !found || due.at > e.time {
+		due, _, found := cow.Min(&e.recordStore.expiryIndex)
+		if !found || due.expiresAt > e.logTime {
 			return
 		}
-		r, _ := cow.Get(&e.records, due.key)
+		r, _ := cow.Get(&e.keyedRecords, due.key)
 		if r.key.Kind == RecordLimiter {
 			e.rateLimiter.expireLimiter(r)
 		} else {
@@ -264,7 +263,7 @@ const (
 )
 
 func (x codec) rateLimits(limits *[]RateLimit) codec {
-	x = elements(x, limits, minRateLimitBytes)
+	x = listLength(x, limits, minRateLimitBytes)
 	for i := range *limits {
 		l := &(*limits)[i]
 		x = x.string(&l.Path).string(&l.Key).uint(&l.Rate).duration(&l.Period).uint(&l.Burst).uint(&l.Cost)
@@ -281,14 +280,14 @@ func (x codec) run(r *Run) codec {
 	return x.string(&r.Principal).string(&r.Host).string(&r.StartTime).uint(&r.DurationMs).uint(&r.RetentionMs)
 }
 
-// optional encodes a pointer that may be nil.
-func optional[T any](x codec, v **T, encode func(codec, *T) codec) codec {
+// optionalValue encodes a pointer that may be nil.
+func optionalValue[T any](x codec, v **T, encode func(codec, *T) codec) codec {
 	present := *v != nil
 	x = x.bool(&present)
 	if !present {
 		return x
 	}
-	if !x.writes() {
+	if !x.isEncoding() {
 		*v = new(T)
 	}
 	return encode(x, *v)
@@ -297,54 +296,54 @@ func optional[T any](x codec, v **T, encode func(codec, *T) codec) codec {
 func (x codec) requestID(id *requestID) codec { return x.uint(&id[0]).uint(&id[1]) }
 
 func (x codec) rateReceipt(r *rateReceipt) codec {
-	return x.requestID(&r.request).string(&r.principal).logTime(&r.at).uint(&r.remaining)
+	return x.requestID(&r.requestID).string(&r.principal).logTime(&r.createdAt).uint(&r.remainingPermits)
 }
 
 func (x codec) keyedRecord(r *keyedRecord) codec {
-	x = x.byte((*byte)(&r.key.Kind)).string(&r.key.Path).string(&r.key.ID).string(&r.principal).logTime(&r.expires)
+	x = x.byte((*byte)(&r.key.Kind)).string(&r.key.Path).string(&r.key.ID).string(&r.principal).logTime(&r.expiresAt)
 	switch r.key.Kind {
 	case RecordLimiter:
-		x = elements(x.bucket(&r.bucket).logTime(&r.updated), &r.waiters, minRateWaiterBytes)
+		x = listLength(x.bucket(&r.bucket).logTime(&r.updatedAt), &r.waiters, minRateWaiterBytes)
 		for i := range r.waiters {
 			w := &r.waiters[i]
-			x = x.requestID(&w.request).string(&w.principal).uint(&w.cost).uint(&w.arrival).logTime(&w.pollAt)
+			x = x.requestID(&w.requestID).string(&w.principal).uint(&w.cost).uint(&w.arrivalSeq).logTime(&w.nextPollAt)
 		}
 		return x
 	case RecordRun:
-		if !x.writes() {
-			r.run = new(attempt)
+		if !x.isEncoding() {
+			r.run = new(runAttempt)
 		}
-		return x.run(&r.run.Run).string(&r.run.nonceHash).logTime(&r.run.started).string(&r.floor)
+		return x.run(&r.run.Run).string(&r.run.nonceHash).logTime(&r.run.startedAt).string(&r.runFloor)
 	case RecordFloor:
-		return x.string(&r.floor)
+		return x.string(&r.runFloor)
 	default:
-		return x.must(false)
+		return x.require(false)
 	}
 }
 
-func (rs restorer) restoreKeyedRecords(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restoreKeyedRecords(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		r := new(keyedRecord)
-		if !reader(s.record(seedKeyed)).keyedRecord(r).done() {
+		if !newDecoder(s.readRecord(seedKeyedRecord)).keyedRecord(r).isFullyDecoded() {
 			return false
 		}
-		if last, _, some := cow.Max(&rs.records); some && last.compare(r.key) >= 0 {
+		if last, _, exists := cow.Max(&rs.keyedRecords); exists && last.compare(r.key) >= 0 {
 			return false
 		}
-		r.generation, r.sum = rs.generation, s.share
-		rs.digest.sum += r.sum
+		r.generation, r.fingerprintInDigest = rs.viewGeneration, s.lastFingerprint
+		rs.digest.fingerprintSum += r.fingerprintInDigest
 		rs.recordStore.indexRecord(r)
 	}
 	return true
 }
 
-func (rs restorer) restoreRateReceipts(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restoreRateReceipts(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
 		var r rateReceipt
-		if !reader(s.record(seedRateReceipt)).rateReceipt(&r).done() || rs.rateLimiter.rateReceiptOf(r.request) != nil {
+		if !newDecoder(s.readRecord(seedRateReceipt)).rateReceipt(&r).isFullyDecoded() || rs.rateLimiter.findRateReceipt(r.requestID) != nil {
 			return false
 		}
-		rs.rateLimiter.keepRateReceipt(r)
+		rs.rateLimiter.storeRateReceipt(r)
 	}
 	return true
 }

@@ -12,20 +12,20 @@ import (
 // Limit names for Rejected.Limit. They are stored with cached responses, so changing one changes
 // snapshots and digests.
 const (
-	limitSessions = "sessions"
-	limitLocks    = "locks"
-	limitMemory   = "memory for locks and waiting requests"
-	limitPlaces   = "locks per request (including ancestors)"
-	limitRequests = "requests per lock"
-	limitHoldings = "locks held per session"
-	limitWaits    = "waits per session"
-	limitLeases   = "waiting leases per principal"
-	limitAtOnce   = "simultaneous extensions and releases per principal"
-	limitCount    = "acquisitions per grant"
-	limitValues   = "bytes of values"
-	limitValued   = "values affected by a hierarchy change"
-	limitPriority = "priority"
-	limitRules    = "paths with custom rules"
+	limitSessions        = "sessions"
+	limitLocks           = "locks"
+	limitMemory          = "memory for locks and waiting requests"
+	limitSlots           = "locks per request (including ancestors)"
+	limitRequestsPerLock = "requests per lock"
+	limitLocksPerSession = "locks held per session"
+	limitWaitsPerSession = "waits per session"
+	limitWaitingLeases   = "waiting leases per principal"
+	limitLeaseWork       = "simultaneous extensions and releases per principal"
+	limitHoldCount       = "acquisitions per grant"
+	limitValueBytes      = "bytes of values"
+	limitHierarchyValues = "values affected by a hierarchy change"
+	limitPriority        = "priority"
+	limitRules           = "paths with custom rules"
 
 	limitWaitsOnLock = "waits per session for one lock"
 
@@ -38,11 +38,11 @@ const (
 
 // reject returns a rejection with the standard message for reason.
 func (es *entryState) reject(reason Reason) *Rejected {
-	return es.rejectWith(reason, Cause{})
+	return es.rejectWithCause(reason, Cause{})
 }
 
-func (es *entryState) rejectWith(reason Reason, cause Cause) *Rejected {
-	return &Rejected{Reason: reason, Detail: detail(reason, cause), Cause: cause, Position: es.position()}
+func (es *entryState) rejectWithCause(reason Reason, cause Cause) *Rejected {
+	return &Rejected{Reason: reason, Detail: rejectionDetail(reason, cause), Cause: cause, Position: es.position()}
 }
 
 // hasCustomDetail reports whether rejections with this reason carry a free-form Detail. The text cannot be
@@ -51,21 +51,21 @@ func (r Reason) hasCustomDetail() bool {
 	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRouteConflict
 }
 
-// invalid rejects a command that is invalid in the current state.
-func (es *entryState) invalid(what string) *Rejected {
-	return &Rejected{Reason: ReasonInvalid, Detail: what, Position: es.position()}
+// rejectInvalid rejects a command that is invalid in the current state.
+func (es *entryState) rejectInvalid(detail string) *Rejected {
+	return &Rejected{Reason: ReasonInvalid, Detail: detail, Position: es.position()}
 }
 
-// exhausted rejects a request that would exceed the named limit.
-func (es *entryState) exhausted(limit string) *Rejected {
+// rejectExhausted rejects a request that would exceed the named limit.
+func (es *entryState) rejectExhausted(limit string) *Rejected {
 	testprobe.Reached(testprobe.EngineReachedALimit)
-	rejection := es.rejectWith(ReasonResourceExhausted, Cause{Limit: limit})
-	rejection.RetryAfter = RetryHint
+	rejection := es.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})
+	rejection.RetryAfter = DefaultRetryAfter
 	return rejection
 }
 
-// detailForLease is like detail, but avoids terms that do not apply to leases, such as owners.
-func detailForLease(reason Reason, c Cause) string {
+// leaseRejectionDetail is like rejectionDetail, but avoids terms that do not apply to leases, such as owners.
+func leaseRejectionDetail(reason Reason, c Cause) string {
 	switch {
 	case reason == ReasonNotHolder:
 		return "the lease does not hold this lock with this token: use the path and token from the acquire response"
@@ -75,16 +75,16 @@ func detailForLease(reason Reason, c Cause) string {
 		return "waiting for this lock would cause a deadlock: try again later"
 	case reason == ReasonLeaseEnded && c.EndReason == EndBroken:
 		return "an operator broke the lease or restored the cluster (see `lockstep history`): stop the protected work and release the lease"
-	case c.Limit == limitAtOnce:
+	case c.Limit == limitLeaseWork:
 		return "too many locks are being extended or released at the same time, so the lease was not changed: retry the request"
 	default:
-		return detail(reason, c)
+		return rejectionDetail(reason, c)
 	}
 }
 
-// detail returns the standard message for a rejection. The message is derived from the reason and the
+// rejectionDetail returns the standard message for a rejection. The message is derived from the reason and the
 // cause rather than stored, so rewording it does not change the digest.
-func detail(reason Reason, c Cause) string {
+func rejectionDetail(reason Reason, c Cause) string {
 	switch reason {
 	case ReasonSessionUnknown:
 		return "session not found (it may have expired): open a new session"
@@ -109,10 +109,10 @@ func detail(reason Reason, c Cause) string {
 	case ReasonAlreadyWaiting:
 		return "the owner is already waiting for a lock: use a separate owner, or acquire both locks in one request"
 	case ReasonResourceExhausted:
-		if c.Limit == limitPlaces {
+		if c.Limit == limitSlots {
 			return "too many locks in one request, counting their ancestors: request fewer locks at a time"
 		}
-		return "the limit on " + c.Limit + " has been reached: " + remedyFor(c.Limit, "try again later")
+		return "the limit on " + c.Limit + " has been reached: " + limitAdvice(c.Limit, "try again later")
 	case ReasonInvalid:
 		return "invalid request"
 	case ReasonStaleTerm:
@@ -151,7 +151,7 @@ func detail(reason Reason, c Cause) string {
 		return fmt.Sprintf("this principal may not use a priority of %d or more: lower the priority, or ask an operator for access", c.Quota)
 	case ReasonQuota:
 		return fmt.Sprintf("the quota on %s (%d) has been reached: %s, or ask an operator to raise the quota",
-			c.Limit, c.Quota, remedyFor(c.Limit, "release some"))
+			c.Limit, c.Quota, limitAdvice(c.Limit, "release some"))
 	case ReasonMoved:
 		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
@@ -188,15 +188,15 @@ func detail(reason Reason, c Cause) string {
 	}
 }
 
-// remedyFor returns advice for a caller that has reached a limit. It falls back to the usual argument
+// limitAdvice returns advice for a caller that has reached a limit. It falls back to the given advice
 // unless the limit is on run records or rate limiters.
-func remedyFor(limit, usual string) string {
+func limitAdvice(limit, fallback string) string {
 	switch {
 	case strings.HasPrefix(limit, limitRuns):
 		return "delete the history of retired jobs with `lockstep runs prune PATH`"
 	case strings.HasPrefix(limit, limitLimiters):
 		return "wait for existing limiters to refill"
 	default:
-		return usual
+		return fallback
 	}
 }

@@ -14,14 +14,14 @@ import (
 	"lockstep/engine/queue"
 )
 
-// rejections lists invalid requests and the commands that reproduce them. The last command in each row
+// rejectionCases lists invalid requests and the commands that reproduce them. The last command in each row
 // must be rejected. The resulting messages are recorded in testdata/rejections.txt.
-var rejections = []struct {
-	asks  string
-	lines string
-	// odd builds the last command if the scenario syntax cannot express it.
-	odd    func(Request) Command
-	reason Reason
+var rejectionCases = []struct {
+	description string
+	script      string
+	// buildCommand builds the last command if the scenario syntax cannot express it.
+	buildCommand func(Request) Command
+	reason       Reason
 }{
 	{"Acquire a held lock without waiting", "acquire b /x; acquire a /x", nil, ReasonHeld},
 	{"Release a lock that is not held", "acquire b /x; release a /x token=1", nil, ReasonNotHolder},
@@ -58,7 +58,7 @@ var rejections = []struct {
 	{"List locks out of order", "acquire a /y /x:shared", nil, ReasonInvalid},
 	{"Request too many locks", "", func(r Request) Command {
 		c := &Acquire{Request: r, Owner: 1, Path: "/x", Mode: Shared}
-		for i := range MaxLocksAtOnce {
+		for i := range MaxLocksPerRequest {
 			c.AdditionalLocks = append(c.AdditionalLocks, LockRequest{Path: fmt.Sprintf("/y/%d", i+1000), Mode: Shared})
 		}
 		return c
@@ -91,12 +91,12 @@ var rejections = []struct {
 	},
 	{
 		"Specify an unknown deadlock scheme",
-		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", DeadlockScheme: Ordered + 1} }, ReasonInvalid,
+		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", DeadlockScheme: SchemeOrdered + 1} }, ReasonInvalid,
 	},
 	{
 		"Specify a negative step",
 		"", func(r Request) Command {
-			return &SetRules{Request: r, Path: "/t", Policy: Hybrid, AgingStep: -time.Second}
+			return &SetRules{Request: r, Path: "/t", Policy: PolicyHybrid, AgingStep: -time.Second}
 		}, ReasonInvalid,
 	},
 	{"Send an empty rule change", "rules a /t", nil, ReasonInvalid},
@@ -112,7 +112,7 @@ var rejections = []struct {
 	}, ReasonInvalid},
 	{"Exceed a cluster limit", "limit locks=1; acquire b /x; acquire a /y", nil, ReasonResourceExhausted},
 	{"Request too many deeply nested locks", "raise", func(r Request) Command {
-		requested := deepest(9)
+		requested := deepestLockRequests(9)
 		return &Acquire{Request: r, Owner: 1, Path: requested[0].Path, Mode: Shared, AdditionalLocks: requested[1:]}
 	}, ReasonResourceExhausted},
 	{
@@ -167,27 +167,27 @@ var rejections = []struct {
 	{"Start a run with another principal's grant", "acquire b /x; start-run a /x v1", nil, ReasonNotHolder},
 	{"Start a run under a shared lock", "acquire a /x shared; start-run a /x v1", nil, ReasonNotExclusive},
 	{"Start a run during a revocation", "acquire a /x; revoke b /x token=1; start-run a /x v1", nil, ReasonRevoked},
-	{"Start the same run twice", running + "start-run a /x v1 nonce=2", nil, ReasonAlreadyRun},
-	{"Start a run while another is in progress", running + "start-run a /x v2", nil, ReasonRunActive},
-	{"Convert the lock during a run", running + "convert a /x token=1 to=shared", nil, ReasonRunActive},
-	{"Delete a run that is in progress", running + "delete-run a /x v1", nil, ReasonRunActive},
-	{"Finish another caller's run", running + "finish-run a /x v1 nonce=2", nil, ReasonRunUnknown},
-	{"Exceed the run quota", running + "finish-run a /x v1; acl a /:quota:runs-1; start-run a /x v2", nil, ReasonQuota},
+	{"Start the same run twice", startRunScript + "start-run a /x v1 nonce=2", nil, ReasonAlreadyRun},
+	{"Start a run while another is in progress", startRunScript + "start-run a /x v2", nil, ReasonRunActive},
+	{"Convert the lock during a run", startRunScript + "convert a /x token=1 to=shared", nil, ReasonRunActive},
+	{"Delete a run that is in progress", startRunScript + "delete-run a /x v1", nil, ReasonRunActive},
+	{"Finish another caller's run", startRunScript + "finish-run a /x v1 nonce=2", nil, ReasonRunUnknown},
+	{"Exceed the run quota", startRunScript + "finish-run a /x v1; acl a /:quota:runs-1; start-run a /x v2", nil, ReasonQuota},
 	{
 		"Start a run older than the job's history",
 		"acquire a /x; start-run a /x 2030-01-01T00:00:00Z retention=1s; end a; at 1s; " +
 			"acquire b /x; start-run b /x 2030-01-01T00:00:00Z token=2", nil, ReasonRunTooOld,
 	},
-	{"Spread a namespace that has run records", running + "end a; init-routes b; spread b /x", nil, ReasonRouteConflict},
+	{"Spread a namespace that has run records", startRunScript + "end a; init-routes b; spread b /x", nil, ReasonRouteConflict},
 	{"Apply a former leader's command", "expire a term=7", nil, ReasonStaleTerm},
-	{"Use a path owned by another cluster", draining + "give a number=1; acquire b /x", nil, ReasonMoved},
-	{"Use a path that is being moved", draining + "acquire b /x", nil, ReasonMoving},
+	{"Use a path owned by another cluster", startDrainScript + "give a number=1; acquire b /x", nil, ReasonMoved},
+	{"Use a path that is being moved", startDrainScript + "acquire b /x", nil, ReasonMoving},
 	{"Use an inactive cluster", "require-routes; acquire b /x", nil, ReasonMoving},
-	{"Request locks from two clusters", draining + "give a number=1; acquire b /w /x:exclusive", nil, ReasonCrossShard},
+	{"Request locks from two clusters", startDrainScript + "give a number=1; acquire b /w /x:exclusive", nil, ReasonCrossShard},
 	{"Lock the root of a spread namespace", "init-routes a; spread a /x; acquire b /x", nil, ReasonSpreadRoot},
 	{"Spread a namespace that has a value", "init-routes a; set a /x to=v; spread a /x", nil, ReasonRouteConflict},
 	{"Spread the Redis namespace", "init-routes a; spread a /redis", nil, ReasonInvalid},
-	{"Start a second move from the same cluster", draining + "drain b /y", nil, ReasonRouteConflict},
+	{"Start a second move from the same cluster", startDrainScript + "drain b /y", nil, ReasonRouteConflict},
 	{
 		"Copy values to a full cluster",
 		"limit locks=1; require-routes; cluster a there; activate a /:there:0; copy a /x number=9 /x/1:v:1 /x/2:v:2",
@@ -195,23 +195,23 @@ var rejections = []struct {
 	},
 }
 
-const draining = "init-routes a; cluster a east; drain a /x to=east; "
+const startDrainScript = "init-routes a; cluster a east; drain a /x to=east; "
 
-const running = "acquire a /x; start-run a /x v1; "
+const startRunScript = "acquire a /x; start-run a /x v1; "
 
 const rejectionsFile = "testdata/rejections.txt"
 
 // Each row is rejected for the stated reason, every reason has a row, and the messages match the golden file.
-func TestEveryRejectionIsInTheTable(t *testing.T) {
+func TestRejectionTableCoversEveryReason(t *testing.T) {
 	given := map[Reason]bool{}
 	var table strings.Builder
-	for _, row := range rejections {
-		t.Run(row.asks, func(t *testing.T) {
-			rejection := rejected(t, row.lines, row.odd)
+	for _, row := range rejectionCases {
+		t.Run(row.description, func(t *testing.T) {
+			rejection := runUntilRejection(t, row.script, row.buildCommand)
 			assert.Equal(t, row.reason, rejection.Reason, rejection.Detail)
 			assert.NotEmpty(t, rejection.Detail)
 			given[rejection.Reason] = true
-			fmt.Fprintf(&table, "%s\n  %v: %s\n", row.asks, rejection.Reason, rejection.Detail)
+			fmt.Fprintf(&table, "%s\n  %v: %s\n", row.description, rejection.Reason, rejection.Detail)
 		})
 	}
 	for r, name := range reasonNames {
@@ -225,9 +225,9 @@ func TestEveryRejectionIsInTheTable(t *testing.T) {
 	assert.Equal(t, string(want), table.String(), "to update the file, run go test ./engine -run Rejection -rewrite")
 }
 
-// rejected runs a script and returns the final command's rejection. Earlier commands must succeed
+// runUntilRejection runs a script and returns the final command's rejection. Earlier commands must succeed
 // unless they are prefixed with "rejected".
-func rejected(t *testing.T, lines string, odd func(Request) Command) *Rejected {
+func runUntilRejection(t *testing.T, lines string, buildCommand func(Request) Command) *Rejected {
 	t.Helper()
 	s := newScenario(t)
 	var script []string
@@ -235,31 +235,31 @@ func rejected(t *testing.T, lines string, odd func(Request) Command) *Rejected {
 		script = strings.Split(lines, "; ")
 	}
 	if len(script) > 0 && strings.HasPrefix(script[0], "limit ") {
-		s.setLimits(parse(t, script[0]))
+		s.setLimits(parseDirective(t, script[0]))
 		script = script[1:]
 	}
 	var last Result
 	apply := func(c Command) {
 		out := s.engine.Apply(Entry{Index: s.engine.Index() + 1, Term: s.term, Batch: Batch{Time: LogTime(s.now), Commands: []Command{c}}})
 		last = out.Results[0]
-		s.learn(c, last)
+		s.recordOpenedSession(c, last)
 	}
 	for _, line := range append([]string{"leader n1", "open a", "open b"}, script...) {
 		_, isRejection := last.(*Rejected)
 		require.False(t, isRejection, "%v, before %s", last, line)
 		switch verb, rest, _ := strings.Cut(line, " "); verb {
 		case "at":
-			s.now = parse(t, "at="+rest).duration("at", 0)
+			s.now = parseDirective(t, "at="+rest).durationOption("at", 0)
 		case "rejected":
-			apply(s.command(parse(t, rest)))
+			apply(s.parseCommand(parseDirective(t, rest)))
 			require.IsType(t, &Rejected{}, last)
 			last = nil
 		default:
-			apply(s.command(parse(t, line)))
+			apply(s.parseCommand(parseDirective(t, line)))
 		}
 	}
-	if odd != nil {
-		apply(odd(s.header(parse(t, "odd a"))))
+	if buildCommand != nil {
+		apply(buildCommand(s.parseHeader(parseDirective(t, "odd a"))))
 	}
 	require.IsType(t, &Rejected{}, last, "%v", last)
 	return last.(*Rejected)

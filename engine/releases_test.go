@@ -27,8 +27,8 @@ type recordedEntry struct {
 
 // During an upgrade, old and new replicas apply the same log and must reach the same state. If this
 // test fails, do not update the fixture. Gate the new behavior on a new ClusterVersion instead.
-func TestLogsOfEveryRelease(t *testing.T) {
-	testenv.EachFixture(t, "logs", recordLogs, func(t *testing.T, logs []recordedLog) {
+func TestReleasedLogsReplayIdentically(t *testing.T) {
+	testenv.EachFixture(t, "logs", recordScenarioLogs, func(t *testing.T, logs []recordedLog) {
 		for _, log := range logs {
 			t.Run(log.Scenario, log.replay)
 		}
@@ -41,7 +41,7 @@ func (l recordedLog) replay(t *testing.T) {
 	for _, entry := range l.Entries {
 		batch, err := DecodeBatch(entry.Batch)
 		require.NoError(t, err)
-		e.NoteIndex(entry.Index - 1)
+		e.AdvanceIndex(entry.Index - 1)
 		e.Apply(Entry{Index: entry.Index, Term: entry.Term, Batch: batch})
 		released, err := Restore(bytes.NewReader(entry.Snapshot), cfg)
 		require.NoError(t, err)
@@ -49,15 +49,15 @@ func (l recordedLog) replay(t *testing.T) {
 	}
 }
 
-func recordLogs(t *testing.T) (logs []recordedLog) {
+func recordScenarioLogs(t *testing.T) (logs []recordedLog) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		s := newScenario(t)
 		var entries []recordedEntry
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.t = t
-			response := s.play(d)
+			response := s.runDirective(d)
 			for _, entry := range s.log[len(entries):] { // at most one
-				entries = append(entries, recordedEntry{entry.Index, entry.Term, AppendBatch(nil, entry.Batch), snapshot(t, s.engine)})
+				entries = append(entries, recordedEntry{entry.Index, entry.Term, AppendBatch(nil, entry.Batch), encodeSnapshot(t, s.engine)})
 			}
 			return response
 		})

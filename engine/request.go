@@ -8,137 +8,136 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// request executes a session command exactly once. The response is cached until the client acknowledges it, and
+// executeOnce executes a session command exactly once. The response is cached until the client acknowledges it, and
 // is returned to any retry with the same sequence number and body. Session and sequence number errors are not
 // cached, because they have no effect and recur for as long as their cause persists.
-func (e *Engine) request(c Command) Result {
+func (e *Engine) executeOnce(c Command) Result {
 	header := c.header()
-	e.buffers.encoded = appendIdentity(e.buffers.encoded[:0], c)
-	fingerprint := fingerprint.Of(uint64(c.Kind()), e.buffers.encoded) | 1 // set a bit so that it never equals anyRequest
-	s, response := e.admit(header, fingerprint)
+	e.buffers.encodedBytes = appendRequestIdentity(e.buffers.encodedBytes[:0], c)
+	fingerprint := fingerprint.Of(uint64(c.Kind()), e.buffers.encodedBytes) | 1 // set a bit so that it never equals wildcardFingerprint
+	s, response := e.deduplicateRequest(header, fingerprint)
 	if response != nil {
 		return response
 	}
-	result := e.forbidden(s, c)
+	result := e.checkPermissions(s, c)
 	if result == nil {
 		result = e.checkRoutes(s, c)
 	}
 	if result == nil {
-		result = e.performWithOwnBudget(s, c)
+		result = e.dispatchWithSearchBudget(s, c)
 	}
 	if s.state == SessionExpired {
 		return result // the session has ended, so there is nothing to cache
 	}
-	e.keep(s, header.Sequence, fingerprint, result)
+	e.cacheResponse(s, header.Sequence, fingerprint, result)
 	return result
 }
 
-// appendIdentity appends the body of a request without the fields that may differ between attempts.
-func appendIdentity(dst []byte, c Command) []byte {
-	if a, is := c.(*Acquire); is && a.Source != nil {
+// appendRequestIdentity appends the body of a request without the fields that may differ between attempts.
+func appendRequestIdentity(dst []byte, c Command) []byte {
+	if a, ok := c.(*Acquire); ok && a.Source != nil {
 		plain := *a
 		plain.Source = nil
-		return writer(dst).acquire(&plain).data
+		return newEncoder(dst).acquire(&plain).data
 	}
-	if a, is := c.(*ActivateCluster); is {
+	if a, ok := c.(*ActivateCluster); ok {
 		plain := *a
 		plain.Token = 0
 		c = &plain
 	}
-	return writer(dst).body(c).data
+	return newEncoder(dst).body(c).data
 }
 
-// performWithOwnBudget executes a request against its principal's search budget, so that one principal
+// dispatchWithSearchBudget executes a request against its principal's search budget, so that one principal
 // cannot starve deadlock handling for the others.
-func (e *Engine) performWithOwnBudget(s *session, c Command) Result {
-	common, own := e.searchSteps, e.budgets.searchSteps-e.stepsUsed[s.client.Principal]
-	e.searchSteps = own
-	result := e.perform(s, c)
-	if e.searchSteps != own {
-		e.stepsUsed[s.client.Principal] = e.budgets.searchSteps - e.searchSteps
+func (e *Engine) dispatchWithSearchBudget(s *session, c Command) Result {
+	sharedSteps, principalSteps := e.searchStepsLeft, e.entryBudgets.searchSteps-e.stepsByPrincipal[s.client.Principal]
+	e.searchStepsLeft = principalSteps
+	result := e.dispatchRequest(s, c)
+	if e.searchStepsLeft != principalSteps {
+		e.stepsByPrincipal[s.client.Principal] = e.entryBudgets.searchSteps - e.searchStepsLeft
 	}
-	e.searchSteps = common
+	e.searchStepsLeft = sharedSteps
 	return result
 }
 
-// admit returns the writable session if the request should be executed. Otherwise, it returns a cached
+// deduplicateRequest returns the writable session if the request should be executed. Otherwise, it returns a cached
 // response or a rejection.
-func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
-	s, rejection := e.living(r.Session)
+func (e *Engine) deduplicateRequest(r *Request, fingerprint uint64) (*session, Result) {
+	s, rejection := e.findOpenSession(r.Session)
 	if rejection != nil {
 		return nil, rejection
 	}
-	s = e.touchSession(s)
-	e.acknowledge(s, r)
+	s = e.mutableSession(s)
+	e.processAcks(s, r)
 	if r.Sequence <= s.ackedThrough {
 		testprobe.Reached(testprobe.EngineRejectedWhatWasAcknowledged)
 		return nil, e.reject(ReasonSequenceAcknowledged)
 	}
-	if r.Sequence > s.ackedThrough+ReplyWindow {
+	if r.Sequence > s.ackedThrough+ResponseWindow {
 		return nil, e.reject(ReasonSequenceTooHigh)
 	}
-	if i, found := s.findReply(r.Sequence); found {
-		kept := &s.replies[i]
-		if kept.fingerprint != fingerprint && kept.fingerprint != anyRequest {
+	if i, found := s.findCachedResponse(r.Sequence); found {
+		cached := &s.cachedResponses[i]
+		if cached.fingerprint != fingerprint && cached.fingerprint != wildcardFingerprint {
 			return nil, e.reject(ReasonSequenceReused)
 		}
-		if kept.fingerprint == anyRequest {
+		if cached.fingerprint == wildcardFingerprint {
 			testprobe.Reached(testprobe.EngineCameAfterItsCancellation)
 		}
 		testprobe.Reached(testprobe.EngineAnsweredAgain)
-		return nil, kept.result
+		return nil, cached.result
 	}
 	return s, nil
 }
 
-// findReply returns the index of the cached response for a sequence number, or the insertion point if
+// findCachedResponse returns the index of the cached response for a sequence number, or the insertion point if
 // there is none.
-func (s *session) findReply(sequence uint64) (int, bool) {
-	last := len(s.replies) - 1
-	if last < 0 || s.replies[last].sequence < sequence {
+func (s *session) findCachedResponse(sequence uint64) (int, bool) {
+	last := len(s.cachedResponses) - 1
+	if last < 0 || s.cachedResponses[last].sequence < sequence {
 		return last + 1, false // the usual case: requests arrive in order
 	}
-	return slices.BinarySearchFunc(s.replies, sequence, func(r reply, q uint64) int {
+	return slices.BinarySearchFunc(s.cachedResponses, sequence, func(r cachedResponse, q uint64) int {
 		return cmp.Compare(r.sequence, q)
 	})
 }
 
-// keep caches a response for retries.
-func (e *Engine) keep(s *session, sequence, fingerprint uint64, result Result) {
-	i, _ := s.findReply(sequence)
-	s.replies = slices.Insert(s.replies, i, reply{sequence, fingerprint, result})
+func (e *Engine) cacheResponse(s *session, sequence, fingerprint uint64, result Result) {
+	i, _ := s.findCachedResponse(sequence)
+	s.cachedResponses = slices.Insert(s.cachedResponses, i, cachedResponse{sequence, fingerprint, result})
 	s.lastSequence = max(s.lastSequence, sequence)
-	e.keeps(s, memoryOf(result))
+	e.chargeCachedBytes(s, responseBytes(result))
 }
 
-// conclude stores a wait outcome until the client acknowledges it.
-func (e *Engine) conclude(s *session, o WaitOutcome) {
+// recordWaitOutcome stores a wait outcome until the client acknowledges it.
+func (e *Engine) recordWaitOutcome(s *session, o WaitOutcome) {
 	s.unshareClientState()
-	s.endedWaits = append(s.endedWaits, o)
-	e.keeps(s, outcomeBytes)
+	s.waitOutcomes = append(s.waitOutcomes, o)
+	e.chargeCachedBytes(s, waitOutcomeBytes)
 }
 
-// forgetReplies deletes cached responses up to and including the given sequence number.
-func (e *Engine) forgetReplies(s *session, through uint64) {
+// dropCachedResponses deletes cached responses up to and including the given sequence number.
+func (e *Engine) dropCachedResponses(s *session, through uint64) {
 	i, memory := 0, 0
-	for i < len(s.replies) && s.replies[i].sequence <= through {
-		memory += memoryOf(s.replies[i].result)
+	for i < len(s.cachedResponses) && s.cachedResponses[i].sequence <= through {
+		memory += responseBytes(s.cachedResponses[i].result)
 		i++
 	}
-	s.replies = slices.Delete(s.replies, 0, i)
-	e.keeps(s, -memory)
+	s.cachedResponses = slices.Delete(s.cachedResponses, 0, i)
+	e.chargeCachedBytes(s, -memory)
 }
 
-// acknowledge deletes the responses and outcomes that the client no longer needs.
-func (e *Engine) acknowledge(s *session, r *Request) {
+// processAcks deletes the responses and outcomes that the client no longer needs.
+func (e *Engine) processAcks(s *session, r *Request) {
 	if r.AckedThrough > s.ackedThrough {
 		s.ackedThrough = r.AckedThrough
-		e.forgetReplies(s, s.ackedThrough)
+		e.dropCachedResponses(s, s.ackedThrough)
 	}
 	i := 0
-	for i < len(s.endedWaits) && s.endedWaits[i].Position.Compare(r.EventsSeenThrough) <= 0 {
+	for i < len(s.waitOutcomes) && s.waitOutcomes[i].Position.Compare(r.EventsSeenThrough) <= 0 {
 		i++
 	}
-	s.endedWaits = slices.Delete(s.endedWaits, 0, i)
-	e.keeps(s, -i*outcomeBytes)
+	s.waitOutcomes = slices.Delete(s.waitOutcomes, 0, i)
+	e.chargeCachedBytes(s, -i*waitOutcomeBytes)
 }

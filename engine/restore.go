@@ -17,10 +17,10 @@ import (
 )
 
 // Restore creates an engine from a snapshot, reading r until EOF. The result satisfies all invariants
-// and has the same digest as the original. Errors wrap ErrVersion, ErrObsolete, ErrCorrupt, ErrEpoch,
-// ErrLimits or the underlying read error.
+// and has the same digest as the original. Errors wrap ErrNewerVersion, ErrObsoleteFormat, ErrCorrupt, ErrEpochMismatch,
+// ErrLimitsMismatch or the underlying read error.
 func Restore(r io.Reader, cfg Config) (*Engine, error) {
-	s := &snapshotReader{in: bufio.NewReaderSize(r, chunkBytes)}
+	s := &snapshotReader{in: bufio.NewReaderSize(r, snapshotChunkBytes)}
 	e, err := s.restore(cfg)
 	if err == nil {
 		return e, nil
@@ -32,48 +32,48 @@ func Restore(r io.Reader, cfg Config) (*Engine, error) {
 }
 
 func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
-	head := s.bytes(len(snapshotMagic) + 1)
+	head := s.readBytes(len(snapshotMagic) + 1)
 	if s.err != nil || string(head[:len(snapshotMagic)]) != snapshotMagic {
 		return nil, fmt.Errorf("%w: not a snapshot", ErrCorrupt)
 	}
 	if version := head[len(snapshotMagic)]; version != snapshotVersion {
-		return nil, formatError("snapshot", version, snapshotVersion)
+		return nil, newFormatVersionError("snapshot", version, snapshotVersion)
 	}
 	st := newState(0, Limits{})
 	var counts recordCounts
-	rec := reader(s.record(seedHeader)).header(&st, &counts)
-	if s.err != nil || !rec.done() || st.check() != nil {
+	rec := newDecoder(s.readRecord(seedHeader)).snapshotHeader(&st, &counts)
+	if s.err != nil || !rec.isFullyDecoded() || st.validateHeader() != nil {
 		return nil, fmt.Errorf("%w: header", ErrCorrupt)
 	}
 	if st.clusterVersion > MaxClusterVersion {
-		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this binary supports %d", ErrVersion, st.clusterVersion, MaxClusterVersion)
+		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this binary supports %d", ErrNewerVersion, st.clusterVersion, MaxClusterVersion)
 	}
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
-		return nil, fmt.Errorf("%w: want %d, got %d", ErrEpoch, cfg.Epoch, st.epoch)
+		return nil, fmt.Errorf("%w: want %d, got %d", ErrEpochMismatch, cfg.Epoch, st.epoch)
 	}
 	st.limits.WorkPerEntry, st.limits.DeferDeadlockSearch = cfg.Limits.WorkPerEntry, cfg.Limits.DeferDeadlockSearch
 	if cfg.Limits != (Limits{}) && cfg.Limits != st.limits {
-		return nil, fmt.Errorf("%w: want %+v, got %+v", ErrLimits, cfg.Limits, st.limits)
+		return nil, fmt.Errorf("%w: want %+v, got %+v", ErrLimitsMismatch, cfg.Limits, st.limits)
 	}
-	if counts.acl {
-		st.acl = new(acl)
-		if !reader(s.record(seedACL)).acl(st.acl).done() || s.err != nil || !st.acl.review.valid(&st) {
+	if counts.hasACL {
+		st.acl = new(versionedACL)
+		if !newDecoder(s.readRecord(seedACL)).acl(st.acl).isFullyDecoded() || s.err != nil || !st.acl.permissionScan.isValid(&st) {
 			return nil, fmt.Errorf("%w: access control list", ErrCorrupt)
 		}
 	}
-	e := restorer{newEngine(st)}
-	for i := range counts.left {
-		if err := e.restoreLeftover(s.record(seedLeft)); err != nil {
-			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.left, err)
+	e := snapshotRestorer{newEngine(st)}
+	for i := range counts.orphans {
+		if err := e.restoreOrphan(s.readRecord(seedOrphan)); err != nil {
+			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.orphans, err)
 		}
 	}
 	for i := range counts.sessions {
-		if err := e.restoreSession(s.record(seedSession), s.share); err != nil {
+		if err := e.restoreSession(s.readRecord(seedSession), s.lastFingerprint); err != nil {
 			return nil, fmt.Errorf("session %d of %d: %w", i+1, counts.sessions, err)
 		}
 	}
 	for i := range counts.locks {
-		if err := e.restoreLock(s.record(seedLock)); err != nil {
+		if err := e.restoreLock(s.readRecord(seedLock)); err != nil {
 			return nil, fmt.Errorf("lock %d of %d: %w", i+1, counts.locks, err)
 		}
 	}
@@ -81,7 +81,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	for i := range counts.waiters {
-		if err := e.restoreWaiter(s.record(seedWaiter), s.share); err != nil {
+		if err := e.restoreWaiter(s.readRecord(seedWaiter), s.lastFingerprint); err != nil {
 			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, counts.waiters, err)
 		}
 	}
@@ -91,158 +91,157 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if !e.restoreReceipts(s, counts.receipts) {
 		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
 	}
-	if !e.restoreKeyedRecords(s, counts.keyed) || !e.restoreRateReceipts(s, counts.rateReceipts) {
+	if !e.restoreKeyedRecords(s, counts.keyedRecords) || !e.restoreRateReceipts(s, counts.rateReceipts) {
 		return nil, fmt.Errorf("%w: rate limits or runs", ErrCorrupt)
 	}
-	e.usedLocks = e.countUsedLocks()
-	e.restoreStuck()
-	if err := s.end(); err != nil {
+	e.usedLockCount = e.countUsedLocks()
+	e.restoreBlockedIndex()
+	if err := s.readTrailer(); err != nil {
 		return nil, err
 	}
 	remaining := slices.DeleteFunc(slices.Clone(invariants), func(inv invariant) bool { return inv.ensuredByRestore })
-	if err := e.checkAll(remaining); err != nil {
+	if err := e.checkInvariantList(remaining); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return e.Engine, nil
 }
 
-// restorer fills a new engine with the records of a snapshot and rebuilds its indexes.
-type restorer struct{ *Engine }
+// snapshotRestorer fills a new engine with the records of a snapshot and rebuilds its indexes.
+type snapshotRestorer struct{ *Engine }
 
-// check validates a decoded snapshot header.
-func (st *state) check() error {
+func (st *state) validateHeader() error {
 	if err := (Config{st.epoch, st.limits}).Validate(); err != nil {
 		return err
 	}
-	if len(st.leadership.Node) > MaxNodeBytes || st.leadership.StartedAt > st.time {
+	if len(st.leadership.Node) > MaxNodeNameBytes || st.leadership.StartedAt > st.logTime {
 		return ErrCorrupt
 	}
-	for _, r := range []round{st.recheck, st.requeued} {
-		if !r.valid(st) {
+	for _, r := range []waiterScan{st.deadlockScan, st.requeueScan} {
+		if !r.isValid(st) {
 			return ErrCorrupt
 		}
 	}
 	return nil
 }
 
-func (r round) valid(st *state) bool {
-	return r.next <= st.lastWaiter+1 && (r.again == 0 || r.again < r.next)
+func (r waiterScan) isValid(st *state) bool {
+	return r.nextID <= st.lastWaiter+1 && (r.restartID == 0 || r.restartID < r.nextID)
 }
 
-func (rs restorer) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
+func (rs snapshotRestorer) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
-		var d pendingCheck
-		var r round
-		if !reader(s.record(seedPendingCheck)).pendingCheck(&d, &r).done() {
+		var d pendingDeadlockCheck
+		var r waiterScan
+		if !newDecoder(s.readRecord(seedPendingCheck)).pendingCheck(&d, &r).isFullyDecoded() {
 			return false
 		}
-		if last, _, some := cow.Max(&rs.pendingChecks); r.next == 0 || some && last.compare(d) >= 0 {
+		if last, _, exists := cow.Max(&rs.deadlockChecks); r.nextID == 0 || exists && last.compare(d) >= 0 {
 			return false
 		}
-		rs.detector.setPendingCheck(d, r)
+		rs.deadlockDetector.setPendingCheck(d, r)
 	}
 	return true
 }
 
-func (rs restorer) restoreSession(data []byte, share uint64) error {
-	s := &session{own: &emptySessionIndex}
-	if !reader(data).sessionRecord(s).done() {
+func (rs snapshotRestorer) restoreSession(data []byte, sum uint64) error {
+	s := &session{index: &emptySessionIndex}
+	if !newDecoder(data).sessionRecord(s).isFullyDecoded() {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&rs.sessions); some && last >= s.id {
+	if last, _, exists := cow.Max(&rs.sessions); exists && last >= s.id {
 		return fmt.Errorf("%w: sessions %d and %d out of order", ErrCorrupt, last, s.id)
 	}
-	if _, taken := rs.secretsOf(s)[s.secretHash]; taken {
+	if _, taken := rs.secretIndexFor(s)[s.secretHash]; taken {
 		return fmt.Errorf("%w: two sessions have the same secret", ErrCorrupt)
 	}
-	s.generation = rs.generation
-	s.sum = share
-	rs.digest.sum += share
-	s.user = rs.userOf(s.client.Principal)
-	memory := len(s.endedWaits) * outcomeBytes
-	for i := range s.replies {
-		memory += memoryOf(s.replies[i].result)
+	s.generation = rs.viewGeneration
+	s.fingerprintInDigest = sum
+	rs.digest.fingerprintSum += sum
+	s.usage = rs.ensureUsage(s.client.Principal)
+	memory := len(s.waitOutcomes) * waitOutcomeBytes
+	for i := range s.cachedResponses {
+		memory += responseBytes(s.cachedResponses[i].result)
 	}
-	rs.keeps(s, memory)
-	s.client = rs.sharedClient(s.client)
-	cow.Insert(&rs.sessions, rs.generation, s.id, s)
+	rs.chargeCachedBytes(s, memory)
+	s.client = rs.internClient(s.client)
+	cow.Insert(&rs.sessions, rs.viewGeneration, s.id, s)
 	if s.lease != nil {
 		rs.indexLease(s)
 		return nil
 	}
-	s.user.Sessions++
-	rs.bySecret[s.secretHash] = s.id
+	s.usage.Sessions++
+	rs.sessionsBySecret[s.secretHash] = s.id
 	if s.state == SessionExpired {
-		cow.Insert(&rs.ending, 0, s.id, struct{}{})
+		cow.Insert(&rs.endingSessions, 0, s.id, struct{}{})
 	}
 	return nil
 }
 
-// restoreLeftover restores the record of which principal a leftover is charged to. It must run before
+// restoreOrphan restores the record of which principal a leftover is charged to. It must run before
 // the resource itself is restored.
-func (rs restorer) restoreLeftover(data []byte) error {
+func (rs snapshotRestorer) restoreOrphan(data []byte) error {
 	var l OrphanedResource
 	var principal string
-	if !reader(data).left(&l, &principal).done() {
+	if !newDecoder(data).orphan(&l, &principal).isFullyDecoded() {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&rs.left); some && last.compare(l) >= 0 {
+	if last, _, exists := cow.Max(&rs.orphanCreators); exists && last.compare(l) >= 0 {
 		return fmt.Errorf("%w: %v and %v out of order", ErrCorrupt, last, l)
 	}
-	rs.addLeftover(l, rs.userOf(principal))
+	rs.addOrphan(l, rs.ensureUsage(principal))
 	return nil
 }
 
-func (rs restorer) restoreLock(data []byte) error {
+func (rs snapshotRestorer) restoreLock(data []byte) error {
 	l := new(lock)
-	if !reader(data).lock(l).done() || l.requests() > int(rs.limits.RequestsPerLock) {
+	if !newDecoder(data).lockRecord(l).isFullyDecoded() || l.requestCount() > int(rs.limits.RequestsPerLock) {
 		return ErrCorrupt
 	}
-	if last, _, some := cow.Max(&rs.locks); some && last >= l.path {
+	if last, _, exists := cow.Max(&rs.locks); exists && last >= l.path {
 		return fmt.Errorf("%w: locks %q and %q out of order", ErrCorrupt, last, l.path)
 	}
-	l.generation, l.sum = rs.generation, lockFingerprint(&rs.buffers.encoded, l, l.holdingsSum())
-	rs.digest.sum += l.sum
+	l.generation, l.fingerprintInDigest = rs.viewGeneration, lockFingerprint(&rs.buffers.encodedBytes, l, l.grantAndDelaySum())
+	rs.digest.fingerprintSum += l.fingerprintInDigest
 	rs.insertLock(l)
-	rs.countValue(l)
+	rs.addValueUsage(l)
 	for g := range l.holders.all() {
-		if err := rs.restoreAbove(l.path, g.mode); err != nil {
+		if err := rs.restoreIntents(l.path, g.mode); err != nil {
 			return err
 		}
 	}
-	if l.line == nil {
+	if l.queue == nil {
 		return nil
 	}
-	for _, c := range cow.All(&l.line.lockDelays) {
-		if rs.deadlineTaken(c.ExpiresAt, c.since) {
+	for _, c := range cow.All(&l.queue.lockDelays) {
+		if rs.isDeadlineIndexed(c.ExpiresAt, c.startPosition) {
 			return fmt.Errorf("%w: lock delay of token %d", ErrCorrupt, c.Token)
 		}
 		rs.indexLockDelay(l, &c)
-		if err := rs.restoreAbove(l.path, c.Mode); err != nil {
+		if err := rs.restoreIntents(l.path, c.Mode); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// restoreAbove adds a grant's or lock delay's intent to its ancestors, which appear earlier in the snapshot.
-func (rs restorer) restoreAbove(path string, m Mode) error {
-	if !rs.rulesOf(path).Hierarchy {
+// restoreIntents adds a grant's or lock delay's intent to its ancestors, which appear earlier in the snapshot.
+func (rs snapshotRestorer) restoreIntents(path string, m Mode) error {
+	if !rs.effectiveRules(path).Hierarchy {
 		return nil
 	}
-	for up := range lockpath.Ancestors(path) {
-		l, found := rs.findLock(up)
+	for ancestor := range lockpath.Ancestors(path) {
+		l, found := rs.findLock(ancestor)
 		if !found {
-			return fmt.Errorf("%w: %q is in use, but %q has no record", ErrCorrupt, path, up)
+			return fmt.Errorf("%w: %q is in use, but %q has no record", ErrCorrupt, path, ancestor)
 		}
-		l.granted.Add(mode.Intent(m))
+		l.heldModes.Add(mode.Intent(m))
 	}
 	return nil
 }
 
 // restoreGrants indexes all grants in token order. Sessions and deadlines are stored in roughly the
 // same order, so this causes far fewer CPU cache misses than iterating by path.
-func (rs restorer) restoreGrants() error {
+func (rs snapshotRestorer) restoreGrants() error {
 	type held struct {
 		token Token
 		lock  *lock
@@ -260,9 +259,9 @@ func (rs restorer) restoreGrants() error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("%w: lock %q: %w", ErrCorrupt, h.lock.path, err)
-		case i > 0 && all[i-1].token == g.token, s != nil && s.holdsAny(g.owner, h.lock.path):
+		case i > 0 && all[i-1].token == g.token, s != nil && s.ownerHoldsLock(g.owner, h.lock.path):
 			return fmt.Errorf("%w: duplicate token %d", ErrCorrupt, g.token)
-		case rs.deadlineTaken(g.terms().until, g.since()):
+		case rs.isDeadlineIndexed(g.terms().expiresAt, g.position()):
 			return fmt.Errorf("%w: duplicate deadline for token %d", ErrCorrupt, g.token)
 		}
 		rs.indexGrant(s, h.lock, g)
@@ -270,54 +269,54 @@ func (rs restorer) restoreGrants() error {
 	return nil
 }
 
-func (rs restorer) restoreWaiter(data []byte, share uint64) error {
+func (rs snapshotRestorer) restoreWaiter(data []byte, sum uint64) error {
 	w := new(waiter)
-	if !reader(data).waiterRecord(w).done() {
+	if !newDecoder(data).waiterRecord(w).isFullyDecoded() {
 		return ErrCorrupt
 	}
 	s, found := cow.Get(&rs.sessions, w.session)
-	if last, _, some := cow.Max(&rs.waiting); !found || some && last >= w.id {
+	if last, _, exists := cow.Max(&rs.waitersByID); !found || exists && last >= w.id {
 		return fmt.Errorf("%w: waiter %d is out of order (after %d), or its session %d is missing", ErrCorrupt, w.id, last, w.session)
 	}
-	if _, asked := cow.Get(&s.own.asked, w.sequence); asked || s.asks(w.owner) || rs.deadlineTaken(w.deadline, w.since) {
+	if _, asked := cow.Get(&s.index.waitersBySequence, w.sequence); asked || s.isOwnerWaiting(w.owner) || rs.isDeadlineIndexed(w.deadline, w.queuedPosition) {
 		return fmt.Errorf("%w: duplicate waiter %d", ErrCorrupt, w.id)
 	}
-	if w.convert != 0 {
-		_, g, held := rs.heldBy(s, w.owner, w.path())
-		if !held || g.token != w.convert {
-			return fmt.Errorf("%w: conversion %d refers to unknown token %d", ErrCorrupt, w.id, w.convert)
+	if w.convertingToken != 0 {
+		_, g, held := rs.findOwnerGrant(s, w.owner, w.firstPath())
+		if !held || g.token != w.convertingToken {
+			return fmt.Errorf("%w: conversion %d refers to unknown token %d", ErrCorrupt, w.id, w.convertingToken)
 		}
-		w.from = g.mode
+		w.convertingFromMode = g.mode
 	}
-	w.places, w.sum = rs.places(nil, w.requested), share
-	rs.digest.sum += share
-	w.inside = rs.insideOf(s, w)
-	for _, p := range w.places {
+	w.slots, w.fingerprintInDigest = rs.appendSlots(nil, w.requested), sum
+	rs.digest.fingerprintSum += sum
+	w.ownOverlaps = rs.countOwnOverlaps(s, w)
+	for _, p := range w.slots {
 		l, found := cow.Get(&rs.locks, p.path)
-		if want := w.wanted(p.path); !found || want != nil && want.TotalPermits != l.of {
+		if want := w.requestFor(p.path); !found || want != nil && want.TotalPermits != l.totalPermits {
 			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
-		l.enter(rs.generation, w, p.mode)
+		l.addWaiter(rs.viewGeneration, w, p.mode)
 	}
-	cow.Insert(&rs.waiting, rs.generation, w.id, w)
+	cow.Insert(&rs.waitersByID, rs.viewGeneration, w.id, w)
 	rs.indexWaiter(s, w)
 	return nil
 }
 
-// restoreStuck rebuilds the index of which lock blocks each waiter.
-func (rs restorer) restoreStuck() {
-	for _, w := range cow.All(&rs.waiting) {
+// restoreBlockedIndex rebuilds the index of which lock blocks each waiter.
+func (rs snapshotRestorer) restoreBlockedIndex() {
+	for _, w := range cow.All(&rs.waitersByID) {
 		s, _ := cow.Get(&rs.sessions, w.session)
 		slot, blocked := rs.firstBlockedSlot(s, w)
-		rs.stick(w, slot)
-		if !blocked && !w.parked && rs.fit(s, w) { // grantable, but the last entry ran out of budget
-			rs.getReady(w)
+		rs.markBlocked(w, slot)
+		if !blocked && !w.parkedByDrain && rs.isEligible(s, w) { // grantable, but the last entry ran out of budget
+			rs.addReadyWaiter(w)
 		}
 	}
 }
 
-func (rs restorer) deadlineTaken(at LogTime, since Position) bool {
-	_, taken := cow.Get(&rs.due, dueKey{at, since})
+func (rs snapshotRestorer) isDeadlineIndexed(at LogTime, since Position) bool {
+	_, taken := cow.Get(&rs.deadlines, deadlineKey{at, since})
 	return taken && at != 0
 }
 
@@ -326,29 +325,29 @@ type snapshotReader struct {
 	in  *bufio.Reader
 	buf []byte
 	crc uint32
-	// digest is the sum of the fingerprints of all records read so far. share is the fingerprint of the
+	// fingerprintSum is the sum of the fingerprints of all records read so far. lastFingerprint is the fingerprint of the
 	// most recent record.
-	digest uint64
-	share  uint64
-	err    error
+	fingerprintSum  uint64
+	lastFingerprint uint64
+	err             error
 }
 
-// bytes reads n bytes, which are valid until the next read. It grows the buffer incrementally so that
+// readBytes reads n bytes, which are valid until the next read. It grows the buffer incrementally so that
 // a corrupt length cannot trigger a huge allocation.
-func (s *snapshotReader) bytes(n int) []byte {
+func (s *snapshotReader) readBytes(n int) []byte {
 	s.buf = s.buf[:0]
 	for len(s.buf) < n && s.err == nil {
 		have := len(s.buf)
-		step := min(n-have, chunkBytes)
+		step := min(n-have, snapshotChunkBytes)
 		s.buf = append(s.buf, make([]byte, step)...)
 		_, s.err = io.ReadFull(s.in, s.buf[have:])
 	}
-	s.crc = crc32.Update(s.crc, castagnoli, s.buf)
+	s.crc = crc32.Update(s.crc, crc32cTable, s.buf)
 	return s.buf
 }
 
-// record reads a record. The result is valid until the next read, and empty after an error.
-func (s *snapshotReader) record(seed uint64) []byte {
+// readRecord reads a record. The result is valid until the next read, and empty after an error.
+func (s *snapshotReader) readRecord(seed uint64) []byte {
 	prefix := s.buf[:0]
 	for s.err == nil {
 		var b byte
@@ -359,27 +358,27 @@ func (s *snapshotReader) record(seed uint64) []byte {
 		}
 	}
 	var n int64
-	if !reader(prefix).anyUpTo(&n, maxRecordBytes).done() || s.err != nil {
+	if !newDecoder(prefix).slowBoundedInt(&n, maxRecordBytes).isFullyDecoded() || s.err != nil {
 		return nil
 	}
-	s.crc = crc32.Update(s.crc, castagnoli, prefix)
-	data := s.bytes(int(n))
+	s.crc = crc32.Update(s.crc, crc32cTable, prefix)
+	data := s.readBytes(int(n))
 	if s.err != nil {
 		return nil
 	}
-	s.share = fingerprint.Of(seed, data)
-	s.digest += s.share
+	s.lastFingerprint = fingerprint.Of(seed, data)
+	s.fingerprintSum += s.lastFingerprint
 	return data
 }
 
-// end reads the digest and the checksum, and checks that nothing follows them.
-func (s *snapshotReader) end() error {
-	digest := s.bytes(8)
-	if s.err != nil || binary.LittleEndian.Uint64(digest) != s.digest {
+// readTrailer reads the digest and the checksum, and checks that nothing follows them.
+func (s *snapshotReader) readTrailer() error {
+	digest := s.readBytes(8)
+	if s.err != nil || binary.LittleEndian.Uint64(digest) != s.fingerprintSum {
 		return fmt.Errorf("%w: digest mismatch", ErrCorrupt)
 	}
 	want := s.crc
-	sum := s.bytes(4)
+	sum := s.readBytes(4)
 	if s.err != nil || binary.LittleEndian.Uint32(sum) != want {
 		return fmt.Errorf("%w: checksum mismatch", ErrCorrupt)
 	}

@@ -10,8 +10,8 @@ import (
 // Result is the response to a command, including rejections. Each implementation has a lockstep:response
 // directive whose number identifies it in snapshots. Cached responses are encoded the same way as commands.
 type Result interface {
-	// kept returns the response's type number, or 0 if it is not cached for retries.
-	kept() keptKind
+	// cachedKind returns the response's type number, or 0 if it is not cached for retries.
+	cachedKind() cachedResultKind
 }
 
 // BecameLeader is the response to BecomeLeader.
@@ -124,7 +124,7 @@ type Rejected struct {
 	// ReasonWaitDie. The owner keeps this age until its next grant, which prevents starvation.
 	OwnerAge uint64
 	// Links describes the cycle for ReasonDeadlock, starting with the rejected request.
-	Links    []Link
+	Links    []DeadlockLink
 	Position Position
 }
 
@@ -163,12 +163,12 @@ type EventKind uint8
 //lockstep:enum End
 type EndReason uint8
 
-// keepsAge reports whether the owner was a deadlock victim and should keep its age for the retry.
-func (r EndReason) keepsAge() bool { return r == EndWounded || r == EndDeadlock }
+// isDeadlockVictim reports whether the owner was a deadlock victim and should keep its age for the retry.
+func (r EndReason) isDeadlockVictim() bool { return r == EndWounded || r == EndDeadlock }
 
-// ageAfter returns age if r means that the owner was a deadlock victim, and 0 otherwise.
-func (r EndReason) ageAfter(age uint64) uint64 {
-	if r.keepsAge() {
+// ageIfVictim returns age if r means that the owner was a deadlock victim, and 0 otherwise.
+func (r EndReason) ageIfVictim(age uint64) uint64 {
+	if r.isDeadlockVictim() {
 		return age
 	}
 	return 0

@@ -11,49 +11,49 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// Policy determines the order in which waiters are served. See package queue.
-type Policy = queue.Policy
+// QueuePolicy determines the order in which waiters are served. See package queue.
+type QueuePolicy = queue.Policy
 
 // Queue policies.
 const (
-	FIFO     = queue.FIFO
-	Priority = queue.Priority
-	Hybrid   = queue.Hybrid
-	Deadline = queue.Deadline
-	Random   = queue.Random
+	PolicyFIFO     = queue.FIFO
+	PolicyPriority = queue.Priority
+	PolicyHybrid   = queue.Hybrid
+	PolicyDeadline = queue.Deadline
+	PolicyRandom   = queue.Random
 )
 
-// Scheme is a namespace's deadlock handling strategy.
-type Scheme uint8
+// DeadlockScheme is a namespace's deadlock handling strategy.
+type DeadlockScheme uint8
 
 const (
-	// Timeout performs no detection and relies on wait timeouts to break deadlocks.
-	Timeout Scheme = 1
-	// Detect finds deadlocks and breaks each one by rejecting a request. See breakDeadlock.
-	Detect Scheme = 2
-	// WaitDie rejects a request that would wait for an older owner. Queue policies and conversions can
+	// SchemeTimeout performs no detection and relies on wait timeouts to break deadlocks.
+	SchemeTimeout DeadlockScheme = 1
+	// SchemeDetect finds deadlocks and breaks each one by rejecting a request. See breakDeadlock.
+	SchemeDetect DeadlockScheme = 2
+	// SchemeWaitDie rejects a request that would wait for an older owner. Queue policies and conversions can
 	// still move an older owner ahead later, so deadlock detection also runs.
-	WaitDie Scheme = 3
-	// WoundWait preempts younger owners that block an older one by revoking their grants. As with
-	// WaitDie, deadlock detection also runs.
-	WoundWait Scheme = 4
-	// Ordered requires each owner to acquire locks in path order. Upgrades can still form a cycle, so
+	SchemeWaitDie DeadlockScheme = 3
+	// SchemeWoundWait preempts younger owners that block an older one by revoking their grants. As with
+	// SchemeWaitDie, deadlock detection also runs.
+	SchemeWoundWait DeadlockScheme = 4
+	// SchemeOrdered requires each owner to acquire locks in path order. Upgrades can still form a cycle, so
 	// deadlock detection also runs.
-	Ordered Scheme = 5
+	SchemeOrdered DeadlockScheme = 5
 )
 
 // Valid reports whether the scheme exists.
-func (s Scheme) Valid() bool { return s >= Timeout && s <= Ordered }
+func (s DeadlockScheme) Valid() bool { return s >= SchemeTimeout && s <= SchemeOrdered }
 
-// detects reports whether the engine searches for deadlocks under this scheme.
-func (s Scheme) detects() bool { return s != Timeout }
+// detectsDeadlocks reports whether the engine searches for deadlocks under this scheme.
+func (s DeadlockScheme) detectsDeadlocks() bool { return s != SchemeTimeout }
 
 // Rules configures queuing, hierarchy and deadlock handling for a namespace.
 type Rules struct {
 	// Hierarchy is set if locking a path also locks all paths below it.
 	Hierarchy      bool
-	Policy         Policy
-	DeadlockScheme Scheme
+	Policy         QueuePolicy
+	DeadlockScheme DeadlockScheme
 	// AgingStep is how long a request must wait to gain one priority level under the Hybrid policy. Under the Deadline
 	// policy, a request that is within Step of its deadline cannot be overtaken by new requests.
 	AgingStep time.Duration
@@ -63,69 +63,69 @@ type Rules struct {
 
 // DefaultRules returns the rules that apply when none are configured.
 func DefaultRules() Rules {
-	return Rules{Hierarchy: defaultHierarchy, Policy: FIFO, DeadlockScheme: defaultScheme, AgingStep: DefaultStep}
+	return Rules{Hierarchy: defaultHierarchy, Policy: PolicyFIFO, DeadlockScheme: defaultScheme, AgingStep: DefaultAgingStep}
 }
 
 const (
 	defaultHierarchy = true
-	defaultScheme    = Detect
+	defaultScheme    = SchemeDetect
 )
 
-// rules is an immutable set of Rules and the path that it was set on.
-type rules struct {
+// pathRules is an immutable set of Rules and the path that it was set on.
+type pathRules struct {
 	Rules
 	path string
-	// since is the position at which the rules were set. Requests queued earlier were subject to
+	// setPosition is the position at which the rules were set. Requests queued earlier were subject to
 	// other rules.
-	since Position
+	setPosition Position
 }
 
-// everything is the root path, which holds the default rules for all namespaces.
-const everything = lockpath.Root
+// rootPath is the root path, which holds the default rules for all namespaces.
+const rootPath = lockpath.Root
 
-var defaults = &rules{Rules: DefaultRules()}
+var builtinRules = &pathRules{Rules: DefaultRules()}
 
-// rulesOf returns the effective rules for a lock. It checks the lock itself, then its namespace, then
+// effectiveRules returns the effective rules for a lock. It checks the lock itself, then its namespace, then
 // "/", and finally falls back to the built-in defaults.
-func (st *state) rulesOf(path string) *rules {
-	if cow.Len(&st.rules) == 0 {
-		return defaults
+func (st *state) effectiveRules(path string) *pathRules {
+	if cow.Len(&st.rulesByPath) == 0 {
+		return builtinRules
 	}
-	if r, found := cow.Get(&st.rules, path); found {
+	if r, found := cow.Get(&st.rulesByPath, path); found {
 		return r
 	}
-	if r, found := cow.Get(&st.rules, lockpath.Namespace(path)); found {
+	if r, found := cow.Get(&st.rulesByPath, lockpath.Namespace(path)); found {
 		return r
 	}
-	if r, found := cow.Get(&st.rules, everything); found {
+	if r, found := cow.Get(&st.rulesByPath, rootPath); found {
 		return r
 	}
-	return defaults
+	return builtinRules
 }
 
 // setRules updates the rules for a path and starts requeueing all waiters.
 func (e *Engine) setRules(s *session, c *SetRules) Result {
 	namespace := lockpath.Namespace(c.Path)
-	present := e.rulesOf(c.Path).Rules
-	own, set := cow.Get(&e.rules, c.Path)
-	if c.Hierarchy == Unset && !set {
+	current := e.effectiveRules(c.Path).Rules
+	own, set := cow.Get(&e.rulesByPath, c.Path)
+	if c.Hierarchy == SwitchUnset && !set {
 		return &Done{Position: e.position()}
 	}
-	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != Unchanged || c.DeadlockScheme != 0) {
+	if c.Hierarchy != SwitchUnset && c.Path != namespace && (current.Hierarchy || c.Hierarchy != SwitchUnchanged || c.DeadlockScheme != 0) {
 		return e.reject(ReasonNamespaceOnlyRule)
 	}
-	next := c.change(present)
-	if c.Hierarchy == Unset {
-		next = e.rulesWithout(c.Path)
+	next := c.applyTo(current)
+	if c.Hierarchy == SwitchUnset {
+		next = e.inheritedRules(c.Path)
 	}
-	if next.Hierarchy != present.Hierarchy {
-		valued, locked := e.valuedIn(namespace)
+	if next.Hierarchy != current.Hierarchy {
+		valued, locked := e.valueOnlyLocks(namespace)
 		switch {
 		case locked:
 			testprobe.Reached(testprobe.EngineKeptHierarchy)
 			return e.reject(ReasonNamespaceInUse)
-		case len(valued) > MaxValued:
-			return e.exhausted(limitValued)
+		case len(valued) > MaxValuesOnHierarchyChange:
+			return e.rejectExhausted(limitHierarchyValues)
 		}
 		e.resetFloors(valued)
 	}
@@ -134,44 +134,44 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 			return rejection
 		}
 	}
-	at := e.emit(Event{Kind: EventRulesSet, Path: c.Path, Client: s.client})
-	e.reordered = at
-	if c.Hierarchy == Unset {
-		e.dropRules(own)
+	position := e.emitEvent(Event{Kind: EventRulesSet, Path: c.Path, Client: s.client})
+	e.lastReorderPosition = position
+	if c.Hierarchy == SwitchUnset {
+		e.deleteRules(own)
 	} else {
-		if _, set := cow.Get(&e.rules, namespace); !set && c.Path != namespace {
+		if _, set := cow.Get(&e.rulesByPath, namespace); !set && c.Path != namespace {
 			// Pin the namespace's current rules. Otherwise, changing the defaults could turn hierarchy on
 			// for the namespace but not for this lock.
-			e.putRules(namespace, e.rulesOf(namespace).Rules, at, s.user)
+			e.putRules(namespace, e.effectiveRules(namespace).Rules, position, s.usage)
 		}
-		e.putRules(c.Path, next, at, s.user)
+		e.putRules(c.Path, next, position, s.usage)
 	}
-	if c.Path == namespace && namespace != everything {
-		e.adapt(namespace, next, at, c.Hierarchy == Unset)
+	if c.Path == namespace && namespace != rootPath {
+		e.updatePerLockRules(namespace, next, position, c.Hierarchy == SwitchUnset)
 	}
-	e.requeued.from(1)
-	e.requeue(requeuedAtOnce)
-	rest := max(0, e.searchSteps-e.budgets.searchSteps/inlineSearches)
-	e.searchSteps -= rest
-	e.examineAll()
-	e.searchSteps += rest
+	e.requeueScan.scheduleFrom(1)
+	e.requeueWaiters(immediateRequeueBudget)
+	rest := max(0, e.searchStepsLeft-e.entryBudgets.searchSteps/inlineSearchesPerEntry)
+	e.searchStepsLeft -= rest
+	e.continueDeadlockScan()
+	e.searchStepsLeft += rest
 	return &Done{Position: e.position()}
 }
 
-// change returns r with the command's settings applied.
-func (c *SetRules) change(r Rules) Rules {
-	if c.Hierarchy != Unchanged {
-		r.Hierarchy = c.Hierarchy == On
+// applyTo returns r with the command's settings applied.
+func (c *SetRules) applyTo(r Rules) Rules {
+	if c.Hierarchy != SwitchUnchanged {
+		r.Hierarchy = c.Hierarchy == SwitchOn
 	}
 	r.Policy, r.DeadlockScheme = cmp.Or(c.Policy, r.Policy), cmp.Or(c.DeadlockScheme, r.DeadlockScheme)
 	r.AgingStep, r.Seed = cmp.Or(c.AgingStep, r.AgingStep), cmp.Or(c.Seed, r.Seed)
 	return r
 }
 
-// rulesWithout returns the rules that path would inherit if its own were removed.
-func (st *state) rulesWithout(path string) Rules {
-	for _, up := range [...]string{lockpath.Namespace(path), everything} {
-		if r, set := cow.Get(&st.rules, up); set && up != path {
+// inheritedRules returns the rules that path would inherit if its own were removed.
+func (st *state) inheritedRules(path string) Rules {
+	for _, ancestor := range [...]string{lockpath.Namespace(path), rootPath} {
+		if r, set := cow.Get(&st.rulesByPath, ancestor); set && ancestor != path {
 			return r.Rules
 		}
 	}
@@ -181,56 +181,56 @@ func (st *state) rulesWithout(path string) Rules {
 // checkRulesCapacity returns a rejection if no more rules can be added. It allows for two entries,
 // because rules for a lock may also create rules for its namespace.
 func (e *Engine) checkRulesCapacity(s *session) Result {
-	of, own := e.permissionsOf(s), int(s.user.Rules)+2
-	return e.exceeded(of, limitRules, MaxRules, cow.Len(&e.rules)+2, own)
+	permissions, own := e.sessionPermissions(s), int(s.usage.Rules)+2
+	return e.checkLimit(permissions, limitRules, MaxRules, cow.Len(&e.rulesByPath)+2, own)
 }
 
-// putRules sets the rules of a path. They are charged to the user that set them.
-func (e *Engine) putRules(path string, r Rules, since Position, by *user) {
-	next := &rules{r, path, since}
-	if _, set := cow.Get(&e.rules, path); set {
-		e.removeLeftover(OrphanedResource{Path: path, Kind: OrphanedRules})
-		cow.Replace(&e.rules, e.generation, path, next)
+// putRules sets the rules of a path. They are charged to the principal that set them.
+func (e *Engine) putRules(path string, r Rules, since Position, by *principalUsage) {
+	next := &pathRules{r, path, since}
+	if _, set := cow.Get(&e.rulesByPath, path); set {
+		e.removeOrphan(OrphanedResource{Path: path, Kind: OrphanedRules})
+		cow.Replace(&e.rulesByPath, e.viewGeneration, path, next)
 	} else {
-		cow.Insert(&e.rules, e.generation, path, next)
+		cow.Insert(&e.rulesByPath, e.viewGeneration, path, next)
 	}
-	e.addLeftover(OrphanedResource{Path: path, Kind: OrphanedRules}, by)
+	e.addOrphan(OrphanedResource{Path: path, Kind: OrphanedRules}, by)
 }
 
-func (e *Engine) dropRules(r *rules) {
-	e.removeLeftover(OrphanedResource{Path: r.path, Kind: OrphanedRules})
-	cow.Delete(&e.rules, e.generation, r.path)
+func (e *Engine) deleteRules(r *pathRules) {
+	e.removeOrphan(OrphanedResource{Path: r.path, Kind: OrphanedRules})
+	cow.Delete(&e.rulesByPath, e.viewGeneration, r.path)
 }
 
-// adapt updates per-lock rules after their namespace's rules change. They are deleted if hierarchy was
+// updatePerLockRules updates per-lock rules after their namespace's rules change. They are deleted if hierarchy was
 // turned on or the namespace's rules were removed.
-func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
-	var below []*rules
-	for path, own := range cow.From(&e.rules, namespace+"/") {
+func (e *Engine) updatePerLockRules(namespace string, r Rules, since Position, wereRemoved bool) {
+	var below []*pathRules
+	for path, own := range cow.AllFrom(&e.rulesByPath, namespace+"/") {
 		if !lockpath.Contains(namespace, path) {
 			break
 		}
 		below = append(below, own)
 	}
 	for _, own := range below {
-		if r.Hierarchy || none {
-			e.dropRules(own)
+		if r.Hierarchy || wereRemoved {
+			e.deleteRules(own)
 			continue
 		}
 		next := own.Rules
 		next.DeadlockScheme = r.DeadlockScheme
-		e.putRules(own.path, next, since, e.creatorOf(OrphanedResource{Path: own.path, Kind: OrphanedRules}))
+		e.putRules(own.path, next, since, e.orphanCreator(OrphanedResource{Path: own.path, Kind: OrphanedRules}))
 	}
 }
 
-// valuedIn returns up to MaxValued+1 locks in a namespace that only store a value. locked is true if
+// valueOnlyLocks returns up to MaxValuesOnHierarchyChange+1 locks in a namespace that only store a value. locked is true if
 // it finds a lock with holders, waiters or a lock delay.
-func (st *state) valuedIn(namespace string) (valued []*lock, locked bool) {
-	for _, l := range st.below(namespace, "") {
-		if len(valued) > MaxValued {
+func (st *state) valueOnlyLocks(namespace string) (valued []*lock, locked bool) {
+	for _, l := range st.locksAtOrBelow(namespace, "") {
+		if len(valued) > MaxValuesOnHierarchyChange {
 			break
 		}
-		if l.granted != (mode.Counts{}) || l.line != nil {
+		if l.heldModes != (mode.Counts{}) || l.queue != nil {
 			return nil, true
 		}
 		valued = append(valued, l)
@@ -242,96 +242,96 @@ func (st *state) valuedIn(namespace string) (valued []*lock, locked bool) {
 // computed under a different hierarchy setting and may not account for grants on ancestors.
 func (e *Engine) resetFloors(valued []*lock) {
 	for _, l := range valued {
-		l = e.touchLock(l)
-		l.base, l.last = e.lastToken, lastTokens{}
+		l = e.mutableLock(l)
+		l.baseToken, l.lastTokens = e.lastToken, lastTokenByMode{}
 	}
 }
 
 // Requeueing is rate limited in log time so that repeated rule changes cannot overload the replicas.
 const (
-	// requeuedAtOnce is the work budget for requeueing waiters immediately after a rule change. It is
+	// immediateRequeueBudget is the work budget for requeueing waiters immediately after a rule change. It is
 	// enough for short queues.
-	requeuedAtOnce = 128
-	// requeuedLater is the work budget for requeueing waiters in each subsequent requeueInterval.
-	requeuedLater   = 512
-	requeueInterval = LogTime(10 * time.Millisecond)
+	immediateRequeueBudget = 128
+	// intervalRequeueBudget is the work budget for requeueing waiters in each subsequent requeueInterval.
+	intervalRequeueBudget = 512
+	requeueInterval       = LogTime(10 * time.Millisecond)
 )
 
-// requeueMore continues requeueing once per requeueInterval. before is the previous entry's log time.
-func (e *Engine) requeueMore(before LogTime) {
-	if before/requeueInterval < e.time/requeueInterval {
-		e.requeue(requeuedLater)
+// continueRequeue continues requeueing once per requeueInterval. previousTime is the previous entry's log time.
+func (e *Engine) continueRequeue(previousTime LogTime) {
+	if previousTime/requeueInterval < e.logTime/requeueInterval {
+		e.requeueWaiters(intervalRequeueBudget)
 	}
 }
 
-// requeueDue returns the start of the next requeueInterval.
-func (st *state) requeueDue() LogTime {
-	return (st.time/requeueInterval + 1) * requeueInterval
+// nextRequeueTime returns the start of the next requeueInterval.
+func (st *state) nextRequeueTime() LogTime {
+	return (st.logTime/requeueInterval + 1) * requeueInterval
 }
 
-// requeue reorders waiters according to the current rules. It processes them in log order until either
+// requeueWaiters reorders waiters according to the current rules. It processes them in log order until either
 // the given work budget or the entry's budget is exhausted. When the pass completes, it schedules
 // deadlock detection for all waiters, because the new order may have created cycles.
 //
 // It also removes waiters whose locks have moved, and unparks waiters after a drain.
-func (e *Engine) requeue(moves int) {
-	if e.requeued.next == 0 {
+func (e *Engine) requeueWaiters(budget int) {
+	if e.requeueScan.nextID == 0 {
 		return
 	}
-	var moved []*waiter
-	reserve := max(0, e.moves-moves)
+	var requeued []*waiter
+	reserve := max(0, e.workBudget-budget)
 	for {
-		id, w, found := first(&e.waiting, e.requeued.next)
+		id, w, found := firstWaiterFrom(&e.waitersByID, e.requeueScan.nextID)
 		if !found {
-			e.requeued.end()
-			e.recheck.from(1)
+			e.requeueScan.finishPass()
+			e.deadlockScan.scheduleFrom(1)
 			break
 		}
-		e.requeued.next = id
-		if e.moves <= reserve {
+		e.requeueScan.nextID = id
+		if e.workBudget <= reserve {
 			break
 		}
-		e.requeued.next++
-		e.spend(1)
-		if e.hasMoved(w) {
-			e.spend(movesPerEnd * movesOf(w))
-			e.loseWait(w, EndMoved)
+		e.requeueScan.nextID++
+		e.chargeWork(1)
+		if e.needsUnservedLock(w) {
+			e.chargeWork(workPerRemoval * workCost(w))
+			e.removeWaiter(w, EndMoved)
 			continue
 		}
 		next := *w
-		next.key = e.keyAgain(w)
-		next.parked = w.parked && e.mustPark(w)
-		if next.key == w.key && next.parked == w.parked {
+		next.queueKey = e.recomputeQueueKey(w)
+		next.parkedByDrain = w.parkedByDrain && e.mustParkForDrain(w)
+		if next.queueKey == w.queueKey && next.parkedByDrain == w.parkedByDrain {
 			continue
 		}
-		e.move(w)
-		s := e.dequeue(w)
-		e.queueAgain(s, &next)
-		moved = append(moved, &next)
+		e.chargeRequestWork(w)
+		s := e.dequeueWaiter(w)
+		e.insertWaiter(s, &next)
+		requeued = append(requeued, &next)
 		testprobe.Reached(testprobe.EngineQueuedAnew)
 	}
-	for _, w := range moved {
-		e.reexamine(w)
+	for _, w := range requeued {
+		e.reevaluateWaiter(w)
 	}
-	e.settle()
+	e.grantUnblocked()
 }
 
-// reexamine records which lock is blocking a requeued waiter, and schedules the waiter's locks to be
-// reevaluated by settle.
-func (e *Engine) reexamine(w *waiter) {
+// reevaluateWaiter records which lock is blocking a requeued waiter, and schedules the waiter's locks to be
+// reevaluated by grantUnblocked.
+func (e *Engine) reevaluateWaiter(w *waiter) {
 	s, _ := cow.Get(&e.sessions, w.session)
 	slot, _ := e.firstBlockedSlot(s, w)
-	e.stick(w, slot)
-	for _, p := range w.places {
+	e.markBlocked(w, slot)
+	for _, p := range w.slots {
 		l, _ := e.findLock(p.path)
-		e.touch(l)
+		e.markDirty(l)
 	}
 }
 
-// keyAgain returns the key of a queued request under the current rules.
-func (e *Engine) keyAgain(w *waiter) queue.Key {
-	if w.convert != 0 {
-		return w.key
+// recomputeQueueKey returns the key of a queued request under the current rules.
+func (e *Engine) recomputeQueueKey(w *waiter) queue.Key {
+	if w.convertingToken != 0 {
+		return w.queueKey
 	}
-	return e.keyFor(w, w.arrival(w.since.Index, w.sinceTime, w.id))
+	return e.queueKey(w, w.arrivalInfo(w.queuedPosition.Index, w.queuedAt, w.id))
 }

@@ -29,12 +29,12 @@ type Run struct {
 	RetentionMs uint64
 }
 
-// attempt is the content of a RecordRun.
-type attempt struct {
+// runAttempt is the content of a RecordRun.
+type runAttempt struct {
 	Run
 	nonceHash string
-	// started is the log time at which the attempt started. It is used only while the run is in progress.
-	started LogTime
+	// startedAt is the log time at which the attempt started. It is used only while the run is in progress.
+	startedAt LogTime
 }
 
 // StartRun records the start of a run. Token must identify an exclusive grant on the job's lock. An ID
@@ -110,17 +110,17 @@ type RunChange struct {
 	Command uint32
 }
 
-func checkRun(principal, path, id string) error {
-	return cmp.Or(checkPrincipal(principal), checkPath(path), checkSome("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
+func checkRunIdentity(principal, path, id string) error {
+	return cmp.Or(checkPrincipal(principal), checkPath(path), checkPresent("run ID", id != ""), checkText("run ID", id, MaxRunIDBytes))
 }
 
-func (r *Run) check() error {
+func (r *Run) validate() error {
 	if r.RetentionMs > uint64(MaxRetention.Milliseconds()) {
 		return fmt.Errorf("invalid retention %d ms: must be at most 10 years, or 0 for no limit", r.RetentionMs)
 	}
 	return cmp.Or(
-		checkRun(r.Principal, r.Path, r.ID), checkSome("token", r.Token > 0),
-		checkSome("state", r.State >= RunRunning && r.State <= RunUnfinished),
+		checkRunIdentity(r.Principal, r.Path, r.ID), checkPresent("token", r.Token > 0),
+		checkPresent("state", r.State >= RunRunning && r.State <= RunUnfinished),
 		checkText("host", r.Host, MaxHostBytes), checkText("start time", r.StartTime, len(time.RFC3339Nano)),
 	)
 }
@@ -132,27 +132,27 @@ func (c *StartRun) firstAttempt() Run {
 	}
 }
 
-func (c *StartRun) check() error {
+func (c *StartRun) validate() error {
 	run := c.firstAttempt()
-	return cmp.Or(run.check(), checkHash(c.NonceHash))
+	return cmp.Or(run.validate(), checkHash(c.NonceHash))
 }
 
-func (c *FinishRun) check() error {
+func (c *FinishRun) validate() error {
 	if c.Outcome != RunSucceeded && c.Outcome != RunFailed {
 		return errors.New("the outcome must be RUN_STATE_SUCCEEDED or RUN_STATE_FAILED")
 	}
-	return cmp.Or(checkRun(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
+	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkHash(c.NonceHash))
 }
 
-func (c *DeleteRun) check() error {
+func (c *DeleteRun) validate() error {
 	isSingleRun := !c.ClearFloor && !c.Prune
 	switch {
 	case c.ClearFloor && c.Prune:
 		return errors.New("prune the runs and clear the floor in separate requests")
-	case !isSingleRun && !isScheduled(c.ID):
+	case !isSingleRun && !isScheduledRunID(c.ID):
 		return errors.New("to prune runs or clear a floor, the ID must be a timestamp")
 	}
-	return cmp.Or(checkRun(c.Principal, c.Path, c.ID), checkSome("token", c.Token > 0 || !isSingleRun))
+	return cmp.Or(checkRunIdentity(c.Principal, c.Path, c.ID), checkPresent("token", c.Token > 0 || !isSingleRun))
 }
 
 func (r *keyedRecord) isRunning() bool { return r != nil && r.run != nil && r.run.State == RunRunning }
@@ -165,41 +165,41 @@ type runRecords struct {
 }
 
 func (rr *runRecords) startRun(c *StartRun) Result {
-	u := rr.caller(c.Principal)
+	u := rr.callerUsage(c.Principal)
 	// This write is safe during a drain, because the range cannot be copied while the caller holds the lock.
-	if rejection := rr.admitCaller(u, authz.Acquire, use{path: c.Path}); rejection != nil {
+	if rejection := rr.checkCallerAccess(u, authz.Acquire, pathUse{path: c.Path}); rejection != nil {
 		return rejection
 	}
 	if rejection := rr.checkRunGrant(c.Principal, c.Path, c.Token); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	r, found := cow.Get(&rr.records, key)
-	_, busy := rr.running[c.Token]
+	r, found := cow.Get(&rr.keyedRecords, key)
+	_, busy := rr.activeRuns[c.Token]
 	switch {
 	case r.isRunning() && r.run.nonceHash == c.NonceHash:
 		return &RunStarted{Run: r.run.Run, Position: rr.entry.position()}
-	case found && !c.mayRepeat(r.run):
-		return rr.alreadyRun(r)
+	case found && !c.allowsAttemptAfter(r.run):
+		return rr.rejectAlreadyRun(r)
 	case busy:
 		return rr.entry.reject(ReasonRunActive)
 	}
-	next := &keyedRecord{key: key, principal: c.Principal, run: &attempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, started: rr.time}}
+	next := &keyedRecord{key: key, principal: c.Principal, run: &runAttempt{Run: c.firstAttempt(), nonceHash: c.NonceHash, startedAt: rr.logTime}}
 	if found {
-		next.principal, next.floor = r.principal, r.floor
+		next.principal, next.runFloor = r.principal, r.runFloor
 		next.run.Attempts += r.run.Attempts
 		rr.deleteRecord(r)
 	} else if rejection := rr.admitNewRun(u, next); rejection != nil {
 		return rejection
 	}
 	rr.insertRecord(next)
-	rr.entry.reportRun(RunChange{Run: next.run.Run})
+	rr.entry.reportRunChange(RunChange{Run: next.run.Run})
 	return &RunStarted{Run: next.run.Run, Position: rr.entry.position()}
 }
 
-// mayRepeat reports whether c may start another attempt after last. A new grant is required so that a delayed
+// allowsAttemptAfter reports whether c may start another attempt after last. A new grant is required so that a delayed
 // duplicate cannot restart the run, and a new nonce so that the earlier caller cannot finish the new attempt.
-func (c *StartRun) mayRepeat(last *attempt) bool {
+func (c *StartRun) allowsAttemptAfter(last *runAttempt) bool {
 	return c.Token != last.Token && c.NonceHash != last.nonceHash && (c.Rerun || c.Retry && last.State != RunSucceeded)
 }
 
@@ -210,70 +210,70 @@ func (rr *runRecords) checkRunGrant(principal, path string, token Token) Result 
 		return rr.entry.reject(reason)
 	}
 	switch s, found := cow.Get(&rr.sessions, g.session); {
-	case !found || s.client.Principal != principal || s.lost != 0:
+	case !found || s.client.Principal != principal || s.leaseLossReason != 0:
 		return rr.entry.reject(ReasonNotHolder)
-	case g.terms().revocation != 0:
+	case g.terms().revocationNumber != 0:
 		return rr.entry.reject(ReasonRevoked)
 	default:
 		return nil
 	}
 }
 
-func (rr *runRecords) alreadyRun(r *keyedRecord) Result {
+func (rr *runRecords) rejectAlreadyRun(r *keyedRecord) Result {
 	rejection := rr.entry.reject(ReasonAlreadyRun)
 	rejection.Run = new(r.run.Run)
 	return rejection
 }
 
 func (rr *runRecords) finishRun(c *FinishRun) Result {
-	r, found := cow.Get(&rr.records, runKey(c.Path, c.ID))
+	r, found := cow.Get(&rr.keyedRecords, runKey(c.Path, c.ID))
 	// If the run has lost its lock, a move may already have copied its record, so the write must be
 	// rejected while the range is read-only.
-	late := found && r.run.State == RunUnfinished
-	if rejection := rr.admitCaller(rr.caller(c.Principal), authz.Acquire, use{path: c.Path, writes: late}); rejection != nil {
+	isUnfinished := found && r.run.State == RunUnfinished
+	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Acquire, pathUse{path: c.Path, mayWrite: isUnfinished}); rejection != nil {
 		return rejection
 	}
 	switch {
 	case !found || r.run.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
 		return rr.entry.reject(ReasonRunUnknown)
-	case late || r.isRunning():
+	case isUnfinished || r.isRunning():
 		r = rr.endRun(r, c.Outcome)
 	case r.run.State != c.Outcome:
-		return rr.alreadyRun(r)
+		return rr.rejectAlreadyRun(r)
 	}
 	return &RunFinished{Run: r.run.Run, Position: rr.entry.position()}
 }
 
 // endRun sets the outcome of an active or unfinished run and returns its writable record.
 func (rr *runRecords) endRun(r *keyedRecord, state RunState) *keyedRecord {
-	r = rr.touchRecord(r)
+	r = rr.mutableRecord(r)
 	if r.isRunning() {
-		delete(rr.running, r.run.Token)
-		r.run.DurationMs = uint64(rr.time.Sub(r.run.started).Milliseconds())
+		delete(rr.activeRuns, r.run.Token)
+		r.run.DurationMs = uint64(rr.logTime.Sub(r.run.startedAt).Milliseconds())
 	}
 	if r.run.RetentionMs != 0 {
-		rr.setExpiry(r, expiryAfter(rr.time, time.Duration(r.run.RetentionMs)*time.Millisecond))
+		rr.setExpiry(r, roundedExpiry(rr.logTime, time.Duration(r.run.RetentionMs)*time.Millisecond))
 	}
 	r.run.State = state
-	rr.entry.reportRun(RunChange{Run: r.run.Run})
+	rr.entry.reportRunChange(RunChange{Run: r.run.Run})
 	return r
 }
 
 // interruptRun marks a grant's active run, if any, as unfinished. It is called when the grant or its
 // session ends.
 func (rr *runRecords) interruptRun(token Token) {
-	if key, found := rr.running[token]; found {
-		r, _ := cow.Get(&rr.records, key)
+	if key, found := rr.activeRuns[token]; found {
+		r, _ := cow.Get(&rr.keyedRecords, key)
 		rr.endRun(r, RunUnfinished)
 	}
 }
 
 func (rr *runRecords) deleteRun(c *DeleteRun) Result {
-	if rejection := rr.admitCaller(rr.caller(c.Principal), authz.Force, use{path: c.Path, writes: true}); rejection != nil {
+	if rejection := rr.checkCallerAccess(rr.callerUsage(c.Principal), authz.Force, pathUse{path: c.Path, mayWrite: true}); rejection != nil {
 		return rejection
 	}
 	key := runKey(c.Path, c.ID)
-	switch r, found := cow.Get(&rr.records, key); {
+	switch r, found := cow.Get(&rr.keyedRecords, key); {
 	case c.ClearFloor:
 		rr.clearFloor(c.Path, c.ID)
 	case c.Prune:
@@ -284,13 +284,13 @@ func (rr *runRecords) deleteRun(c *DeleteRun) Result {
 	case r.isRunning():
 		return rr.entry.reject(ReasonRunActive)
 	default:
-		rr.entry.reportRun(RunChange{Run: r.run.Run, Deleted: true})
-		rr.removeRun(r, r.floor)
+		rr.entry.reportRunChange(RunChange{Run: r.run.Run, Deleted: true})
+		rr.removeRun(r, r.runFloor)
 	}
 	return &Done{Position: rr.entry.position()}
 }
 
-func (es *entryState) reportRun(change RunChange) {
-	change.Command = es.command
+func (es *entryState) reportRunChange(change RunChange) {
+	change.Command = es.commandIndex
 	es.runChanges = append(es.runChanges, change)
 }

@@ -22,15 +22,15 @@ const MaxPrunedRuns = 100
 
 const (
 	// These prefixes of RecordKey.ID keep a job's scheduled runs together.
-	namedPrefix, scheduledPrefix, afterScheduled = "n", "t", "u"
-	// evictionsPerStart is the maximum number of old run records evicted when a run starts. It is greater
+	namedRunPrefix, scheduledRunPrefix, scheduledRunsEnd = "n", "t", "u"
+	// maxEvictionsPerStart is the maximum number of old run records evicted when a run starts. It is greater
 	// than 1 so that a job's history can shrink.
-	evictionsPerStart = 4
-	// expiryDeferral is how long a run's expiry is postponed while its range is moving.
-	expiryDeferral = time.Minute
+	maxEvictionsPerStart = 4
+	// runExpiryDeferral is how long a run's expiry is postponed while its range is moving.
+	runExpiryDeferral = time.Minute
 )
 
-func isScheduled(id string) bool {
+func isScheduledRunID(id string) bool {
 	at, err := time.ParseInLocation(time.RFC3339Nano, id, time.UTC)
 	return err == nil && at.UTC().Format(time.RFC3339Nano) == id
 }
@@ -38,19 +38,21 @@ func isScheduled(id string) bool {
 // runKey returns the record key for a run. It strips the trailing Z from timestamps so that they sort
 // correctly with or without fractional seconds.
 func runKey(path, id string) RecordKey {
-	if isScheduled(id) {
-		return RecordKey{RecordRun, path, scheduledPrefix + strings.TrimSuffix(id, "Z")}
+	if isScheduledRunID(id) {
+		return RecordKey{RecordRun, path, scheduledRunPrefix + strings.TrimSuffix(id, "Z")}
 	}
-	return RecordKey{RecordRun, path, namedPrefix + id}
+	return RecordKey{RecordRun, path, namedRunPrefix + id}
 }
 
-// isAfter reports whether the scheduled time a is later than b. An empty string precedes all times.
-func isAfter(a, b string) bool { return strings.TrimSuffix(a, "Z") > strings.TrimSuffix(b, "Z") }
+// isLaterSchedule reports whether the scheduled time a is later than b. An empty string precedes all times.
+func isLaterSchedule(a, b string) bool {
+	return strings.TrimSuffix(a, "Z") > strings.TrimSuffix(b, "Z")
+}
 
 // scheduledRuns yields a job's scheduled runs, oldest first.
 func (st *state) scheduledRuns(path string) iter.Seq[*keyedRecord] {
 	return func(yield func(*keyedRecord) bool) {
-		for key, r := range cow.From(&st.records, RecordKey{RecordRun, path, scheduledPrefix}) {
+		for key, r := range cow.AllFrom(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunPrefix}) {
 			if key.Kind != RecordRun || key.Path != path || !yield(r) {
 				return
 			}
@@ -59,13 +61,13 @@ func (st *state) scheduledRuns(path string) iter.Seq[*keyedRecord] {
 }
 
 func (st *state) countScheduledRuns(path string) int {
-	end := cow.Rank(&st.records, RecordKey{RecordRun, path, afterScheduled})
-	return end - cow.Rank(&st.records, RecordKey{RecordRun, path, scheduledPrefix})
+	end := cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunsEnd})
+	return end - cow.CountBefore(&st.keyedRecords, RecordKey{RecordRun, path, scheduledRunPrefix})
 }
 
-// oldestRecord returns the record that stores a job's floor, or nil if the job has no scheduled history.
-func (st *state) oldestRecord(path string) *keyedRecord {
-	if r, found := cow.Get(&st.records, RecordKey{Kind: RecordFloor, Path: path}); found {
+// findFloorRecord returns the record that stores a job's floor, or nil if the job has no scheduled history.
+func (st *state) findFloorRecord(path string) *keyedRecord {
+	if r, found := cow.Get(&st.keyedRecords, RecordKey{Kind: RecordFloor, Path: path}); found {
 		return r
 	}
 	for r := range st.scheduledRuns(path) {
@@ -76,54 +78,54 @@ func (st *state) oldestRecord(path string) *keyedRecord {
 
 // admitNewRun frees capacity for a new run record and sets its floor and principal. If it cannot, it
 // returns a rejection and leaves the state unchanged.
-func (rr *runRecords) admitNewRun(u *user, next *keyedRecord) Result {
+func (rr *runRecords) admitNewRun(u *principalUsage, next *keyedRecord) Result {
 	path, id := next.key.Path, next.run.ID
 	checkCapacity := func() Result {
-		_, runs := rr.recordTotals()
-		return rr.checkRecordCapacity(u, &runBudget, runs, path)
+		_, runs := rr.countLimitersAndRuns()
+		return rr.checkRecordCapacity(u, &runRecordLimit, runs, path)
 	}
-	oldest := rr.oldestRecord(path)
-	if oldest == nil || !isScheduled(id) {
+	oldest := rr.findFloorRecord(path)
+	if oldest == nil || !isScheduledRunID(id) {
 		return checkCapacity()
 	}
-	_, runs := rr.recordTotals()
-	window := rr.runWindow(u, path, runs)
+	_, runs := rr.countLimitersAndRuns()
+	window := rr.scheduledHistorySize(u, path, runs)
 	isWindowFull := func() bool { return rr.countScheduledRuns(path) >= window }
 	isBeforeNext := func(r *keyedRecord) bool { return r != nil && (r.key.Kind == RecordFloor || r.key.ID < next.key.ID) }
-	if !isAfter(id, oldest.floor) || !isBeforeNext(oldest) && isWindowFull() {
+	if !isLaterSchedule(id, oldest.runFloor) || !isBeforeNext(oldest) && isWindowFull() {
 		return rr.entry.reject(ReasonRunTooOld)
 	}
 	if !isBeforeNext(oldest) { // a backfill, which must not evict later runs
 		if rejection := checkCapacity(); rejection != nil {
 			return rejection
 		}
-		next.floor = oldest.floor
-		rr.touchRecord(oldest).floor = ""
+		next.runFloor = oldest.runFloor
+		rr.mutableRecord(oldest).runFloor = ""
 		return nil
 	}
 	// No evicted run is in progress, because the caller holds the job's lock and has no active run.
-	for range evictionsPerStart {
+	for range maxEvictionsPerStart {
 		if !isBeforeNext(oldest) || oldest.key.Kind == RecordRun && !isWindowFull() && checkCapacity() == nil {
 			break
 		}
-		next.floor = laterOf(next.floor, oldest.floorAfterEviction())
+		next.runFloor = laterSchedule(next.runFloor, oldest.floorAfterEviction())
 		next.principal = oldest.principal
 		rr.deleteRecord(oldest)
-		oldest = rr.oldestRecord(path)
+		oldest = rr.findFloorRecord(path)
 	}
 	// A caller without capacity leaves the charge with the evicted record's principal, so no usage grows.
 	if checkCapacity() == nil {
 		next.principal = u.Principal
 	}
 	if isBeforeNext(oldest) {
-		rr.raiseFloor(oldest, next.floor)
-		next.floor = ""
+		rr.raiseFloor(oldest, next.runFloor)
+		next.runFloor = ""
 	}
 	return nil
 }
 
-func laterOf(a, b string) string {
-	if isAfter(a, b) {
+func laterSchedule(a, b string) string {
+	if isLaterSchedule(a, b) {
 		return a
 	}
 	return b
@@ -131,44 +133,44 @@ func laterOf(a, b string) string {
 
 // floorAfterEviction returns the lowest floor that keeps r and all earlier evicted runs from starting again.
 func (r *keyedRecord) floorAfterEviction() string {
-	if strings.HasPrefix(r.key.ID, scheduledPrefix) {
-		return laterOf(r.floor, r.run.ID)
+	if strings.HasPrefix(r.key.ID, scheduledRunPrefix) {
+		return laterSchedule(r.runFloor, r.run.ID)
 	}
-	return r.floor
+	return r.runFloor
 }
 
 func (rr *runRecords) raiseFloor(oldest *keyedRecord, floor string) {
-	if isAfter(floor, oldest.floor) {
-		rr.touchRecord(oldest).floor = floor
+	if isLaterSchedule(floor, oldest.runFloor) {
+		rr.mutableRecord(oldest).runFloor = floor
 	}
 }
 
-// runWindow returns the number of scheduled runs to keep for a job. With the default limits, it drops
+// scheduledHistorySize returns the number of scheduled runs to keep for a job. With the default limits, it drops
 // to 100 once usage exceeds 75% of a limit or quota. Shrinking early prevents a frequent job from
 // crowding out named runs and other jobs.
-func (rr *runRecords) runWindow(u *user, path string, runs int) int {
+func (rr *runRecords) scheduledHistorySize(u *principalUsage, path string, runs int) int {
 	padded := func(used int) int { return (used + 1) * 4 / 3 }
-	own := padded(int(*u.recordsOf(RecordRun)))
-	nearLimit := exceededLimit(u.permissions, runBudget.name, rr.limits.Runs(), padded(runs), own) != ""
+	own := padded(int(*u.recordCounter(RecordRun)))
+	nearLimit := exceededLimitName(u.permissions, runRecordLimit.limitName, rr.limits.MaxRunRecords(), padded(runs), own) != ""
 	if !nearLimit && rr.acl != nil {
 		namespace := lockpath.Namespace(path)
-		ownQuota, sharedQuota := int(runBudget.quota(u.quota)), int(runBudget.quota(rr.acl.QuotaIn(namespace)))
+		ownQuota, sharedQuota := int(runRecordLimit.quota(u.quota)), int(runRecordLimit.quota(rr.acl.NamespaceQuota(namespace)))
 		nearLimit = ownQuota != 0 && own > ownQuota ||
-			sharedQuota != 0 && padded(rr.countRecords(runBudget.kinds, authz.Spans(namespace)...)) > sharedQuota
+			sharedQuota != 0 && padded(rr.countRecords(runRecordLimit.kinds, authz.SubtreeSpans(namespace)...)) > sharedQuota
 	}
 	if nearLimit {
-		return max(2, int(rr.limits.Runs()/10_000))
+		return max(2, int(rr.limits.MaxRunRecords()/10_000))
 	}
-	return rr.limits.scheduledRunsKept(runs)
+	return rr.limits.scheduledRunsToKeep(runs)
 }
 
 // removeRun deletes a run record and raises the job's floor to at least the given time, which may be empty.
 func (rr *runRecords) removeRun(r *keyedRecord, floor string) {
 	rr.deleteRecord(r)
-	if oldest := rr.oldestRecord(r.key.Path); oldest != nil {
+	if oldest := rr.findFloorRecord(r.key.Path); oldest != nil {
 		rr.raiseFloor(oldest, floor)
 	} else if floor != "" {
-		rr.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, floor: floor})
+		rr.insertRecord(&keyedRecord{key: RecordKey{Kind: RecordFloor, Path: r.key.Path}, principal: r.principal, runFloor: floor})
 	}
 }
 
@@ -186,32 +188,32 @@ func (rr *runRecords) pruneRuns(upTo RecordKey) {
 	if len(pruned) == 0 {
 		return
 	}
-	rr.entry.reportRun(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
+	rr.entry.reportRunChange(RunChange{Run: Run{Path: upTo.Path, ID: pruned[len(pruned)-1].run.ID}, Deleted: true})
 	for _, r := range pruned {
-		r, _ = cow.Get(&rr.records, r.key) // raising the floor may have copied the record
+		r, _ = cow.Get(&rr.keyedRecords, r.key) // raising the floor may have copied the record
 		rr.removeRun(r, r.floorAfterEviction())
 	}
 }
 
 // clearFloor deletes a job's history cutoff, unless the cutoff is later than the given time.
 func (rr *runRecords) clearFloor(path, upTo string) {
-	r := rr.oldestRecord(path)
-	if r == nil || r.floor == "" || isAfter(r.floor, upTo) {
+	r := rr.findFloorRecord(path)
+	if r == nil || r.runFloor == "" || isLaterSchedule(r.runFloor, upTo) {
 		return
 	}
-	rr.entry.reportRun(RunChange{Run: Run{Path: path, ID: r.floor}, Deleted: true})
+	rr.entry.reportRunChange(RunChange{Run: Run{Path: path, ID: r.runFloor}, Deleted: true})
 	if r.key.Kind == RecordFloor {
 		rr.deleteRecord(r)
 	} else {
-		rr.touchRecord(r).floor = ""
+		rr.mutableRecord(r).runFloor = ""
 	}
 }
 
 // expireRun deletes a run whose retention period has passed. Expiry is postponed while the range is
 // frozen or not served, because a move compares the records in both clusters.
 func (rr *runRecords) expireRun(r *keyedRecord) {
-	if rr.federation != nil && rr.rejectUses([]use{{path: r.key.Path, writes: true}}) != nil {
-		rr.setExpiry(rr.touchRecord(r), expiryAfter(rr.time, expiryDeferral))
+	if rr.federation != nil && rr.checkPathUses([]pathUse{{path: r.key.Path, mayWrite: true}}) != nil {
+		rr.setExpiry(rr.mutableRecord(r), roundedExpiry(rr.logTime, runExpiryDeferral))
 		return
 	}
 	rr.removeRun(r, r.floorAfterEviction())
@@ -219,8 +221,8 @@ func (rr *runRecords) expireRun(r *keyedRecord) {
 
 // Run looks up a run by job path and ID. It returns nil if the run does not exist or is not visible.
 func (s *FilteredView) Run(path, id string) *Run {
-	r, found := cow.Get(&s.view.records, runKey(path, id))
-	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
+	r, found := cow.Get(&s.view.keyedRecords, runKey(path, id))
+	if !found || !s.CanRead(path) || !s.view.Routes().Serves(path) {
 		return nil
 	}
 	return new(r.run.Run)
@@ -228,18 +230,18 @@ func (s *FilteredView) Run(path, id string) *Run {
 
 // RunFloor returns a job's floor. It returns "" if the job has none or is not visible.
 func (s *FilteredView) RunFloor(path string) string {
-	r := s.view.oldestRecord(path)
-	if r == nil || !s.Reads(path) || !s.view.Routes().Serves(path) {
+	r := s.view.findFloorRecord(path)
+	if r == nil || !s.CanRead(path) || !s.view.Routes().Serves(path) {
 		return ""
 	}
-	return r.floor
+	return r.runFloor
 }
 
 // Runs yields the runs at and below prefix in path order, starting after the given run. Within a job,
 // named runs come first, followed by scheduled runs from oldest to newest.
 func (s *FilteredView) Runs(prefix, afterPath, afterID string) iter.Seq[Run] {
 	return func(yield func(Run) bool) {
-		for r := range s.view.recordsAfter(RecordRun, s.of.Readable(prefix), runKey(afterPath, afterID)) {
+		for r := range s.view.recordsAfter(RecordRun, s.permissions.ReadableSpans(prefix), runKey(afterPath, afterID)) {
 			if s.view.Routes().Serves(r.key.Path) && !yield(r.run.Run) {
 				return
 			}

@@ -24,9 +24,9 @@ func TestScenarios(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			t.Helper()
 			s.t = t
-			return s.play(d)
+			return s.runDirective(d)
 		})
-		s.replay()
+		s.checkReplay()
 	})
 }
 
@@ -38,8 +38,8 @@ type scenario struct {
 	term     uint64
 	now      time.Duration
 	sessions map[string]*scenarioSession
-	// unchecked disables invariant checks, for tests in which an injected bug must show up in the responses.
-	unchecked bool
+	// skipInvariants disables invariant checks, for tests in which an injected bug must show up in the responses.
+	skipInvariants bool
 }
 
 type scenarioSession struct {
@@ -56,185 +56,185 @@ func newScenario(t *testing.T) *scenario {
 	return s
 }
 
-func (s *scenario) play(d *datadriven.TestData) string {
+func (s *scenario) runDirective(d *datadriven.TestData) string {
 	s.t.Helper()
 	line := d.Cmd
 	for _, arg := range d.CmdArgs {
 		line += " " + arg.String()
 	}
-	w := parse(s.t, line)
+	w := parseDirective(s.t, line)
 	switch d.Cmd {
 	case "limit":
 		s.setLimits(w)
 		return ""
 	case "at":
-		now, err := time.ParseDuration(w.name(1))
+		now, err := time.ParseDuration(w.arg(1))
 		require.NoError(s.t, err)
 		s.now = now
 		return ""
 	case "term":
-		s.term = w.number("is", s.term)
+		s.term = w.numberOption("is", s.term)
 		return ""
 	case "batch":
 		var commands []Command
 		for l := range strings.Lines(d.Input) {
-			commands = append(commands, s.command(parse(s.t, l)))
+			commands = append(commands, s.parseCommand(parseDirective(s.t, l)))
 		}
 		return s.apply(commands...)
 	case "note":
-		s.engine.NoteIndex(w.number("index", 0))
+		s.engine.AdvanceIndex(w.numberOption("index", 0))
 		return fmt.Sprintf("index %d\n", s.engine.Index())
 	case "restore":
-		return s.restore()
+		return s.roundTripSnapshot()
 	}
-	if response, isRead := s.read(w); isRead {
+	if response, isRead := s.runReadDirective(w); isRead {
 		return response
 	}
-	return s.apply(s.command(w))
+	return s.apply(s.parseCommand(w))
 }
 
-func (s *scenario) setLimits(w words) {
+func (s *scenario) setLimits(w directiveArgs) {
 	require.Empty(s.t, s.log, "limits come first")
-	for i, limit := range s.limits.all() {
+	for i, limit := range s.limits.encodedFields() {
 		name := []string{"sessions", "locks", "requests", "holdings", "waits", "due", "freed", "values"}[i]
-		*limit = uint32(w.number(name, uint64(*limit)))
+		*limit = uint32(w.numberOption(name, uint64(*limit)))
 	}
 	s.engine = New(Config{Epoch: 1, Limits: s.limits})
 }
 
-// command parses a line into a command.
-func (s *scenario) command(w words) Command {
+// parseCommand parses a line into a command.
+func (s *scenario) parseCommand(w directiveArgs) Command {
 	s.t.Helper()
-	switch w.name(0) {
+	switch w.arg(0) {
 	case "leader":
-		return &BecomeLeader{Node: w.name(1), Term: w.number("term", s.term)}
+		return &BecomeLeader{Node: w.arg(1), Term: w.numberOption("term", s.term)}
 	case "tick":
-		return &Tick{Term: w.number("term", s.term)}
+		return &Tick{Term: w.numberOption("term", s.term)}
 	case "raise":
-		return &RaiseClusterVersion{Term: w.number("term", s.term), Version: ClusterVersion(w.number("to", uint64(MaxClusterVersion)))}
+		return &RaiseClusterVersion{Term: w.numberOption("term", s.term), Version: ClusterVersion(w.numberOption("to", uint64(MaxClusterVersion)))}
 	case "open":
-		return s.open(w)
+		return s.parseOpen(w)
 	case "unresponsive":
-		return &Unresponsive{Term: w.number("term", s.term), Session: s.session(w).id, HeartbeatAge: w.duration("for", time.Second)}
+		return &Unresponsive{Term: w.numberOption("term", s.term), Session: s.findSession(w).id, HeartbeatAge: w.durationOption("for", time.Second)}
 	case "alive":
-		return &Alive{Term: w.number("term", s.term), Session: s.session(w).id}
+		return &Alive{Term: w.numberOption("term", s.term), Session: s.findSession(w).id}
 	case "expire":
-		return &ExpireSession{Term: w.number("term", s.term), Session: SessionID(w.number("session", uint64(s.session(w).id)))}
+		return &ExpireSession{Term: w.numberOption("term", s.term), Session: SessionID(w.numberOption("session", uint64(s.findSession(w).id)))}
 	case "end":
-		return &EndSession{s.header(w)}
+		return &EndSession{s.parseHeader(w)}
 	case "acquire":
-		return s.acquire(w)
+		return s.parseAcquire(w)
 	case "release":
 		return &Release{
-			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
+			Request: s.parseHeader(w), Owner: OwnerID(w.numberOption("owner", 1)), Path: w.arg(2), Token: Token(w.numberOption("token", 0)),
 		}
 	case "extend":
 		return &Extend{
-			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
-			Hold: w.duration("hold", 0),
+			Request: s.parseHeader(w), Owner: OwnerID(w.numberOption("owner", 1)), Path: w.arg(2), Token: Token(w.numberOption("token", 0)),
+			Hold: w.durationOption("hold", 0),
 		}
 	case "convert":
 		c := &Convert{
-			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
-			Mode: Mode(w.number("mode", 0)), Wait: s.wait(w),
+			Request: s.parseHeader(w), Owner: OwnerID(w.numberOption("owner", 1)), Path: w.arg(2), Token: Token(w.numberOption("token", 0)),
+			Mode: Mode(w.numberOption("mode", 0)), Wait: s.parseWait(w),
 		}
-		if m, found := byName[Mode](w.text("to", "")); found {
+		if m, found := enumByName[Mode](w.textOption("to", "")); found {
 			c.Mode = m
 		}
 		return c
 	case "set":
 		c := &SetValue{
-			Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Data: w.text("to", ""),
-			IfVersion: Version(w.number("version", 0)), Ephemeral: w.has("goes"),
+			Request: s.parseHeader(w), Path: w.arg(2), Token: Token(w.numberOption("token", 0)), Data: w.textOption("to", ""),
+			IfVersion: Version(w.numberOption("version", 0)), Ephemeral: w.hasFlag("goes"),
 		}
 		_, c.CheckVersion = w.options["version"]
 		return c
 	case "revoke":
 		return &Revoke{
-			Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Immediate: w.has("now"), Reason: w.text("reason", ""),
+			Request: s.parseHeader(w), Path: w.arg(2), Token: Token(w.numberOption("token", 0)), Immediate: w.hasFlag("now"), Reason: w.textOption("reason", ""),
 		}
 	case "revocation-seen":
-		return &AckRevocation{Request: s.header(w), RevocationNumber: w.number("number", 0)}
+		return &AckRevocation{Request: s.parseHeader(w), RevocationNumber: w.numberOption("number", 0)}
 	case "lease", "extend-lease", "release-lease":
-		return s.lease(w)
+		return s.parseLeaseCommand(w)
 	case "keys":
-		return s.keys(w)
+		return s.parseChangeKeys(w)
 	case "take", "reset":
-		return s.rateLimit(w)
+		return s.parseRateLimitCommand(w)
 	case "start-run", "finish-run", "delete-run":
-		return s.run(w)
+		return s.parseRunCommand(w)
 	case "cancel":
-		return &Cancel{Request: s.header(w), TargetSequence: w.number("target", 0)}
+		return &Cancel{Request: s.parseHeader(w), TargetSequence: w.numberOption("target", 0)}
 	case "rules":
-		return s.rules(w)
+		return s.parseRules(w)
 	case "require-routes", "init-routes", "activate", "cluster", "routes", "spread", "drain", "copy", "give", "accept":
-		return s.routes(w)
+		return s.parseRoutingCommand(w)
 	case "acl":
-		return s.acl(w)
+		return s.parseSetACL(w)
 	default:
-		require.FailNow(s.t, "unknown directive", "%v", w.names)
+		require.FailNow(s.t, "unknown directive", "%v", w.positional)
 		return nil
 	}
 }
 
-func (s *scenario) open(w words) Command {
-	name := w.name(1)
-	ss := &scenarioSession{secret: sha256.Sum256([]byte(name)), principal: w.text("principal", name)}
+func (s *scenario) parseOpen(w directiveArgs) Command {
+	name := w.arg(1)
+	ss := &scenarioSession{secret: sha256.Sum256([]byte(name)), principal: w.textOption("principal", name)}
 	if _, known := s.sessions[name]; !known {
 		s.sessions[name] = ss
 	}
-	ttl := w.duration("ttl", DefaultTTL)
+	ttl := w.durationOption("ttl", DefaultTTL)
 	c := &OpenSession{
-		SecretHash: ss.secret, TTL: ttl, Grace: w.duration("grace", ttl*2/5), Principal: ss.principal, Label: w.text("label", ""),
+		SecretHash: ss.secret, TTL: ttl, Grace: w.durationOption("grace", ttl*2/5), Principal: ss.principal, Label: w.textOption("label", ""),
 	}
-	for outer := range strings.FieldsFuncSeq(w.text("inside", ""), func(r rune) bool { return r == ',' }) {
+	for outer := range strings.FieldsFuncSeq(w.textOption("inside", ""), func(r rune) bool { return r == ',' }) {
 		c.EnclosingOwners = append(c.EnclosingOwners, EnclosingOwner{s.sessions[outer].id, 1})
 	}
 	return c
 }
 
-// session looks up a session by name. An unknown name yields a session that was never opened.
-func (s *scenario) session(w words) *scenarioSession {
+// findSession looks up a session by name. An unknown name yields a session that was never opened.
+func (s *scenario) findSession(w directiveArgs) *scenarioSession {
 	s.t.Helper()
-	if ss, known := s.sessions[w.name(1)]; known {
+	if ss, known := s.sessions[w.arg(1)]; known {
 		return ss
 	}
-	return &scenarioSession{id: 999, principal: w.name(1)}
+	return &scenarioSession{id: 999, principal: w.arg(1)}
 }
 
-func (s *scenario) header(w words) Request {
-	ss := s.session(w)
-	q := w.number("seq", ss.sequence+1)
+func (s *scenario) parseHeader(w directiveArgs) Request {
+	ss := s.findSession(w)
+	q := w.numberOption("seq", ss.sequence+1)
 	ss.sequence = max(ss.sequence, q)
 	return Request{
-		Session:  SessionID(w.number("session", uint64(ss.id))),
-		Sequence: q, AckedThrough: w.number("acked", 0), EventsSeenThrough: w.position("seen"),
+		Session:  SessionID(w.numberOption("session", uint64(ss.id))),
+		Sequence: q, AckedThrough: w.numberOption("acked", 0), EventsSeenThrough: w.positionOption("seen"),
 	}
 }
 
-func (s *scenario) acquire(w words) Command {
+func (s *scenario) parseAcquire(w directiveArgs) Command {
 	c := &Acquire{
-		Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Mode: Exclusive,
-		Hold: w.duration("hold", 0), LockDelay: w.duration("delay", 0),
+		Request: s.parseHeader(w), Owner: OwnerID(w.numberOption("owner", 1)), Path: w.arg(2), Mode: Exclusive,
+		Hold: w.durationOption("hold", 0), LockDelay: w.durationOption("delay", 0),
 	}
-	c.Persistent = w.has("persistent")
-	if w.has("shared") {
+	c.Persistent = w.hasFlag("persistent")
+	if w.hasFlag("shared") {
 		c.Mode = Shared
 	}
-	if m, found := byName[Mode](w.text("mode", "")); found {
+	if m, found := enumByName[Mode](w.textOption("mode", "")); found {
 		c.Mode = m
 	} else {
-		c.Mode = Mode(w.number("mode", uint64(c.Mode)))
+		c.Mode = Mode(w.numberOption("mode", uint64(c.Mode)))
 	}
-	c.Wait = s.wait(w)
-	c.Priority = uint32(w.number("priority", 0))
-	if of, some := w.options["permits"]; some {
-		c.Mode, c.Permits, c.TotalPermits = mode.Permit, permits(s.t, of).Permits, permits(s.t, of).TotalPermits
+	c.Wait = s.parseWait(w)
+	c.Priority = uint32(w.numberOption("priority", 0))
+	if text, exists := w.options["permits"]; exists {
+		c.Mode, c.Permits, c.TotalPermits = mode.Permit, parsePermits(s.t, text).Permits, parsePermits(s.t, text).TotalPermits
 	}
-	for _, more := range w.names[3:] {
-		if path, how, found := strings.Cut(more, ":"); found {
-			want := permits(s.t, how)
-			if m, found := byName[Mode](how); found {
+	for _, more := range w.positional[3:] {
+		if path, kind, found := strings.Cut(more, ":"); found {
+			want := parsePermits(s.t, kind)
+			if m, found := enumByName[Mode](kind); found {
 				want.Mode = m
 			}
 			want.Path = path
@@ -244,35 +244,35 @@ func (s *scenario) acquire(w words) Command {
 	return c
 }
 
-// permits parses "2/5" as two of five permits.
-func permits(t *testing.T, of string) LockRequest {
+// parsePermits parses "2/5" as two of five permits.
+func parsePermits(t *testing.T, text string) LockRequest {
 	t.Helper()
 	w := LockRequest{Mode: mode.Permit}
-	_, _ = fmt.Sscanf(of, "%d/%d", &w.Permits, &w.TotalPermits)
+	_, _ = fmt.Sscanf(text, "%d/%d", &w.Permits, &w.TotalPermits)
 	return w
 }
 
-func (s *scenario) rules(w words) Command {
-	c := &SetRules{Request: s.header(w), Path: w.name(2), AgingStep: w.duration("step", 0), Seed: w.number("seed", 0)}
-	switch w.text("hierarchy", "") {
+func (s *scenario) parseRules(w directiveArgs) Command {
+	c := &SetRules{Request: s.parseHeader(w), Path: w.arg(2), AgingStep: w.durationOption("step", 0), Seed: w.numberOption("seed", 0)}
+	switch w.textOption("hierarchy", "") {
 	case "on":
-		c.Hierarchy = On
+		c.Hierarchy = SwitchOn
 	case "off":
-		c.Hierarchy = Off
+		c.Hierarchy = SwitchOff
 	}
-	if w.has("unset") {
-		c.Hierarchy = Unset
+	if w.hasFlag("unset") {
+		c.Hierarchy = SwitchUnset
 	}
-	c.Policy, _ = byName[queue.Policy](w.text("policy", ""))
-	c.DeadlockScheme, _ = byName[Scheme](w.text("deadlocks", ""))
+	c.Policy, _ = enumByName[queue.Policy](w.textOption("policy", ""))
+	c.DeadlockScheme, _ = enumByName[DeadlockScheme](w.textOption("deadlocks", ""))
 	return c
 }
 
-func (s *scenario) wait(w words) Waiting {
-	if w.text("wait", "") == "forever" {
+func (s *scenario) parseWait(w directiveArgs) WaitTimeout {
+	if w.textOption("wait", "") == "forever" {
 		return WaitForever
 	}
-	return Waiting(w.duration("wait", 0))
+	return WaitTimeout(w.durationOption("wait", 0))
 }
 
 // apply encodes, decodes and applies an entry, runs all checks, and returns the printed result.
@@ -285,20 +285,20 @@ func (s *scenario) apply(commands ...Command) string {
 	entry := Entry{Index: s.engine.Index() + 1, Term: s.term, Batch: batch}
 	s.log = append(s.log, entry)
 	out := s.engine.Apply(entry)
-	if !s.unchecked {
+	if !s.skipInvariants {
 		require.NoError(s.t, s.engine.CheckInvariants())
 	}
-	s.restore()
+	s.roundTripSnapshot()
 
 	var b strings.Builder
 	for i, r := range out.Results {
-		s.learn(commands[i], r)
+		s.recordOpenedSession(commands[i], r)
 		fmt.Fprintf(&b, "%v\n", r)
 	}
 	for _, ev := range out.Events {
 		fmt.Fprintf(&b, "  %v\n", ev)
 	}
-	for _, change := range out.Runs {
+	for _, change := range out.RunChanges {
 		if change.Deleted {
 			fmt.Fprintf(&b, "  deleted %s %s\n", change.Path, change.ID)
 		} else if change.State == RunUnfinished {
@@ -308,8 +308,8 @@ func (s *scenario) apply(commands ...Command) string {
 	return b.String()
 }
 
-// learn updates the simulated client state from a response.
-func (s *scenario) learn(c Command, r Result) {
+// recordOpenedSession updates the simulated client state from a response.
+func (s *scenario) recordOpenedSession(c Command, r Result) {
 	opened, ok := r.(*Opened)
 	if !ok {
 		return
@@ -321,78 +321,78 @@ func (s *scenario) learn(c Command, r Result) {
 	}
 }
 
-// restore round-trips the engine through a snapshot.
-func (s *scenario) restore() string {
+// roundTripSnapshot round-trips the engine through a snapshot.
+func (s *scenario) roundTripSnapshot() string {
 	s.t.Helper()
-	first, again := snapshot(s.t, s.engine), []byte(nil)
+	first, again := encodeSnapshot(s.t, s.engine), []byte(nil)
 	restored, err := Restore(bytes.NewReader(first), Config{Epoch: 1, Limits: s.limits})
-	if s.unchecked && errors.Is(err, ErrCorrupt) {
+	if s.skipInvariants && errors.Is(err, ErrCorrupt) {
 		return "restored\n" // an injected bug has corrupted the state, so skip the restore
 	}
 	require.NoError(s.t, err)
-	if s.unchecked {
+	if s.skipInvariants {
 		s.engine = restored
 		return "restored\n"
 	}
-	again = snapshot(s.t, restored)
+	again = encodeSnapshot(s.t, restored)
 	require.Equal(s.t, first, again)
 	require.Equal(s.t, s.engine.Digest(), restored.Digest())
 	s.engine = restored
 	return "restored\n"
 }
 
-func snapshot(t require.TestingT, e *Engine) []byte {
+func encodeSnapshot(t require.TestingT, e *Engine) []byte {
 	var b bytes.Buffer
 	require.NoError(t, e.View().WriteSnapshot(&b))
 	return b.Bytes()
 }
 
-// replay applies the scenario's log to a fresh engine.
-func (s *scenario) replay() {
+// checkReplay applies the scenario's log to a fresh engine.
+func (s *scenario) checkReplay() {
 	s.t.Helper()
 	fresh := New(Config{Epoch: 1, Limits: s.limits})
 	for _, entry := range s.log {
-		fresh.NoteIndex(entry.Index - 1)
+		fresh.AdvanceIndex(entry.Index - 1)
 		fresh.Apply(entry)
 	}
-	fresh.NoteIndex(s.engine.Index())
+	fresh.AdvanceIndex(s.engine.Index())
 	require.Equal(s.t, s.engine.Digest(), fresh.Digest(), "a replay ends elsewhere")
 }
 
-// read executes the directives that do not change the state.
-func (s *scenario) read(w words) (string, bool) {
+// runReadDirective executes the directives that do not change the state.
+func (s *scenario) runReadDirective(w directiveArgs) (string, bool) {
 	s.t.Helper()
 	var b strings.Builder
 	e := s.engine
-	switch w.name(0) {
+	switch w.arg(0) {
 	case "lock":
-		info, found := e.Lock(w.name(1))
+		info, found := e.Lock(w.arg(1))
 		if !found {
 			return "free\n", true
 		}
 		printLock(&b, info)
 	case "dry-run":
-		if response, needsLog := e.DryRun(s.keys(w)); !needsLog {
+		if response, needsLog := e.DryRunKeys(s.parseChangeKeys(w)); !needsLog {
 			return fmt.Sprintln(response), true
 		}
 		return "needs the log\n", true
 	case "locks":
-		for info := range e.View().Locks(w.text("at", ""), w.text("after", "")) {
+		for info := range e.View().Locks(w.textOption("at", ""), w.textOption("after", "")) {
 			printLock(&b, info)
 		}
 	case "waiters":
-		after := w.number("after-waiter", 0)
-		for waiter := range e.View().Waiters(w.text("at", ""), w.text("after", ""), WaiterID(after)) {
+		after := w.numberOption("after-waiter", 0)
+		for waiter := range e.View().Waiters(w.textOption("at", ""), w.textOption("after", ""), WaiterID(after)) {
 			fmt.Fprintf(&b, "%v\n", waiter)
 		}
 	case "session":
-		s.printSession(&b, s.session(w).id)
+		s.printSession(&b, s.findSession(w).id)
 	case "sessions":
-		for info := range e.View().Sessions(SessionID(w.number("after", 0))) {
+		for info := range e.View().Sessions(SessionID(w.numberOption("after", 0))) {
 			fmt.Fprintf(&b, "session=%d %v\n", info.ID, info.State)
 		}
 	case "due":
-		if at, some := e.NextDue(); some {
+		if at, exists := e.NextDeadline(); exists {
 			fmt.Fprintf(&b, "due at %v, now %v\n", time.Duration(at), time.Duration(e.Time()))
 		} else {
 			b.WriteString("nothing is due\n")
@@ -400,34 +400,34 @@ func (s *scenario) read(w words) (string, bool) {
 	case "counts":
 		fmt.Fprintf(&b, "%+v last token %d\n", e.Counts(), e.LastToken())
 	case "runs":
-		for run := range e.View().For(w.name(1)).Runs("/", "", "") {
+		for run := range e.View().FilterFor(w.arg(1)).Runs("/", "", "") {
 			fmt.Fprintln(&b, run)
 		}
 	case "usage":
 		printUsage(&b, e)
 	case "left":
-		for l, principal := range e.View().For(w.name(1)).Orphans(w.text("at", "/"), OrphanedResource{Path: w.text("after", "")}) {
+		for l, principal := range e.View().FilterFor(w.arg(1)).Orphans(w.textOption("at", "/"), OrphanedResource{Path: w.textOption("after", "")}) {
 			fmt.Fprintf(&b, "%v by %s\n", l, principal)
 		}
 	case "acl-of":
-		list, version := e.View().For(w.name(1)).ACL()
+		list, version := e.View().FilterFor(w.arg(1)).ACL()
 		for _, r := range list.Rules {
 			fmt.Fprintf(&b, "%v\n", r)
 		}
 		fmt.Fprintf(&b, "version %d\n", version)
 	case "filtered":
-		printFilteredView(&b, e.View().For(w.name(1)), w.text("explain", ""))
+		printFilteredView(&b, e.View().FilterFor(w.arg(1)), w.textOption("explain", ""))
 	case "deadlocks":
 		for _, broken := range e.View().Deadlocks() {
 			fmt.Fprintf(&b, "%v\n", broken)
 		}
 	case "rules-of":
-		r, _ := e.View().RulesOf(w.name(1))
+		r, _ := e.View().RulesOf(w.arg(1))
 		fmt.Fprintf(&b, "%v\n", r)
 	case "table":
-		printTable(&b, e.View().For(w.name(1)))
+		printTable(&b, e.View().FilterFor(w.arg(1)))
 	case "may-give":
-		return mayGive(e.View(), Token(w.number("number", 0))), true
+		return formatTransferCheck(e.View(), Token(w.numberOption("number", 0))), true
 	case "leadership":
 		fmt.Fprintf(&b, "%s term=%d began=%v\n", e.Leadership().Node, e.Leadership().Term, time.Duration(e.Leadership().StartedAt))
 	default:
@@ -455,7 +455,7 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 	if !found {
 		require.Nil(s.t, e.SessionGrants(id))
 		require.Nil(s.t, e.SessionWaiters(id))
-		require.Nil(s.t, e.SessionEnded(id))
+		require.Nil(s.t, e.SessionWaitOutcomes(id))
 		b.WriteString("gone\n")
 		return
 	}
@@ -472,7 +472,7 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 	for _, w := range e.SessionWaiters(id) {
 		fmt.Fprintf(b, "  waits %v\n", w)
 	}
-	for _, o := range e.SessionEnded(id) {
+	for _, o := range e.SessionWaitOutcomes(id) {
 		fmt.Fprintf(b, "  ended %v\n", o)
 	}
 }

@@ -8,62 +8,61 @@ import (
 
 // openSession opens a session, or returns the existing session with the same secret.
 func (e *Engine) openSession(c *OpenSession) Result {
-	if id, found := e.bySecret[c.SecretHash]; found {
-		return e.openAgain(id, c)
+	if id, found := e.sessionsBySecret[c.SecretHash]; found {
+		return e.handleRetriedOpen(id, c)
 	}
-	of := e.PermissionsOf(c.Principal)
-	if !of.Some() {
+	permissions := e.PermissionsOf(c.Principal)
+	if !permissions.HasAnyPermission() {
 		return e.reject(ReasonForbidden)
 	}
 	own := 0 // a principal's first session is exempt from the fair-share limit
-	if u := e.users[c.Principal]; u != nil && u.Sessions > 0 {
+	if u := e.byPrincipal[c.Principal]; u != nil && u.Sessions > 0 {
 		own = int(u.Sessions) + 1
-		if quota := e.acl.quotaOf(c.Principal).Sessions; quota > 0 && u.Sessions >= quota {
-			return e.quotaReached(quota, "sessions of this principal")
+		if quota := e.acl.principalQuota(c.Principal).Sessions; quota > 0 && u.Sessions >= quota {
+			return e.rejectOverQuota(quota, "sessions of this principal")
 		}
 	}
-	if rejection := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), cow.Len(&e.sessions)-e.leases+1, own); rejection != nil {
+	if rejection := e.checkLimit(permissions, limitSessions, uint64(e.limits.Sessions), cow.Len(&e.sessions)-e.leaseCount+1, own); rejection != nil {
 		return rejection
 	}
 	e.lastSession++
 	s := &session{
-		record:      record{generation: e.generation},
-		id:          e.lastSession,
-		state:       SessionAlive,
-		secretHash:  c.SecretHash,
-		client:      e.sharedClient(new(c.client())),
-		ttl:         c.TTL,
-		clientState: &clientState{grace: c.Grace},
-		openedTime:  e.time,
-		own:         &emptySessionIndex,
-		user:        e.userOf(c.Principal),
+		recordHeader: recordHeader{generation: e.viewGeneration},
+		id:           e.lastSession,
+		state:        SessionAlive,
+		secretHash:   c.SecretHash,
+		client:       e.internClient(new(c.client())),
+		ttl:          c.TTL,
+		clientState:  &clientState{gracePeriod: c.Grace},
+		openedAt:     e.logTime,
+		index:        &emptySessionIndex,
+		usage:        e.ensureUsage(c.Principal),
 	}
-	if outers := e.outersOf(c); len(outers) > 0 {
-		s.within = new(outers)
+	if enclosing := e.validEnclosingOwners(c); len(enclosing) > 0 {
+		s.enclosing = new(enclosing)
 	}
-	s.user.Sessions++
-	s.opened = e.emit(Event{Kind: EventSessionOpened, Session: s.id, Name: c.Principal, Client: s.client})
-	cow.Insert(&e.sessions, e.generation, s.id, s)
-	e.bySecret[c.SecretHash] = s.id
-	e.digest.session(s)
+	s.usage.Sessions++
+	s.openedPosition = e.emitEvent(Event{Kind: EventSessionOpened, Session: s.id, Name: c.Principal, Client: s.client})
+	cow.Insert(&e.sessions, e.viewGeneration, s.id, s)
+	e.sessionsBySecret[c.SecretHash] = s.id
+	e.digest.markSessionDirty(s)
 	return s.openedResponse()
 }
 
-// sharedClient saves memory by reusing the newest session's Client if it equals c. Applications often
+// internClient saves memory by reusing the newest session's Client if it equals c. Applications often
 // open many sessions in a row.
-func (st *state) sharedClient(c *Client) *Client {
-	if _, newest, some := cow.Max(&st.sessions); some && *newest.client == *c {
+func (st *state) internClient(c *Client) *Client {
+	if _, newest, exists := cow.Max(&st.sessions); exists && *newest.client == *c {
 		return newest.client
 	}
 	return c
 }
 
 func (s *session) openedResponse() Result {
-	return &Opened{Session: s.id, TTL: s.ttl, Grace: s.grace, Position: s.opened}
+	return &Opened{Session: s.id, TTL: s.ttl, Grace: s.gracePeriod, Position: s.openedPosition}
 }
 
-// openAgain responds to a retried OpenSession.
-func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
+func (e *Engine) handleRetriedOpen(id SessionID, c *OpenSession) Result {
 	s, _ := cow.Get(&e.sessions, id)
 	switch {
 	case s.client.Principal != c.Principal:
@@ -79,41 +78,40 @@ func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
 // becomeLeader records a new leader. The command is rejected if Raft committed it in a later term than
 // it was proposed in.
 func (e *Engine) becomeLeader(c *BecomeLeader) Result {
-	if c.Term != e.term {
+	if c.Term != e.appliedTerm {
 		return e.reject(ReasonStaleTerm)
 	}
 	if e.lastToken == 0 {
 		e.lastToken = c.Token
 	}
-	e.leadership = Leadership{Node: c.Node, Term: c.Term, StartedAt: e.time}
-	e.emit(Event{Kind: EventLeadershipBegan, Term: c.Term, Name: c.Node})
-	return &BecameLeader{Time: e.time}
+	e.leadership = Leadership{Node: c.Node, Term: c.Term, StartedAt: e.logTime}
+	e.emitEvent(Event{Kind: EventLeadershipBegan, Term: c.Term, Name: c.Node})
+	return &BecameLeader{Time: e.logTime}
 }
 
-// tick only checks the term, because Apply has already processed deadlines and deferred work.
-func (e *Engine) tick(c *Tick) Result {
-	if c.Term != e.term {
-		return e.late()
+// handleTick only checks the term, because Apply has already processed deadlines and deferred work.
+func (e *Engine) handleTick(c *Tick) Result {
+	if c.Term != e.appliedTerm {
+		return e.rejectStaleTerm()
 	}
 	return &Done{Position: e.position()}
 }
 
-// livingOf looks up the session for a leader-generated command, rejecting commands from other terms.
-func (e *Engine) livingOf(term uint64, id SessionID) (*session, Result) {
-	if term != e.term {
-		return nil, e.late()
+// findOpenSessionInTerm looks up the session for a leader-generated command, rejecting commands from other terms.
+func (e *Engine) findOpenSessionInTerm(term uint64, id SessionID) (*session, Result) {
+	if term != e.appliedTerm {
+		return nil, e.rejectStaleTerm()
 	}
-	return e.living(id)
+	return e.findOpenSession(id)
 }
 
-// late rejects a command that was proposed in an earlier term.
-func (es *entryState) late() Result {
+func (es *entryState) rejectStaleTerm() Result {
 	testprobe.Reached(testprobe.EngineRejectedALateDecision)
 	return es.reject(ReasonStaleTerm)
 }
 
-// living looks up an open session. Leases are not returned.
-func (e *Engine) living(id SessionID) (*session, Result) {
+// findOpenSession looks up an open session. Leases are not returned.
+func (e *Engine) findOpenSession(id SessionID) (*session, Result) {
 	s, found := cow.Get(&e.sessions, id)
 	switch {
 	case !found, s.lease != nil:
@@ -125,111 +123,111 @@ func (e *Engine) living(id SessionID) (*session, Result) {
 	}
 }
 
-// unresponsive records that a session has missed heartbeats.
-func (e *Engine) unresponsive(c *Unresponsive) Result {
-	s, rejection := e.livingOf(c.Term, c.Session)
+// markUnresponsive records that a session has missed heartbeats.
+func (e *Engine) markUnresponsive(c *Unresponsive) Result {
+	s, rejection := e.findOpenSessionInTerm(c.Term, c.Session)
 	if rejection != nil {
 		return rejection
 	}
-	s = e.touchSession(s)
+	s = e.mutableSession(s)
 	// Cap the total at the TTL, since the session expires at that point anyway.
-	s.silence = min(s.silence+c.HeartbeatAge, s.ttl)
+	s.unresponsiveFor = min(s.unresponsiveFor+c.HeartbeatAge, s.ttl)
 	if s.state == SessionAlive {
-		s.becomeJeopardy()
-		e.emit(Event{Kind: EventSessionJeopardy, Session: s.id})
+		s.enterJeopardy()
+		e.emitEvent(Event{Kind: EventSessionJeopardy, Session: s.id})
 	}
 	return &Done{Position: e.position()}
 }
 
-// alive takes a session out of jeopardy.
-func (e *Engine) alive(c *Alive) Result {
-	s, rejection := e.livingOf(c.Term, c.Session)
+// markAlive takes a session out of jeopardy.
+func (e *Engine) markAlive(c *Alive) Result {
+	s, rejection := e.findOpenSessionInTerm(c.Term, c.Session)
 	if rejection != nil {
 		return rejection
 	}
 	if s.state == SessionJeopardy {
 		testprobe.Reached(testprobe.EngineRecoveredFromJeopardy)
-		s = e.touchSession(s)
-		s.becomeAlive()
-		e.emit(Event{Kind: EventSessionAlive, Session: s.id})
+		s = e.mutableSession(s)
+		s.leaveJeopardy()
+		e.emitEvent(Event{Kind: EventSessionAlive, Session: s.id})
 	}
 	return &Done{Position: e.position()}
 }
 
 // expireSession expires a session that has been unresponsive for its entire TTL.
 func (e *Engine) expireSession(c *ExpireSession) Result {
-	s, rejection := e.livingOf(c.Term, c.Session)
+	s, rejection := e.findOpenSessionInTerm(c.Term, c.Session)
 	if rejection != nil {
 		return rejection
 	}
-	e.endSession(e.touchSession(s), false /* ended by its client */)
+	e.endSession(e.mutableSession(s), false /* ended by its client */)
 	return &Done{Position: e.position()}
 }
 
-// endGracefully closes a session at the client's request.
-func (e *Engine) endGracefully(s *session, _ *EndSession) Result {
+// closeSession closes a session at the client's request.
+func (e *Engine) closeSession(s *session, _ *EndSession) Result {
 	e.endSession(s, true /* ended by its client */)
 	return &Done{Position: e.position()}
 }
 
 // endSession marks a session as ended and cleans up as many of its grants and waiters as the entry's
 // budget allows. Any remaining waiters can no longer be granted.
-func (e *Engine) endSession(s *session, ended bool) {
-	s.becomeExpired(ended)
+func (e *Engine) endSession(s *session, closedByClient bool) {
+	s.markExpired(closedByClient)
 	kind := EventSessionExpired
-	if ended {
+	if closedByClient {
 		kind = EventSessionEnded
 	}
-	e.emit(Event{Kind: kind, Session: s.id, Client: s.client})
-	cow.Insert(&e.ending, 0, s.id, struct{}{})
-	e.free(s)
+	e.emitEvent(Event{Kind: kind, Session: s.id, Client: s.client})
+	cow.Insert(&e.endingSessions, 0, s.id, struct{}{})
+	e.cleanUpSession(s)
 }
 
-// freePending continues cleaning up ended sessions, in ID order, until the entry's budget is spent.
-func (e *Engine) freePending() {
-	for e.freeable > 0 && e.moves > 0 {
-		id, _, found := cow.Min(&e.ending)
+// continueSessionCleanup continues cleaning up ended sessions, in ID order, until the entry's budget is spent.
+func (e *Engine) continueSessionCleanup() {
+	for e.cleanupBudget > 0 && e.workBudget > 0 {
+		id, _, found := cow.Min(&e.endingSessions)
 		if !found {
 			return
 		}
 		testprobe.Reached(testprobe.EngineFreedInPortions)
 		s, _ := cow.Get(&e.sessions, id)
-		e.free(e.touchSession(s))
+		e.cleanUpSession(e.mutableSession(s))
 	}
 }
 
-// free removes an ended session's waiters, then its grants, and finally the session record. Waiters
+// cleanUpSession removes an ended session's waiters, then its grants, and finally the session record. Waiters
 // are removed first so that they do not block other requests when the grants are released.
-func (e *Engine) free(s *session) {
+func (e *Engine) cleanUpSession(s *session) {
 	reason := EndSessionExpired
-	if s.ended {
+	if s.closedByClient {
 		reason = EndSessionEnded
 	}
-	for s.waiters > 0 && e.freeable > 0 && e.moves > 0 {
+	for s.waiterCount > 0 && e.cleanupBudget > 0 && e.workBudget > 0 {
 		testprobe.Reached(testprobe.EngineDiedWaiting)
-		e.freeable--
-		_, w, _ := cow.Min(&s.own.waits)
-		e.spend(movesPerEnd * movesOf(w))
-		e.endWait(w, reason)
+		e.cleanupBudget--
+		_, w, _ := cow.Min(&s.index.waitersByID)
+		e.chargeWork(workPerRemoval * workCost(w))
+		e.endWaitAndGrant(w, reason)
 	}
-	for s.grants > 0 && e.freeable > 0 && e.moves > 0 {
-		e.freeable--
+	for s.grantCount > 0 && e.cleanupBudget > 0 && e.workBudget > 0 {
+		e.cleanupBudget--
 		token, path := s.firstGrant()
-		e.spend(lockpath.Depth(path))
-		if !e.leaveBehind(s, path, token, reason) {
+		e.chargeWork(lockpath.Depth(path))
+		if !e.orphanPersistentGrant(s, path, token, reason) {
 			e.endGrant(path, token, reason)
 		}
 	}
-	if e.freeable == 0 || e.moves == 0 {
+	if e.cleanupBudget == 0 || e.workBudget == 0 {
 		return // out of budget, so a later entry will finish the cleanup
 	}
-	e.freeable--
-	e.emit(Event{Kind: EventSessionDeleted, Session: s.id})
-	cow.Delete(&e.ending, 0, s.id)
-	cow.Delete(&e.sessions, e.generation, s.id)
-	delete(e.bySecret, s.secretHash)
-	e.keeps(s, -int(s.memory))
-	s.user.Sessions--
-	e.forgetUser(s.user)
+	e.cleanupBudget--
+	e.emitEvent(Event{Kind: EventSessionDeleted, Session: s.id})
+	cow.Delete(&e.endingSessions, 0, s.id)
+	cow.Delete(&e.sessions, e.viewGeneration, s.id)
+	delete(e.sessionsBySecret, s.secretHash)
+	e.chargeCachedBytes(s, -int(s.cachedBytes))
+	s.usage.Sessions--
+	e.dropUsageIfEmpty(s.usage)
 	e.digest.dropSession(s)
 }

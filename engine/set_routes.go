@@ -64,37 +64,37 @@ type SpreadNamespace struct {
 	Path string
 }
 
-// keysNamespace is the namespace that stores Redis keys.
-const keysNamespace = "/redis"
+// redisNamespace is the namespace that stores Redis keys.
+const redisNamespace = "/redis"
 
-func (*InitRoutes) lock() (string, authz.Permissions)      { return everything, authz.Admin }
-func (*SetClusters) lock() (string, authz.Permissions)     { return everything, authz.Admin }
-func (*SetRoutes) lock() (string, authz.Permissions)       { return everything, authz.Admin }
-func (*SpreadNamespace) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*InitRoutes) pathAndPermission() (string, authz.Permissions)      { return rootPath, authz.Admin }
+func (*SetClusters) pathAndPermission() (string, authz.Permissions)     { return rootPath, authz.Admin }
+func (*SetRoutes) pathAndPermission() (string, authz.Permissions)       { return rootPath, authz.Admin }
+func (*SpreadNamespace) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func checkNames(federation, cluster string) error {
+func checkFederationNames(federation, cluster string) error {
 	return cmp.Or(routes.ValidateName("federation", federation), routes.ValidateName("cluster", cluster))
 }
 
-func (c *RequireRoutes) check() error { return checkNames(c.Federation, c.Cluster) }
+func (c *RequireRoutes) validate() error { return checkFederationNames(c.Federation, c.Cluster) }
 
-func (c *InitRoutes) check() error {
-	return cmp.Or(c.checkHeader(), checkNames(c.Federation, c.Cluster))
+func (c *InitRoutes) validate() error {
+	return cmp.Or(c.checkHeader(), checkFederationNames(c.Federation, c.Cluster))
 }
 
-func (c *SetClusters) check() error {
+func (c *SetClusters) validate() error {
 	return cmp.Or(c.checkHeader(), routes.ValidateName("federation", c.Federation), c.Clusters.Validate(),
 		c.ExpectedClusters.Validate())
 }
 
-func (c *SetRoutes) check() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", len(c.Table.Routes) > 0))
+func (c *SetRoutes) validate() error {
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkPresent("route", len(c.Table.Routes) > 0))
 }
 
-func (c *SpreadNamespace) check() error {
-	if c.Path == keysNamespace {
+func (c *SpreadNamespace) validate() error {
+	if c.Path == redisNamespace {
 		//nolint:staticcheck // Redis is a proper noun
-		return errors.New("Redis clients cannot be redirected by slot, so " + keysNamespace + " cannot be spread: move it as a whole")
+		return errors.New("Redis clients cannot be redirected by slot, so " + redisNamespace + " cannot be spread: move it as a whole")
 	}
 	return cmp.Or(c.checkHeader(), c.slots().Validate(), checkPath(c.Path))
 }
@@ -103,7 +103,7 @@ func (c *SpreadNamespace) slots() routes.Range {
 	return routes.Range{Prefix: c.Path, SlotCount: routes.Slots}
 }
 
-func (st *state) emptyTable(federation, cluster string) routes.Table {
+func (st *state) emptyRoutingTable(federation, cluster string) routes.Table {
 	return routes.Table{Federation: federation, Cluster: cluster, Clusters: routes.Clusters{{Name: cluster, Epoch: uint64(st.lastToken + 1)}}}
 }
 
@@ -111,14 +111,14 @@ func (e *Engine) requireRoutes(c *RequireRoutes) Result {
 	if e.federation != nil {
 		return &Done{Position: e.position()}
 	}
-	return e.putTable(nil, everything, e.emptyTable(c.Federation, c.Cluster))
+	return e.storeRoutingTable(nil, rootPath, e.emptyRoutingTable(c.Federation, c.Cluster))
 }
 
 func (e *Engine) initRoutes(s *session, c *InitRoutes) Result {
 	if table := e.Routes(); table != nil {
-		return e.rejectRoutes("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
+		return e.rejectRouteConflict("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
 	}
-	return e.ownEverything(s, e.emptyTable(c.Federation, c.Cluster))
+	return e.routeAllPathsHere(s, e.emptyRoutingTable(c.Federation, c.Cluster))
 }
 
 func (e *Engine) setClusters(s *session, c *SetClusters) Result {
@@ -130,34 +130,34 @@ func (e *Engine) setClusters(s *session, c *SetClusters) Result {
 	next.LastToken = uint64(c.AboveToken)
 	switch self := next.Self(); {
 	case len(c.ExpectedClusters) > 0 && !old.Clusters.Equal(c.ExpectedClusters):
-		return e.rejectRoutes(clustersChanged)
+		return e.rejectRouteConflict(clustersChangedDetail)
 	case self.Epoch != old.Self().Epoch:
 		// This cluster has been replaced. Keep its old epoch so that its table never matches the others again.
 		next.Clusters, next.Active = old.Clusters, false
 	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Stores):
-		return e.rejectRoutes("cluster %s still owns ranges: finish moving them before you remove the cluster", self.Name)
+		return e.rejectRouteConflict("cluster %s still owns ranges: finish moving them before you remove the cluster", self.Name)
 	}
-	return e.putTable(s, everything, next)
+	return e.storeRoutingTable(s, rootPath, next)
 }
 
-const clustersChanged = "a cluster was added, removed or replaced during the operation: try again"
+const clustersChangedDetail = "a cluster was added, removed or replaced during the operation: try again"
 
-func (e *Engine) checkAgreement(other *routes.Table) Result {
+func (e *Engine) checkClusterListsAgree(other *routes.Table) Result {
 	if rejection := e.checkFederation(other.Federation); rejection != nil {
 		return rejection
 	}
 	if !e.Routes().Clusters.Agree(other.Clusters) {
-		return e.rejectRoutes(clustersChanged)
+		return e.rejectRouteConflict(clustersChangedDetail)
 	}
 	return nil
 }
 
 func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
-	if rejection := e.checkAgreement(&c.Table); rejection != nil {
+	if rejection := e.checkClusterListsAgree(&c.Table); rejection != nil {
 		return rejection
 	}
 	if !e.Routes().Active || !c.Table.Active {
-		return e.rejectRoutes(routes.InactiveDetail)
+		return e.rejectRouteConflict(routes.InactiveDetail)
 	}
 	return e.mergeRoutes(s, &c.Table)
 }
@@ -176,15 +176,15 @@ func (e *Engine) mergeRoutes(s *session, other *routes.Table) Result {
 		}
 		return newest
 	})
-	if rival, found := findRival(old, next.Routes); found {
-		return e.rejectRoutes("cluster %s serves %v, but another routing table has a newer route to %s: "+
-			"if a cluster was activated on its own, stop its clients and restore it", old.Cluster, rival.Range, rival.Cluster)
+	if conflict, found := findConflictingRoute(old, next.Routes); found {
+		return e.rejectRouteConflict("cluster %s serves %v, but another routing table has a newer route to %s: "+
+			"if a cluster was activated on its own, stop its clients and restore it", old.Cluster, conflict.Range, conflict.Cluster)
 	}
-	return e.putTable(s, everything, next)
+	return e.storeRoutingTable(s, rootPath, next)
 }
 
-// findRival returns a merged route that would override a range owned by this cluster.
-func findRival(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
+// findConflictingRoute returns a merged route that would override a range owned by this cluster.
+func findConflictingRoute(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
 	for _, prefix := range slices.Concat(old.Routes, merged).Prefixes() {
 		for _, before := range old.Routes.In(routes.Range{Prefix: prefix}) {
 			for _, after := range merged.In(before.Range) {
@@ -197,23 +197,23 @@ func findRival(old *routes.Table, merged routes.Routes) (routes.Route, bool) {
 	return routes.Route{}, false
 }
 
-func (e *Engine) spread(s *session, c *SpreadNamespace) Result {
-	if rejection := e.checkConfirmed(); rejection != nil {
+func (e *Engine) spreadNamespace(s *session, c *SpreadNamespace) Result {
+	if rejection := e.checkClusterActive(); rejection != nil {
 		return rejection
 	}
 	next := *e.Routes()
 	if next.Routes.IsSpread(c.Path) {
 		return &Done{Position: e.position()}
 	}
-	if rejection := e.rejectUses([]use{{path: c.Path, isNew: true}}); rejection != nil {
+	if rejection := e.checkPathUses([]pathUse{{path: c.Path, mayAcquire: true}}); rejection != nil {
 		rejection.Position = e.position()
 		return rejection
 	}
-	if l, found := e.findLock(c.Path); found && l.used() {
-		return e.rejectRoutes("%s itself is locked or has a value, and no cluster would own it: see `lockstep explain PATH`", c.Path)
+	if l, found := e.findLock(c.Path); found && l.isInUse() {
+		return e.rejectRouteConflict("%s itself is locked or has a value, and no cluster would own it: see `lockstep explain PATH`", c.Path)
 	}
-	if e.countRecords(runBudget.kinds, authz.Span{From: c.Path, To: c.Path + "\x00"}) > 0 {
-		return e.rejectRoutes("%s itself has run records, and no cluster would own them: see `lockstep runs prune --help`", c.Path)
+	if e.countRecords(runRecordLimit.kinds, authz.PathSpan{From: c.Path, To: c.Path + "\x00"}) > 0 {
+		return e.rejectRouteConflict("%s itself has run records, and no cluster would own them: see `lockstep runs prune --help`", c.Path)
 	}
 	route := next.Routes.Find(c.Path)
 	route.Range = c.slots()
@@ -221,45 +221,45 @@ func (e *Engine) spread(s *session, c *SpreadNamespace) Result {
 	prefixes := next.Routes.Prefixes()
 	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
 	if len(prefixes)-1 > routes.MaxNamespaces || len(spread) > routes.MaxSpread {
-		return e.rejectRoutes("at most %d namespaces can have routes, and at most %d can be spread", routes.MaxNamespaces, routes.MaxSpread)
+		return e.rejectRouteConflict("at most %d namespaces can have routes, and at most %d can be spread", routes.MaxNamespaces, routes.MaxSpread)
 	}
-	return e.putTable(s, c.Path, next)
+	return e.storeRoutingTable(s, c.Path, next)
 }
 
 func (e *Engine) checkFederation(name string) Result {
 	switch table := e.Routes(); {
 	case table == nil:
-		return e.rejectRoutes("the cluster is not part of a federation: set `federation: %s` in each node's configuration", name)
+		return e.rejectRouteConflict("the cluster is not part of a federation: set `federation: %s` in each node's configuration", name)
 	case table.Federation != name:
-		return e.rejectRoutes("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, name)
+		return e.rejectRouteConflict("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, name)
 	}
 	return nil
 }
 
-func (e *Engine) checkConfirmed() Result {
+func (e *Engine) checkClusterActive() Result {
 	switch table := e.Routes(); {
 	case table == nil:
-		return e.rejectRoutes("the cluster is not part of a federation: run `lockstep routes init` first")
+		return e.rejectRouteConflict("the cluster is not part of a federation: run `lockstep routes init` first")
 	case !table.Active:
-		return e.rejectRoutes(routes.InactiveDetail)
+		return e.rejectRouteConflict(routes.InactiveDetail)
 	}
 	return nil
 }
 
-// putTable replaces the routing table and advances the token counter to at least table.Highest. s is
+// storeRoutingTable replaces the routing table and advances the token counter to at least table.Highest. s is
 // nil for leader-generated commands.
-func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
+func (e *Engine) storeRoutingTable(s *session, path string, table routes.Table) Result {
 	if err := table.Validate(); err != nil {
-		return e.rejectRoutes("%v", err)
+		return e.rejectRouteConflict("%v", err)
 	}
 	e.lastToken = max(e.lastToken, Token(table.Highest()))
-	old, next := e.Routes(), &federation{table: &table}
+	old, next := e.Routes(), &federationState{table: &table}
 	if old != nil {
 		if old.Active == table.Active && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
 			return &Done{Position: e.position()}
 		}
-		next.recopies = e.federation.recopies
-		next.copies = unreached(e.federation.copies, table.Routes)
+		next.pendingCopyCount = e.federation.pendingCopyCount
+		next.copyFences = neededCopyFences(e.federation.copyFences, table.Routes)
 		if old.Clusters.Agree(table.Clusters) { // keep the drain only if no cluster was added, removed or restored
 			next.drain = e.federation.drain
 		}
@@ -274,8 +274,8 @@ func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
 		ev.Session, ev.Client = s.id, s.client
 		ev.Name = s.client.Principal
 	}
-	e.emit(ev)
-	e.reroute()
+	e.emitEvent(ev)
+	e.requeueAfterRouteChange()
 	return &Done{Position: e.position()}
 }
 
@@ -292,45 +292,45 @@ type ActivateCluster struct {
 	OldClusterStopped bool
 	// NewFederation confirms that no cluster in the federation has ever served requests. This cluster then owns all paths.
 	NewFederation bool
-	// Token is set by the leader from its wall clock (see TokenAt), so it may differ between retries.
+	// Token is set by the leader from its wall clock (see MaxTokenAt), so it may differ between retries.
 	Token Token
 }
 
-func (*ActivateCluster) lock() (string, authz.Permissions) { return everything, authz.Admin }
+func (*ActivateCluster) pathAndPermission() (string, authz.Permissions) { return rootPath, authz.Admin }
 
-func (c *ActivateCluster) check() error {
-	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkSome("route", c.NewFederation || len(c.Table.Routes) > 0))
+func (c *ActivateCluster) validate() error {
+	return cmp.Or(c.checkHeader(), c.Table.Validate(), checkPresent("route", c.NewFederation || len(c.Table.Routes) > 0))
 }
 
-// TokenAt returns the highest token that a cluster with a correct clock could have issued by time t.
+// MaxTokenAt returns the highest token that a cluster with a correct clock could have issued by time t.
 // It has subsecond precision because a cluster can be replaced in less than a second.
-func TokenAt(t time.Time) Token {
+func MaxTokenAt(t time.Time) Token {
 	second := min(max(t.Unix(), 0), MaxEpoch)
 	return FirstToken(uint64(second)) + Token(t.Nanosecond())*TokensPerEpoch/Token(time.Second)
 }
 
 func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
-	if rejection := e.checkAgreement(&c.Table); rejection != nil {
+	if rejection := e.checkClusterListsAgree(&c.Table); rejection != nil {
 		return rejection
 	}
 	old, merged := e.Routes(), c.Table
 	switch {
 	case merged.Cluster != old.Cluster:
-		return e.rejectRoutes("this is cluster %s, not %s: check the address", old.Cluster, merged.Cluster)
+		return e.rejectRouteConflict("this is cluster %s, not %s: check the address", old.Cluster, merged.Cluster)
 	case old.Active:
 		return &Done{Position: e.position()} // ignore the table, which may include a move that a restore rolled back
 	case c.NewFederation && (len(old.Routes) > 0 || len(old.Clusters) > 1):
-		return e.rejectRoutes("cluster %s is not the first cluster in federation %s: omit --first", old.Cluster, old.Federation)
+		return e.rejectRouteConflict("cluster %s is not the first cluster in federation %s: omit --first", old.Cluster, old.Federation)
 	case c.OldClusterStopped:
 		// The old cluster may have kept issuing tokens after this cluster was created or restored.
 		merged.LastToken = max(merged.LastToken, uint64(c.Token))
 	case c.NewFederation && e.epoch > 1, len(old.Routes) > 0, len(merged.Routes.OwnedBy(old.Cluster)) > 0:
-		return e.rejectRoutes("cluster %s replaces an earlier cluster: after the old nodes and lock holders have stopped, "+
+		return e.rejectRouteConflict("cluster %s replaces an earlier cluster: after the old nodes and lock holders have stopped, "+
 			"run `lockstep routes activate` with --old-cluster-stopped", old.Cluster)
 	case c.NewFederation:
-		return e.ownEverything(s, *old)
+		return e.routeAllPathsHere(s, *old)
 	case e.hasData():
-		return e.rejectRoutes("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added", old.Cluster)
+		return e.rejectRouteConflict("cluster %s has locks, values, rate limiters or run records: only an empty cluster can be added", old.Cluster)
 	}
 	if c.NewFederation {
 		merged.Routes = routes.AllTo(old.Cluster)
@@ -338,25 +338,25 @@ func (e *Engine) activateCluster(s *session, c *ActivateCluster) Result {
 	return e.mergeRoutes(s, &merged)
 }
 
-// ownEverything routes all paths to this cluster. It leaves Route.Version at 0, because increasing it
+// routeAllPathsHere routes all paths to this cluster. It leaves Route.Version at 0, because increasing it
 // would fence out the current holders.
-func (e *Engine) ownEverything(s *session, table routes.Table) Result {
+func (e *Engine) routeAllPathsHere(s *session, table routes.Table) Result {
 	table.Active = true
 	table.Routes = routes.AllTo(table.Cluster)
-	return e.putTable(s, everything, table)
+	return e.storeRoutingTable(s, rootPath, table)
 }
 
 func (st *state) hasData() bool {
 	for _, l := range cow.All(&st.locks) {
-		if l.used() {
+		if l.isInUse() {
 			return true
 		}
 	}
-	return cow.Len(&st.records) > 0
+	return cow.Len(&st.keyedRecords) > 0
 }
 
-// RemovedDetail is the error message for requests that a removed cluster no longer serves.
-const RemovedDetail = "the cluster was removed from its federation and only redirects clients: use another cluster with --cluster"
+// ClusterRemovedDetail is the error message for requests that a removed cluster no longer serves.
+const ClusterRemovedDetail = "the cluster was removed from its federation and only redirects clients: use another cluster with --cluster"
 
 // rejectIfRemoved rejects administrative commands after the cluster has been removed from its federation. A
 // removed cluster no longer receives credential revocations, so it cannot trust operator credentials.
@@ -364,7 +364,7 @@ func (e *Engine) rejectIfRemoved(c Command) Result {
 	switch c.(type) {
 	case *SetACL, *SetRules, *SetClusters, *SetRoutes, *ActivateCluster, *CopyValues:
 		if e.Routes().Removed() {
-			return e.rejectRoutes(RemovedDetail)
+			return e.rejectRouteConflict(ClusterRemovedDetail)
 		}
 	}
 	return nil

@@ -20,56 +20,56 @@ const (
 	snapshotVersion = 28
 	// maxRecordBytes is the maximum record size. The largest record is an ACL with the maximum number of revocations.
 	maxRecordBytes = 40 << 20
-	// chunkBytes is the I/O buffer size.
-	chunkBytes = 64 << 10
+	// snapshotChunkBytes is the I/O buffer size.
+	snapshotChunkBytes = 64 << 10
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
 
 // WriteSnapshot writes the view to w. The encoding is canonical, so identical states produce identical
 // bytes. It can be slow for a large state, but is safe to run concurrently with Apply.
 func (v *View) WriteSnapshot(w io.Writer) error {
-	s := snapshotWriter{out: w, buf: make([]byte, 0, 2*chunkBytes)}
+	s := snapshotWriter{out: w, buf: make([]byte, 0, 2*snapshotChunkBytes)}
 	s.buf = append(s.buf, snapshotMagic...)
 	s.buf = append(s.buf, snapshotVersion)
-	s.record(seedHeader, appendHeader(nil, &v.state))
+	s.writeRecord(seedHeader, appendHeader(nil, &v.state))
 	if v.acl != nil {
-		s.record(seedACL, appendACL(nil, v.acl))
+		s.writeRecord(seedACL, appendACL(nil, v.acl))
 	}
 	var scratch []byte
-	for l, principal := range cow.All(&v.left) {
-		scratch = appendLeftover(scratch[:0], l, principal)
-		s.record(seedLeft, scratch)
+	for l, principal := range cow.All(&v.orphanCreators) {
+		scratch = appendOrphan(scratch[:0], l, principal)
+		s.writeRecord(seedOrphan, scratch)
 	}
 	for _, rec := range cow.All(&v.sessions) {
 		scratch = appendSession(scratch[:0], rec)
-		s.record(seedSession, scratch)
+		s.writeRecord(seedSession, scratch)
 	}
 	for _, rec := range cow.All(&v.locks) {
 		scratch = appendLock(scratch[:0], rec)
-		s.record(seedLock, scratch)
+		s.writeRecord(seedLock, scratch)
 	}
-	for _, rec := range cow.All(&v.waiting) {
+	for _, rec := range cow.All(&v.waitersByID) {
 		scratch = appendWaiter(scratch[:0], rec)
-		s.record(seedWaiter, scratch)
+		s.writeRecord(seedWaiter, scratch)
 	}
-	for d, r := range cow.All(&v.pendingChecks) {
+	for d, r := range cow.All(&v.deadlockChecks) {
 		scratch = appendPendingCheck(scratch[:0], d, r)
-		s.record(seedPendingCheck, scratch)
+		s.writeRecord(seedPendingCheck, scratch)
 	}
 	for _, r := range v.receipts.All() {
 		scratch = appendReceipt(scratch[:0], r)
-		s.record(seedReceipt, scratch)
+		s.writeRecord(seedReceipt, scratch)
 	}
-	for _, r := range cow.All(&v.records) {
-		scratch = writer(scratch[:0]).keyedRecord(r).data
-		s.record(seedKeyed, scratch)
+	for _, r := range cow.All(&v.keyedRecords) {
+		scratch = newEncoder(scratch[:0]).keyedRecord(r).data
+		s.writeRecord(seedKeyedRecord, scratch)
 	}
 	for _, r := range v.rateReceipts.All() {
-		scratch = writer(scratch[:0]).rateReceipt(r).data
-		s.record(seedRateReceipt, scratch)
+		scratch = newEncoder(scratch[:0]).rateReceipt(r).data
+		s.writeRecord(seedRateReceipt, scratch)
 	}
-	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.digest)
+	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.fingerprintSum)
 	s.flush()
 	s.buf = binary.LittleEndian.AppendUint32(s.buf, s.crc)
 	s.flush()
@@ -80,19 +80,19 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 }
 
 type snapshotWriter struct {
-	out    io.Writer
-	buf    []byte
-	crc    uint32
-	digest uint64
-	err    error
+	out            io.Writer
+	buf            []byte
+	crc            uint32
+	fingerprintSum uint64
+	err            error
 }
 
-// record writes a record and adds its fingerprint to the sum.
-func (s *snapshotWriter) record(seed uint64, data []byte) {
-	s.digest += fingerprint.Of(seed, data)
+// writeRecord writes a record and adds its fingerprint to the sum.
+func (s *snapshotWriter) writeRecord(seed uint64, data []byte) {
+	s.fingerprintSum += fingerprint.Of(seed, data)
 	s.buf = binary.AppendUvarint(s.buf, uint64(len(data)))
 	s.buf = append(s.buf, data...)
-	if len(s.buf) >= chunkBytes {
+	if len(s.buf) >= snapshotChunkBytes {
 		s.flush()
 		// Encoding is CPU-bound and can take a second, so yield regularly. Otherwise, Apply could stall
 		// for a full 10 ms time slice while the garbage collector occupies the other CPU.
@@ -101,7 +101,7 @@ func (s *snapshotWriter) record(seed uint64, data []byte) {
 }
 
 func (s *snapshotWriter) flush() {
-	s.crc = crc32.Update(s.crc, castagnoli, s.buf)
+	s.crc = crc32.Update(s.crc, crc32cTable, s.buf)
 	if s.err == nil {
 		_, s.err = s.out.Write(s.buf)
 	}
@@ -119,151 +119,149 @@ const (
 	seedLock         = 3
 	seedWaiter       = 4
 	seedACL          = 5
-	seedLeft         = 6
+	seedOrphan       = 6
 	seedPendingCheck = 7
 	seedReceipt      = 8
-	seedKeyed        = 9
+	seedKeyedRecord  = 9
 	seedRateReceipt  = 10
 	seedGrant        = 11
 	seedLockDelay    = 12
 )
 
-// unsettled is the number of dirty records that triggers a digest update in Apply. It limits the cost
+// maxDirtyRecords is the number of dirty records that triggers a digest update in Apply. It limits the cost
 // of the next Digest call.
-const unsettled = 4096
+const maxDirtyRecords = 4096
 
-// digest incrementally maintains the sum of all record fingerprints. The first time a record is
+// stateDigest incrementally maintains the sum of all record fingerprints. The first time a record is
 // modified, its fingerprint is subtracted and it is added to a dirty list. Dirty records are rehashed
 // when the digest is needed.
-type digest struct {
-	sum      uint64
-	sessions []*session
-	locks    []*lock
-	records  []*keyedRecord
+type stateDigest struct {
+	fingerprintSum uint64
+	dirtySessions  []*session
+	dirtyLocks     []*lock
+	dirtyRecords   []*keyedRecord
 	// scratch is a reused buffer for encoding a record before hashing it.
 	scratch []byte
 }
 
-// session marks s as dirty. It must be called on the writable record before every modification.
-func (d *digest) session(s *session) {
-	if s.dirty == 0 {
-		d.sum -= s.sum
-		s.sum = 0
-		d.sessions = append(d.sessions, s)
-		s.dirty = uint32(len(d.sessions))
+// markSessionDirty must be called on the writable record before every modification. The same applies to
+// locks and keyed records.
+func (d *stateDigest) markSessionDirty(s *session) {
+	if s.dirtyIndex == 0 {
+		d.fingerprintSum -= s.fingerprintInDigest
+		s.fingerprintInDigest = 0
+		d.dirtySessions = append(d.dirtySessions, s)
+		s.dirtyIndex = uint32(len(d.dirtySessions))
 		return
 	}
-	d.sessions[s.dirty-1] = s // s may be a new copy
+	d.dirtySessions[s.dirtyIndex-1] = s // s may be a new copy
 }
 
-// lock marks l as dirty. See session.
-func (d *digest) lock(l *lock) {
-	if l.dirty == 0 {
-		d.sum -= l.sum
-		l.sum = 0
-		d.locks = append(d.locks, l)
-		l.dirty = uint32(len(d.locks))
+func (d *stateDigest) markLockDirty(l *lock) {
+	if l.dirtyIndex == 0 {
+		d.fingerprintSum -= l.fingerprintInDigest
+		l.fingerprintInDigest = 0
+		d.dirtyLocks = append(d.dirtyLocks, l)
+		l.dirtyIndex = uint32(len(d.dirtyLocks))
 		return
 	}
-	d.locks[l.dirty-1] = l
+	d.dirtyLocks[l.dirtyIndex-1] = l
 }
 
-// keyed marks r as dirty. See session.
-func (d *digest) keyed(r *keyedRecord) {
-	if r.dirty == 0 {
-		d.sum -= r.sum
-		r.sum = 0
-		d.records = append(d.records, r)
-		r.dirty = uint32(len(d.records))
+func (d *stateDigest) markRecordDirty(r *keyedRecord) {
+	if r.dirtyIndex == 0 {
+		d.fingerprintSum -= r.fingerprintInDigest
+		r.fingerprintInDigest = 0
+		d.dirtyRecords = append(d.dirtyRecords, r)
+		r.dirtyIndex = uint32(len(d.dirtyRecords))
 		return
 	}
-	d.records[r.dirty-1] = r
+	d.dirtyRecords[r.dirtyIndex-1] = r
 }
 
-// dropKeyed removes a deleted record from the list. Its fingerprint has already been subtracted.
-func (d *digest) dropKeyed(r *keyedRecord) { d.records[r.dirty-1] = nil }
+// dropRecord removes a deleted record from the list. Its fingerprint has already been subtracted.
+func (d *stateDigest) dropRecord(r *keyedRecord) { d.dirtyRecords[r.dirtyIndex-1] = nil }
 
 // dropSession removes a deleted record from the list. Its fingerprint has already been subtracted.
-func (d *digest) dropSession(s *session) { d.sessions[s.dirty-1] = nil }
+func (d *stateDigest) dropSession(s *session) { d.dirtySessions[s.dirtyIndex-1] = nil }
 
 // dropLock removes a deleted record from the list. Its fingerprint has already been subtracted.
-func (d *digest) dropLock(l *lock) { d.locks[l.dirty-1] = nil }
+func (d *stateDigest) dropLock(l *lock) { d.dirtyLocks[l.dirtyIndex-1] = nil }
 
-// settle rehashes the dirty records if too many have accumulated.
-func (d *digest) settle() {
-	if len(d.sessions)+len(d.locks)+len(d.records) > unsettled {
-		d.add()
+func (d *stateDigest) rehashIfTooDirty() {
+	if len(d.dirtySessions)+len(d.dirtyLocks)+len(d.dirtyRecords) > maxDirtyRecords {
+		d.rehashDirty()
 	}
 }
 
-// add rehashes the dirty records and clears the lists.
-func (d *digest) add() {
+// rehashDirty rehashes the dirty records and clears the lists.
+func (d *stateDigest) rehashDirty() {
 	buf := d.scratch
-	for _, s := range d.sessions {
+	for _, s := range d.dirtySessions {
 		if s == nil {
 			continue
 		}
 		buf = appendSession(buf[:0], s)
-		s.sum, s.dirty = fingerprint.Of(seedSession, buf), 0
-		d.sum += s.sum
+		s.fingerprintInDigest, s.dirtyIndex = fingerprint.Of(seedSession, buf), 0
+		d.fingerprintSum += s.fingerprintInDigest
 	}
-	for _, l := range d.locks {
+	for _, l := range d.dirtyLocks {
 		if l == nil {
 			continue
 		}
-		l.sum, l.dirty = lockFingerprint(&buf, l, l.holdingsSum()), 0
-		d.sum += l.sum
+		l.fingerprintInDigest, l.dirtyIndex = lockFingerprint(&buf, l, l.grantAndDelaySum()), 0
+		d.fingerprintSum += l.fingerprintInDigest
 	}
-	for _, r := range d.records {
+	for _, r := range d.dirtyRecords {
 		if r == nil {
 			continue
 		}
-		buf = writer(buf[:0]).keyedRecord(r).data
-		r.sum, r.dirty = fingerprint.Of(seedKeyed, buf), 0
-		d.sum += r.sum
+		buf = newEncoder(buf[:0]).keyedRecord(r).data
+		r.fingerprintInDigest, r.dirtyIndex = fingerprint.Of(seedKeyedRecord, buf), 0
+		d.fingerprintSum += r.fingerprintInDigest
 	}
-	clear(d.records)
-	d.records = d.records[:0]
-	clear(d.sessions)
-	clear(d.locks)
-	d.sessions, d.locks = d.sessions[:0], d.locks[:0]
+	clear(d.dirtyRecords)
+	d.dirtyRecords = d.dirtyRecords[:0]
+	clear(d.dirtySessions)
+	clear(d.dirtyLocks)
+	d.dirtySessions, d.dirtyLocks = d.dirtySessions[:0], d.dirtyLocks[:0]
 	d.scratch = buf
 }
 
 // lockFingerprint returns a lock's contribution to the digest. A lock may have many grants and lock
 // delays, so it hashes the sum of their fingerprints instead of encoding them all again.
 func lockFingerprint(scratch *[]byte, l *lock, holdingsSum uint64) uint64 {
-	*scratch = writer((*scratch)[:0]).lockHeader(l).value(&l.value).uint(&holdingsSum).data
+	*scratch = newEncoder((*scratch)[:0]).lockHeader(l).value(&l.value).uint(&holdingsSum).data
 	return fingerprint.Of(seedLock, *scratch)
 }
 
-// holdingsSum returns the sum of the fingerprints of all grants and lock delays, in constant time.
-func (l *lock) holdingsSum() uint64 {
-	if l.line == nil {
-		return l.holders.sum()
+// grantAndDelaySum returns the sum of the fingerprints of all grants and lock delays, in constant time.
+func (l *lock) grantAndDelaySum() uint64 {
+	if l.queue == nil {
+		return l.holders.fingerprintSum()
 	}
-	return l.holders.sum() + l.line.delaySum
+	return l.holders.fingerprintSum() + l.queue.delayFingerprintSum
 }
 
 func (g *grant) fingerprint() uint64 {
 	var buf [128]byte
-	return fingerprint.Of(seedGrant, writer(buf[:0]).holder(g).data)
+	return fingerprint.Of(seedGrant, newEncoder(buf[:0]).grantRecord(g).data)
 }
 
 func (c *lockDelay) fingerprint() uint64 {
 	var buf [64]byte
-	return fingerprint.Of(seedLockDelay, writer(buf[:0]).lockDelay(c).data)
+	return fingerprint.Of(seedLockDelay, newEncoder(buf[:0]).lockDelay(c).data)
 }
 
 // Digest returns a fingerprint of the entire state. Replicas at the same index have the same digest, including
 // after Restore. The cost is proportional to the number of records modified since the last call.
 func (e *Engine) Digest() uint64 {
-	e.digest.add()
-	e.buffers.encoded = appendHeader(e.buffers.encoded[:0], &e.state)
-	sum := e.digest.sum + fingerprint.Of(seedHeader, e.buffers.encoded)
+	e.digest.rehashDirty()
+	e.buffers.encodedBytes = appendHeader(e.buffers.encodedBytes[:0], &e.state)
+	sum := e.digest.fingerprintSum + fingerprint.Of(seedHeader, e.buffers.encodedBytes)
 	if e.acl != nil {
-		e.buffers.encoded = appendACL(e.buffers.encoded[:0], e.acl)
-		sum += fingerprint.Of(seedACL, e.buffers.encoded)
+		e.buffers.encodedBytes = appendACL(e.buffers.encodedBytes[:0], e.acl)
+		sum += fingerprint.Of(seedACL, e.buffers.encodedBytes)
 	}
 	return sum
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// entryEvery is the interval between entries of 64 commands. It gives 128,000 commands a second,
+// entryInterval is the interval between entries of 64 commands. It gives 128,000 commands a second,
 // several times the throughput of a cluster.
-const entryEvery = 500 * time.Microsecond
+const entryInterval = 500 * time.Microsecond
 
 // BenchmarkApplyDuringSnapshot measures the latency of 64-command entries with and without a
 // concurrent snapshot of a million locks.
@@ -20,20 +20,20 @@ const entryEvery = 500 * time.Microsecond
 // Entries are paced as on a real node, because the scheduler would preempt a goroutine that never
 // idles for 10 ms or more. "computed" is the CPU time of the applying thread.
 func BenchmarkApplyDuringSnapshot(b *testing.B) {
-	load := &millionLoad{engine: million(b), pairs: newPairs(64), clock: clockwork.NewRealClock()}
-	for i := range load.pairs.sequence {
-		load.pairs.sequence[i] = 10_000
+	load := &millionLockLoad{engine: newMillionLockEngine(b), workload: newAcquireReleaseLoad(64), clock: clockwork.NewRealClock()}
+	for i := range load.workload.lastSequences {
+		load.workload.lastSequences[i] = 10_000
 	}
-	load.pairs.tokens = load.engine.LastToken()
+	load.workload.lastToken = load.engine.LastToken()
 	for _, c := range []struct {
 		name  string
 		apply func(busy <-chan struct{}) []time.Duration
 		write bool
 	}{
-		{"by the clock", load.arriving, true},
-		{"by the clock, no snapshot", load.arriving, false},
-		{"computed", load.computing, true},
-		{"computed, no snapshot", load.computing, false},
+		{"by the clock", load.measurePacedLatency, true},
+		{"by the clock, no snapshot", load.measurePacedLatency, false},
+		{"computed", load.measureCPUTime, true},
+		{"computed, no snapshot", load.measureCPUTime, false},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			runtime.GC()
@@ -53,31 +53,31 @@ func BenchmarkApplyDuringSnapshot(b *testing.B) {
 				}()
 				waits = append(waits, c.apply(busy)...)
 			}
-			report(b, waits)
+			reportPercentiles(b, waits)
 		})
 	}
 }
 
-// millionLoad is a workload with a million held locks, plus sessions that keep acquiring and releasing
+// millionLockLoad is a workload with a million held locks, plus sessions that keep acquiring and releasing
 // other locks.
-type millionLoad struct {
-	engine  *Engine
-	pairs   *pairs
-	batches int
-	clock   clockwork.Clock
+type millionLockLoad struct {
+	engine     *Engine
+	workload   *acquireReleaseLoad
+	batchCount int
+	clock      clockwork.Clock
 }
 
-func (l *millionLoad) next() Batch {
-	l.batches++
-	return l.pairs.batch(l.batches-1, LogTime(l.batches+1))
+func (l *millionLockLoad) nextBatch() Batch {
+	l.batchCount++
+	return l.workload.nextBatch(l.batchCount-1, LogTime(l.batchCount+1))
 }
 
-func (l *millionLoad) apply(batch Batch) {
+func (l *millionLockLoad) apply(batch Batch) {
 	l.engine.Apply(Entry{Index: l.engine.Index() + 1, Term: 1, Batch: batch})
 }
 
-// arriving applies entries at a fixed rate until busy is closed.
-func (l *millionLoad) arriving(busy <-chan struct{}) (waits []time.Duration) {
+// measurePacedLatency applies entries at a fixed rate until busy is closed.
+func (l *millionLockLoad) measurePacedLatency(busy <-chan struct{}) (waits []time.Duration) {
 	type arrival struct {
 		batch Batch
 		at    time.Time
@@ -90,12 +90,12 @@ func (l *millionLoad) arriving(busy <-chan struct{}) (waits []time.Duration) {
 			waits = append(waits, l.clock.Since(a.at))
 		}
 	}()
-	ticker := l.clock.NewTicker(entryEvery)
+	ticker := l.clock.NewTicker(entryInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.Chan():
-			arrivals <- arrival{l.next(), l.clock.Now()}
+			arrivals <- arrival{l.nextBatch(), l.clock.Now()}
 			continue
 		case <-busy:
 		}
@@ -105,14 +105,14 @@ func (l *millionLoad) arriving(busy <-chan struct{}) (waits []time.Duration) {
 	}
 }
 
-// computing applies entries as fast as it can, until busy is closed.
-func (l *millionLoad) computing(busy <-chan struct{}) (waits []time.Duration) {
+// measureCPUTime applies entries as fast as it can, until busy is closed.
+func (l *millionLockLoad) measureCPUTime(busy <-chan struct{}) (waits []time.Duration) {
 	defer lockThread()()
 	for {
-		batch := l.next()
-		began := threadTime()
+		batch := l.nextBatch()
+		began := threadCPUTime()
 		l.apply(batch)
-		waits = append(waits, threadTime()-began)
+		waits = append(waits, threadCPUTime()-began)
 		select {
 		case <-busy:
 			return waits
@@ -121,7 +121,7 @@ func (l *millionLoad) computing(busy <-chan struct{}) (waits []time.Duration) {
 	}
 }
 
-func report(b *testing.B, waits []time.Duration) {
+func reportPercentiles(b *testing.B, waits []time.Duration) {
 	b.Helper()
 	slices.Sort(waits)
 	for name, d := range map[string]time.Duration{

@@ -24,8 +24,8 @@ import (
 	"lockstep/engine/fingerprint"
 )
 
-// lived returns an engine populated with a variety of records.
-func lived(t require.TestingT) *Engine {
+// newPopulatedEngine returns an engine populated with a variety of records.
+func newPopulatedEngine(t require.TestingT) *Engine {
 	limits := smallLimits()
 	limits.Locks, limits.WaitsPerSession, limits.LocksPerSession = 10, 10, 10
 	e := New(Config{Epoch: 7, Limits: limits})
@@ -46,12 +46,12 @@ func lived(t require.TestingT) *Engine {
 	}
 	apply(1,
 		&Acquire{Request: h(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: time.Hour, LockDelay: time.Minute},
-		&Acquire{Request: h(2), Owner: 1, Path: "/a", Mode: Shared, Wait: Waiting(time.Hour), LockDelay: time.Second},
+		&Acquire{Request: h(2), Owner: 1, Path: "/a", Mode: Shared, Wait: WaitTimeout(time.Hour), LockDelay: time.Second},
 		&Acquire{Request: h(2), Owner: 2, Path: "/a", Mode: Exclusive, Wait: WaitForever, Hold: time.Second},
 		&Acquire{Request: h(3), Owner: 1, Path: "/b", Mode: Shared},
 		&Acquire{Request: h(2), Owner: 3, Path: "/b", Mode: Shared},
 		&Acquire{Request: h(3), Owner: 1, Path: "/c", Mode: Exclusive, Hold: time.Second, LockDelay: time.Hour},
-		&Acquire{Request: h(2), Owner: 4, Path: "/c", Mode: Exclusive, Wait: Waiting(time.Hour)},
+		&Acquire{Request: h(2), Owner: 4, Path: "/c", Mode: Exclusive, Wait: WaitTimeout(time.Hour)},
 		&Acquire{Request: h(1), Owner: 1, Path: "/b", Mode: Exclusive},
 		&Release{Request: h(2), Owner: 3, Path: "/b", Token: 3},
 		&Cancel{Request: h(2), TargetSequence: 40},
@@ -68,17 +68,17 @@ func lived(t require.TestingT) *Engine {
 	}
 	apply(4*time.Second, &ExpireSession{Term: 1, Session: 1})
 	require.NoError(t, e.CheckInvariants())
-	require.Positive(t, cow.Len(&e.ending), "a session is half freed")
+	require.Positive(t, cow.Len(&e.endingSessions), "a session is half freed")
 	return e
 }
 
-// governed returns an engine with a variety of records and an access control list.
-func governed(t require.TestingT) *Engine {
-	e := lived(t)
-	list := authz.List{
+// newEngineWithACL returns an engine with a variety of records and an access control list.
+func newEngineWithACL(t require.TestingT) *Engine {
+	e := newPopulatedEngine(t)
+	list := authz.ACL{
 		Rules:   []authz.Rule{{Principal: "p", Path: "/", Permissions: authz.Admin}, {Principal: "t*", Path: "/t", Permissions: authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "*", Sessions: 100, Requests: 5}},
-		Revoked: []authz.Revoked{{Principal: "t", IssuedBefore: 1 << 30}},
+		Revoked: []authz.Revocation{{Principal: "t", IssuedBefore: 1 << 30}},
 	}
 	out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&SetACL{Request: Request{Session: 3, Sequence: 20}, ACL: list},
@@ -91,17 +91,17 @@ func governed(t require.TestingT) *Engine {
 }
 
 func TestSnapshotRestoresPermissions(t *testing.T) {
-	e := governed(t)
-	data := snapshot(t, e)
+	e := newEngineWithACL(t)
+	data := encodeSnapshot(t, e)
 	got, err := Restore(bytes.NewReader(data), Config{})
 	require.NoError(t, err)
-	require.Equal(t, data, snapshot(t, got))
+	require.Equal(t, data, encodeSnapshot(t, got))
 	require.Equal(t, e.Digest(), got.Digest())
-	require.Equal(t, data, reseal(data))
+	require.Equal(t, data, recomputeChecksums(data))
 }
 
-// raised returns an engine with a raised cluster version and some leftovers.
-func raised(t require.TestingT, e *Engine) *Engine {
+// raiseVersionAndAddOrphans returns an engine with a raised cluster version and some leftovers.
+func raiseVersionAndAddOrphans(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion},
 	}}})
@@ -109,36 +109,36 @@ func raised(t require.TestingT, e *Engine) *Engine {
 	again := r
 	again.Sequence++
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
-		&SetValue{Request: r, Path: "/v", Data: "new"}, &SetRules{Request: again, Path: "/r", Policy: Priority},
+		&SetValue{Request: r, Path: "/v", Data: "new"}, &SetRules{Request: again, Path: "/r", Policy: PolicyPriority},
 	}}})
-	require.Equal(t, 4, cow.Len(&e.left))
+	require.Equal(t, 4, cow.Len(&e.orphanCreators))
 	return e
 }
 
 func TestSnapshotRestoresClusterVersion(t *testing.T) {
-	for _, e := range []*Engine{lived(t), governed(t)} {
-		data := snapshot(t, raised(t, e))
+	for _, e := range []*Engine{newPopulatedEngine(t), newEngineWithACL(t)} {
+		data := encodeSnapshot(t, raiseVersionAndAddOrphans(t, e))
 		got, err := Restore(bytes.NewReader(data), Config{})
 		require.NoError(t, err)
 		require.Equal(t, MaxClusterVersion, got.ClusterVersion())
 		require.Equal(t, e.Digest(), got.Digest())
-		require.Equal(t, data, snapshot(t, got))
-		require.Equal(t, data, reseal(data))
+		require.Equal(t, data, encodeSnapshot(t, got))
+		require.Equal(t, data, recomputeChecksums(data))
 
 		e.clusterVersion++
-		_, err = Restore(bytes.NewReader(snapshot(t, e)), Config{})
-		require.ErrorIs(t, err, ErrVersion)
+		_, err = Restore(bytes.NewReader(encodeSnapshot(t, e)), Config{})
+		require.ErrorIs(t, err, ErrNewerVersion)
 	}
 }
 
 func TestUnknownClusterVersionsStopTheNode(t *testing.T) {
 	_, err := DecodeBatch(AppendBatch(nil, Batch{Commands: []Command{&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion + 1}}}))
-	require.ErrorIs(t, err, ErrVersion)
+	require.ErrorIs(t, err, ErrNewerVersion)
 }
 
 func TestSnapshotRoundTrip(t *testing.T) {
-	e := lived(t)
-	data := snapshot(t, e)
+	e := newPopulatedEngine(t)
+	data := encodeSnapshot(t, e)
 	for name, r := range map[string]io.Reader{
 		"at once":       bytes.NewReader(data),
 		"byte by byte":  iotest.OneByteReader(bytes.NewReader(data)),
@@ -147,7 +147,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := Restore(r, Config{Epoch: 7, Limits: e.Limits()})
 			require.NoError(t, err)
-			require.Equal(t, data, snapshot(t, got))
+			require.Equal(t, data, encodeSnapshot(t, got))
 			require.Equal(t, e.Digest(), got.Digest())
 			assert.Equal(t, e.Counts(), got.Counts())
 			assert.Equal(t, []any{e.Index(), e.Term(), e.Time(), e.Epoch(), e.Leadership(), e.LastToken()},
@@ -180,10 +180,10 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 		acquire b /d/2
 		acquire a /d/2 wait=forever
 		open inner principal=a inside=a`) {
-		require.NotContains(t, s.apply(s.command(parse(t, line))), "rejected", line)
+		require.NotContains(t, s.apply(s.parseCommand(parseDirective(t, line))), "rejected", line)
 	}
-	require.Contains(t, s.apply(s.command(parse(t, "acquire b /d/1 wait=forever"))), "deadlock")
-	pinned(t, "testdata/snapshot_sessions", s.engine)
+	require.Contains(t, s.apply(s.parseCommand(parseDirective(t, "acquire b /d/1 wait=forever"))), "deadlock")
+	requireGoldenSnapshot(t, "testdata/snapshot_sessions", s.engine)
 }
 
 func TestObsoleteSnapshotsAreRejected(t *testing.T) {
@@ -192,14 +192,14 @@ func TestObsoleteSnapshotsAreRejected(t *testing.T) {
 	for version := byte(4); version < snapshotVersion; version++ { // every pre-release version
 		data[len(snapshotMagic)] = version
 		_, err = Restore(bytes.NewReader(data), Config{})
-		require.ErrorIs(t, err, ErrObsolete)
+		require.ErrorIs(t, err, ErrObsoleteFormat)
 		require.ErrorContains(t, err, "start a new cluster")
 	}
 }
 
-func TestRestoreTakesOrChecksTheConfiguration(t *testing.T) {
-	e := lived(t)
-	data := snapshot(t, e)
+func TestRestoreAdoptsOrVerifiesConfig(t *testing.T) {
+	e := newPopulatedEngine(t)
+	data := encodeSnapshot(t, e)
 	other := e.Limits()
 	other.Locks++
 	for _, c := range []struct {
@@ -209,8 +209,8 @@ func TestRestoreTakesOrChecksTheConfiguration(t *testing.T) {
 	}{
 		{"whatever the snapshot says", Config{}, nil},
 		{"the same", Config{Epoch: 7, Limits: e.Limits()}, nil},
-		{"another epoch", Config{Epoch: 8}, ErrEpoch},
-		{"other limits", Config{Limits: other}, ErrLimits},
+		{"another epoch", Config{Epoch: 8}, ErrEpochMismatch},
+		{"other limits", Config{Limits: other}, ErrLimitsMismatch},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := Restore(bytes.NewReader(data), c.cfg)
@@ -223,7 +223,7 @@ func TestRestoreTakesOrChecksTheConfiguration(t *testing.T) {
 }
 
 func TestRestoreRejectsEveryDamagedByte(t *testing.T) {
-	data := snapshot(t, lived(t))
+	data := encodeSnapshot(t, newPopulatedEngine(t))
 	for i := range data {
 		damaged := bytes.Clone(data)
 		damaged[i] ^= 0x10
@@ -231,9 +231,9 @@ func TestRestoreRejectsEveryDamagedByte(t *testing.T) {
 		want := ErrCorrupt
 		switch i {
 		case len(snapshotMagic): // the format version
-			want = ErrObsolete
+			want = ErrObsoleteFormat
 		case len(snapshotMagic) + 2: // the cluster version
-			want = ErrVersion
+			want = ErrNewerVersion
 		}
 		require.ErrorIs(t, err, want, "byte %d", i)
 	}
@@ -246,7 +246,7 @@ func TestRestoreRejectsEveryDamagedByte(t *testing.T) {
 }
 
 func TestRestoreReturnsTheReadersError(t *testing.T) {
-	data := snapshot(t, lived(t))
+	data := encodeSnapshot(t, newPopulatedEngine(t))
 	broken := errors.New("the disk is gone")
 	for _, n := range []int{0, 3, 20, len(data) - 2} {
 		_, err := Restore(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(broken)), Config{})
@@ -257,7 +257,7 @@ func TestRestoreReturnsTheReadersError(t *testing.T) {
 
 func TestWriteSnapshotReturnsTheWritersError(t *testing.T) {
 	broken := errors.New("the disk is full")
-	require.ErrorIs(t, lived(t).View().WriteSnapshot(failingWriter{broken}), broken)
+	require.ErrorIs(t, newPopulatedEngine(t).View().WriteSnapshot(failingWriter{broken}), broken)
 }
 
 type failingWriter struct{ err error }
@@ -274,24 +274,24 @@ func TestRestoreAllocationIsBounded(t *testing.T) {
 			_, _ = Restore(bytes.NewReader(claim), Config{})
 		}
 	}).AllocedBytesPerOp()
-	assert.Less(t, allocated, int64(4*chunkBytes))
+	assert.Less(t, allocated, int64(4*snapshotChunkBytes))
 	_, err := Restore(bytes.NewReader(append(claim[:len(claim)-1], 0x7f)), Config{})
 	require.ErrorIs(t, err, ErrCorrupt)
 }
 
-// reseal recomputes a corrupted snapshot's checksums so that the remaining validation can be tested.
-func reseal(data []byte) []byte {
+// recomputeChecksums recomputes a corrupted snapshot's checksums so that the remaining validation can be tested.
+func recomputeChecksums(data []byte) []byte {
 	const head = len(snapshotMagic) + 1
 	if len(data) < head+12 {
 		return data
 	}
 	body := data[:len(data)-12]
 	var digest uint64
-	rest := reader(body[head:])
+	rest := newDecoder(body[head:])
 	read := func(seed, count uint64) (last []byte) {
 		for ; count > 0 && len(rest.data) > 0; count-- {
 			n := 0
-			rest = rest.count(&n, 1)
+			rest = rest.elementCount(&n, 1)
 			last, rest.data = rest.data[:n], rest.data[n:]
 			digest += fingerprint.Of(seed, last)
 		}
@@ -299,50 +299,50 @@ func reseal(data []byte) []byte {
 	}
 	var counts recordCounts
 	st := newState(0, Limits{})
-	reader(read(seedHeader, 1)).header(&st, &counts)
-	if counts.acl {
+	newDecoder(read(seedHeader, 1)).snapshotHeader(&st, &counts)
+	if counts.hasACL {
 		read(seedACL, 1)
 	}
-	read(seedLeft, counts.left)
+	read(seedOrphan, counts.orphans)
 	read(seedSession, counts.sessions)
 	read(seedLock, counts.locks)
 	read(seedWaiter, counts.waiters)
 	read(seedPendingCheck, counts.pendingChecks)
 	read(seedReceipt, counts.receipts)
-	read(seedKeyed, counts.keyed)
+	read(seedKeyedRecord, counts.keyedRecords)
 	read(seedRateReceipt, counts.rateReceipts)
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
-	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))
+	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, crc32cTable))
 }
 
-func TestResealMatchesWriteSnapshot(t *testing.T) {
-	data := snapshot(t, lived(t))
-	require.Equal(t, data, reseal(data))
+func TestRecomputedChecksumsMatchSnapshot(t *testing.T) {
+	data := encodeSnapshot(t, newPopulatedEngine(t))
+	require.Equal(t, data, recomputeChecksums(data))
 }
 
 // A snapshot with correct checksums must either be rejected or restore to a valid state that
 // re-encodes identically.
-func TestProp_RestoreValidatesResealedData(t *testing.T) {
-	good := snapshot(t, raised(t, governed(t)))
+func TestProp_RestoreValidatesDataWithGoodChecksums(t *testing.T) {
+	good := encodeSnapshot(t, raiseVersionAndAddOrphans(t, newEngineWithACL(t)))
 	rapid.Check(t, func(t *rapid.T) {
 		data := bytes.Clone(good)
-		for range 1 + pick(t, 3, "damages") {
-			i := 5 + pick(t, len(data)-17, "where")
-			data[i] = oneOf(t, []byte{data[i] + 1, data[i] - 1, 0, 1, 2, 0x7f, data[i] ^ 0x80, data[i] ^ 4}, "what")
+		for range 1 + randomInt(t, 3, "damages") {
+			i := 5 + randomInt(t, len(data)-17, "where")
+			data[i] = randomElement(t, []byte{data[i] + 1, data[i] - 1, 0, 1, 2, 0x7f, data[i] ^ 0x80, data[i] ^ 4}, "what")
 		}
-		checkRestored(t, reseal(data))
+		checkRestored(t, recomputeChecksums(data))
 	})
 }
 
 // Restore skips the invariants marked ensuredByRestore, so it must reject their violations itself.
-func TestRestoreEnsuresTheInvariantsThatItSkips(t *testing.T) {
-	for _, state := range []*Engine{lived(t), withLeases(), withKeys()} {
-		good := snapshot(t, state)
+func TestRestoreEnforcesSkippedInvariants(t *testing.T) {
+	for _, state := range []*Engine{newPopulatedEngine(t), newEngineWithLeases(), newEngineWithKeys()} {
+		good := encodeSnapshot(t, state)
 		for i, b := range good {
 			for _, damaged := range []byte{b - 1, b + 1, 0} {
 				data := bytes.Clone(good)
 				data[i] = damaged
-				if e, err := Restore(bytes.NewReader(reseal(data)), Config{}); err == nil {
+				if e, err := Restore(bytes.NewReader(recomputeChecksums(data)), Config{}); err == nil {
 					require.NoError(t, e.CheckInvariants(), "byte %d is %d", i, damaged)
 				}
 			}
@@ -354,30 +354,30 @@ func TestRestoreEnsuresTheInvariantsThatItSkips(t *testing.T) {
 func checkRestored(t require.TestingT, data []byte) {
 	e, err := Restore(bytes.NewReader(data), Config{})
 	if err != nil {
-		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) || errors.Is(err, ErrObsolete), "%v", err)
+		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrObsoleteFormat), "%v", err)
 		return
 	}
 	require.NoError(t, e.CheckInvariants())
-	require.Equal(t, reseal(data), snapshot(t, e))
+	require.Equal(t, recomputeChecksums(data), encodeSnapshot(t, e))
 	if e.Index() > 1<<60 || e.Time() == MaxLogTime {
 		return
 	}
-	e.Apply(Entry{Index: e.Index() + 1, Term: e.Term(), Batch: Batch{Time: e.Time() + 1, Commands: everyCommand()}})
+	e.Apply(Entry{Index: e.Index() + 1, Term: e.Term(), Batch: Batch{Time: e.Time() + 1, Commands: commandsOfEveryKind()}})
 	require.NoError(t, e.CheckInvariants())
 }
 
 func FuzzRestore(f *testing.F) {
-	f.Add(snapshot(f, lived(f)))
-	f.Add(snapshot(f, New(DefaultConfig(1))))
-	f.Add(snapshot(f, governed(f)))
-	f.Add(snapshot(f, withLeases()))
-	f.Add(snapshot(f, withKeys()))
-	f.Add(snapshot(f, withRecords()))
-	f.Add(snapshot(f, withSources()))
-	f.Add(snapshot(f, raised(f, governed(f))))
+	f.Add(encodeSnapshot(f, newPopulatedEngine(f)))
+	f.Add(encodeSnapshot(f, New(DefaultConfig(1))))
+	f.Add(encodeSnapshot(f, newEngineWithACL(f)))
+	f.Add(encodeSnapshot(f, newEngineWithLeases()))
+	f.Add(encodeSnapshot(f, newEngineWithKeys()))
+	f.Add(encodeSnapshot(f, newEngineWithRecords()))
+	f.Add(encodeSnapshot(f, newEngineWithSources()))
+	f.Add(encodeSnapshot(f, raiseVersionAndAddOrphans(f, newEngineWithACL(f))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkRestored(t, data)
-		checkRestored(t, reseal(data))
+		checkRestored(t, recomputeChecksums(data))
 	})
 }
 
@@ -385,24 +385,24 @@ func FuzzRestore(f *testing.F) {
 func TestLargestRecordsFit(t *testing.T) {
 	const most = 1<<64 - 1
 	top := Position{Index: most, Ordinal: 1<<32 - 1}
-	x := writer(nil).holder(&grant{
-		session: most, owner: most, token: most, floor: most, sinceIndex: top.Index, sinceN: top.Ordinal, sinceTime: MaxLogTime,
-		mode: Exclusive, count: MaxCount, age: most,
-		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
+	x := newEncoder(nil).grantRecord(&grant{
+		session: most, owner: most, token: most, floor: most, positionIndex: top.Index, positionOrdinal: top.Ordinal, grantedAt: MaxLogTime,
+		mode: Exclusive, holdCount: MaxHoldCount, ownerAge: most,
+		optionalTerms: &grantTerms{waiterID: most, expiresAt: MaxLogTime, lockDelay: MaxLockDelay, permits: MaxPermits, originalToken: most},
 	})
-	assert.Less(t, (1<<17)*len(x.data)+MaxSources*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
+	assert.Less(t, (1<<17)*len(x.data)+MaxSourcesPerLock*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
 
 	s := &session{client: new(Client), clientState: new(clientState)}
-	s.endedWaits = []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}
+	s.waitOutcomes = []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}
 	with := len(appendSession(nil, s))
-	s.endedWaits = nil
+	s.waitOutcomes = nil
 	outcome := with - len(appendSession(nil, s))
 	g := Grant{
 		Path: "/" + string(make([]byte, lockpath.MaxBytes)), Session: most, Owner: most, Mode: Shared,
-		Token: most, Floor: most, HoldCount: MaxCount,
+		Token: most, Floor: most, HoldCount: MaxHoldCount,
 		GrantedPosition: top, GrantedAt: MaxLogTime, Waiter: most, ExpiresAt: MaxLogTime, Permits: MaxPermits,
 	}
-	s.replies = []reply{{result: &Granted{Grant: g, AdditionalGrants: slices.Repeat([]Grant{g}, MaxLocksAtOnce-1)}}}
+	s.cachedResponses = []cachedResponse{{result: &Granted{Grant: g, AdditionalGrants: slices.Repeat([]Grant{g}, MaxLocksPerRequest-1)}}}
 	kept := len(appendSession(nil, s))
-	assert.Less(t, (1<<18)*outcome+ReplyWindow*(kept+20)+4096, maxRecordBytes)
+	assert.Less(t, (1<<18)*outcome+ResponseWindow*(kept+20)+4096, maxRecordBytes)
 }

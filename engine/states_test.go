@@ -57,7 +57,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		"gone":           {nil, []Command{&ExpireSession{Term: 1, Session: 1}}},
 	}
 	commands := map[string]Command{
-		"open":         openOf(1),
+		"open":         newOpenCommand(1),
 		"end":          &EndSession{header(20)},
 		"unresponsive": &Unresponsive{Term: 1, Session: 1, HeartbeatAge: time.Second},
 		"alive":        &Alive{Term: 1, Session: 1},
@@ -97,18 +97,18 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 	for state, s := range states {
 		for name, command := range commands {
 			t.Run(state+"/"+name, func(t *testing.T) {
-				tr := newTrial(t, s.limits)
-				tr.fine(tr.do(&Acquire{Request: header(1), Owner: 1, Path: "/a", Mode: Exclusive}))
-				tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/b", Mode: Exclusive}))
-				tr.fine(tr.do(&Acquire{Request: header(2), Owner: 1, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
+				tr := newEngineFixture(t, s.limits)
+				tr.requireAccepted(tr.apply(&Acquire{Request: header(1), Owner: 1, Path: "/a", Mode: Exclusive}))
+				tr.requireAccepted(tr.apply(&Acquire{Request: tr.nextHeader(2), Owner: 1, Path: "/b", Mode: Exclusive}))
+				tr.requireAccepted(tr.apply(&Acquire{Request: header(2), Owner: 1, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
 				// Acquire three more locks so that the session is still being cleaned up after the next entry.
 				for i := range uint64(3) {
-					tr.fine(tr.do(&Acquire{Request: header(3 + i), Owner: OwnerID(i + 10), Path: "/z", Mode: Shared}))
+					tr.requireAccepted(tr.apply(&Acquire{Request: header(3 + i), Owner: OwnerID(i + 10), Path: "/z", Mode: Shared}))
 				}
 				for _, c := range s.reach {
-					tr.fine(tr.do(c))
+					tr.requireAccepted(tr.apply(c))
 				}
-				assert.Equal(t, want[state][name], summarizeResult(tr.do(command)))
+				assert.Equal(t, want[state][name], summarizeResult(tr.apply(command)))
 			})
 		}
 	}
@@ -118,7 +118,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 func TestEveryLockStateAndCommand(t *testing.T) {
 	const late = 5 * time.Second
 	r := func(id SessionID, q uint64) Request { return Request{Session: id, Sequence: q} }
-	acquire := func(id SessionID, q uint64, m Mode, w Waiting, hold time.Duration) Command {
+	acquire := func(id SessionID, q uint64, m Mode, w WaitTimeout, hold time.Duration) Command {
 		return &Acquire{Request: r(id, q), Owner: 1, Path: "/a", Mode: m, Wait: w, Hold: hold}
 	}
 	delayed := func(m Mode) Command {
@@ -221,14 +221,14 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 	for state, reach := range states {
 		for i, name := range order {
 			t.Run(state+"/"+name, func(t *testing.T) {
-				tr := newTrial(t, func(l *Limits) { l.DeadlinesPerEntry = 1 })
-				tr.fine(tr.do(openOf(3)))
+				tr := newEngineFixture(t, func(l *Limits) { l.DeadlinesPerEntry = 1 })
+				tr.requireAccepted(tr.apply(newOpenCommand(3)))
 				for _, c := range reach {
 					now := time.Duration(0)
 					if _, isRun := c.(*Tick); isRun {
 						now = time.Second
 					}
-					tr.fine(tr.at(now, c))
+					tr.requireAccepted(tr.applyAt(now, c))
 				}
 				c := commands[name]
 				if g, held := tr.FindGrant("/a", 1, 1); held {
@@ -247,29 +247,29 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 						named.Token, c = l.Holders[0].Token, &named
 					}
 				}
-				assert.Equal(t, want[state][i], summarizeResult(tr.at(late, c)))
+				assert.Equal(t, want[state][i], summarizeResult(tr.applyAt(late, c)))
 			})
 		}
 	}
 	require.ElementsMatch(t, order, slices.Collect(maps.Keys(commands)))
 }
 
-func TestTransitionsRejectIllegalEdges(t *testing.T) {
+func TestIllegalSessionTransitionsPanic(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		from SessionState
 		edge func(*session)
 		want SessionState // 0 if the transition is illegal
 	}{
-		{"ALIVE to JEOPARDY", SessionAlive, (*session).becomeJeopardy, SessionJeopardy},
-		{"ALIVE to ALIVE", SessionAlive, (*session).becomeAlive, 0},
-		{"ALIVE to EXPIRED", SessionAlive, func(s *session) { s.becomeExpired(false) }, SessionExpired},
-		{"JEOPARDY to JEOPARDY", SessionJeopardy, (*session).becomeJeopardy, 0},
-		{"JEOPARDY to ALIVE", SessionJeopardy, (*session).becomeAlive, SessionAlive},
-		{"JEOPARDY to EXPIRED", SessionJeopardy, func(s *session) { s.becomeExpired(true) }, SessionExpired},
-		{"EXPIRED to JEOPARDY", SessionExpired, (*session).becomeJeopardy, 0},
-		{"EXPIRED to ALIVE", SessionExpired, (*session).becomeAlive, 0},
-		{"EXPIRED to EXPIRED", SessionExpired, func(s *session) { s.becomeExpired(true) }, 0},
+		{"ALIVE to JEOPARDY", SessionAlive, (*session).enterJeopardy, SessionJeopardy},
+		{"ALIVE to ALIVE", SessionAlive, (*session).leaveJeopardy, 0},
+		{"ALIVE to EXPIRED", SessionAlive, func(s *session) { s.markExpired(false) }, SessionExpired},
+		{"JEOPARDY to JEOPARDY", SessionJeopardy, (*session).enterJeopardy, 0},
+		{"JEOPARDY to ALIVE", SessionJeopardy, (*session).leaveJeopardy, SessionAlive},
+		{"JEOPARDY to EXPIRED", SessionJeopardy, func(s *session) { s.markExpired(true) }, SessionExpired},
+		{"EXPIRED to JEOPARDY", SessionExpired, (*session).enterJeopardy, 0},
+		{"EXPIRED to ALIVE", SessionExpired, (*session).leaveJeopardy, 0},
+		{"EXPIRED to EXPIRED", SessionExpired, func(s *session) { s.markExpired(true) }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := &session{state: c.from, clientState: new(clientState)}

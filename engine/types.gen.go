@@ -348,24 +348,24 @@ func (x codec) body(v Command) codec {
 	case *ActivateCluster:
 		return x.table(&v.Table).bool(&v.OldClusterStopped).bool(&v.NewFederation).token(&v.Token)
 	default:
-		bug("%T is an unknown type", v)
+		panicOnBug("%T is an unknown type", v)
 		return x
 	}
 }
 
-// decide executes a command that has no Request.
-func (e *Engine) decide(v Command) Result {
+// dispatchSessionless executes a command that has no Request.
+func (e *Engine) dispatchSessionless(v Command) Result {
 	switch v := v.(type) {
 	case *BecomeLeader:
 		return e.becomeLeader(v)
 	case *Tick:
-		return e.tick(v)
+		return e.handleTick(v)
 	case *OpenSession:
 		return e.openSession(v)
 	case *Unresponsive:
-		return e.unresponsive(v)
+		return e.markUnresponsive(v)
 	case *Alive:
-		return e.alive(v)
+		return e.markAlive(v)
 	case *ExpireSession:
 		return e.expireSession(v)
 	case *RaiseClusterVersion:
@@ -391,36 +391,36 @@ func (e *Engine) decide(v Command) Result {
 	case *DeleteRun:
 		return e.runRecords.deleteRun(v)
 	default:
-		bug("%T is an unknown type", v)
+		panicOnBug("%T is an unknown type", v)
 		return nil
 	}
 }
 
-// perform executes a request that its principal may make.
-func (e *Engine) perform(s *session, v Command) Result {
+// dispatchRequest executes a request that its principal may make.
+func (e *Engine) dispatchRequest(s *session, v Command) Result {
 	switch v := v.(type) {
 	case *EndSession:
-		return e.endGracefully(s, v)
+		return e.closeSession(s, v)
 	case *Acquire:
-		return e.acquire(s, v)
+		return e.acquireLocks(s, v)
 	case *Release:
-		return e.release(s, v)
+		return e.releaseGrant(s, v)
 	case *Cancel:
-		return e.cancel(s, v)
+		return e.cancelRequest(s, v)
 	case *Convert:
-		return e.convert(s, v)
+		return e.convertGrant(s, v)
 	case *SetValue:
 		return e.setValue(s, v)
 	case *Revoke:
-		return e.revoke(s, v)
+		return e.revokeGrant(s, v)
 	case *AckRevocation:
-		return e.revocationSeen(s, v)
+		return e.ackRevocation(s, v)
 	case *SetRules:
 		return e.setRules(s, v)
 	case *SetACL:
 		return e.setACL(s, v)
 	case *Extend:
-		return e.extend(s, v)
+		return e.extendGrant(s, v)
 	case *InitRoutes:
 		return e.initRoutes(s, v)
 	case *SetClusters:
@@ -428,9 +428,9 @@ func (e *Engine) perform(s *session, v Command) Result {
 	case *SetRoutes:
 		return e.setRoutes(s, v)
 	case *SpreadNamespace:
-		return e.spread(s, v)
+		return e.spreadNamespace(s, v)
 	case *Drain:
-		return e.drain(s, v)
+		return e.updateDrain(s, v)
 	case *TransferRange:
 		return e.transferRange(s, v)
 	case *CopyValues:
@@ -440,44 +440,44 @@ func (e *Engine) perform(s *session, v Command) Result {
 	case *ActivateCluster:
 		return e.activateCluster(s, v)
 	default:
-		bug("%T is an unknown type", v)
+		panicOnBug("%T is an unknown type", v)
 		return nil
 	}
 }
 
-func (*Keys) kept() keptKind { return 0 }
+func (*Keys) cachedKind() cachedResultKind { return 0 }
 
-func (*Leased) kept() keptKind { return 0 }
+func (*Leased) cachedKind() cachedResultKind { return 0 }
 
-func (*RateDecision) kept() keptKind { return 0 }
+func (*RateDecision) cachedKind() cachedResultKind { return 0 }
 
-func (*BecameLeader) kept() keptKind { return 0 }
+func (*BecameLeader) cachedKind() cachedResultKind { return 0 }
 
-func (*Opened) kept() keptKind { return 0 }
+func (*Opened) cachedKind() cachedResultKind { return 0 }
 
-func (*RunStarted) kept() keptKind { return 0 }
+func (*RunStarted) cachedKind() cachedResultKind { return 0 }
 
-func (*RunFinished) kept() keptKind { return 0 }
+func (*RunFinished) cachedKind() cachedResultKind { return 0 }
 
-func (*Done) kept() keptKind { return 1 }
+func (*Done) cachedKind() cachedResultKind { return 1 }
 
-func (*Granted) kept() keptKind { return 2 }
+func (*Granted) cachedKind() cachedResultKind { return 2 }
 
-func (*Queued) kept() keptKind { return 3 }
+func (*Queued) cachedKind() cachedResultKind { return 3 }
 
-func (*Released) kept() keptKind { return 4 }
+func (*Released) cachedKind() cachedResultKind { return 4 }
 
-func (*Cancelled) kept() keptKind { return 5 }
+func (*Cancelled) cachedKind() cachedResultKind { return 5 }
 
-func (*Rejected) kept() keptKind { return 6 }
+func (*Rejected) cachedKind() cachedResultKind { return 6 }
 
-func (*ValueSet) kept() keptKind { return 7 }
+func (*ValueSet) cachedKind() cachedResultKind { return 7 }
 
-func (*Revoked) kept() keptKind { return 16 }
+func (*Revoked) cachedKind() cachedResultKind { return 16 }
 
-func (*Drained) kept() keptKind { return 17 }
+func (*Drained) cachedKind() cachedResultKind { return 17 }
 
-var newKept = [...]func() Result{
+var newCachedResult = [...]func() Result{
 	1:  func() Result { return new(Done) },
 	2:  func() Result { return new(Granted) },
 	3:  func() Result { return new(Queued) },
@@ -489,8 +489,8 @@ var newKept = [...]func() Result{
 	17: func() Result { return new(Drained) },
 }
 
-// keptBody encodes an answer without its kind.
-func (x codec) keptBody(v Result) codec {
+// cachedResultBody encodes an answer without its kind.
+func (x codec) cachedResultBody(v Result) codec {
 	switch v := v.(type) {
 	case *Done:
 		return x.position(&v.Position)
@@ -511,7 +511,7 @@ func (x codec) keptBody(v Result) codec {
 	case *Drained:
 		return x.token(&v.DrainNumber).position(&v.Position)
 	default:
-		bug("%T is an unknown type", v)
+		panicOnBug("%T is an unknown type", v)
 		return x
 	}
 }

@@ -59,8 +59,8 @@ type ValueSet struct {
 	Position Position
 }
 
-// version returns the value's version, or 0 if the lock has no value.
-func (l *lock) version() Version {
+// valueVersion returns the value's version, or 0 if the lock has no value.
+func (l *lock) valueVersion() Version {
 	if l == nil || l.value == nil {
 		return 0
 	}
@@ -76,34 +76,34 @@ func (l *lock) valueBytes() uint64 {
 }
 
 // putValue replaces a lock's value and charges it to writer. v may be nil. l must be writable.
-func (e *Engine) putValue(l *lock, v *Value, writer *user) {
+func (e *Engine) putValue(l *lock, v *Value, writer *principalUsage) {
 	if l.value != nil {
-		e.values--
+		e.valueCount--
 		e.valueBytes -= l.valueBytes()
-		u := e.removeLeftover(OrphanedResource{Path: l.path, Kind: OrphanedValue})
+		u := e.removeOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue})
 		u.ValueBytes -= int(l.valueBytes())
-		e.charge(u, -shareOf(l.path), 0)
+		e.chargeUsage(u, -lockShare(l.path), 0)
 		l.value = nil
 		e.uncountLockIfUnused(l)
 	}
 	if v != nil {
 		l.value = v
 		e.countLockIfNewlyUsed(l)
-		e.addLeftover(OrphanedResource{Path: l.path, Kind: OrphanedValue}, writer)
-		e.countValue(l)
+		e.addOrphan(OrphanedResource{Path: l.path, Kind: OrphanedValue}, writer)
+		e.addValueUsage(l)
 	}
 }
 
-// countValue adds the lock's value, if any, to the usage totals.
-func (e *Engine) countValue(l *lock) {
+// addValueUsage adds the lock's value, if any, to the usage totals.
+func (e *Engine) addValueUsage(l *lock) {
 	if l.value == nil {
 		return
 	}
-	e.values++
+	e.valueCount++
 	e.valueBytes += l.valueBytes()
-	if u := e.creatorOf(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil { // nil in a damaged snapshot
+	if u := e.orphanCreator(OrphanedResource{Path: l.path, Kind: OrphanedValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
-		e.charge(u, shareOf(l.path), 0)
+		e.chargeUsage(u, lockShare(l.path), 0)
 	}
 }
 
@@ -111,21 +111,21 @@ func (e *Engine) countValue(l *lock) {
 // lock gets ReasonNotHolder rather than a version conflict.
 func (e *Engine) setValue(s *session, c *SetValue) Result {
 	l, _ := e.findLock(c.Path)
-	if rejection := e.mayWrite(c.Path, c.Token); rejection != nil {
+	if rejection := e.checkValueWrite(c.Path, c.Token); rejection != nil {
 		return rejection
 	}
-	if e.speaksForAnother(s, l, c) && !e.permissionsOf(s).May(authz.Force, c.Path) {
-		return e.permissionDenied(authz.Force, c.Path)
+	if e.writesOthersEphemeral(s, l, c) && !e.sessionPermissions(s).Allows(authz.Force, c.Path) {
+		return e.rejectForbidden(authz.Force, c.Path)
 	}
-	if c.CheckVersion && c.IfVersion != l.version() {
+	if c.CheckVersion && c.IfVersion != l.valueVersion() {
 		testprobe.Reached(testprobe.EngineRejectedAnOldVersion)
 		return e.reject(ReasonVersionMismatch)
 	}
 	if c.Data == "" {
-		if l.version() != 0 {
-			l = e.touchLock(l)
+		if l.valueVersion() != 0 {
+			l = e.mutableLock(l)
 			e.clearValue(l, Event{Session: s.id, Token: c.Token, Client: s.client})
-			e.collect(l)
+			e.pruneLock(l)
 		}
 		return &ValueSet{Position: e.position()}
 	}
@@ -136,10 +136,10 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	return &ValueSet{Version: version, Position: e.position()}
 }
 
-// speaksForAnother reports whether a write would set or replace an ephemeral value on another
+// writesOthersEphemeral reports whether a write would set or replace an ephemeral value on another
 // principal's grant. Leader election and Terraform locks assume that the holder wrote that value.
 // Knowing the token does not prove ownership, because any reader can see it.
-func (st *state) speaksForAnother(s *session, l *lock, c *SetValue) bool {
+func (st *state) writesOthersEphemeral(s *session, l *lock, c *SetValue) bool {
 	if c.Token == 0 || !c.Ephemeral && (l.value == nil || l.value.GrantToken == 0) {
 		return false
 	}
@@ -150,44 +150,44 @@ func (st *state) speaksForAnother(s *session, l *lock, c *SetValue) bool {
 
 // writeValue stores a non-empty value. The caller must have validated the write.
 func (e *Engine) writeValue(s *session, c *SetValue) Version {
-	l := e.lockAt(c.Path)
+	l := e.ensureMutableLock(c.Path)
 	e.lastToken++
 	v := &Value{Data: c.Data, Version: Version(e.lastToken)}
 	if c.Ephemeral {
 		v.GrantToken = c.Token
 	}
-	e.putValue(l, v, s.user)
-	e.emit(Event{Kind: EventValueSet, Path: l.path, Session: s.id, Token: c.Token, Value: v, Client: s.client})
+	e.putValue(l, v, s.usage)
+	e.emitEvent(Event{Kind: EventValueSet, Path: l.path, Session: s.id, Token: c.Token, Value: v, Client: s.client})
 	return v.Version
 }
 
 // checkValueCapacity rejects a write that would exceed a limit. l is nil if the lock has no record.
 func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
-	of := e.permissionsOf(s)
+	permissions := e.sessionPermissions(s)
 	more := len(c.Data) - int(l.valueBytes())
-	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
-	if e.creatorOf(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.user {
+	bytes, locks := s.usage.ValueBytes+len(c.Data), s.usage.lockShare+lockShare(c.Path)
+	if e.orphanCreator(OrphanedResource{Path: c.Path, Kind: OrphanedValue}) == s.usage {
 		bytes -= int(l.valueBytes())
 	}
-	if rejection := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
+	if rejection := e.checkLimit(permissions, limitValueBytes, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); rejection != nil || l != nil {
 		return rejection
 	}
-	if rejection := e.exceeded(of, limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+1, locks); rejection != nil {
+	if rejection := e.checkLimit(permissions, limitLocks, uint64(e.limits.Locks), cow.Len(&e.locks)+1, locks); rejection != nil {
 		return rejection
 	}
-	return e.overNamespaceQuota(lockpath.Namespace(c.Path), func() int { return 1 })
+	return e.checkNamespaceQuota(lockpath.Namespace(c.Path), func() int { return 1 })
 }
 
-// mayWrite returns a rejection unless token t allows writing to path. t is 0 for an unfenced write.
-func (e *Engine) mayWrite(path string, t Token) Result {
+// checkValueWrite returns a rejection unless token t allows writing to path. t is 0 for an unfenced write.
+func (e *Engine) checkValueWrite(path string, t Token) Result {
 	if t == 0 {
 		// Treat an unfenced write as an instantaneous exclusive grant. It conflicts with holders but does
 		// not wait behind queued requests.
 		w := waiter{requested: []LockRequest{{Path: path, Mode: Exclusive}}}
-		w.places = e.places(nil, w.requested)
-		for _, p := range w.places {
-			if l, found := e.findLock(p.path); found && !mode.CompatibleWithAll(p.mode, l.granted.Set()) {
-				return e.held(&w)
+		w.slots = e.appendSlots(nil, w.requested)
+		for _, p := range w.slots {
+			if l, found := e.findLock(p.path); found && !mode.CompatibleWithAll(p.mode, l.heldModes.Modes()) {
+				return e.rejectHeld(&w)
 			}
 		}
 		return nil
@@ -205,7 +205,7 @@ func (lr *lockReader) checkWriteToken(path string, t Token) (*grant, Reason) {
 		return nil, ReasonNotHolder
 	}
 	g, found := l.holders.get(t)
-	if !found || !lr.isLive(g) {
+	if !found || !lr.isGrantLive(g) {
 		testprobe.Reached(testprobe.EngineRejectedAWriteOfThePast)
 		return nil, ReasonNotHolder
 	}
@@ -215,10 +215,10 @@ func (lr *lockReader) checkWriteToken(path string, t Token) (*grant, Reason) {
 	return g, 0
 }
 
-// isLive reports whether a grant has a live session and has not passed its deadline.
-func (st *state) isLive(g *grant) bool {
-	s, living := cow.Get(&st.sessions, g.session) // not found for an ownerless persistent grant
-	return living && s.state != SessionExpired && !logtime.Passed(g.terms().until, st.time)
+// isGrantLive reports whether a grant has a live session and has not passed its deadline.
+func (st *state) isGrantLive(g *grant) bool {
+	s, exists := cow.Get(&st.sessions, g.session) // not found for an ownerless persistent grant
+	return exists && s.state != SessionExpired && !logtime.HasPassed(g.terms().expiresAt, st.logTime)
 }
 
 // clearValue deletes a lock's value and emits ev, in which the caller sets the session, token and
@@ -226,26 +226,26 @@ func (st *state) isLive(g *grant) bool {
 func (e *Engine) clearValue(l *lock, ev Event) {
 	e.putValue(l, nil, nil)
 	ev.Kind, ev.Path = EventValueCleared, l.path
-	e.emit(ev)
+	e.emitEvent(ev)
 }
 
-// dropValue clears the ephemeral value tied to an ended grant. The grant may have been converted since
+// clearEphemeralValue clears the ephemeral value tied to an ended grant. The grant may have been converted since
 // the write. Matching its earlier tokens is safe because the lock had no other holders while the grant
 // was exclusive.
-func (e *Engine) dropValue(l *lock, g *grant, reason EndReason, holder *Client) {
-	if l.value == nil || l.value.GrantToken == 0 || !g.named(l.value.GrantToken) {
+func (e *Engine) clearEphemeralValue(l *lock, g *grant, reason EndReason, holder *Client) {
+	if l.value == nil || l.value.GrantToken == 0 || !g.hadToken(l.value.GrantToken) {
 		return
 	}
 	testprobe.Reached(testprobe.EngineValueWentWithItsGrant)
 	e.clearValue(l, Event{Session: g.session, Token: g.token, Reason: reason, Client: holder})
 }
 
-// named reports whether t is the grant's current token or one that it had before a conversion.
-func (g *grant) named(t Token) bool {
-	return t == g.token || g.terms().first != 0 && g.terms().first <= t && t < g.token
+// hadToken reports whether t is the grant's current token or one that it had before a conversion.
+func (g *grant) hadToken(t Token) bool {
+	return t == g.token || g.terms().originalToken != 0 && g.terms().originalToken <= t && t < g.token
 }
 
-func (c *SetValue) check() error {
+func (c *SetValue) validate() error {
 	switch {
 	case len(c.Data) > MaxValueBytes:
 		return fmt.Errorf("value is too large: %d bytes (maximum %d)", len(c.Data), MaxValueBytes)
@@ -259,19 +259,19 @@ func (c *SetValue) check() error {
 	return cmp.Or(c.checkHeader(), checkPath(c.Path))
 }
 
-// printedBytes is the length at which String truncates a value.
-const printedBytes = 32
+// maxPrintedValueBytes is the length at which String truncates a value.
+const maxPrintedValueBytes = 32
 
 // String formats the value, truncating long data.
 func (v *Value) String() string {
-	var p printer
-	if len(v.Data) > printedBytes {
-		p.word("value=%q... of %d bytes", v.Data[:printedBytes], len(v.Data))
+	var p fieldPrinter
+	if len(v.Data) > maxPrintedValueBytes {
+		p.printf("value=%q... of %d bytes", v.Data[:maxPrintedValueBytes], len(v.Data))
 	} else {
-		p.word("value=%q", v.Data)
+		p.printf("value=%q", v.Data)
 	}
-	p.number("version", uint64(v.Version))
-	p.number("with", uint64(v.GrantToken))
+	p.printNumber("version", uint64(v.Version))
+	p.printNumber("with", uint64(v.GrantToken))
 	return p.String()
 }
 

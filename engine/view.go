@@ -18,39 +18,39 @@ type View struct {
 // View returns a view of the current state in O(1). Each record and tree node must then be copied on
 // its next write, so taking views frequently slows down Apply.
 func (e *Engine) View() *View {
-	e.generation++
+	e.viewGeneration++
 	return &View{state: e.state}
 }
 
 // Locks yields the locks at and below prefix that have holders, waiters, a lock delay or a value.
 // Results are in path order and start after the given path. A prefix of "" or "/" matches all locks.
 func (v *View) Locks(prefix, after string) iter.Seq[LockInfo] {
-	return locksOf(v.below(prefix, after), after)
+	return lockInfosOf(v.locksAtOrBelow(prefix, after), after)
 }
 
-func locksOf(all iter.Seq2[string, *lock], after string) iter.Seq[LockInfo] {
+func lockInfosOf(all iter.Seq2[string, *lock], after string) iter.Seq[LockInfo] {
 	return func(yield func(LockInfo) bool) {
 		for _, l := range all {
-			if l.path != after && l.used() && !yield(l.info()) {
+			if l.path != after && l.isInUse() && !yield(l.info()) {
 				return
 			}
 		}
 	}
 }
 
-// Parts yields the same locks as Locks, but splits a lock with many holders into several records
+// LockChunks yields the same locks as Locks, but splits a lock with many holders into several records
 // with at most limit holders each. Only the first record of a lock has its lock delays.
-func (v *View) Parts(prefix, after string, limit int) iter.Seq[LockInfo] {
-	return partsOf(v.below(prefix, after), after, limit)
+func (v *View) LockChunks(prefix, after string, limit int) iter.Seq[LockInfo] {
+	return lockChunksOf(v.locksAtOrBelow(prefix, after), after, limit)
 }
 
-func partsOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[LockInfo] {
+func lockChunksOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[LockInfo] {
 	return func(yield func(LockInfo) bool) {
 		for _, l := range all {
-			if l.path == after || !l.used() {
+			if l.path == after || !l.isInUse() {
 				continue
 			}
-			part := l.besideHolders()
+			part := l.infoWithoutHolders()
 			for g := range l.holders.all() {
 				if len(part.Holders) == limit {
 					if !yield(part) {
@@ -58,7 +58,7 @@ func partsOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[Loc
 					}
 					part.Holders, part.LockDelays = nil, nil
 				}
-				part.Holders = append(part.Holders, l.holder(g))
+				part.Holders = append(part.Holders, l.exportGrant(g))
 			}
 			if !yield(part) {
 				return
@@ -67,15 +67,15 @@ func partsOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[Loc
 	}
 }
 
-// below yields the locks at and below prefix, starting at from. It skips unrelated paths that sort in
+// locksAtOrBelow yields the locks at and below prefix, starting at from. It skips unrelated paths that sort in
 // between, such as "/a-b" between "/a" and "/a/b".
-func (st *state) below(prefix, from string) iter.Seq2[string, *lock] {
+func (st *state) locksAtOrBelow(prefix, from string) iter.Seq2[string, *lock] {
 	prefix = strings.TrimSuffix(prefix, "/")
 	return func(yield func(string, *lock) bool) {
 		if l, found := cow.Get(&st.locks, prefix); found && prefix >= from && !yield(prefix, l) {
 			return
 		}
-		for path, l := range cow.From(&st.locks, max(prefix+"/", from)) {
+		for path, l := range cow.AllFrom(&st.locks, max(prefix+"/", from)) {
 			if !lockpath.Contains(prefix, path) || !yield(path, l) {
 				return
 			}
@@ -84,19 +84,19 @@ func (st *state) below(prefix, from string) iter.Seq2[string, *lock] {
 }
 
 // Deadlocks returns the most recently resolved deadlocks, oldest first.
-func (v *View) Deadlocks() []Deadlock { return v.deadlocks }
+func (v *View) Deadlocks() []Deadlock { return v.recentDeadlocks }
 
 // RulesOf returns the effective rules for a lock and the path that they were set on, which is "" for
 // the built-in defaults.
 func (st *state) RulesOf(path string) (r Rules, at string) {
-	found := st.rulesOf(path)
+	found := st.effectiveRules(path)
 	return found.Rules, found.path
 }
 
 // AllRules yields all explicitly configured rules in path order.
 func (v *View) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
-		for path, r := range cow.All(&v.rules) {
+		for path, r := range cow.All(&v.rulesByPath) {
 			if !yield(path, r.Rules) {
 				return
 			}
@@ -110,19 +110,19 @@ func (v *View) AllRules() iter.Seq2[string, Rules] {
 // Iteration resumes after afterWaiter on afterPath, or at the next path if that waiter has left the
 // queue. A paginated listing may therefore miss waiters, but never repeats one for the same lock.
 func (v *View) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	return waitersOf(v.below(prefix, afterPath), afterPath, afterWaiter)
+	return waiterInfosOf(v.locksAtOrBelow(prefix, afterPath), afterPath, afterWaiter)
 }
 
-func waitersOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
+func waiterInfosOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
 	return func(yield func(Waiter) bool) {
 		for path, l := range all {
-			if l.line == nil {
+			if l.queue == nil {
 				continue
 			}
 			skip := path == afterPath
 			ahead := 0
-			for _, w := range queue.All(&l.line.waiters) {
-				if !skip && w.wanted(path) != nil && !yield(w.info(path, ahead)) {
+			for _, w := range queue.All(&l.queue.waiters) {
+				if !skip && w.requestFor(path) != nil && !yield(w.info(path, ahead)) {
 					return
 				}
 				if skip && w.id == afterWaiter {
@@ -137,13 +137,13 @@ func waitersOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter Waite
 // These methods are shared by Engine and View. On an Engine, they must not be called concurrently with Apply.
 
 // Index returns the index of the last entry.
-func (st *state) Index() uint64 { return st.index }
+func (st *state) Index() uint64 { return st.appliedIndex }
 
 // Term returns the term of the last entry.
-func (st *state) Term() uint64 { return st.term }
+func (st *state) Term() uint64 { return st.appliedTerm }
 
 // Time returns the log time.
-func (st *state) Time() LogTime { return st.time }
+func (st *state) Time() LogTime { return st.logTime }
 
 // Epoch returns the cluster epoch.
 func (st *state) Epoch() uint64 { return st.epoch }
@@ -156,19 +156,19 @@ func (st *state) Leadership() Leadership { return st.leadership }
 
 // Counts returns the number of sessions, locks and other objects.
 func (st *state) Counts() Counts {
-	limiters, runs := st.recordTotals()
+	limiters, runs := st.countLimitersAndRuns()
 	return Counts{
-		Sessions:    uint64(cow.Len(&st.sessions) - st.leases),
-		Leases:      uint64(st.leases),
-		Locks:       st.usedLocks,
+		Sessions:    uint64(cow.Len(&st.sessions) - st.leaseCount),
+		Leases:      uint64(st.leaseCount),
+		Locks:       st.usedLockCount,
 		LockRecords: uint64(cow.Len(&st.locks)),
-		Grants:      st.grants,
-		Waiters:     st.waiters,
-		Values:      st.values,
+		Grants:      st.grantCount,
+		Waiters:     st.waiterCount,
+		Values:      st.valueCount,
 
 		Limiters:     uint64(limiters),
 		RateReceipts: uint64(st.rateReceipts.Len()),
-		RateWaiters:  uint64(st.rateWaiters),
+		RateWaiters:  uint64(st.rateWaiterCount),
 		Runs:         uint64(runs),
 	}
 }
@@ -191,7 +191,7 @@ func (st *state) Sessions(after SessionID) iter.Seq[SessionInfo] {
 		if after == ^SessionID(0) {
 			return
 		}
-		for _, s := range cow.From(&st.sessions, after+1) {
+		for _, s := range cow.AllFrom(&st.sessions, after+1) {
 			if !yield(s.info()) {
 				return
 			}
@@ -205,11 +205,11 @@ func (st *state) SessionGrants(id SessionID) []Grant {
 	if !found {
 		return nil
 	}
-	grants := make([]Grant, 0, s.grants)
+	grants := make([]Grant, 0, s.grantCount)
 	for token, path := range s.grantsFrom(0) {
 		l, _ := cow.Get(&st.locks, path)
 		g, _ := l.holders.get(token)
-		grants = append(grants, l.holder(g))
+		grants = append(grants, l.exportGrant(g))
 	}
 	return grants
 }
@@ -220,21 +220,21 @@ func (st *state) SessionWaiters(id SessionID) []Waiter {
 	if !found {
 		return nil
 	}
-	waiters := make([]Waiter, 0, s.waiters)
-	for _, w := range cow.All(&s.own.waits) {
-		l, _ := cow.Get(&st.locks, w.path())
-		waiters = append(waiters, w.info(l.path, queue.Ahead(&l.line.waiters, w.key)))
+	waiters := make([]Waiter, 0, s.waiterCount)
+	for _, w := range cow.All(&s.index.waitersByID) {
+		l, _ := cow.Get(&st.locks, w.firstPath())
+		waiters = append(waiters, w.info(l.path, queue.CountAhead(&l.queue.waiters, w.queueKey)))
 	}
 	return waiters
 }
 
-// SessionEnded returns a session's unacknowledged wait outcomes in log order.
-func (st *state) SessionEnded(id SessionID) []WaitOutcome {
+// SessionWaitOutcomes returns a session's unacknowledged wait outcomes in log order.
+func (st *state) SessionWaitOutcomes(id SessionID) []WaitOutcome {
 	s, found := cow.Get(&st.sessions, id)
 	if !found {
 		return nil
 	}
-	return append([]WaitOutcome(nil), s.endedWaits...)
+	return append([]WaitOutcome(nil), s.waitOutcomes...)
 }
 
 // SessionResponses yields a session's unacknowledged responses in sequence order.
@@ -244,8 +244,8 @@ func (st *state) SessionResponses(id SessionID) iter.Seq2[uint64, Result] {
 		if !found {
 			return
 		}
-		for _, r := range s.replies {
-			if r.fingerprint != anyRequest && !yield(r.sequence, r.result) {
+		for _, r := range s.cachedResponses {
+			if r.fingerprint != wildcardFingerprint && !yield(r.sequence, r.result) {
 				return
 			}
 		}
@@ -262,11 +262,11 @@ func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant
 	if !found {
 		return Grant{}, false
 	}
-	g, found := l.ofOwner(s, owner)
+	g, found := l.grantOfOwner(s, owner)
 	if !found {
 		return Grant{}, false
 	}
-	return l.holder(g), true
+	return l.exportGrant(g), true
 }
 
 // HadToken reports whether t is g's current token or one from before a conversion. g must exist and
@@ -274,14 +274,14 @@ func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant
 func (st *state) HadToken(g *Grant, t Token) bool {
 	l, _ := cow.Get(&st.locks, g.Path)
 	s, _ := cow.Get(&st.sessions, g.Session)
-	_, named := l.named(s, g.Owner, t)
+	_, named := l.findGrantByAnyToken(s, g.Owner, t)
 	return named
 }
 
 // Lock returns the lock at path if it has holders, waiters, a lock delay or a value.
 func (st *state) Lock(path string) (LockInfo, bool) {
 	l, found := cow.Get(&st.locks, path)
-	if !found || !l.used() {
+	if !found || !l.isInUse() {
 		return LockInfo{}, false
 	}
 	return l.info(), true

@@ -15,21 +15,21 @@ import (
 	"lockstep/engine/cow"
 )
 
-// eachChange generates a log and calls check with each entry's events and the states before and after it.
-func eachChange(t *rapid.T, check func(before, after *View, events []Event)) {
+// forEachStateChange generates a log and calls check with each entry's events and the states before and after it.
+func forEachStateChange(t *rapid.T, check func(before, after *View, events []Event)) {
 	limits := smallLimits()
 	limits.Locks, limits.LocksPerSession = 8, 9
-	w := newWorld(limits)
+	w := newLogGenerator(limits)
 	e := New(Config{Epoch: 1, Limits: limits})
-	for _, entry := range w.log(t, 100+pick(t, 200, "entries"), 2) {
+	for _, entry := range w.generateLog(t, 100+randomInt(t, 200, "entries"), 2) {
 		before := e.View()
 		events := e.Apply(entry).Events
 		check(before, e.View(), events)
 	}
 }
 
-// claim holds the fields of a grant or waiter that every read API reports.
-type claim struct {
+// lockEntry holds the fields of a grant or waiter that every read API reports.
+type lockEntry struct {
 	path    string
 	session SessionID
 	mode    Mode
@@ -37,72 +37,74 @@ type claim struct {
 	waiter  WaiterID
 }
 
-func waiterClaim(w Waiter) claim { return claim{w.Path, w.Session, w.Mode, w.ConvertingToken, w.ID} }
+func waiterEntry(w Waiter) lockEntry {
+	return lockEntry{w.Path, w.Session, w.Mode, w.ConvertingToken, w.ID}
+}
 
-func grantClaim(g Grant) claim { return claim{g.Path, g.Session, g.Mode, g.Token, 0} }
+func grantEntry(g Grant) lockEntry { return lockEntry{g.Path, g.Session, g.Mode, g.Token, 0} }
 
-// watcher reconstructs the state from events alone.
-type watcher struct{ grants, waits []claim }
+// eventReplica reconstructs the state from events alone.
+type eventReplica struct{ grants, waits []lockEntry }
 
-func (w *watcher) follow(ev Event) {
+func (w *eventReplica) applyEvent(ev Event) {
 	endWait := func() {
-		w.waits = slices.DeleteFunc(w.waits, func(c claim) bool { return c.path == ev.Path && c.waiter == ev.Waiter })
+		w.waits = slices.DeleteFunc(w.waits, func(c lockEntry) bool { return c.path == ev.Path && c.waiter == ev.Waiter })
 	}
 	endGrant := func(token Token) {
-		w.grants = slices.DeleteFunc(w.grants, func(c claim) bool { return c.token == token })
+		w.grants = slices.DeleteFunc(w.grants, func(c lockEntry) bool { return c.token == token })
 	}
 	switch ev.Kind {
 	case EventQueued:
-		w.waits = append(w.waits, claim{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
+		w.waits = append(w.waits, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
 	case EventWaitEnded:
 		endWait()
 	case EventGranted, EventConverted:
 		endWait()
 		endGrant(ev.PreviousToken)
-		w.grants = append(w.grants, claim{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
+		w.grants = append(w.grants, lockEntry{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
 	case EventOrphaned:
 		endGrant(ev.Token)
-		w.grants = append(w.grants, claim{path: ev.Path, mode: ev.Mode, token: ev.Token})
+		w.grants = append(w.grants, lockEntry{path: ev.Path, mode: ev.Mode, token: ev.Token})
 	case EventGrantEnded:
 		endGrant(ev.Token)
 	}
 }
 
 // Events and all read methods must report the same grants and waiters.
-func TestProp_AllViewsOfAStateAgree(t *testing.T) {
-	searchesLong(t)
+func TestProp_EventsAndReadsAgree(t *testing.T) {
+	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
-		var watched watcher
-		eachChange(t, func(_, v *View, events []Event) {
+		var watched eventReplica
+		forEachStateChange(t, func(_, v *View, events []Event) {
 			for i, ev := range events {
-				watched.follow(ev)
+				watched.applyEvent(ev)
 				ofWait := ev.Kind == EventQueued || ev.Kind == EventWaitEnded
 				repeats := i > 0 && events[i-1].Kind == ev.Kind && events[i-1].Waiter == ev.Waiter
 				require.Equal(t, ofWait && repeats, ev.IsAdditionalLock, "%v", ev)
 			}
-			grants, waits := lockClaims(t, v)
+			grants, waits := entriesByLock(t, v)
 			require.ElementsMatch(t, grants, watched.grants)
 			require.ElementsMatch(t, waits, watched.waits)
 			require.Len(t, grants, int(v.Counts().Grants))
 
-			owned, wanted := sessionClaims(t, v)
-			require.ElementsMatch(t, slices.DeleteFunc(grants, func(c claim) bool { return c.session == 0 }), owned)
+			owned, wanted := entriesBySession(t, v)
+			require.ElementsMatch(t, slices.DeleteFunc(grants, func(c lockEntry) bool { return c.session == 0 }), owned)
 			require.ElementsMatch(t, waits, wanted)
 		})
 	})
 }
 
-// lockClaims lists all grants and waiters by lock, and checks them against individual lock reads.
-func lockClaims(t *rapid.T, v *View) (grants, waits []claim) {
+// entriesByLock lists all grants and waiters by lock, and checks them against individual lock reads.
+func entriesByLock(t *rapid.T, v *View) (grants, waits []lockEntry) {
 	queues := map[string][]Waiter{}
 	for w := range v.Waiters("/", "", 0) {
 		queues[w.Path] = append(queues[w.Path], w)
-		waits = append(waits, waiterClaim(w))
+		waits = append(waits, waiterEntry(w))
 		require.Contains(t, slices.Collect(v.Waiters(w.Path, "", 0)), w)
 	}
 	for l := range v.Locks("/", "") {
 		for _, g := range l.Holders {
-			grants = append(grants, grantClaim(g))
+			grants = append(grants, grantEntry(g))
 		}
 		alone, _ := v.Lock(l.Path)
 		require.Equal(t, l, alone)
@@ -118,19 +120,19 @@ func lockClaims(t *rapid.T, v *View) (grants, waits []claim) {
 	return grants, waits
 }
 
-// sessionClaims lists all grants and waiters by session, and checks that each request is counted once.
-func sessionClaims(t *rapid.T, v *View) (grants, waits []claim) {
+// entriesBySession lists all grants and waiters by session, and checks that each request is counted once.
+func entriesBySession(t *rapid.T, v *View) (grants, waits []lockEntry) {
 	requests := uint64(0)
 	for s := range v.Sessions(0) {
 		for _, g := range v.SessionGrants(s.ID) {
-			grants = append(grants, grantClaim(g))
+			grants = append(grants, grantEntry(g))
 		}
 		require.Len(t, v.SessionWaiters(s.ID), int(s.Waiters))
 		for _, w := range v.SessionWaiters(s.ID) {
 			requests++
-			waits = append(waits, waiterClaim(w))
+			waits = append(waits, waiterEntry(w))
 			for _, other := range w.AdditionalLocks {
-				waits = append(waits, claim{path: other.Path, session: w.Session, mode: other.Mode, waiter: w.ID})
+				waits = append(waits, lockEntry{path: other.Path, session: w.Session, mode: other.Mode, waiter: w.ID})
 			}
 		}
 	}
@@ -139,20 +141,20 @@ func sessionClaims(t *rapid.T, v *View) (grants, waits []claim) {
 }
 
 // Client caches are invalidated by events, so every change to a lock must emit one.
-func TestProp_EveryChangeOfALockHasAnEvent(t *testing.T) {
-	searchesLong(t)
+func TestProp_EveryLockChangeEmitsEvent(t *testing.T) {
+	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
-		eachChange(t, func(before, after *View, events []Event) {
+		forEachStateChange(t, func(before, after *View, events []Event) {
 			for _, l := range slices.AppendSeq(slices.Collect(before.Locks("/", "")), after.Locks("/", "")) {
 				if slices.ContainsFunc(events, func(ev Event) bool { return ev.Path == l.Path }) {
 					continue
 				}
-				was, is := readLock(before, l.Path), readLock(after, l.Path)
+				previous, current := readLock(before, l.Path), readLock(after, l.Path)
 				if slices.ContainsFunc(events, func(ev Event) bool { return mayRaiseLastToken(ev, l) }) {
-					require.LessOrEqual(t, was.LastToken, is.LastToken)
-					was.LastToken = is.LastToken
+					require.LessOrEqual(t, previous.LastToken, current.LastToken)
+					previous.LastToken = current.LastToken
 				}
-				require.Equal(t, was, is, "events: %v", events)
+				require.Equal(t, previous, current, "events: %v", events)
 			}
 		})
 	})
@@ -162,21 +164,21 @@ func TestProp_EveryChangeOfALockHasAnEvent(t *testing.T) {
 func mayRaiseLastToken(ev Event, l LockInfo) bool {
 	if ev.Kind == EventRulesSet { // see resetFloors
 		onlyValue := len(l.Holders) == 0 && len(l.LockDelays) == 0 && l.Waiters == 0
-		return onlyValue && (ev.Path == everything || ev.Path == lockpath.Namespace(l.Path))
+		return onlyValue && (ev.Path == rootPath || ev.Path == lockpath.Namespace(l.Path))
 	}
 	return (ev.Kind == EventGranted || ev.Kind == EventConverted) && lockpath.Contains(l.Path, ev.Path)
 }
 
-// lockRead is the client-visible state of a lock. It excludes queue order, which rule changes and
+// visibleLockState is the client-visible state of a lock. It excludes queue order, which rule changes and
 // requests on other paths can affect.
-type lockRead struct {
+type visibleLockState struct {
 	LockInfo
-	waiters   map[WaiterID]Waiter
-	leaseEnds map[SessionID]LogTime
+	waiters       map[WaiterID]Waiter
+	leaseExpiries map[SessionID]LogTime
 }
 
-func readLock(v *View, path string) lockRead {
-	r := lockRead{waiters: map[WaiterID]Waiter{}, leaseEnds: map[SessionID]LogTime{}}
+func readLock(v *View, path string) visibleLockState {
+	r := visibleLockState{waiters: map[WaiterID]Waiter{}, leaseExpiries: map[SessionID]LogTime{}}
 	r.LockInfo, _ = v.Lock(path)
 	for w := range v.Waiters(path, "", 0) {
 		if w.Path == path {
@@ -184,17 +186,17 @@ func readLock(v *View, path string) lockRead {
 			r.waiters[w.ID] = w
 		}
 	}
-	filtered := v.For("p")
+	filtered := v.FilterFor("p")
 	for _, g := range r.Holders {
 		if filtered.IsLease(g.Session) {
-			r.leaseEnds[g.Session] = filtered.LeaseEnd(g.Session)
+			r.leaseExpiries[g.Session] = filtered.LeaseExpiry(g.Session)
 		}
 	}
 	return r
 }
 
-// reads is a naive reference implementation of the read permission check.
-func reads(l authz.List, principal, path string) bool {
+// referenceCanRead is a naive reference implementation of the read permission check.
+func referenceCanRead(l authz.ACL, principal, path string) bool {
 	return len(l.Rules) == 0 || slices.ContainsFunc(l.Rules, func(r authz.Rule) bool {
 		return (r.Principal == "*" || r.Principal == principal) && (r.Path == "/" || strings.HasPrefix(path+"/", r.Path+"/"))
 	})
@@ -205,28 +207,28 @@ func TestProp_FilteredViewHidesUnreadableData(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
 		limits.Locks, limits.RequestsPerLock, limits.LocksPerSession = 8, 9, 9
-		w := newWorld(limits)
-		w.log(t, 1+pick(t, 60, "entries"), 3)
-		list := authz.List{}
-		for _, path := range append([]string{"/", "/a/b/c"}, propPaths...) {
+		w := newLogGenerator(limits)
+		w.generateLog(t, 1+randomInt(t, 60, "entries"), 3)
+		list := authz.ACL{}
+		for _, path := range append([]string{"/", "/a/b/c"}, generatedPaths...) {
 			for _, principal := range []string{"*", "p", "q"} {
-				if pick(t, 8, "rule") == 0 {
-					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Permissions: authz.Permissions(1 << pick(t, 5, "verb"))})
+				if randomInt(t, 8, "rule") == 0 {
+					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Permissions: authz.Permissions(1 << randomInt(t, 5, "verb"))})
 				}
 			}
 		}
 		list.Sort()
-		w.known.acl = &acl{List: list, version: 99}
-		view := w.known.View()
+		w.engine.acl = &versionedACL{ACL: list, version: 99}
+		view := w.engine.View()
 		for _, principal := range []string{"p", "q", "r"} {
 			compareFilteredView(t, view, list, principal)
 		}
 	})
 }
 
-func compareFilteredView(t *rapid.T, view *View, list authz.List, principal string) {
-	filtered := view.For(principal)
-	may := func(path string) bool { return reads(list, principal, path) }
+func compareFilteredView(t *rapid.T, view *View, list authz.ACL, principal string) {
+	filtered := view.FilterFor(principal)
+	may := func(path string) bool { return referenceCanRead(list, principal, path) }
 	var locks []LockInfo
 	visible := map[SessionID]bool{}
 	for l := range view.Locks("/", "") {
@@ -283,9 +285,9 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 		}
 	}
 	require.Equal(t, sessions, shown)
-	counted := filtered.usages()
+	counted := filtered.allVisibleCounts()
 	for id, record := range cow.All(&view.sessions) {
-		require.Equal(t, counted[id], filtered.usageOf(record, new(map[SessionID]usage)), "session %d", id)
+		require.Equal(t, counted[id], filtered.visibleCountsOf(record, new(map[SessionID]visibleCounts)), "session %d", id)
 	}
 	listedRules := maps.Collect(filtered.AllRules())
 	for path := range view.AllRules() {
@@ -293,12 +295,12 @@ func compareFilteredView(t *rapid.T, view *View, list authz.List, principal stri
 		_, listed := listedRules[path]
 		require.Equal(t, path == "/" || may(path) || readsBelow, listed, path)
 	}
-	for _, path := range propPaths {
+	for _, path := range generatedPaths {
 		if !may(path) {
 			_, found := filtered.Lock(path)
 			require.False(t, found)
 		}
-		for _, x := range filtered.Explain(path, MaxObstacles) {
+		for _, x := range filtered.Explain(path, MaxBlockersListed) {
 			require.True(t, may(path) && may(x.Waiter.Path))
 			for _, by := range x.Blockers {
 				require.True(t, may(by.Path))

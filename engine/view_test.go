@@ -16,16 +16,16 @@ import (
 )
 
 func TestViewMatchesEngine(t *testing.T) {
-	e := lived(t)
+	e := newPopulatedEngine(t)
 	v := e.View()
 	want := []any{e.Index(), e.Term(), e.Time(), e.Epoch(), e.Counts()}
 	sessions := slices.Collect(e.Sessions(0))
 	c, held := e.Lock("/c")
 	require.True(t, held)
 
-	e.Apply(Entry{Index: e.Index() + 1, Term: 2, Batch: Batch{Time: MaxLogTime, Commands: []Command{openOf(9), &Tick{Term: 2}}}})
-	e.NoteIndex(1000)
-	e.NoteIndex(3)
+	e.Apply(Entry{Index: e.Index() + 1, Term: 2, Batch: Batch{Time: MaxLogTime, Commands: []Command{newOpenCommand(9), &Tick{Term: 2}}}})
+	e.AdvanceIndex(1000)
+	e.AdvanceIndex(3)
 	assert.EqualValues(t, 1000, e.Index(), "an index never goes back")
 	assert.Equal(t, want, []any{v.Index(), v.Term(), v.Time(), v.Epoch(), v.Counts()})
 	assert.Equal(t, sessions, slices.Collect(v.Sessions(0)))
@@ -36,7 +36,7 @@ func TestViewMatchesEngine(t *testing.T) {
 }
 
 func TestListingsStopEarly(t *testing.T) {
-	e := lived(t)
+	e := newPopulatedEngine(t)
 	v := e.View()
 	for range v.Locks("", "") {
 		break
@@ -68,15 +68,15 @@ func TestListingsStopEarly(t *testing.T) {
 // Concatenating all pages gives the same result as an unpaginated listing.
 func TestProp_PagesMatchListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e := openSessions(&quietTB{}, 3)
+		e := newEngineWithSessions(&noopHelperTB{}, 3)
 		names := []string{"a", "a-b", "b", "b!", "c"}
 		q := map[SessionID]uint64{}
-		for range pick(t, 60, "requests") {
-			path := "/" + oneOf(t, names, "name")
-			for range pick(t, 3, "depth") {
-				path += "/" + oneOf(t, names, "name")
+		for range randomInt(t, 60, "requests") {
+			path := "/" + randomElement(t, names, "name")
+			for range randomInt(t, 3, "depth") {
+				path += "/" + randomElement(t, names, "name")
 			}
-			id := SessionID(1 + pick(t, 3, "session"))
+			id := SessionID(1 + randomInt(t, 3, "session"))
 			q[id]++
 			e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{&Acquire{
 				Request: Request{Session: id, Sequence: q[id], AckedThrough: q[id] - 1},
@@ -84,7 +84,7 @@ func TestProp_PagesMatchListing(t *testing.T) {
 			}}}})
 		}
 		v := e.View()
-		prefix := oneOf(t, []string{"", "/", "/a", "/a/b", "/b", "/a-b"}, "prefix")
+		prefix := randomElement(t, []string{"", "/", "/a", "/a/b", "/b", "/a-b"}, "prefix")
 		var want []string
 		for l := range v.Locks("", "") {
 			if lockpath.Contains(prefix, l.Path) {
@@ -136,19 +136,19 @@ func boolInt(b bool) int {
 	return 0
 }
 
-// quietTB makes test helpers usable inside rapid.
-type quietTB struct{ testing.TB }
+// noopHelperTB makes test helpers usable inside rapid.
+type noopHelperTB struct{ testing.TB }
 
-func (*quietTB) Helper() {}
+func (*noopHelperTB) Helper() {}
 
 // Views can be read concurrently with Apply. Run with -race.
 func TestReadViewsDuringApply(t *testing.T) {
 	const sessions = 16
-	e := openSessions(t, sessions)
-	p := newPairs(sessions)
+	e := newEngineWithSessions(t, sessions)
+	p := newAcquireReleaseLoad(sessions)
 	var wg sync.WaitGroup
 	for n := range 300 {
-		e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: p.batch(n, LogTime(n)*LogTime(time.Second))})
+		e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: p.nextBatch(n, LogTime(n)*LogTime(time.Second))})
 		if n%10 != 0 {
 			continue
 		}
@@ -172,15 +172,15 @@ func TestReadViewsDuringApply(t *testing.T) {
 
 // The digest does not depend on when or how often dirty records are rehashed.
 func TestDigestIndependentOfCallTiming(t *testing.T) {
-	often, seldom := openSessions(t, 2), openSessions(t, 2)
-	for i := range 2*unsettled + 100 {
+	often, seldom := newEngineWithSessions(t, 2), newEngineWithSessions(t, 2)
+	for i := range 2*maxDirtyRecords + 100 {
 		entry := Entry{Index: often.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{&Acquire{
 			Request: Request{Session: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
 			Owner:   1, Path: fmt.Sprintf("/a/%d", i), Mode: Exclusive,
 		}}}}
 		often.Apply(entry)
 		seldom.Apply(entry)
-		require.LessOrEqual(t, len(seldom.digest.locks), unsettled)
+		require.LessOrEqual(t, len(seldom.digest.dirtyLocks), maxDirtyRecords)
 		if i%7 == 0 {
 			often.Digest()
 		}
@@ -190,21 +190,21 @@ func TestDigestIndependentOfCallTiming(t *testing.T) {
 }
 
 // Changing any field must change the digest.
-func TestDigestSeesEveryChange(t *testing.T) {
+func TestDigestCoversHeaderFields(t *testing.T) {
 	seen := map[uint64]int{}
 	note := func(step int, e *Engine) {
 		before, again := seen[e.Digest()]
 		require.False(t, again, "steps %d and %d", before, step)
 		seen[e.Digest()] = step
 	}
-	e := lived(t)
+	e := newPopulatedEngine(t)
 	note(0, e)
-	for i, limit := range e.limits.all() {
+	for i, limit := range e.limits.encodedFields() {
 		*limit++
 		note(1+i, e)
 	}
 	for i, change := range []func(){
-		func() { e.epoch++ }, func() { e.index++ }, func() { e.term++ }, func() { e.time++ },
+		func() { e.epoch++ }, func() { e.appliedIndex++ }, func() { e.appliedTerm++ }, func() { e.logTime++ },
 		func() { e.leadership.Node = "other" }, func() { e.leadership.Term++ }, func() { e.leadership.StartedAt++ },
 		func() { e.lastSession++ }, func() { e.lastWaiter++ }, func() { e.lastToken++ },
 	} {
@@ -213,12 +213,12 @@ func TestDigestSeesEveryChange(t *testing.T) {
 	}
 }
 
-func sharedLocks(t *testing.T, holders int, paths ...string) *testDriver {
+func newDriverWithSharedLocks(t *testing.T, holders int, paths ...string) *testDriver {
 	t.Helper()
-	d := newTestDriver(t, 1, SetRules{DeadlockScheme: Detect})
+	d := newTestDriver(t, 1, SetRules{DeadlockScheme: SchemeDetect})
 	for _, path := range paths {
 		for i := range holders {
-			d.do(&Acquire{Request: d.header(0), Owner: OwnerID(i + 1), Path: path, Mode: Shared})
+			d.mustApply(&Acquire{Request: d.nextHeader(0), Owner: OwnerID(i + 1), Path: path, Mode: Shared})
 		}
 	}
 	return d
@@ -226,28 +226,28 @@ func sharedLocks(t *testing.T, holders int, paths ...string) *testDriver {
 
 func TestDigestDoesNotEncodeUnchangedHolders(t *testing.T) {
 	const holders = 2_000
-	e := sharedLocks(t, holders, "/a").e
+	e := newDriverWithSharedLocks(t, holders, "/a").e
 	e.Digest()
-	require.Less(t, max(cap(e.digest.scratch), cap(e.buffers.encoded)), holders)
+	require.Less(t, max(cap(e.digest.scratch), cap(e.buffers.encodedBytes)), holders)
 }
 
 func TestDigestDetectsDivergedLocks(t *testing.T) {
-	reenter := func(g *grant) { g.count++ }
+	reenter := func(g *grant) { g.holdCount++ }
 	for _, holders := range []int{1, 3} {
 		seen := map[uint64]string{}
 		for name, diverge := range map[string]func(e *Engine, a, b *lock){
 			"nothing":         func(*Engine, *lock, *lock) {},
-			"first holder":    func(e *Engine, a, _ *lock) { a.holders.change(e.generation, a.base+1, reenter) },
-			"last holder":     func(e *Engine, _, b *lock) { b.holders.change(e.generation, e.lastToken, reenter) },
-			"missing holder":  func(e *Engine, _, b *lock) { b.holders.remove(e.generation, e.lastToken) },
+			"first holder":    func(e *Engine, a, _ *lock) { a.holders.updateGrant(e.viewGeneration, a.baseToken+1, reenter) },
+			"last holder":     func(e *Engine, _, b *lock) { b.holders.updateGrant(e.viewGeneration, e.lastToken, reenter) },
+			"missing holder":  func(e *Engine, _, b *lock) { b.holders.remove(e.viewGeneration, e.lastToken) },
 			"swapped holders": func(_ *Engine, a, b *lock) { a.holders, b.holders = b.holders, a.holders },
-			"permits":         func(_ *Engine, a, _ *lock) { a.of++ },
+			"permits":         func(_ *Engine, a, _ *lock) { a.totalPermits++ },
 			"value":           func(_ *Engine, a, _ *lock) { a.value = &Value{Data: "v"} },
 		} {
-			e := sharedLocks(t, holders, "/a", "/b").e
+			e := newDriverWithSharedLocks(t, holders, "/a", "/b").e
 			e.Digest()
-			diverge(e, e.lockAt("/a"), e.lockAt("/b"))
-			require.NoError(t, digestIsTheSum(e), name)
+			diverge(e, e.ensureMutableLock("/a"), e.ensureMutableLock("/b"))
+			require.NoError(t, checkDigest(e), name)
 			require.Empty(t, seen[e.Digest()], "has the same digest as: %s", name)
 			seen[e.Digest()] = name
 		}

@@ -7,178 +7,177 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// emitWait fills in ev from w and emits it once per requested lock. It returns the first event's position.
-func (es *entryState) emitWait(s *session, w *waiter, ev Event) (first Position) {
+// emitWaitEvents fills in ev from w and emits it once per requested lock. It returns the first event's position.
+func (es *entryState) emitWaitEvents(s *session, w *waiter, ev Event) (first Position) {
 	ev.Session = s.id
 	ev.Client = s.client
 	ev.Owner = w.owner
 	ev.Waiter = w.id
 	ev.Sequence = w.sequence
-	ev.Token = w.convert
+	ev.Token = w.convertingToken
 	ev.Source = w.source
-	for i, want := range w.requested {
-		ev.Path = want.Path
-		ev.Mode = want.Mode
-		ev.Permits = want.Permits
+	for i, req := range w.requested {
+		ev.Path = req.Path
+		ev.Mode = req.Mode
+		ev.Permits = req.Permits
 		ev.IsAdditionalLock = i > 0
-		at := es.emit(ev)
+		position := es.emitEvent(ev)
 		if i == 0 {
-			first = at
+			first = position
 		}
 	}
 	return first
 }
 
-// dequeue removes a waiter from all queues and indexes, and returns its writable session.
-func (e *Engine) dequeue(w *waiter) *session {
-	e.unstick(w)
-	for _, p := range w.places {
+// dequeueWaiter removes a waiter from all queues and indexes, and returns its writable session.
+func (e *Engine) dequeueWaiter(w *waiter) *session {
+	e.unmarkBlocked(w)
+	for _, p := range w.slots {
 		l, _ := e.findLock(p.path)
-		l = e.touchLock(l)
-		queue.Leave(&l.line.waiters, e.generation, w.key)
-		if w.wanted(p.path) != nil {
-			l.line.wanted--
-			l.unbind()
+		l = e.mutableLock(l)
+		queue.Remove(&l.queue.waiters, e.viewGeneration, w.queueKey)
+		if w.requestFor(p.path) != nil {
+			l.queue.directWaiterCount--
+			l.resetPermitsIfUnused()
 			e.uncountLockIfUnused(l)
 		}
-		l.line.ranks.leave(w, p.path, p.mode)
+		l.queue.searchIndex.removeWaiter(w, p.path, p.mode)
 	}
-	e.digest.sum -= w.sum
-	cow.Delete(&e.waiting, e.generation, w.id)
-	if _, ready := cow.Get(&e.ready, w.key); ready {
-		cow.Delete(&e.ready, 0, w.key)
+	e.digest.fingerprintSum -= w.fingerprintInDigest
+	cow.Delete(&e.waitersByID, e.viewGeneration, w.id)
+	if _, ready := cow.Get(&e.readyWaiters, w.queueKey); ready {
+		cow.Delete(&e.readyWaiters, 0, w.queueKey)
 	}
 
 	s, _ := cow.Get(&e.sessions, w.session)
-	s = e.touchSession(s)
-	cow.Delete(&s.own.waits, e.generation, w.id)
-	cow.Delete(&s.own.asking, e.generation, w.owner)
-	cow.Delete(&s.own.asked, e.generation, w.sequence)
-	s.countWaiter(w, -1)
-	if _, carries := cow.Get(&e.detector.carriers, w.id); carries {
-		cow.Delete(&e.detector.carriers, 0, w.id)
+	s = e.mutableSession(s)
+	cow.Delete(&s.index.waitersByID, e.viewGeneration, w.id)
+	cow.Delete(&s.index.waitersByOwner, e.viewGeneration, w.owner)
+	cow.Delete(&s.index.waitersBySequence, e.viewGeneration, w.sequence)
+	s.adjustWaiterCounts(w, -1)
+	if _, carries := cow.Get(&e.deadlockDetector.waitersHoldingLocks, w.id); carries {
+		cow.Delete(&e.deadlockDetector.waitersHoldingLocks, 0, w.id)
 	}
-	for _, o := range s.outers() {
-		cow.Delete(&e.inner, e.generation, innerKey{o, w.id})
+	for _, o := range s.enclosingOwners() {
+		cow.Delete(&e.nestedWaiters, e.viewGeneration, nestedWaiterKey{o, w.id})
 	}
-	s.waiters--
-	s.wanted -= uint32(len(w.requested))
-	s.user.Waiters--
-	s.user.RequestedLocks -= uint32(len(w.requested))
-	e.charge(s.user, -totalShare(w.requested), -w.memory())
-	e.waiters--
+	s.waiterCount--
+	s.requestedLockCount -= uint32(len(w.requested))
+	s.usage.Waiters--
+	s.usage.RequestedLocks -= uint32(len(w.requested))
+	e.chargeUsage(s.usage, -totalLockShare(w.requested), -w.memoryBytes())
+	e.waiterCount--
 	if w.deadline != 0 {
-		cow.Delete(&e.due, 0, dueKey{w.deadline, w.since})
+		cow.Delete(&e.deadlines, 0, deadlineKey{w.deadline, w.queuedPosition})
 	}
 	return s
 }
 
-// endWait removes a waiter and grants any requests that it was blocking.
-func (e *Engine) endWait(w *waiter, reason EndReason) {
-	e.loseWait(w, reason)
-	e.settle()
+func (e *Engine) endWaitAndGrant(w *waiter, reason EndReason) {
+	e.removeWaiter(w, reason)
+	e.grantUnblocked()
 }
 
-// loseWait is like endWait, but leaves it to the caller to call settle.
-func (e *Engine) loseWait(w *waiter, reason EndReason) {
-	s := e.dequeue(w)
-	e.detector.dropPendingChecks(s, w)
-	at := e.emitWait(s, w, Event{Kind: EventWaitEnded, Reason: reason, OwnerAge: reason.ageAfter(w.age), StartedAt: w.sinceTime})
-	e.noteLoss(s, reason)
+// removeWaiter ends a wait. The caller must call grantUnblocked.
+func (e *Engine) removeWaiter(w *waiter, reason EndReason) {
+	s := e.dequeueWaiter(w)
+	e.deadlockDetector.dropPendingChecks(s, w)
+	position := e.emitWaitEvents(s, w, Event{Kind: EventWaitEnded, Reason: reason, OwnerAge: reason.ageIfVictim(w.ownerAge), StartedAt: w.queuedAt})
+	e.recordLeaseLoss(s, reason)
 	if s.state != SessionExpired {
-		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, OwnerAge: reason.ageAfter(w.age)})
-		if reason.keepsAge() {
-			s.keepAge(w.owner, w.age)
+		e.recordWaitOutcome(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: reason.ageIfVictim(w.ownerAge)})
+		if reason.isDeadlockVictim() {
+			s.saveVictimAge(w.owner, w.ownerAge)
 		}
 	}
-	for _, p := range w.places {
+	for _, p := range w.slots {
 		l, _ := e.findLock(p.path)
-		e.touch(l)
+		e.markDirty(l)
 	}
 }
 
-// queueAgain adds a request to its queues and indexes. It does not record which lock is blocking the request.
-func (e *Engine) queueAgain(s *session, w *waiter) {
-	e.buffers.encoded = appendWaiter(e.buffers.encoded[:0], w)
-	w.sum = fingerprint.Of(seedWaiter, e.buffers.encoded)
-	e.digest.sum += w.sum
-	for _, p := range w.places {
-		l := e.lockAt(p.path)
-		l.enter(e.generation, w, p.mode)
-		if w.wanted(p.path) != nil {
+// insertWaiter adds a request to its queues and indexes. It does not record which lock is blocking the request.
+func (e *Engine) insertWaiter(s *session, w *waiter) {
+	e.buffers.encodedBytes = appendWaiter(e.buffers.encodedBytes[:0], w)
+	w.fingerprintInDigest = fingerprint.Of(seedWaiter, e.buffers.encodedBytes)
+	e.digest.fingerprintSum += w.fingerprintInDigest
+	for _, p := range w.slots {
+		l := e.ensureMutableLock(p.path)
+		l.addWaiter(e.viewGeneration, w, p.mode)
+		if w.requestFor(p.path) != nil {
 			e.countLockIfNewlyUsed(l)
 		}
 	}
-	cow.Insert(&e.waiting, e.generation, w.id, w)
+	cow.Insert(&e.waitersByID, e.viewGeneration, w.id, w)
 	e.indexWaiter(s, w)
 }
 
-// enter adds a request to the lock's queue. l must be writable.
-func (l *lock) enter(generation uint64, w *waiter, m Mode) {
-	if l.line == nil {
-		l.line = newLine()
+// addWaiter adds a request to the lock's queue. l must be writable.
+func (l *lock) addWaiter(generation uint64, w *waiter, m Mode) {
+	if l.queue == nil {
+		l.queue = newWaitQueue()
 	}
-	queue.Enter(&l.line.waiters, generation, w.key, m, w)
-	if want := w.wanted(l.path); want != nil {
-		l.line.wanted++
-		l.of = want.TotalPermits
+	queue.Insert(&l.queue.waiters, generation, w.queueKey, m, w)
+	if req := w.requestFor(l.path); req != nil {
+		l.queue.directWaiterCount++
+		l.totalPermits = req.TotalPermits
 	}
-	l.line.ranks.enter(w, l.path, m)
+	l.queue.searchIndex.addWaiter(w, l.path, m)
 }
 
 // indexWaiter adds a queued request to the session and engine indexes.
 func (e *Engine) indexWaiter(s *session, w *waiter) {
-	cow.Insert(&s.growing().waits, e.generation, w.id, w)
-	cow.Insert(&s.own.asking, e.generation, w.owner, w)
-	cow.Insert(&s.own.asked, e.generation, w.sequence, w)
-	s.countWaiter(w, 1)
-	if s.carries(w.owner) {
-		cow.Insert(&e.detector.carriers, 0, w.id, w)
+	cow.Insert(&s.mutableIndex().waitersByID, e.viewGeneration, w.id, w)
+	cow.Insert(&s.index.waitersByOwner, e.viewGeneration, w.owner, w)
+	cow.Insert(&s.index.waitersBySequence, e.viewGeneration, w.sequence, w)
+	s.adjustWaiterCounts(w, 1)
+	if s.mayHoldLocks(w.owner) {
+		cow.Insert(&e.deadlockDetector.waitersHoldingLocks, 0, w.id, w)
 	}
-	for _, o := range s.outers() {
-		cow.Insert(&e.inner, e.generation, innerKey{o, w.id}, w)
+	for _, o := range s.enclosingOwners() {
+		cow.Insert(&e.nestedWaiters, e.viewGeneration, nestedWaiterKey{o, w.id}, w)
 	}
-	s.waiters++
-	s.wanted += uint32(len(w.requested))
-	s.user.Waiters++
-	s.user.RequestedLocks += uint32(len(w.requested))
-	e.charge(s.user, totalShare(w.requested), w.memory())
-	e.waiters++
+	s.waiterCount++
+	s.requestedLockCount += uint32(len(w.requested))
+	s.usage.Waiters++
+	s.usage.RequestedLocks += uint32(len(w.requested))
+	e.chargeUsage(s.usage, totalLockShare(w.requested), w.memoryBytes())
+	e.waiterCount++
 	if w.deadline != 0 {
-		cow.Insert(&e.due, 0, dueKey{w.deadline, w.since}, dueItem{kind: dueWait, waiter: w})
+		cow.Insert(&e.deadlines, 0, deadlineKey{w.deadline, w.queuedPosition}, deadlineItem{kind: deadlineWait, waiter: w})
 	}
 }
 
-// cancel cancels a request, which may be waiting, already complete or not yet received.
-func (e *Engine) cancel(s *session, c *Cancel) Result {
-	if w, waits := cow.Get(&s.own.asked, c.TargetSequence); waits {
-		e.endWait(w, EndCancelled)
+// cancelRequest cancels a request, which may be waiting, already complete or not yet received.
+func (e *Engine) cancelRequest(s *session, c *Cancel) Result {
+	if w, waits := cow.Get(&s.index.waitersBySequence, c.TargetSequence); waits {
+		e.endWaitAndGrant(w, EndCancelled)
 		return &Cancelled{Outcome: Withdrawn, Position: e.position()}
 	}
-	for _, o := range s.endedWaits {
+	for _, o := range s.waitOutcomes {
 		if o.Sequence == c.TargetSequence {
-			return e.tooLate(s, o.Token, o.Token+MaxLocksAtOnce-1, o.Waiter)
+			return e.lateCancelResponse(s, o.Token, o.Token+MaxLocksPerRequest-1, o.Waiter)
 		}
 	}
 	if c.TargetSequence <= s.ackedThrough {
 		return e.reject(ReasonSequenceAcknowledged)
 	}
-	if i, found := s.findReply(c.TargetSequence); found {
-		return e.cancelAnswered(s, s.replies[i].result)
+	if i, found := s.findCachedResponse(c.TargetSequence); found {
+		return e.cancelCompleted(s, s.cachedResponses[i].result)
 	}
-	if c.TargetSequence > s.ackedThrough+ReplyWindow {
+	if c.TargetSequence > s.ackedThrough+ResponseWindow {
 		return e.reject(ReasonSequenceTooHigh)
 	}
 	testprobe.Reached(testprobe.EngineCancelledBeforeItCame)
-	e.keep(s, c.TargetSequence, anyRequest, e.reject(ReasonCancelled))
+	e.cacheResponse(s, c.TargetSequence, wildcardFingerprint, e.reject(ReasonCancelled))
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
 
-// cancelAnswered handles the cancellation of a request that has already completed.
-func (e *Engine) cancelAnswered(s *session, response Result) Result {
+// cancelCompleted handles the cancellation of a request that has already completed.
+func (e *Engine) cancelCompleted(s *session, response Result) Result {
 	switch response := response.(type) {
 	case *Granted:
-		return e.tooLate(s, response.Grant.Token, response.Grant.Token+Token(len(response.AdditionalGrants)), response.Grant.Waiter)
+		return e.lateCancelResponse(s, response.Grant.Token, response.Grant.Token+Token(len(response.AdditionalGrants)), response.Grant.Waiter)
 	case *Rejected:
 		if response.Reason == ReasonCancelled {
 			return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
@@ -187,9 +186,9 @@ func (e *Engine) cancelAnswered(s *session, response Result) Result {
 	return &Cancelled{Outcome: WasEnded, Position: e.position()}
 }
 
-// tooLate builds the Cancelled response for a completed request, listing any grants that it still holds. Those
+// lateCancelResponse builds the Cancelled response for a completed request, listing any grants that it still holds. Those
 // grants have tokens from first to last and the given waiter ID. first is 0 if the request was never granted.
-func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
+func (e *Engine) lateCancelResponse(s *session, first, last Token, waiterID WaiterID) Result {
 	response := &Cancelled{Outcome: WasEnded, Position: e.position()}
 	if first != 0 {
 		response.Outcome = WasLost
@@ -200,15 +199,15 @@ func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 		}
 		l, _ := e.findLock(path)
 		g, _ := l.holders.get(token)
-		switch grant := l.holder(g); {
-		case grant.Waiter != of: // belongs to another request, or was converted
+		switch grant := l.exportGrant(g); {
+		case grant.Waiter != waiterID: // belongs to another request, or was converted
 		case response.Outcome == WasGranted:
 			response.AdditionalGrants = append(response.AdditionalGrants, grant)
 		default:
 			testprobe.Reached(testprobe.EngineCancelledTooLate)
 			response.Outcome, response.Grant = WasGranted, grant
 			if grant.ExpiresAt != 0 {
-				response.HoldRemaining = max(0, grant.ExpiresAt.Sub(e.time))
+				response.HoldRemaining = max(0, grant.ExpiresAt.Sub(e.logTime))
 			}
 		}
 	}

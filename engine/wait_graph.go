@@ -14,10 +14,10 @@ import (
 // Size limits for a WaitGraph. Omitted items are still included in the counts.
 const (
 	// maxTreeHolders and maxTreeRequests limit the number of holders and requests listed for each lock.
-	// maxTreeHolds limits the number of held locks listed for each request.
-	maxTreeHolders  = 5
-	maxTreeRequests = 10
-	maxTreeHolds    = 5
+	// maxTreeHeldLocks limits the number of held locks listed for each request.
+	maxTreeHolders   = 5
+	maxTreeRequests  = 10
+	maxTreeHeldLocks = 5
 	// maxTreeDepth is the maximum number of locks from a root to a leaf.
 	maxTreeDepth = 16
 	// maxTreeRecords is an approximate limit on the number of locks, grants and requests listed across all trees.
@@ -35,12 +35,12 @@ type Poller struct {
 type WaitQuery struct {
 	// Prefix selects the trees that involve a lock at or below this path.
 	Prefix string
-	// Limit is the maximum number of trees.
-	Limit int
+	// MaxTrees is the maximum number of trees.
+	MaxTrees int
 	// Now is the log time used to compute wait durations.
-	Now     LogTime
-	Ignore  IgnoredPaths
-	Pollers []Poller
+	Now          LogTime
+	IgnoredPaths IgnoredPaths
+	Pollers      []Poller
 	// Throttle is called after each small unit of work. It may block to throttle the query.
 	Throttle func()
 }
@@ -80,101 +80,101 @@ type BlockedRequest struct {
 // waiters, their owners' grants, and the holders of contended locks.
 func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
 	builder := newWaitGraphBuilder(s, q.Pollers, q.Throttle)
-	f := forest{waitGraphBuilder: builder, query: &q, byKey: map[branchKey]*branch{}, byHeld: map[*vertex]*branch{}}
-	f.addOwners()
-	f.resolve()
-	roots := f.roots()
+	f := waitForest{waitGraphBuilder: builder, query: &q, nodeByKey: map[lockNodeKey]*lockNode{}, nodeByHeldVertex: map[*waitVertex]*lockNode{}}
+	f.addOwnerEdges()
+	f.choosePrimaryBlockers()
+	roots := f.buildTrees()
 	graph := WaitGraph{TotalRoots: uint32(len(roots))}
 	for _, root := range roots {
-		graph.TotalWaiters += root.waiters
+		graph.TotalWaiters += root.waiterCount
 	}
-	roots = roots[:min(len(roots), q.Limit)]
+	roots = roots[:min(len(roots), q.MaxTrees)]
 	records := maxTreeRecords
 	for i, root := range roots {
 		share := records / min(len(roots)-i, 10) // the highest-ranked trees get the largest share
-		t := treeLister{waitGraphBuilder: builder, root: root, records: share}
-		graph.Roots = append(graph.Roots, t.lock(root, 1))
-		records -= share - t.records
+		t := treeExporter{waitGraphBuilder: builder, root: root, recordBudget: share}
+		graph.Roots = append(graph.Roots, t.exportLock(root, 1))
+		records -= share - t.recordBudget
 	}
 	return graph
 }
 
-// treeLister converts one tree to its exported form, truncating it when the record budget is spent.
-type treeLister struct {
+// treeExporter converts one tree to its exported form, truncating it when the record budget is spent.
+type treeExporter struct {
 	*waitGraphBuilder
-	root    *branch
-	records int
+	root         *lockNode
+	recordBudget int
 }
 
-func (t *treeLister) lock(b *branch, depth int) BlockingLock {
-	out := BlockingLock{InDeadlock: b.deadlock, AlreadyListed: b == t.root && depth > 1}
+func (t *treeExporter) exportLock(b *lockNode, depth int) BlockingLock {
+	out := BlockingLock{InDeadlock: b.inDeadlock, AlreadyListed: b == t.root && depth > 1}
 	if b.lock != nil {
 		out.Path = b.lock.path
-		t.holders(&out, b)
+		t.exportHolders(&out, b)
 	}
 	if out.AlreadyListed {
 		return out
 	}
-	out.Waiters, out.WaitingSince = b.waiters, b.oldest
+	out.Waiters, out.WaitingSince = b.waiterCount, b.oldestQueuedAt
 	out.Stuck, out.LongWaitExpected = b.urgency == urgencyStuck, b.urgency == urgencyExpected
 	var waiters []*requestNode
-	polledSince := never
+	polledSince := endOfTime
 	for _, r := range b.requests {
 		if r.id != 0 {
 			waiters = append(waiters, r)
-		} else if r.sinceTime < polledSince {
-			out.PolledPath, polledSince = r.path(), r.sinceTime
+		} else if r.queuedAt < polledSince {
+			out.PolledPath, polledSince = r.firstPath(), r.queuedAt
 		}
 	}
 	slices.SortFunc(waiters, (*requestNode).compare)
 	for _, r := range waiters[:min(len(waiters), maxTreeRequests)] {
-		if t.records > 0 {
-			out.Requests = append(out.Requests, t.request(r, depth))
+		if t.recordBudget > 0 {
+			out.Requests = append(out.Requests, t.exportRequest(r, depth))
 		}
 	}
 	out.OmittedRequests = uint32(len(waiters) - len(out.Requests))
 	return out
 }
 
-func (t *treeLister) request(r *requestNode, depth int) BlockedRequest {
-	l := r.branch.lock
-	if l == nil || r.wanted(l.path) == nil {
-		l, _ = t.reader.findLock(t.view.first(r.waiter))
+func (t *treeExporter) exportRequest(r *requestNode, depth int) BlockedRequest {
+	l := r.blockingLock.lock
+	if l == nil || r.requestFor(l.path) == nil {
+		l, _ = t.reader.findLock(t.view.firstReadablePath(r.waiter))
 	}
-	out := BlockedRequest{Waiter: t.view.waiter(r.info(l.path, queue.Ahead(&l.line.waiters, r.key))), BehindWaiter: r.behind}
-	t.records -= 1 + len(out.Waiter.AdditionalLocks)
-	slices.SortStableFunc(r.holds, (*branch).compare)
-	for _, b := range r.holds[:min(len(r.holds), maxTreeHolds)] {
-		if t.records > 0 && depth < maxTreeDepth {
-			t.records -= 1 + min(len(b.held), maxTreeHolders)
-			out.HeldLocks = append(out.HeldLocks, t.lock(b, depth+1))
+	out := BlockedRequest{Waiter: t.view.redactWaiter(r.info(l.path, queue.CountAhead(&l.queue.waiters, r.queueKey))), BehindWaiter: r.behindWaiter}
+	t.recordBudget -= 1 + len(out.Waiter.AdditionalLocks)
+	slices.SortStableFunc(r.heldLocks, (*lockNode).compare)
+	for _, b := range r.heldLocks[:min(len(r.heldLocks), maxTreeHeldLocks)] {
+		if t.recordBudget > 0 && depth < maxTreeDepth {
+			t.recordBudget -= 1 + min(len(b.heldVertices), maxTreeHolders)
+			out.HeldLocks = append(out.HeldLocks, t.exportLock(b, depth+1))
 		}
 	}
-	out.OmittedLocks = uint32(len(r.holds) - len(out.HeldLocks))
+	out.OmittedLocks = uint32(len(r.heldLocks) - len(out.HeldLocks))
 	return out
 }
 
-// holders fills in the blocking grants and lock delay.
-func (t *treeLister) holders(out *BlockingLock, b *branch) {
+// exportHolders fills in the blocking grants and lock delay.
+func (t *treeExporter) exportHolders(out *BlockingLock, b *lockNode) {
 	var grants []*grant
-	var counts [mode.Last + 1]int
-	for _, v := range b.held {
-		in := &t.occupancyOf(b.lock)[v.grants.mode]
-		counts[v.grants.mode] = max(counts[v.grants.mode], t.count(v.grants)-in.delays)
-		out.LockDelay = cmp.Or(out.LockDelay, in.delay)
+	var counts [mode.MaxMode + 1]int
+	for _, v := range b.heldVertices {
+		in := &t.occupancyOf(b.lock)[v.selector.mode]
+		counts[v.selector.mode] = max(counts[v.selector.mode], t.countMatchingGrants(v.selector)-in.delayCount)
+		out.LockDelay = cmp.Or(out.LockDelay, in.lastEndingDelay)
 		switch {
-		case b.parent != nil:
-			grants = append(grants, v.next.grant)
-		case v.grants.expired != nil:
-			grants = append(grants, v.grants.expired)
+		case b.parentRequest != nil:
+			grants = append(grants, v.primaryBlocker.grant)
+		case v.selector.expired != nil:
+			grants = append(grants, v.selector.expired)
 		default:
-			grants = append(grants, slices.DeleteFunc(slices.Clone(in.oldest), v.grants.excepts)...)
+			grants = append(grants, slices.DeleteFunc(slices.Clone(in.oldestGrants), v.selector.excludes)...)
 		}
 	}
 	slices.SortFunc(grants, func(g, h *grant) int { return cmp.Compare(g.token, h.token) })
 	grants = slices.Compact(grants)
 	for _, g := range grants[:min(len(grants), maxTreeHolders)] {
-		out.Holders = append(out.Holders, b.lock.listed(g))
+		out.Holders = append(out.Holders, b.lock.exportGrantWithSource(g))
 	}
 	total := 0
 	for _, n := range counts {
@@ -189,24 +189,24 @@ type PathStart struct {
 	StartedAt LogTime
 }
 
-// Blocked returns all waits, including pollers, and the oldest grants that block them. It checks only
+// WaitsAndBlockers returns all waits, including pollers, and the oldest grants that block them. It checks only
 // the first 1,000 descendants of each requested lock.
-func (v *View) Blocked(pollers []Poller) (waits, grants []PathStart) {
+func (v *View) WaitsAndBlockers(pollers []Poller) (waits, grants []PathStart) {
 	b := newWaitGraphBuilder(v.Unfiltered(), pollers, func() {})
 	for _, r := range b.requests {
-		waits = append(waits, PathStart{r.waiter.path(), r.since})
+		waits = append(waits, PathStart{r.waiter.firstPath(), r.startedAt})
 	}
 	for _, held := range b.vertices {
-		if held.kind == vertexHeld && b.oldest(held) != nil {
-			grants = append(grants, PathStart{held.grants.lock.path, held.since})
+		if held.kind == vertexHeld && b.oldestGrant(held) != nil {
+			grants = append(grants, PathStart{held.selector.lock.path, held.startedAt})
 		}
 	}
 	return waits, grants
 }
 
-// StuckAfter is how long a lock can be held before it is reported as stuck. It applies only to locks that are
+// StuckThreshold is how long a lock can be held before it is reported as stuck. It applies only to locks that are
 // blocking a request and are not in IgnoredPaths. The LockstepLockStuck alert uses the same threshold.
-const StuckAfter = 10 * time.Minute
+const StuckThreshold = 10 * time.Minute
 
 // IgnoredPaths lists the paths where long waits and expired leases are normal, such as leader election locks. It
 // is set by the alerts.ignore option. Each entry also matches its descendants, and a trailing * is a wildcard.
@@ -222,29 +222,31 @@ func (p IgnoredPaths) Contains(path string) bool {
 	})
 }
 
-// urgency ranks wait trees. A tree is as urgent as its most urgent lock or request.
-type urgency uint8
+// treeUrgency ranks wait trees. A tree is as urgent as its most urgent lock or request.
+type treeUrgency uint8
 
 const (
-	urgencyExpected urgency = iota
+	urgencyExpected treeUrgency = iota
 	urgencyNormal
 	urgencyStuck
 )
 
-func (f *forest) pathUrgency(path string) urgency {
-	if f.query.Ignore.Contains(path) {
+func (f *waitForest) pathUrgency(path string) treeUrgency {
+	if f.query.IgnoredPaths.Contains(path) {
 		return urgencyExpected
 	}
 	return urgencyNormal
 }
 
-func (f *forest) lockUrgency(b *branch) urgency {
-	if b.lock == nil || b.deadlock && f.query.Ignore.Contains(b.lock.path) {
+func (f *waitForest) lockUrgency(b *lockNode) treeUrgency {
+	if b.lock == nil || b.inDeadlock && f.query.IgnoredPaths.Contains(b.lock.path) {
 		return urgencyNormal
 	}
 	u := f.pathUrgency(b.lock.path)
-	overdue := func(v *vertex) bool { return f.oldest(v) != nil && f.query.Now.Sub(v.since) > StuckAfter }
-	if u == urgencyNormal && slices.ContainsFunc(b.held, overdue) {
+	overdue := func(v *waitVertex) bool {
+		return f.oldestGrant(v) != nil && f.query.Now.Sub(v.startedAt) > StuckThreshold
+	}
+	if u == urgencyNormal && slices.ContainsFunc(b.heldVertices, overdue) {
 		return urgencyStuck
 	}
 	return u

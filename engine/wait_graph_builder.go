@@ -18,22 +18,22 @@ import (
 type waitGraphBuilder struct {
 	view   *FilteredView
 	reader *lockReader
-	// step is called after each small unit of work.
-	step func()
-	// spare is the number of steps left before maxUnsharedSteps is reached.
-	spare int
+	// onStep is called after each small unit of work.
+	onStep func()
+	// unsharedStepsLeft is the number of steps left before maxUnsharedSteps is reached.
+	unsharedStepsLeft int
 
-	vertices []*vertex
+	vertices []*waitVertex
 	// requests holds the waiters in ID order, followed by the pollers.
-	requests []*vertex
-	byWaiter map[*waiter]*vertex
-	queued   map[queuedKey]*vertex
-	byGrants map[grantsKey]*vertex
-	// heldAt and heldBelow index the vertexHeld and vertexBelow vertices by path.
-	heldAt, heldBelow map[string][]*vertex
-	occupancies       map[*lock]*occupancy
-	// hidden represents all locks that the principal cannot read.
-	hidden *vertex
+	requests       []*waitVertex
+	vertexByWaiter map[*waiter]*waitVertex
+	queueVertices  map[queueVertexKey]*waitVertex
+	vertexByGrants map[grantSelector]*waitVertex
+	// heldVerticesByPath and belowVerticesByPath index the vertexHeld and vertexHeldBelow vertices by path.
+	heldVerticesByPath, belowVerticesByPath map[string][]*waitVertex
+	occupancies                             map[*lock]*lockOccupancy
+	// hiddenLocksVertex represents all locks that the principal cannot read.
+	hiddenLocksVertex *waitVertex
 }
 
 // maxUnsharedSteps limits the potentially quadratic work for requests that cannot share a vertex. Past
@@ -48,8 +48,8 @@ const (
 	// vertexHeld represents a lock's grants and lock delays in one mode. It has edges to the holders
 	// that are themselves waiting.
 	vertexHeld
-	// vertexBelow represents all grants below a lock that place the same intent mode on it.
-	vertexBelow
+	// vertexHeldBelow represents all grants below a lock that place the same intent mode on it.
+	vertexHeldBelow
 	// vertexQueued represents a waiter and all earlier waiters in the same mode.
 	vertexQueued
 	// vertexOwner represents an owner. It has edges to the owner's pending requests, including requests
@@ -57,209 +57,209 @@ const (
 	vertexOwner
 )
 
-// vertex is a node in the wait-for graph.
-type vertex struct {
+// waitVertex is a node in the wait-for graph.
+type waitVertex struct {
 	kind vertexKind
-	// served is set if the vertex is neither part of a deadlock nor blocked by one.
-	served bool
+	// isGrantable is set if the vertex is neither part of a deadlock nor blocked by one.
+	isGrantable bool
 	// waiter is the request that a vertexRequest represents. Its ID is 0 for a polling client.
 	waiter *waiter
-	// grants identifies the grants that a vertexHeld or vertexBelow represents.
-	grants *grantsKey
-	// since is when a request was queued, or when the oldest grant began.
-	since   LogTime
-	out, in []arc
-	// pending is the total weight of the outgoing arcs that must be resolved before this vertex.
-	pending int64
-	// next is the arc to the primary blocker. next.end is nil for a root blocker.
-	next arc
+	// selector identifies the grants that a vertexHeld or vertexHeldBelow represents.
+	selector *grantSelector
+	// startedAt is when a request was queued, or when the oldest grant began.
+	startedAt         LogTime
+	outEdges, inEdges []waitEdge
+	// unresolvedWeight is the total weight of the outgoing arcs that must be resolved before this vertex.
+	unresolvedWeight int64
+	// primaryBlocker has no target for a root blocker.
+	primaryBlocker waitEdge
 	// treeNode is the request's node in the output tree.
 	treeNode *requestNode
 }
 
-// never is later than every log time.
-const never LogTime = math.MaxInt64
+// endOfTime is later than every log time.
+const endOfTime LogTime = math.MaxInt64
 
-// arc is an edge to another vertex. grant is set on arcs between a vertexHeld and an owner.
-type arc struct {
-	end   *vertex
-	grant *grant
+// waitEdge is an edge to another vertex. grant is set on arcs between a vertexHeld and an owner.
+type waitEdge struct {
+	target *waitVertex
+	grant  *grant
 }
 
-func (a arc) weight() int64 {
+func (a waitEdge) weight() int64 {
 	if a.grant != nil && a.grant.mode == mode.Permit {
 		return int64(a.grant.terms().permits)
 	}
 	return 1
 }
 
-func (v *vertex) waitFor(a arc) {
-	v.out = append(v.out, a)
-	v.pending += a.weight()
-	a.end.in = append(a.end.in, arc{v, a.grant})
+func (v *waitVertex) addEdge(a waitEdge) {
+	v.outEdges = append(v.outEdges, a)
+	v.unresolvedWeight += a.weight()
+	a.target.inEdges = append(a.target.inEdges, waitEdge{v, a.grant})
 }
 
-type queuedKey struct {
-	lock *lock
-	last *waiter
+type queueVertexKey struct {
+	lock       *lock
+	lastWaiter *waiter
 }
 
-// newWaitGraphBuilder creates a graph with arcs from requests to their blockers. Call addOwners to
+// newWaitGraphBuilder creates a graph with arcs from requests to their blockers. Call addOwnerEdges to
 // link grants to their owners.
 func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *waitGraphBuilder {
 	b := &waitGraphBuilder{
-		view: view, reader: &lockReader{state: view.view.state}, step: step, spare: maxUnsharedSteps,
-		byWaiter: map[*waiter]*vertex{}, queued: map[queuedKey]*vertex{}, byGrants: map[grantsKey]*vertex{},
-		heldAt: map[string][]*vertex{}, heldBelow: map[string][]*vertex{}, occupancies: map[*lock]*occupancy{},
+		view: view, reader: &lockReader{state: view.view.state}, onStep: step, unsharedStepsLeft: maxUnsharedSteps,
+		vertexByWaiter: map[*waiter]*waitVertex{}, queueVertices: map[queueVertexKey]*waitVertex{}, vertexByGrants: map[grantSelector]*waitVertex{},
+		heldVerticesByPath: map[string][]*waitVertex{}, belowVerticesByPath: map[string][]*waitVertex{}, occupancies: map[*lock]*lockOccupancy{},
 	}
-	b.hidden = b.add(&vertex{kind: vertexHeld, grants: new(grantsKey), since: never})
-	for _, w := range cow.All(&b.reader.waiting) {
+	b.hiddenLocksVertex = b.addVertex(&waitVertex{kind: vertexHeld, selector: new(grantSelector), startedAt: endOfTime})
+	for _, w := range cow.All(&b.reader.waitersByID) {
 		step()
-		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.Reads(r.Path) }) {
-			b.byWaiter[w] = b.addRequest(w)
+		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.CanRead(r.Path) }) {
+			b.vertexByWaiter[w] = b.addRequest(w)
 		}
 	}
 	for _, p := range pollers {
-		if view.Reads(p.Path) {
+		if view.CanRead(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.reader.places(nil, requested), sinceTime: p.RejectedSince})
+			b.addRequest(&waiter{queueKey: queue.MaxKey, requested: requested, slots: b.reader.appendSlots(nil, requested), queuedAt: p.RejectedSince})
 		}
 	}
 	for _, v := range b.requests {
-		b.follow(v)
+		b.addRequestEdges(v)
 	}
-	b.requests = slices.DeleteFunc(b.requests, func(v *vertex) bool { return len(v.out) == 0 }) // drop pollers that are not blocked
+	b.requests = slices.DeleteFunc(b.requests, func(v *waitVertex) bool { return len(v.outEdges) == 0 }) // drop pollers that are not blocked
 	return b
 }
 
-func (b *waitGraphBuilder) add(v *vertex) *vertex {
+func (b *waitGraphBuilder) addVertex(v *waitVertex) *waitVertex {
 	b.vertices = append(b.vertices, v)
 	return v
 }
 
-func (b *waitGraphBuilder) addRequest(w *waiter) *vertex {
-	v := b.add(&vertex{kind: vertexRequest, waiter: w, since: w.sinceTime})
+func (b *waitGraphBuilder) addRequest(w *waiter) *waitVertex {
+	v := b.addVertex(&waitVertex{kind: vertexRequest, waiter: w, startedAt: w.queuedAt})
 	b.requests = append(b.requests, v)
 	return v
 }
 
-// follow adds a request's outgoing arcs. Every waiter gets at least one.
-func (b *waitGraphBuilder) follow(v *vertex) {
+// addRequestEdges adds a request's outgoing arcs. Every waiter gets at least one.
+func (b *waitGraphBuilder) addRequestEdges(v *waitVertex) {
 	w := v.waiter
-	holder, lives := cow.Get(&b.reader.sessions, w.session)
-	if !lives || b.reader.insideOf(holder, w) == 0 {
+	holder, exists := cow.Get(&b.reader.sessions, w.session)
+	if !exists || b.reader.countOwnOverlaps(holder, w) == 0 {
 		holder = nil
 	}
-	for _, p := range w.places {
-		b.step()
+	for _, p := range w.slots {
+		b.onStep()
 		if l, found := b.reader.findLock(p.path); found {
-			b.followAt(v, holder, l, p.mode)
+			b.addSlotEdges(v, holder, l, p.mode)
 		}
 	}
-	if len(v.out) == 0 && w.id != 0 {
-		v.waitFor(arc{end: b.fallbackBlocker(w, holder)})
+	if len(v.outEdges) == 0 && w.id != 0 {
+		v.addEdge(waitEdge{target: b.fallbackBlocker(w, holder)})
 	}
 }
 
 // fallbackBlocker returns the vertex for a waiter that no other owner blocks. Either its owner's
 // expired grant has not been removed yet, or it is no longer blocked but is still queued.
-func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *vertex {
+func (b *waitGraphBuilder) fallbackBlocker(w *waiter, holder *session) *waitVertex {
 	for _, want := range w.requested {
 		l, _ := b.reader.findLock(want.Path)
 		if g := l.expiredOwnGrant(holder, w); g != nil {
-			if !b.view.Reads(l.path) {
-				return b.hidden
+			if !b.view.CanRead(l.path) {
+				return b.hiddenLocksVertex
 			}
-			return b.held(grantsKey{lock: l, expired: g})
+			return b.heldVertex(grantSelector{lock: l, expired: g})
 		}
 	}
-	l, _ := b.reader.findLock(b.view.first(w))
-	return b.held(grantsKey{lock: l})
+	l, _ := b.reader.findLock(b.view.firstReadablePath(w))
+	return b.heldVertex(grantSelector{lock: l})
 }
 
-// followAt adds the arcs for a request that is queued on l in mode m. holder is the request's session,
+// addSlotEdges adds the arcs for a request that is queued on l in mode m. holder is the request's session,
 // or nil if its owner holds no overlapping locks.
-func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode) {
+func (b *waitGraphBuilder) addSlotEdges(v *waitVertex, holder *session, l *lock, m Mode) {
 	w := v.waiter
-	held, own := l.granted.Set(), mode.Set(0)
-	ahead := queue.Blockers(m) & l.modesAhead(w.key)
+	held, own := l.heldModes.Modes(), mode.Set(0)
+	ahead := queue.BlockingModes(m) & l.modesAhead(w.queueKey)
 	if holder != nil {
-		held, own = b.reader.splitModes(l, holder, w.owner)
-		if hasAlready(own, m) {
+		held, own = b.reader.splitModesByOwner(l, holder, w.owner)
+		if coversMode(own, m) {
 			return
 		}
-		ahead = b.reader.notKeptOut(l.path, holder, w.owner, ahead)
+		ahead = b.reader.unskippableModes(l.path, holder, w.owner, ahead)
 	}
-	held &= queue.Blockers(m)
-	var mayStay uint32
+	held &= queue.BlockingModes(m)
+	var toleratedPermits uint32
 	if m == mode.Permit {
-		want := w.wanted(l.path)
-		mayStay = want.TotalPermits - want.Permits
-		if l.taken <= mayStay {
+		want := w.requestFor(l.path)
+		toleratedPermits = want.TotalPermits - want.Permits
+		if l.usedPermits <= toleratedPermits {
 			held = held.Without(m)
 		}
 	}
-	if held|ahead != 0 && !b.view.Reads(l.path) {
-		v.waitFor(arc{end: b.hidden})
+	if held|ahead != 0 && !b.view.CanRead(l.path) {
+		v.addEdge(waitEdge{target: b.hiddenLocksVertex})
 		return
 	}
-	for as := range held.All() {
-		key := grantsKey{lock: l, mode: as}
-		if own.Has(as) {
-			key.except = EnclosingOwner{w.session, w.owner}
+	for otherMode := range held.All() {
+		key := grantSelector{lock: l, mode: otherMode}
+		if own.Has(otherMode) {
+			key.excludedOwner = EnclosingOwner{w.session, w.owner}
 		}
-		if as == mode.Permit {
-			key.mayStay = mayStay
+		if otherMode == mode.Permit {
+			key.toleratedPermits = toleratedPermits
 		}
-		b.waitForGrants(v, key)
+		b.addGrantEdges(v, key)
 	}
-	for as := range ahead.All() {
-		b.waitForQueue(v, l, as)
+	for otherMode := range ahead.All() {
+		b.addQueueEdges(v, l, otherMode)
 	}
 }
 
-// waitForQueue links a request to the earlier waiters on l in mode m.
-func (b *waitGraphBuilder) waitForQueue(v *vertex, l *lock, m Mode) {
-	for key := v.waiter.key; ; {
-		b.step()
-		_, before, found := queue.Before(&l.line.waiters, m, key)
+// addQueueEdges links a request to the earlier waiters on l in mode m.
+func (b *waitGraphBuilder) addQueueEdges(v *waitVertex, l *lock, m Mode) {
+	for key := v.waiter.queueKey; ; {
+		b.onStep()
+		_, before, found := queue.LastAheadInMode(&l.queue.waiters, m, key)
 		if !found {
 			return
 		}
-		if known := b.queued[queuedKey{l, before}]; known != nil {
-			v.waitFor(arc{end: known})
+		if known := b.queueVertices[queueVertexKey{l, before}]; known != nil {
+			v.addEdge(waitEdge{target: known})
 			return
 		}
-		group := b.add(&vertex{kind: vertexQueued, since: never})
-		b.queued[queuedKey{l, before}] = group
-		group.waitFor(arc{end: b.byWaiter[before]}) // always visible, because permissions also apply to descendants
-		v.waitFor(arc{end: group})
-		v, key = group, before.key
+		group := b.addVertex(&waitVertex{kind: vertexQueued, startedAt: endOfTime})
+		b.queueVertices[queueVertexKey{l, before}] = group
+		group.addEdge(waitEdge{target: b.vertexByWaiter[before]}) // always visible, because permissions also apply to descendants
+		v.addEdge(waitEdge{target: group})
+		v, key = group, before.queueKey
 	}
 }
 
-// resolve chooses each vertex's primary blocker. It simulates every owner releasing its locks once its requests
+// choosePrimaryBlockers chooses each vertex's primary blocker. It simulates every owner releasing its locks once its requests
 // are granted. Any vertex that is still blocked afterward is part of a deadlock or is waiting on one.
-func (b *waitGraphBuilder) resolve() {
-	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *vertex) bool { return v.pending > 0 })
+func (b *waitGraphBuilder) choosePrimaryBlockers() {
+	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *waitVertex) bool { return v.unresolvedWeight > 0 })
 	for i := 0; i < len(ready); i++ {
-		b.step()
+		b.onStep()
 		v := ready[i]
-		v.served = true
-		if v.kind != vertexHeld || len(v.out) == b.count(v.grants) { // otherwise some holder is not waiting
-			v.choose()
+		v.isGrantable = true
+		if v.kind != vertexHeld || len(v.outEdges) == b.countMatchingGrants(v.selector) { // otherwise some holder is not waiting
+			v.choosePrimaryBlocker()
 		}
-		for _, a := range v.in {
-			waited := a.end.pending > 0
-			a.end.pending -= a.weight()
-			if waited && a.end.pending <= 0 {
-				ready = append(ready, a.end)
+		for _, a := range v.inEdges {
+			waited := a.target.unresolvedWeight > 0
+			a.target.unresolvedWeight -= a.weight()
+			if waited && a.target.unresolvedWeight <= 0 {
+				ready = append(ready, a.target)
 			}
 		}
 	}
 	for _, v := range b.vertices {
-		if !v.served {
-			v.choose()
+		if !v.isGrantable {
+			v.choosePrimaryBlocker()
 		}
 	}
 	b.shortenQueues()
@@ -270,22 +270,23 @@ func (b *waitGraphBuilder) shortenQueues() {
 	for _, v := range b.vertices {
 		request := v
 		for request.kind == vertexQueued {
-			request = request.next.end
+			request = request.primaryBlocker.target
 		}
 		for at := v; at != request; {
-			following := at.next.end
-			at.next.end = request
+			following := at.primaryBlocker.target
+			at.primaryBlocker.target = request
 			at = following
 		}
 	}
 }
 
-// choose sets v.next to the oldest blocker. A deadlocked vertex considers only deadlocked blockers, and any
-// other vertex ignores them. The chosen edges therefore form a cycle exactly when there is a deadlock.
-func (v *vertex) choose() {
-	for _, a := range v.out {
-		if a.end.served == v.served && (v.next.end == nil || a.end.since < v.next.end.since) {
-			v.next = a
+// choosePrimaryBlocker picks the oldest blocker. A deadlocked vertex considers only deadlocked
+// blockers, and any other vertex ignores them. The chosen edges therefore form a cycle exactly when
+// there is a deadlock.
+func (v *waitVertex) choosePrimaryBlocker() {
+	for _, a := range v.outEdges {
+		if a.target.isGrantable == v.isGrantable && (v.primaryBlocker.target == nil || a.target.startedAt < v.primaryBlocker.target.startedAt) {
+			v.primaryBlocker = a
 		}
 	}
 }

@@ -9,241 +9,241 @@ import (
 	"lockstep/engine/mode"
 )
 
-// grantsKey selects the grants and lock delays that occupy a lock in one mode.
-type grantsKey struct {
+// grantSelector selects the grants and lock delays that occupy a lock in one mode.
+type grantSelector struct {
 	lock *lock
-	// except optionally excludes one owner's grants, because an owner does not block itself.
-	except EnclosingOwner
+	// excludedOwner optionally excludes one owner's grants, because an owner does not block itself.
+	excludedOwner EnclosingOwner
 	// expired, if set, is the only grant selected, and mode is 0. The grant is about to be removed,
 	// so it is never linked to its owner and cannot be part of a deadlock.
 	expired *grant
-	// mayStay is the number of permits that can remain held without blocking the request.
-	mayStay uint32
-	mode    Mode
-	// below selects grants on descendants instead of on the lock itself.
-	below bool
+	// toleratedPermits is the number of permits that can remain held without blocking the request.
+	toleratedPermits uint32
+	mode             Mode
+	// selectsDescendants selects grants on descendants instead of on the lock itself.
+	selectsDescendants bool
 }
 
-func (k *grantsKey) excepts(g *grant) bool {
-	return g.session != 0 && k.except == EnclosingOwner{g.session, g.owner}
+func (k *grantSelector) excludes(g *grant) bool {
+	return g.session != 0 && k.excludedOwner == EnclosingOwner{g.session, g.owner}
 }
 
-// occupancy summarizes a lock's grants and lock delays by mode.
-type occupancy [mode.Last + 1]struct {
-	grants, delays int
-	// oldest holds the oldest grants. It keeps one more than maxTreeHolders because the requester's own
+// lockOccupancy summarizes a lock's grants and lock delays by mode.
+type lockOccupancy [mode.MaxMode + 1]struct {
+	grantCount, delayCount int
+	// oldestGrants holds the oldest grants. It keeps one more than maxTreeHolders because the requester's own
 	// grant may be filtered out.
-	oldest []*grant
-	// delay is the lock delay that ends last.
-	delay *LockDelay
+	oldestGrants []*grant
+	// lastEndingDelay is the lock delay that ends last.
+	lastEndingDelay *LockDelay
 }
 
 // occupancyOf returns a cached summary of l's grants and lock delays. The summary is empty if l is nil.
-func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
+func (b *waitGraphBuilder) occupancyOf(l *lock) *lockOccupancy {
 	if known := b.occupancies[l]; known != nil {
 		return known
 	}
-	c := new(occupancy)
+	c := new(lockOccupancy)
 	b.occupancies[l] = c
 	if l == nil {
 		return c
 	}
 	for g := range l.holders.all() {
-		b.step()
+		b.onStep()
 		in := &c[g.mode]
-		in.grants++
-		if len(in.oldest) <= maxTreeHolders {
-			in.oldest = append(in.oldest, g)
+		in.grantCount++
+		if len(in.oldestGrants) <= maxTreeHolders {
+			in.oldestGrants = append(in.oldestGrants, g)
 		}
 	}
-	if l.line != nil {
-		for _, d := range cow.All(&l.line.lockDelays) {
+	if l.queue != nil {
+		for _, d := range cow.All(&l.queue.lockDelays) {
 			in := &c[d.Mode]
-			in.delays++
-			if in.delay == nil || d.ExpiresAt > in.delay.ExpiresAt {
-				in.delay = new(d.LockDelay)
+			in.delayCount++
+			if in.lastEndingDelay == nil || d.ExpiresAt > in.lastEndingDelay.ExpiresAt {
+				in.lastEndingDelay = new(d.LockDelay)
 			}
 		}
 	}
 	return c
 }
 
-// count returns the number of grants and lock delays that match k, excluding descendants.
-func (b *waitGraphBuilder) count(k *grantsKey) int {
+// countMatchingGrants returns the number of grants and lock delays that match k, excluding descendants.
+func (b *waitGraphBuilder) countMatchingGrants(k *grantSelector) int {
 	in := &b.occupancyOf(k.lock)[k.mode]
-	if own, lives := cow.Get(&b.reader.sessions, k.except.Session); lives {
-		if g, held := k.lock.ofOwner(own, k.except.Owner); held && g.mode == k.mode {
-			return in.grants + in.delays - 1
+	if own, exists := cow.Get(&b.reader.sessions, k.excludedOwner.Session); exists {
+		if g, held := k.lock.grantOfOwner(own, k.excludedOwner.Owner); held && g.mode == k.mode {
+			return in.grantCount + in.delayCount - 1
 		}
 	}
-	return in.grants + in.delays
+	return in.grantCount + in.delayCount
 }
 
-// waitForGrants links a request to the grants that match k on the lock and its descendants.
-func (b *waitGraphBuilder) waitForGrants(v *vertex, k grantsKey) {
-	if b.count(&k) > 0 {
-		v.waitFor(arc{end: b.held(k)})
+// addGrantEdges links a request to the grants that match k on the lock and its descendants.
+func (b *waitGraphBuilder) addGrantEdges(v *waitVertex, k grantSelector) {
+	if b.countMatchingGrants(&k) > 0 {
+		v.addEdge(waitEdge{target: b.heldVertex(k)})
 	}
-	if in := &b.occupancyOf(k.lock)[k.mode]; int(k.lock.granted.Of(k.mode)) > in.grants+in.delays {
-		if below := b.below(k); len(below.out) > 0 {
-			v.waitFor(arc{end: below})
+	if in := &b.occupancyOf(k.lock)[k.mode]; int(k.lock.heldModes.Count(k.mode)) > in.grantCount+in.delayCount {
+		if below := b.belowVertex(k); len(below.outEdges) > 0 {
+			v.addEdge(waitEdge{target: below})
 		}
 	}
 }
 
-// held returns the vertexHeld for k, creating it if necessary.
-func (b *waitGraphBuilder) held(k grantsKey) *vertex {
-	if known := b.byGrants[k]; known != nil {
+// heldVertex returns the vertexHeld for k, creating it if necessary.
+func (b *waitGraphBuilder) heldVertex(k grantSelector) *waitVertex {
+	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
-	v := b.add(&vertex{kind: vertexHeld, grants: new(k), since: b.reader.time, pending: -int64(k.mayStay)})
-	if g := b.oldest(v); g != nil {
-		v.since = g.sinceTime
+	v := b.addVertex(&waitVertex{kind: vertexHeld, selector: new(k), startedAt: b.reader.logTime, unresolvedWeight: -int64(k.toleratedPermits)})
+	if g := b.oldestGrant(v); g != nil {
+		v.startedAt = g.grantedAt
 	}
-	b.byGrants[k] = v
-	b.heldAt[k.lock.path] = append(b.heldAt[k.lock.path], v)
+	b.vertexByGrants[k] = v
+	b.heldVerticesByPath[k.lock.path] = append(b.heldVerticesByPath[k.lock.path], v)
 	return v
 }
 
-// oldest returns the oldest grant of a vertexHeld, or nil.
-func (b *waitGraphBuilder) oldest(v *vertex) *grant {
-	for _, g := range b.occupancyOf(v.grants.lock)[v.grants.mode].oldest {
-		if !v.grants.excepts(g) {
+// oldestGrant returns the oldest grant of a vertexHeld, or nil.
+func (b *waitGraphBuilder) oldestGrant(v *waitVertex) *grant {
+	for _, g := range b.occupancyOf(v.selector.lock)[v.selector.mode].oldestGrants {
+		if !v.selector.excludes(g) {
 			return g
 		}
 	}
 	return nil
 }
 
-// below returns the vertexBelow for k. A lock can have millions of descendants, so this scans only the first few
-// and links to the oldest grant among them. addOwners adds any others that could be part of a deadlock.
-func (b *waitGraphBuilder) below(k grantsKey) *vertex {
-	k.below = true
-	if known := b.byGrants[k]; known != nil {
+// belowVertex returns the vertexHeldBelow for k. A lock can have millions of descendants, so this scans only the first few
+// and links to the oldest grant among them. addOwnerEdges adds any others that could be part of a deadlock.
+func (b *waitGraphBuilder) belowVertex(k grantSelector) *waitVertex {
+	k.selectsDescendants = true
+	if known := b.vertexByGrants[k]; known != nil {
 		return known
 	}
-	v := b.add(&vertex{kind: vertexBelow, grants: new(k), since: never})
-	b.byGrants[k] = v
-	b.heldBelow[k.lock.path] = append(b.heldBelow[k.lock.path], v)
-	oldest, examined := grantsKey{except: k.except}, 0
-	for path, l := range cow.From(&b.reader.locks, k.lock.path+"/") {
-		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.afford(&k) {
+	v := b.addVertex(&waitVertex{kind: vertexHeldBelow, selector: new(k), startedAt: endOfTime})
+	b.vertexByGrants[k] = v
+	b.belowVerticesByPath[k.lock.path] = append(b.belowVerticesByPath[k.lock.path], v)
+	oldest, examined := grantSelector{excludedOwner: k.excludedOwner}, 0
+	for path, l := range cow.AllFrom(&b.reader.locks, k.lock.path+"/") {
+		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.spendScanStep(&k) {
 			break
 		}
 		examined++
-		if m, since := b.firstAnnounced(l, &k); since < v.since {
-			oldest.lock, oldest.mode, v.since = l, m, since
+		if m, since := b.firstGrantWithIntent(l, &k); since < v.startedAt {
+			oldest.lock, oldest.mode, v.startedAt = l, m, since
 		}
 	}
 	if oldest.lock != nil {
-		v.waitFor(arc{end: b.held(oldest)})
+		v.addEdge(waitEdge{target: b.heldVertex(oldest)})
 	}
 	return v
 }
 
-// firstAnnounced returns the mode and start time of the first grant or lock delay on l whose intent
-// matches k. If there is none, the time is the constant never.
-func (b *waitGraphBuilder) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime) {
+// firstGrantWithIntent returns the mode and start time of the first grant or lock delay on l whose intent
+// matches k. If there is none, the time is endOfTime.
+func (b *waitGraphBuilder) firstGrantWithIntent(l *lock, k *grantSelector) (Mode, LogTime) {
 	for g := range l.holders.all() {
-		if mode.Intent(g.mode) == k.mode && !k.excepts(g) {
-			return g.mode, g.sinceTime
+		if mode.Intent(g.mode) == k.mode && !k.excludes(g) {
+			return g.mode, g.grantedAt
 		}
-		if !b.afford(k) {
+		if !b.spendScanStep(k) {
 			break
 		}
 	}
-	if l.line != nil {
-		for _, d := range cow.All(&l.line.lockDelays) {
+	if l.queue != nil {
+		for _, d := range cow.All(&l.queue.lockDelays) {
 			if mode.Intent(d.Mode) == k.mode {
-				return d.Mode, b.reader.time
+				return d.Mode, b.reader.logTime
 			}
-			if !b.afford(k) {
+			if !b.spendScanStep(k) {
 				break
 			}
 		}
 	}
-	return 0, never
+	return 0, endOfTime
 }
 
-// afford records one step of work and reports whether the scan may continue. Only scans that are
+// spendScanStep records one step of work and reports whether the scan may continue. Only scans that are
 // specific to one owner count toward maxUnsharedSteps.
-func (b *waitGraphBuilder) afford(k *grantsKey) bool {
-	b.step()
-	if k.except == (EnclosingOwner{}) {
+func (b *waitGraphBuilder) spendScanStep(k *grantSelector) bool {
+	b.onStep()
+	if k.excludedOwner == (EnclosingOwner{}) {
 		return true
 	}
-	b.spare--
-	return b.spare >= 0
+	b.unsharedStepsLeft--
+	return b.unsharedStepsLeft >= 0
 }
 
-// affordable truncates a list of vertices to fit the remaining maxUnsharedSteps budget.
-func (b *waitGraphBuilder) affordable(all []*vertex) []*vertex {
-	n := min(len(all), mode.Last+max(b.spare, 0))
-	b.spare -= max(n-mode.Last, 0)
+// truncateToBudget truncates a list of vertices to fit the remaining maxUnsharedSteps budget.
+func (b *waitGraphBuilder) truncateToBudget(all []*waitVertex) []*waitVertex {
+	n := min(len(all), mode.MaxMode+max(b.unsharedStepsLeft, 0))
+	b.unsharedStepsLeft -= max(n-mode.MaxMode, 0)
 	return all[:n]
 }
 
-// addOwners links grants to their owners' waiting requests. Grants that are being revoked are skipped
+// addOwnerEdges links grants to their owners' waiting requests. Grants that are being revoked are skipped
 // because they will end regardless.
-func (b *waitGraphBuilder) addOwners() {
+func (b *waitGraphBuilder) addOwnerEdges() {
 	owners, vertices := b.waitingOwners()
-	if len(b.heldBelow) > 0 {
-		for k, token := range b.owned(owners) {
-			b.announce(k, token)
+	if len(b.belowVerticesByPath) > 0 {
+		for k, token := range b.grantsOfOwners(owners) {
+			b.addAncestorEdges(k, token)
 		}
 	}
-	for k, token := range b.owned(owners) {
-		for _, v := range b.affordable(b.heldAt[k.path]) {
-			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && blockers(g) {
-				v.waitFor(arc{vertices[EnclosingOwner{g.session, g.owner}], g})
+	for k, token := range b.grantsOfOwners(owners) {
+		for _, v := range b.truncateToBudget(b.heldVerticesByPath[k.path]) {
+			if g, _ := v.selector.lock.holders.get(token); g.mode == v.selector.mode && !v.selector.excludes(g) && canCauseDeadlock(g) {
+				v.addEdge(waitEdge{vertices[EnclosingOwner{g.session, g.owner}], g})
 			}
 		}
 	}
 }
 
-// announce adds an edge to a grant from the vertexBelow of each of its ancestor locks.
-func (b *waitGraphBuilder) announce(k ownKey, token Token) {
+// addAncestorEdges adds an edge to a grant from the vertexHeldBelow of each of its ancestor locks.
+func (b *waitGraphBuilder) addAncestorEdges(k ownerGrantKey, token Token) {
 	for path := range lockpath.Ancestors(k.path) {
-		for _, v := range b.affordable(b.heldBelow[path]) {
+		for _, v := range b.truncateToBudget(b.belowVerticesByPath[path]) {
 			l, _ := b.reader.findLock(k.path)
-			if g, _ := l.holders.get(token); k.intent == v.grants.mode && !v.grants.excepts(g) {
-				v.waitFor(arc{end: b.held(grantsKey{lock: l, mode: g.mode, except: v.grants.except})})
+			if g, _ := l.holders.get(token); k.intent == v.selector.mode && !v.selector.excludes(g) {
+				v.addEdge(waitEdge{target: b.heldVertex(grantSelector{lock: l, mode: g.mode, excludedOwner: v.selector.excludedOwner})})
 			}
 		}
 	}
 }
 
 // waitingOwners returns the owners that are waiting while holding locks, and a vertexOwner for each.
-func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices map[EnclosingOwner]*vertex) {
-	vertices = map[EnclosingOwner]*vertex{}
+func (b *waitGraphBuilder) waitingOwners() (owners []EnclosingOwner, vertices map[EnclosingOwner]*waitVertex) {
+	vertices = map[EnclosingOwner]*waitVertex{}
 	for _, v := range b.requests {
-		b.step()
+		b.onStep()
 		w := v.waiter
-		inner, lives := cow.Get(&b.reader.sessions, w.session)
-		if !lives || !inner.carries(w.owner) || !b.reader.fit(inner, w) {
+		inner, exists := cow.Get(&b.reader.sessions, w.session)
+		if !exists || !inner.mayHoldLocks(w.owner) || !b.reader.isEligible(inner, w) {
 			continue
 		}
-		for _, o := range append(slices.Clip(inner.outers()), EnclosingOwner{w.session, w.owner}) {
-			if outer, lives := cow.Get(&b.reader.sessions, o.Session); !lives || outer.state == SessionExpired {
+		for _, o := range append(slices.Clip(inner.enclosingOwners()), EnclosingOwner{w.session, w.owner}) {
+			if outer, exists := cow.Get(&b.reader.sessions, o.Session); !exists || outer.state == SessionExpired {
 				continue
 			}
 			if vertices[o] == nil {
-				vertices[o] = b.add(&vertex{kind: vertexOwner, since: v.since})
+				vertices[o] = b.addVertex(&waitVertex{kind: vertexOwner, startedAt: v.startedAt})
 				owners = append(owners, o)
 			}
-			vertices[o].waitFor(arc{end: v})
+			vertices[o].addEdge(waitEdge{target: v})
 		}
 	}
 	return owners, vertices
 }
 
-// owned yields all grants held by the given owners.
-func (b *waitGraphBuilder) owned(owners []EnclosingOwner) iter.Seq2[ownKey, Token] {
-	return func(yield func(ownKey, Token) bool) {
+// grantsOfOwners yields all grants held by the given owners.
+func (b *waitGraphBuilder) grantsOfOwners(owners []EnclosingOwner) iter.Seq2[ownerGrantKey, Token] {
+	return func(yield func(ownerGrantKey, Token) bool) {
 		for _, o := range owners {
 			record, _ := cow.Get(&b.reader.sessions, o.Session)
-			for k, token := range record.ownedFrom(ownKey{owner: o.Owner}) {
-				b.step()
+			for k, token := range record.ownerGrantsFrom(ownerGrantKey{owner: o.Owner}) {
+				b.onStep()
 				if k.owner != o.Owner {
 					break
 				}

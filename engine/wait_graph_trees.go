@@ -7,124 +7,123 @@ import (
 	"lockstep/api/lockpath"
 )
 
-// branch is a lock node in a wait tree.
-type branch struct {
-	branchKey
+// lockNode is a lock in a wait tree.
+type lockNode struct {
+	lockNodeKey
 	subtreeStats
-	// held lists the lock's vertices that block requests.
-	held     []*vertex
-	requests []*requestNode
-	// walk identifies the first findCycle call that visited this branch.
-	walk int
+	// heldVertices lists the lock's vertices that block requests.
+	heldVertices []*waitVertex
+	requests     []*requestNode
+	// cycleSearchID identifies the first findCycle call that visited this branch.
+	cycleSearchID int
 }
 
-type branchKey struct {
+type lockNodeKey struct {
 	// lock is nil if the principal may not read it.
 	lock *lock
-	// parent is the request that the lock's holder is waiting on, or nil if the holder is not waiting.
-	parent *vertex
+	// parentRequest is the request that the lock's holder is waiting on, or nil if the holder is not waiting.
+	parentRequest *waitVertex
 }
 
 // requestNode is a request node in a wait tree.
 type requestNode struct {
 	*waiter
 	subtreeStats
-	branch *branch
-	// behind is the earlier waiter that blocks this request, or 0 if the lock blocks it directly.
-	behind WaiterID
-	holds  []*branch
+	blockingLock *lockNode
+	// behindWaiter is the earlier waiter that blocks this request, or 0 if the lock blocks it directly.
+	behindWaiter WaiterID
+	heldLocks    []*lockNode
 }
 
 // subtreeStats holds aggregate statistics for a subtree.
 type subtreeStats struct {
-	// waiters is the number of requests, excluding pollers. oldest is their earliest queue time.
-	waiters uint32
-	oldest  LogTime
-	// waited is the sum of all waiting times, in seconds.
-	waited float64
-	// selected is set if the subtree involves a lock under the query prefix.
-	selected bool
-	// deadlock is set if the subtree's root is part of a cycle.
-	deadlock bool
-	urgency  urgency
+	// waiterCount excludes pollers. oldestQueuedAt is the earliest queue time of those waiters.
+	waiterCount      uint32
+	oldestQueuedAt   LogTime
+	totalWaitSeconds float64
+	// matchesPrefix is set if the subtree involves a lock under the query prefix.
+	matchesPrefix bool
+	// inDeadlock is set if the subtree's root is part of a cycle.
+	inDeadlock bool
+	urgency    treeUrgency
 }
 
-func (b *subtreeStats) include(part subtreeStats) {
-	if part.waiters > 0 && (b.waiters == 0 || part.oldest < b.oldest) {
-		b.oldest = part.oldest
+func (b *subtreeStats) merge(part subtreeStats) {
+	if part.waiterCount > 0 && (b.waiterCount == 0 || part.oldestQueuedAt < b.oldestQueuedAt) {
+		b.oldestQueuedAt = part.oldestQueuedAt
 	}
-	b.waiters += part.waiters
-	b.waited += part.waited
+	b.waiterCount += part.waiterCount
+	b.totalWaitSeconds += part.totalWaitSeconds
 	b.urgency = max(b.urgency, part.urgency)
-	b.selected = b.selected || part.selected
+	b.matchesPrefix = b.matchesPrefix || part.matchesPrefix
 }
 
-// deadlocksFirst orders deadlocked subtrees before others.
-func deadlocksFirst(a, b *subtreeStats) int {
+// compareDeadlocksFirst orders deadlocked subtrees before others.
+func compareDeadlocksFirst(a, b *subtreeStats) int {
 	switch {
-	case a.deadlock == b.deadlock:
+	case a.inDeadlock == b.inDeadlock:
 		return 0
-	case a.deadlock:
+	case a.inDeadlock:
 		return -1
 	default:
 		return 1
 	}
 }
 
-func (b *branch) compare(c *branch) int {
+func (b *lockNode) compare(c *lockNode) int {
 	return cmp.Or(
-		deadlocksFirst(&b.subtreeStats, &c.subtreeStats), cmp.Compare(c.urgency, b.urgency),
-		cmp.Compare(c.waited, b.waited), cmp.Compare(c.waiters, b.waiters),
+		compareDeadlocksFirst(&b.subtreeStats, &c.subtreeStats), cmp.Compare(c.urgency, b.urgency),
+		cmp.Compare(c.totalWaitSeconds, b.totalWaitSeconds), cmp.Compare(c.waiterCount, b.waiterCount),
 	)
 }
 
 func (t *requestNode) compare(u *requestNode) int {
-	return cmp.Or(deadlocksFirst(&t.subtreeStats, &u.subtreeStats), cmp.Compare(u.waiters, t.waiters), cmp.Compare(t.id, u.id))
+	return cmp.Or(compareDeadlocksFirst(&t.subtreeStats, &u.subtreeStats), cmp.Compare(u.waiterCount, t.waiterCount), cmp.Compare(t.id, u.id))
 }
 
-// forest arranges the requests of a resolved wait graph in trees.
-type forest struct {
+// waitForest arranges the requests of a resolved wait graph in trees.
+type waitForest struct {
 	*waitGraphBuilder
-	query    *WaitQuery
-	branches []*branch
-	byKey    map[branchKey]*branch
-	byHeld   map[*vertex]*branch
+	query            *WaitQuery
+	lockNodes        []*lockNode
+	nodeByKey        map[lockNodeKey]*lockNode
+	nodeByHeldVertex map[*waitVertex]*lockNode
 }
 
-// roots returns the trees that match the query, most severe first.
-func (f *forest) roots() (roots []*branch) {
+// buildTrees returns the trees that match the query, most severe first.
+func (f *waitForest) buildTrees() (roots []*lockNode) {
 	for _, v := range f.requests {
-		f.place(v)
+		f.attachRequest(v)
 	}
-	for i, b := range f.branches {
-		if b.parent == nil {
+	for i, b := range f.lockNodes {
+		if b.parentRequest == nil {
 			roots = append(roots, b)
 			continue
 		}
-		b.parent.treeNode.holds = append(b.parent.treeNode.holds, b)
+		b.parentRequest.treeNode.heldLocks = append(b.parentRequest.treeNode.heldLocks, b)
 		if root := b.findCycle(i + 1); root != nil {
 			roots = append(roots, root)
 		}
 	}
 	for _, root := range roots {
-		f.weigh(root)
+		f.computeStats(root)
 	}
-	roots = slices.DeleteFunc(roots, func(b *branch) bool { return !b.selected })
-	slices.SortStableFunc(roots, (*branch).compare)
+	roots = slices.DeleteFunc(roots, func(b *lockNode) bool { return !b.matchesPrefix })
+	slices.SortStableFunc(roots, (*lockNode).compare)
 	return roots
 }
 
-// place follows a request's chain of primary blockers to a lock. It adds the request, and any waiters
+// attachRequest follows a request's chain of primary blockers to a lock. It adds the request, and any waiters
 // along the way, to that lock's branch.
-func (f *forest) place(v *vertex) {
+func (f *waitForest) attachRequest(v *waitVertex) {
 	var passed []*requestNode
-	for ; v.kind != vertexHeld; v = v.next.end {
-		f.step()
+	for ; v.kind != vertexHeld; v = v.primaryBlocker.target {
+		f.onStep()
 		if v.kind != vertexRequest {
 			continue
 		}
 		if len(passed) > 0 {
-			passed[len(passed)-1].behind = v.waiter.id
+			passed[len(passed)-1].behindWaiter = v.waiter.id
 		}
 		if v.treeNode != nil {
 			break
@@ -132,61 +131,61 @@ func (f *forest) place(v *vertex) {
 		v.treeNode = &requestNode{waiter: v.waiter}
 		passed = append(passed, v.treeNode)
 	}
-	b := f.branchOf(v)
+	b := f.lockNodeOf(v)
 	for _, t := range passed {
-		t.branch = b
+		t.blockingLock = b
 	}
 	b.requests = append(b.requests, passed...)
 }
 
-// branchOf returns the branch for v, which must be a vertexHeld or a request that is already in a tree.
-func (f *forest) branchOf(v *vertex) *branch {
+// lockNodeOf returns the branch for v, which must be a vertexHeld or a request that is already in a tree.
+func (f *waitForest) lockNodeOf(v *waitVertex) *lockNode {
 	if v.treeNode != nil {
-		return v.treeNode.branch
+		return v.treeNode.blockingLock
 	}
-	if known := f.byHeld[v]; known != nil {
+	if known := f.nodeByHeldVertex[v]; known != nil {
 		return known
 	}
-	key := branchKey{lock: v.grants.lock}
-	if owner := v.next.end; owner != nil {
-		key.parent = owner.next.end
+	key := lockNodeKey{lock: v.selector.lock}
+	if owner := v.primaryBlocker.target; owner != nil {
+		key.parentRequest = owner.primaryBlocker.target
 	}
-	b := f.byKey[key]
+	b := f.nodeByKey[key]
 	if b == nil {
-		b = &branch{branchKey: key}
-		f.byKey[key] = b
-		f.branches = append(f.branches, b)
+		b = &lockNode{lockNodeKey: key}
+		f.nodeByKey[key] = b
+		f.lockNodes = append(f.lockNodes, b)
 	}
-	b.held = append(b.held, v)
-	f.byHeld[v] = b
+	b.heldVertices = append(b.heldVertices, v)
+	f.nodeByHeldVertex[v] = b
 	return b
 }
 
 // findCycle follows parent links from b. If it discovers a new cycle, it marks the cycle and returns
 // one of its branches.
-func (b *branch) findCycle(walk int) *branch {
+func (b *lockNode) findCycle(walk int) *lockNode {
 	at := b
-	for at.parent != nil && at.walk == 0 {
-		at.walk = walk
-		at = at.parent.treeNode.branch
+	for at.parentRequest != nil && at.cycleSearchID == 0 {
+		at.cycleSearchID = walk
+		at = at.parentRequest.treeNode.blockingLock
 	}
-	if at.walk != walk {
+	if at.cycleSearchID != walk {
 		return nil
 	}
-	for !at.deadlock {
-		at.deadlock, at.parent.treeNode.deadlock = true, true
-		at = at.parent.treeNode.branch
+	for !at.inDeadlock {
+		at.inDeadlock, at.parentRequest.treeNode.inDeadlock = true, true
+		at = at.parentRequest.treeNode.blockingLock
 	}
 	return at
 }
 
-// weigh computes the statistics for every subtree. It is iterative because a chain of waiters can be
+// computeStats computes the statistics for every subtree. It is iterative because a chain of waiters can be
 // arbitrarily deep.
-func (f *forest) weigh(root *branch) {
-	downward := []*branch{root}
+func (f *waitForest) computeStats(root *lockNode) {
+	downward := []*lockNode{root}
 	for i := 0; i < len(downward); i++ {
 		for _, t := range downward[i].requests {
-			for _, b := range t.holds {
+			for _, b := range t.heldLocks {
 				if b != root {
 					downward = append(downward, b)
 				}
@@ -194,26 +193,26 @@ func (f *forest) weigh(root *branch) {
 		}
 	}
 	for _, b := range slices.Backward(downward) {
-		b.selected = b.lock != nil && lockpath.Contains(f.query.Prefix, b.lock.path)
+		b.matchesPrefix = b.lock != nil && lockpath.Contains(f.query.Prefix, b.lock.path)
 		b.urgency = f.lockUrgency(b)
 		for _, t := range b.requests {
-			f.step()
-			t.include(f.burdenOf(t.waiter))
-			b.include(t.subtreeStats)
+			f.onStep()
+			t.merge(f.waiterStats(t.waiter))
+			b.merge(t.subtreeStats)
 		}
 		if b != root {
-			b.parent.treeNode.include(b.subtreeStats)
+			b.parentRequest.treeNode.merge(b.subtreeStats)
 		}
 	}
 }
 
-func (f *forest) burdenOf(w *waiter) subtreeStats {
-	b := subtreeStats{oldest: w.sinceTime, waited: max(f.query.Now.Sub(w.sinceTime).Seconds(), 0), urgency: f.pathUrgency(f.view.first(w))}
-	b.selected = slices.ContainsFunc(w.requested, func(r LockRequest) bool {
-		return lockpath.Contains(f.query.Prefix, r.Path) && f.view.Reads(r.Path)
+func (f *waitForest) waiterStats(w *waiter) subtreeStats {
+	b := subtreeStats{oldestQueuedAt: w.queuedAt, totalWaitSeconds: max(f.query.Now.Sub(w.queuedAt).Seconds(), 0), urgency: f.pathUrgency(f.view.firstReadablePath(w))}
+	b.matchesPrefix = slices.ContainsFunc(w.requested, func(r LockRequest) bool {
+		return lockpath.Contains(f.query.Prefix, r.Path) && f.view.CanRead(r.Path)
 	})
 	if w.id != 0 {
-		b.waiters = 1
+		b.waiterCount = 1
 	}
 	return b
 }

@@ -28,8 +28,8 @@ func (n *Node) outsider(peer transport.Peer, why string) {
 
 // CheckRevokedMembers implements serve.Operators. An unresponsive member does not count toward the
 // remaining quorum, because its certificate is unknown.
-func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.List, confirmed bool) *engine.Rejected {
-	if !slices.ContainsFunc(list.Revoked, func(r authz.Revoked) bool { return r.OfNode() || r.Serial != "" }) {
+func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.ACL, confirmed bool) *engine.Rejected {
+	if !slices.ContainsFunc(list.Revoked, func(r authz.Revocation) bool { return r.AppliesToNodes() || r.Serial != "" }) {
 		return nil
 	}
 	var affected string
@@ -42,7 +42,7 @@ func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.List, confir
 		if used.Serial == "" {
 			continue
 		}
-		if _, revoked := list.Revokes(used); revoked {
+		if _, revoked := list.FindRevocation(used); revoked {
 			affected = m.Node
 		} else if m.Voter {
 			remaining++
@@ -71,5 +71,5 @@ func (n *Node) certificateOf(ctx context.Context, node string) authz.Credential 
 		reply := n.abilitiesOf(ctx, node)
 		own = reply.GetCertificates()
 	}
-	return authz.Credential{Principal: "node/" + node, Serial: own.GetSerial(), Issued: own.GetIssuedS()}
+	return authz.Credential{Principal: "node/" + node, Serial: own.GetSerial(), IssuedAt: own.GetIssuedS()}
 }

@@ -91,7 +91,7 @@ func (c Config) Validate() error {
 		}
 	}
 	reject(c.Listen == "", "Listen is empty")
-	reject(len(c.Node) > engine.MaxNodeBytes, "Node is %d bytes long; the limit is %d", len(c.Node), engine.MaxNodeBytes)
+	reject(len(c.Node) > engine.MaxNodeNameBytes, "Node is %d bytes long; the limit is %d", len(c.Node), engine.MaxNodeNameBytes)
 	if c.Federation != "" {
 		err := cmp.Or(routes.ValidateName("federation", c.Federation), routes.ValidateName("cluster", c.Cluster))
 		reject(err != nil, "%v", err)

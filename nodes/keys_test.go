@@ -145,10 +145,10 @@ func TestReceiptsIsolatedByPrincipal(t *testing.T) {
 func TestLargestKeyChangeSucceeds(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		var keys []*lockstepv1.KeyChange
-		for i := range engine.MaxLocksAtOnce {
+		for i := range engine.MaxLocksPerRequest {
 			keys = append(keys, putKey(fmt.Sprintf("/%0*d", lockpath.MaxBytes-1, i), string(make([]byte, engine.MaxValueBytes))))
 		}
-		for i := len(keys); i < engine.MaxKeysAtOnce; i++ {
+		for i := len(keys); i < engine.MaxKeysPerRequest; i++ {
 			keys = append(keys, &lockstepv1.KeyChange{Path: fmt.Sprintf("/%0*d", lockpath.MaxBytes-1, i)})
 		}
 		h := admit(t, c, node, "p")

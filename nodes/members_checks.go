@@ -28,8 +28,8 @@ func noMember(r *raftwire.Raft, node string) error {
 // checkPlacement validates a node name and address, and returns the existing member with that name, if
 // any. The address must not be used by any other member, except the one being replaced.
 func checkPlacement(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
-	if prose.ShellArg(node, "") == "" || len(node) > engine.MaxNodeBytes { // member names appear in suggested commands
-		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d letters, digits and dashes", node, engine.MaxNodeBytes)
+	if prose.ShellArg(node, "") == "" || len(node) > engine.MaxNodeNameBytes { // member names appear in suggested commands
+		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d letters, digits and dashes", node, engine.MaxNodeNameBytes)
 	}
 	if err := raftwire.CheckAddress(address); err != nil {
 		return m, false, err

@@ -13,9 +13,9 @@ import (
 // requires the admin permission on "/". Otherwise the principal must match Config.Operators.
 func (n *Node) Operator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
-		return list.Of(principal).Operator()
+		return list.PermissionsOf(principal).IsOperator()
 	}
-	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return authz.Matches(pattern, principal) })
+	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) })
 }
 
 // preferred reports whether a principal can use the capacity reserved for operators. It is always

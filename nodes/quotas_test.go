@@ -79,7 +79,7 @@ func TestExhaustedQuotaLimitsEntries(t *testing.T) {
 	})
 }
 
-// A request uses quota in proportion to its engine.Weight.
+// A request uses quota in proportion to its engine.CommandWeight.
 func TestHeavyRequestsCostMore(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		limit(t, newRawClient(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 100})

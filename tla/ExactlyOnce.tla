@@ -216,7 +216,7 @@ ResponsesAreTrue ==
     /\ \A h \in heard : h.answer = "cancelled" => effects[h.sequence] = 0
 
 \* Cached responses stay within the window.
-RepliesInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through + Window
+ResponsesInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through + Window
 
 \* While the session is alive, the engine retains each response until the client has received it.
 ResponsesAreKept ==

@@ -3,7 +3,7 @@
 
 import { blockers, of, rejections } from './projection.mjs';
 
-// These are engine.ClaimWithin and engine.ReceiptsKept in nanoseconds.
+// These are engine.ClaimTimeout and engine.ReceiptRetention in nanoseconds.
 export const claimWithin = 10e9;
 const receiptsKept = 30e9;
 

@@ -49,7 +49,7 @@ func (f *restoreFlags) dryRun(file string, stdout io.Writer) error {
 		Node: node.Node, Directory: layout.Data(node.Node), Backup: saved.Backup, Ranges: savedRanges(state.Engine.Routes()),
 		NodeConfig: layout.Config(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
 	}
-	state.Engine.Detach(localcluster.Principal)
+	state.Engine.DetachForRehearsal(localcluster.Principal)
 	result.Begun, err = offline.Create(result.Directory, state, recovery.Config{
 		Cluster: plan.Cluster, Node: node.Node, Members: map[string]string{node.Node: node.Address},
 		Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases, Rand: random,

@@ -11,8 +11,8 @@ import (
 	"lockstep/api/lockpath"
 )
 
-func TestRules(t *testing.T) {
-	l := List{Rules: []Rule{
+func TestRuleMatching(t *testing.T) {
+	l := ACL{Rules: []Rule{
 		{"ops", "/", Admin},
 		{"audit", "/", Read},
 		{"team-a", "/team-a", Acquire},
@@ -44,14 +44,14 @@ func TestRules(t *testing.T) {
 		{"ci", Value, "/builds/1", false},
 		{"nobody", Read, "/", false},
 	} {
-		assert.Equal(t, c.may, l.Of(c.principal).May(c.verb, c.path), "%s %v %s", c.principal, c.verb, c.path)
+		assert.Equal(t, c.may, l.PermissionsOf(c.principal).Allows(c.verb, c.path), "%s %v %s", c.principal, c.verb, c.path)
 	}
-	assert.False(t, l.Of("nobody").Some())
-	assert.True(t, l.Of("ops").Operator())
-	assert.False(t, l.Of("audit").Operator())
-	none := List{}
-	assert.True(t, none.Of("nobody").May(Admin, "/"), "an empty ACL allows everything")
-	assert.True(t, none.Of("nobody").Some())
+	assert.False(t, l.PermissionsOf("nobody").HasAnyPermission())
+	assert.True(t, l.PermissionsOf("ops").IsOperator())
+	assert.False(t, l.PermissionsOf("audit").IsOperator())
+	none := ACL{}
+	assert.True(t, none.PermissionsOf("nobody").Allows(Admin, "/"), "an empty ACL allows everything")
+	assert.True(t, none.PermissionsOf("nobody").HasAnyPermission())
 }
 
 func TestInvalidACLsAreRejected(t *testing.T) {
@@ -68,8 +68,8 @@ func TestInvalidACLsAreRejected(t *testing.T) {
 		"duplicate rules":     {{"a", "/x", Read}, {"a", "/x", Acquire}},
 		"must be sorted":      {{"b", "/x", Read}, {"a", "/x", Acquire}},
 	} {
-		l := List{Rules: rules}
-		if err := l.Check(name); want == "" {
+		l := ACL{Rules: rules}
+		if err := l.Validate(name); want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want)
@@ -77,8 +77,8 @@ func TestInvalidACLsAreRejected(t *testing.T) {
 	}
 }
 
-func TestVerbsNameExactlyTheirMembers(t *testing.T) {
-	for v := Permissions(1); v <= all; v++ {
+func TestPermissionsString(t *testing.T) {
+	for v := Permissions(1); v <= allPermissions; v++ {
 		var want []string
 		for i, one := range []Permissions{Read, Acquire, Value, Force, Admin} {
 			if v&one != 0 {
@@ -91,17 +91,17 @@ func TestVerbsNameExactlyTheirMembers(t *testing.T) {
 }
 
 var (
-	names    = []string{"a", "ab", "b", "*", "a*", "ab*"}
-	prefixes = []string{"/", "/a", "/a-b", "/a/b", "/a/b/c", "/a0", "/b"}
-	paths    = []string{"/a", "/a/b", "/a/b/c", "/a/bc", "/a-b", "/a-b/c", "/a0", "/a0/x", "/b", "/b/a"}
+	testPrincipals = []string{"a", "ab", "b", "*", "a*", "ab*"}
+	testPrefixes   = []string{"/", "/a", "/a-b", "/a/b", "/a/b/c", "/a0", "/b"}
+	testPaths      = []string{"/a", "/a/b", "/a/b/c", "/a/bc", "/a-b", "/a-b/c", "/a0", "/a0/x", "/b", "/b/a"}
 )
 
-func generateList(t *rapid.T) List {
-	l := List{}
-	for _, path := range prefixes {
-		for _, name := range names {
+func generateList(t *rapid.T) ACL {
+	l := ACL{}
+	for _, path := range testPrefixes {
+		for _, name := range testPrincipals {
 			if rapid.IntRange(0, 9).Draw(t, "rule") == 0 {
-				l.Rules = append(l.Rules, Rule{name, path, Permissions(rapid.IntRange(1, int(all)).Draw(t, "verbs"))})
+				l.Rules = append(l.Rules, Rule{name, path, Permissions(rapid.IntRange(1, int(allPermissions)).Draw(t, "verbs"))})
 			}
 		}
 	}
@@ -114,10 +114,10 @@ func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := generateList(t)
 		for _, principal := range []string{"a", "ab", "b", "c"} {
-			of := l.Of(principal)
-			for _, prefix := range prefixes {
-				spans := of.Readable(prefix)
-				for _, path := range paths {
+			access := l.PermissionsOf(principal)
+			for _, prefix := range testPrefixes {
+				spans := access.ReadableSpans(prefix)
+				for _, path := range testPaths {
 					within := 0
 					for i, s := range spans {
 						if s.From <= path && path < s.To {
@@ -125,7 +125,7 @@ func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 						}
 						require.True(t, i == 0 || spans[i-1].To <= s.From, "in order, without overlaps")
 					}
-					require.Equal(t, of.May(Read, path) && lockpath.Contains(prefix, path), within == 1, "%s below %s: %v", path, prefix, spans)
+					require.Equal(t, access.Allows(Read, path) && lockpath.Contains(prefix, path), within == 1, "%s below %s: %v", path, prefix, spans)
 				}
 			}
 		}
@@ -133,12 +133,12 @@ func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 }
 
 // Removing redundant rules does not change any permissions.
-func TestProp_IdleRulesGrantNothing(t *testing.T) {
+func TestProp_RedundantRulesCanBeRemoved(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := generateList(t)
-		less := List{}
+		less := ACL{}
 		idle := map[Rule]bool{}
-		for _, i := range l.Idle() {
+		for _, i := range l.RedundantRules() {
 			idle[i.Rule] = true
 		}
 		for _, r := range l.Rules {
@@ -147,9 +147,9 @@ func TestProp_IdleRulesGrantNothing(t *testing.T) {
 			}
 		}
 		for _, principal := range []string{"a", "ab", "abc", "b"} {
-			for _, path := range append(paths, "/") {
+			for _, path := range append(testPaths, "/") {
 				for v := Read; v <= Admin; v <<= 1 {
-					require.Equal(t, l.Of(principal).May(v, path), less.Of(principal).May(v, path), "%s %v %s", principal, v, path)
+					require.Equal(t, l.PermissionsOf(principal).Allows(v, path), less.PermissionsOf(principal).Allows(v, path), "%s %v %s", principal, v, path)
 				}
 			}
 		}

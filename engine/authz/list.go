@@ -13,17 +13,17 @@ import (
 // MaxEntries is the maximum number of rules in a list. The same limit applies separately to quotas and to passwords.
 const MaxEntries = 1024
 
-// List is an access control list. There are no deny rules, so rules cannot conflict and their order
+// ACL is an access control list. There are no deny rules, so rules cannot conflict and their order
 // does not affect the result. A list with no rules allows everything.
 //
 // A List must not be changed once it is in use.
-type List struct {
+type ACL struct {
 	// Rules is sorted by path and principal.
 	Rules []Rule
 	// Quotas is sorted by principal and namespace.
 	Quotas []Quota
 	// Revoked is sorted by principal, serial number and password ID.
-	Revoked []Revoked
+	Revoked []Revocation
 	// Passwords is sorted by ID and excludes revoked passwords.
 	Passwords []Password
 }
@@ -46,40 +46,40 @@ func (r Rule) String() string {
 }
 
 // Sort puts the rules, quotas and revocations in canonical order.
-func (l *List) Sort() {
+func (l *ACL) Sort() {
 	slices.SortFunc(l.Rules, Rule.compare)
 	slices.SortFunc(l.Quotas, Quota.compare)
-	slices.SortFunc(l.Revoked, Revoked.compare)
+	slices.SortFunc(l.Revoked, Revocation.compare)
 }
 
-// After returns the result of applying change. The rules and quotas in change
+// WithChange returns the result of applying change. The rules and quotas in change
 // replace the existing ones, while revocations and password updates are applied incrementally.
-func (l *List) After(change *List) (after List, err error) {
-	after = List{Rules: change.Rules, Quotas: change.Quotas, Revoked: l.Revoked, Passwords: slices.Clone(l.Passwords)}
+func (l *ACL) WithChange(change *ACL) (after ACL, err error) {
+	after = ACL{Rules: change.Rules, Quotas: change.Quotas, Revoked: l.Revoked, Passwords: slices.Clone(l.Passwords)}
 	for i := range change.Passwords {
 		if err := after.changePassword(&change.Passwords[i]); err != nil {
-			return List{}, err
+			return ACL{}, err
 		}
 	}
-	after.Revoke(change.Revoked...)
+	after.AddRevocations(change.Revoked...)
 	return after, after.checkRevocationLimits()
 }
 
-// Matches reports whether a principal matches a pattern.
-func Matches(pattern, principal string) bool {
+// MatchesPattern reports whether a principal matches a pattern.
+func MatchesPattern(pattern, principal string) bool {
 	if start, open := strings.CutSuffix(pattern, "*"); open {
 		return strings.HasPrefix(principal, start)
 	}
 	return pattern == principal
 }
 
-// Check validates the list. It calls checkName to validate each principal name.
-func (l *List) Check(checkName func(string) error) error {
+// Validate checks the ACL. It calls checkName to validate each principal name.
+func (l *ACL) Validate(checkName func(string) error) error {
 	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevoked(checkName),
 		l.checkPasswords(checkName))
 }
 
-func (l *List) checkRules(checkName func(string) error) error {
+func (l *ACL) checkRules(checkName func(string) error) error {
 	if len(l.Rules) > MaxEntries {
 		return fmt.Errorf("too many ACL rules (%d, maximum %d): use patterns for principals that have the same permissions",
 			len(l.Rules), MaxEntries)
@@ -117,43 +117,43 @@ func checkPattern(pattern string, checkName func(string) error) error {
 	return checkName(pattern)
 }
 
-// Idle pairs a redundant rule with another rule that already grants the same permissions.
-type Idle struct{ Rule, By Rule }
+// RedundantRule pairs a redundant rule with another rule that already grants the same permissions.
+type RedundantRule struct{ Rule, CoveredBy Rule }
 
-// Idle returns the rules that can be removed without changing any permissions.
-func (l *List) Idle() (idle []Idle) {
+// RedundantRules returns the rules that can be removed without changing any permissions.
+func (l *ACL) RedundantRules() (idle []RedundantRule) {
 	for _, r := range l.Rules {
 		i := slices.IndexFunc(l.Rules, func(by Rule) bool {
-			return by != r && includes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) &&
-				r.Permissions.include()&^by.Permissions.include() == 0
+			return by != r && patternIncludes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) &&
+				r.Permissions.withImplied()&^by.Permissions.withImplied() == 0
 		})
 		if i >= 0 {
-			idle = append(idle, Idle{Rule: r, By: l.Rules[i]})
+			idle = append(idle, RedundantRule{Rule: r, CoveredBy: l.Rules[i]})
 		}
 	}
 	return idle
 }
 
-// includes reports whether pattern matches every principal that other matches.
-func includes(pattern, other string) bool {
+// patternIncludes reports whether pattern matches every principal that other matches.
+func patternIncludes(pattern, other string) bool {
 	start, open := strings.CutSuffix(pattern, "*")
 	return pattern == other || open && strings.HasPrefix(strings.TrimSuffix(other, "*"), start)
 }
 
-// Own returns the rules and quotas that apply to principal.
-func (l *List) Own(principal string) List {
-	return List{
-		Rules: l.Of(principal).Rules(),
+// EntriesFor returns the rules and quotas that apply to principal.
+func (l *ACL) EntriesFor(principal string) ACL {
+	return ACL{
+		Rules: l.PermissionsOf(principal).Rules(),
 		Quotas: slices.DeleteFunc(slices.Clone(l.Quotas), func(q Quota) bool {
 			if q.Namespace != "" {
-				return !l.Of(principal).May(Read, q.Namespace)
+				return !l.PermissionsOf(principal).Allows(Read, q.Namespace)
 			}
-			return !Matches(q.Principal, principal)
+			return !MatchesPattern(q.Principal, principal)
 		}),
 	}
 }
 
-// Governed reports whether any principal is an operator.
-func (l *List) Governed() bool {
+// HasOperator reports whether any principal is an operator.
+func (l *ACL) HasOperator() bool {
 	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Permissions&Admin != 0 })
 }

@@ -17,11 +17,11 @@ const (
 	// MaxNoteBytes is the maximum length of Password.Note.
 	MaxNoteBytes = 256
 
-	idDigits = 12
-	// nowhere is a network that matches no clients. It is needed because an empty list allows every address.
-	nowhere = "0.0.0.0/32"
-	// lastSecond is the end of the year 9999, the latest time that can be encoded as JSON.
-	lastSecond = 253402300799
+	passwordIDDigits = 12
+	// unmatchableNetwork is a network that matches no clients. It is needed because an empty list allows every address.
+	unmatchableNetwork = "0.0.0.0/32"
+	// maxUnixSeconds is the end of the year 9999, the latest time that can be encoded as JSON.
+	maxUnixSeconds = 253402300799
 )
 
 // Password is a credential that authenticates a principal.
@@ -45,7 +45,7 @@ type Password struct {
 	Revoke bool
 }
 
-func (p *Password) hashed() bool { return p.Hash != [32]byte{} }
+func (p *Password) hasHash() bool { return p.Hash != [32]byte{} }
 
 // Expired reports whether the password has expired as of now, in Unix seconds.
 func (p *Password) Expired(now int64) bool { return p.Expires != 0 && now >= p.Expires }
@@ -67,8 +67,8 @@ func (p *Password) UsableFrom(address string) bool {
 	})
 }
 
-// Password returns the password with the given ID, or nil if there is none. l may be nil.
-func (l *List) Password(id string) *Password {
+// FindPassword returns the password with the given ID, or nil if there is none. l may be nil.
+func (l *ACL) FindPassword(id string) *Password {
 	if l != nil {
 		if i, found := findPassword(l.Passwords, id); found {
 			return &l.Passwords[i]
@@ -82,27 +82,27 @@ func findPassword(in []Password, id string) (int, bool) {
 }
 
 func (p *Password) credential() Credential {
-	return Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued}
+	return Credential{Principal: p.Principal, PasswordID: p.ID, IssuedAt: p.Issued}
 }
 
 // changePassword applies an update in place.
-func (l *List) changePassword(c *Password) error {
+func (l *ACL) changePassword(c *Password) error {
 	switch i, found := findPassword(l.Passwords, c.ID); {
-	case c.hashed():
+	case c.hasHash():
 		return l.issuePassword(c)
 	case !found:
 		return fmt.Errorf("password %s not found: run `lockstep passwords` to list password IDs", c.ID)
 	case c.Revoke:
-		l.Revoke(Revoked{Principal: l.Passwords[i].Principal, Password: c.ID})
+		l.AddRevocations(Revocation{Principal: l.Passwords[i].Principal, Password: c.ID})
 	default:
 		l.Passwords[i].Expires, l.Passwords[i].Networks = c.Expires, c.Networks
 	}
 	return nil
 }
 
-func (l *List) issuePassword(p *Password) error {
+func (l *ACL) issuePassword(p *Password) error {
 	i, found := findPassword(l.Passwords, p.ID)
-	by, revoked := l.Revokes(p.credential())
+	by, revoked := l.FindRevocation(p.credential())
 	switch {
 	case revoked && by.Password != "":
 		return fmt.Errorf("password %s is permanently revoked: generate a new one", p.ID)
@@ -111,7 +111,7 @@ func (l *List) issuePassword(p *Password) error {
 	case found && (l.Passwords[i].Hash != p.Hash || l.Passwords[i].Principal != p.Principal):
 		return fmt.Errorf("password %s already exists with a different secret or principal: generate a password with a new ID", p.ID)
 	case found:
-		l.Passwords[i].tighten(p)
+		l.Passwords[i].mergeStricterLimits(p)
 	case len(l.Passwords) >= MaxEntries:
 		return fmt.Errorf("the limit of %d passwords has been reached: revoke expired or unused passwords", len(l.Passwords))
 	default:
@@ -120,31 +120,31 @@ func (l *List) issuePassword(p *Password) error {
 	return nil
 }
 
-// tighten merges another copy of the same password into p, keeping the stricter value of each limit.
-func (p *Password) tighten(other *Password) {
+// mergeStricterLimits merges another copy of the same password into p, keeping the stricter value of each limit.
+func (p *Password) mergeStricterLimits(other *Password) {
 	p.Issued = min(p.Issued, other.Issued)
 	p.Expires = min(cmp.Or(p.Expires, other.Expires), cmp.Or(other.Expires, p.Expires))
-	p.Networks = intersect(p.Networks, other.Networks)
+	p.Networks = intersectNetworks(p.Networks, other.Networks)
 }
 
-// intersect returns the networks that both lists allow. An empty list allows every address.
-func intersect(a, b []string) []string {
+// intersectNetworks returns the networks that both lists allow. An empty list allows every address.
+func intersectNetworks(a, b []string) []string {
 	if len(a) == 0 {
 		return b
 	}
 	if len(b) == 0 || slices.Equal(a, b) {
 		return a
 	}
-	both := slices.DeleteFunc(slices.Concat(a, b), func(network string) bool { return !within(network, a) || !within(network, b) })
+	both := slices.DeleteFunc(slices.Concat(a, b), func(network string) bool { return !isNetworkCovered(network, a) || !isNetworkCovered(network, b) })
 	if len(both) == 0 {
-		return []string{nowhere}
+		return []string{unmatchableNetwork}
 	}
 	slices.Sort(both)
 	both = slices.Compact(both)
 	return both[:min(len(both), MaxNetworks)]
 }
 
-func within(network string, list []string) bool {
+func isNetworkCovered(network string, list []string) bool {
 	inner, _ := netip.ParsePrefix(network)
 	return slices.ContainsFunc(list, func(text string) bool {
 		outer, _ := netip.ParsePrefix(text)
@@ -152,19 +152,19 @@ func within(network string, list []string) bool {
 	})
 }
 
-// Settled reports whether every password is a complete entry rather than an update. This must be true
+// HasOnlyCompletePasswords reports whether every password is a complete entry rather than an update. This must be true
 // for a stored list.
-func (l *List) Settled() bool {
-	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hashed() })
+func (l *ACL) HasOnlyCompletePasswords() bool {
+	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hasHash() })
 }
 
-func (l *List) checkPasswords(checkName func(string) error) error {
+func (l *ACL) checkPasswords(checkName func(string) error) error {
 	if len(l.Passwords) > MaxEntries {
 		return fmt.Errorf("too many passwords: %d (maximum %d)", len(l.Passwords), MaxEntries)
 	}
 	for i := range l.Passwords {
 		p := &l.Passwords[i]
-		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.check(), p.checkLimits()); err != nil {
+		if err := cmp.Or(checkName(p.Principal), checkPasswordID(p.ID), p.validate(), p.checkLimits()); err != nil {
 			return err
 		}
 		if i > 0 && l.Passwords[i-1].ID >= p.ID {
@@ -175,34 +175,34 @@ func (l *List) checkPasswords(checkName func(string) error) error {
 }
 
 func checkPasswordID(id string) error {
-	if len(id) != idDigits || strings.Trim(id, "0123456789abcdef") != "" {
-		return fmt.Errorf("invalid password ID: must be %d hexadecimal digits", idDigits) // omit id, which may be a secret
+	if len(id) != passwordIDDigits || strings.Trim(id, "0123456789abcdef") != "" {
+		return fmt.Errorf("invalid password ID: must be %d hexadecimal digits", passwordIDDigits) // omit id, which may be a secret
 	}
 	return nil
 }
 
-func (p *Password) check() error {
+func (p *Password) validate() error {
 	switch {
-	case len(p.Note) > MaxNoteBytes || !printable(p.Note):
+	case len(p.Note) > MaxNoteBytes || !isPrintable(p.Note):
 		return fmt.Errorf("invalid password note: must be a single line of at most %d bytes", MaxNoteBytes)
-	case !p.hashed() && p.Principal == "" && p.Note == "":
+	case !p.hasHash() && p.Principal == "" && p.Note == "":
 		return nil
-	case !p.hashed() || p.Revoke:
+	case !p.hasHash() || p.Revoke:
 		return errors.New("a new password requires a 32-byte hash, and an update may set only the ID and limits")
-	case p.Principal == "" || strings.Contains(p.Principal, "*") || !printable(p.Principal):
+	case p.Principal == "" || strings.Contains(p.Principal, "*") || !isPrintable(p.Principal):
 		return fmt.Errorf("invalid principal %q: a password requires an exact name, not a pattern", p.Principal)
-	case strings.HasPrefix(p.Principal, nodes):
+	case strings.HasPrefix(p.Principal, nodePrincipalPrefix):
 		return fmt.Errorf("%q is reserved for nodes, which only use certificates: choose another name", p.Principal)
 	}
 	return nil
 }
 
-func printable(s string) bool {
+func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
 func (p *Password) checkLimits() error {
-	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > lastSecond {
+	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > maxUnixSeconds {
 		return errors.New("password issue and expiry times must be between the years 1970 and 9999")
 	}
 	if len(p.Networks) > MaxNetworks {

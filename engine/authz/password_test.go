@@ -22,8 +22,8 @@ func TestPasswordNetworks(t *testing.T) {
 	}
 }
 
-func TestWrongPasswordsAreRejected(t *testing.T) {
-	fine := func(string) error { return nil }
+func TestInvalidPasswordEntriesAreRejected(t *testing.T) {
+	acceptAnyName := func(string) error { return nil }
 	for want, spoil := range map[string]func(*authz.Password){
 		"12 hexadecimal digits": func(p *authz.Password) { p.ID = "0123456x89ab" },
 		"32-byte hash":          func(p *authz.Password) { p.Hash[0] = 0 },
@@ -37,13 +37,13 @@ func TestWrongPasswordsAreRejected(t *testing.T) {
 		"17, maximum 16":        func(p *authz.Password) { p.Networks = append(p.Networks, "::/0") },
 		"without host bits":     func(p *authz.Password) { p.Networks[0] = "10.0.0.1/8" },
 	} {
-		list := authz.List{Passwords: []authz.Password{{
+		list := authz.ACL{Passwords: []authz.Password{{
 			ID: "0123456789ab", Hash: [32]byte{1}, Principal: "ci", Note: strings.Repeat("x", authz.MaxNoteBytes),
 			Networks: slices.Repeat([]string{"10.0.0.0/8"}, authz.MaxNetworks),
 		}}}
-		assert.NoError(t, list.Check(fine))
+		assert.NoError(t, list.Validate(acceptAnyName))
 		spoil(&list.Passwords[0])
-		assert.ErrorContains(t, list.Check(fine), want)
+		assert.ErrorContains(t, list.Validate(acceptAnyName), want)
 	}
 }
 
@@ -52,8 +52,8 @@ func TestPasswordsAreBounded(t *testing.T) {
 	for i := range authz.MaxEntries + 1 {
 		changes = append(changes, authz.Password{ID: fmt.Sprintf("%012x", i), Hash: [32]byte{1}, Principal: "ci"})
 	}
-	full, _ := new(authz.List).After(&authz.List{Passwords: changes[1:]})
+	full, _ := new(authz.ACL).WithChange(&authz.ACL{Passwords: changes[1:]})
 	assert.Len(t, full.Passwords, authz.MaxEntries)
-	_, err := new(authz.List).After(&authz.List{Passwords: changes})
+	_, err := new(authz.ACL).WithChange(&authz.ACL{Passwords: changes})
 	assert.ErrorContains(t, err, "limit of 1024 passwords")
 }

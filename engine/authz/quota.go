@@ -30,20 +30,20 @@ type Quota struct {
 	Limiters, Runs uint32
 }
 
-// bounds returns pointers to all limit fields.
-func (q *Quota) bounds() [8]*uint32 {
+// limitFields returns pointers to all limit fields.
+func (q *Quota) limitFields() [8]*uint32 {
 	return [...]*uint32{&q.Sessions, &q.Locks, &q.Waiters, &q.Watches, &q.Requests, &q.PriorityBelow, &q.Limiters, &q.Runs}
 }
 
-// Empty reports whether the quota sets no limits.
-func (q Quota) Empty() bool { return q == Quota{Principal: q.Principal, Namespace: q.Namespace} }
+// IsEmpty reports whether the quota sets no limits.
+func (q Quota) IsEmpty() bool { return q == Quota{Principal: q.Principal, Namespace: q.Namespace} }
 
 func (q Quota) compare(other Quota) int {
 	return cmp.Or(strings.Compare(q.Principal, other.Principal), strings.Compare(q.Namespace, other.Namespace))
 }
 
-// QuotaIn returns the effective quota for a namespace. Unset limits fall back to the quota for "/".
-func (l *List) QuotaIn(namespace string) Quota {
+// NamespaceQuota returns the effective quota for a namespace. Unset limits fall back to the quota for "/".
+func (l *ACL) NamespaceQuota(namespace string) Quota {
 	var own, root Quota
 	for i := range l.Quotas {
 		switch l.Quotas[i].Namespace {
@@ -59,25 +59,25 @@ func (l *List) QuotaIn(namespace string) Quota {
 	}
 }
 
-// QuotaOf returns the effective quota for a principal. Each limit comes from the most specific quota that sets
+// PrincipalQuota returns the effective quota for a principal. Each limit comes from the most specific quota that sets
 // it, with exact names taking precedence over patterns and longer patterns over shorter ones.
-func (l *List) QuotaOf(principal string) Quota {
-	of := Quota{Principal: principal}
+func (l *ACL) PrincipalQuota(principal string) Quota {
+	quota := Quota{Principal: principal}
 	if l == nil || len(l.Quotas) == 0 {
-		return of
+		return quota
 	}
-	matching := slices.DeleteFunc(slices.Clone(l.Quotas), func(q Quota) bool { return q.Namespace != "" || !Matches(q.Principal, principal) })
+	matching := slices.DeleteFunc(slices.Clone(l.Quotas), func(q Quota) bool { return q.Namespace != "" || !MatchesPattern(q.Principal, principal) })
 	slices.SortStableFunc(matching, func(a, b Quota) int {
 		return cmp.Or(-compareBool(a.Principal == principal, b.Principal == principal), cmp.Compare(len(b.Principal), len(a.Principal)))
 	})
 	for i := range matching {
-		for k, bound := range matching[i].bounds() {
-			if own := of.bounds()[k]; *own == 0 {
-				*own = *bound
+		for k, limit := range matching[i].limitFields() {
+			if own := quota.limitFields()[k]; *own == 0 {
+				*own = *limit
 			}
 		}
 	}
-	return of
+	return quota
 }
 
 func compareBool(a, b bool) int {
@@ -91,15 +91,15 @@ func compareBool(a, b bool) int {
 	}
 }
 
-func (l *List) checkQuotas(checkName func(string) error) error {
+func (l *ACL) checkQuotas(checkName func(string) error) error {
 	if len(l.Quotas) > MaxEntries {
 		return fmt.Errorf("too many quotas (%d, maximum %d): use principal patterns", len(l.Quotas), MaxEntries)
 	}
 	for i, q := range l.Quotas {
-		if err := q.check(checkName); err != nil {
+		if err := q.validate(checkName); err != nil {
 			return err
 		}
-		if q.Empty() {
+		if q.IsEmpty() {
 			return fmt.Errorf("the quota for %q sets no limit", q.Principal+q.Namespace)
 		}
 		if i > 0 && l.Quotas[i-1].compare(q) >= 0 {
@@ -109,7 +109,7 @@ func (l *List) checkQuotas(checkName func(string) error) error {
 	return nil
 }
 
-func (q Quota) check(checkName func(string) error) error {
+func (q Quota) validate(checkName func(string) error) error {
 	if q.Namespace == "" {
 		return checkPattern(q.Principal, checkName)
 	}

@@ -6,21 +6,21 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestEachBoundComesFromTheMostSpecificQuota(t *testing.T) {
-	l := List{Quotas: []Quota{
+func TestMostSpecificQuotaWinsPerLimit(t *testing.T) {
+	l := ACL{Quotas: []Quota{
 		{Principal: "*", Sessions: 1, Locks: 1, Requests: 1},
 		{Principal: "ci-*", Sessions: 2, Locks: 2},
 		{Principal: "ci-7", Sessions: 3},
 		{Principal: "ci-7*", Locks: 4, Watches: 4},
 	}}
-	assert.Equal(t, Quota{Principal: "x", Sessions: 1, Locks: 1, Requests: 1}, l.QuotaOf("x"))
-	assert.Equal(t, Quota{Principal: "ci-1", Sessions: 2, Locks: 2, Requests: 1}, l.QuotaOf("ci-1"))
-	assert.Equal(t, Quota{Principal: "ci-7", Sessions: 3, Locks: 4, Watches: 4, Requests: 1}, l.QuotaOf("ci-7"))
-	assert.Equal(t, Quota{Principal: "ci-7"}, (*List)(nil).QuotaOf("ci-7"))
+	assert.Equal(t, Quota{Principal: "x", Sessions: 1, Locks: 1, Requests: 1}, l.PrincipalQuota("x"))
+	assert.Equal(t, Quota{Principal: "ci-1", Sessions: 2, Locks: 2, Requests: 1}, l.PrincipalQuota("ci-1"))
+	assert.Equal(t, Quota{Principal: "ci-7", Sessions: 3, Locks: 4, Watches: 4, Requests: 1}, l.PrincipalQuota("ci-7"))
+	assert.Equal(t, Quota{Principal: "ci-7"}, (*ACL)(nil).PrincipalQuota("ci-7"))
 }
 
 func TestPrincipalsSeeTheirOwnEntries(t *testing.T) {
-	l := List{
+	l := ACL{
 		Rules: []Rule{{"a", "/a", Acquire}, {"b", "/b", Acquire}},
 		Quotas: []Quota{
 			{Namespace: "/a", Locks: 1},
@@ -29,23 +29,23 @@ func TestPrincipalsSeeTheirOwnEntries(t *testing.T) {
 			{Principal: "a", Locks: 2},
 			{Principal: "b", Locks: 2},
 		},
-		Revoked: []Revoked{{Principal: "b", IssuedBefore: 1}},
+		Revoked: []Revocation{{Principal: "b", IssuedBefore: 1}},
 	}
-	assert.Equal(t, List{Rules: l.Rules[:1], Quotas: []Quota{l.Quotas[0], l.Quotas[2], l.Quotas[3]}}, l.Own("a"))
+	assert.Equal(t, ACL{Rules: l.Rules[:1], Quotas: []Quota{l.Quotas[0], l.Quotas[2], l.Quotas[3]}}, l.EntriesFor("a"))
 }
 
 func TestNamespacesHaveQuotas(t *testing.T) {
-	l := List{Quotas: []Quota{{Namespace: "/", Locks: 7}, {Namespace: "/a", Locks: 3}, {Principal: "*", Locks: 9}}}
-	assert.EqualValues(t, 3, l.QuotaIn("/a").Locks)
-	assert.EqualValues(t, 7, l.QuotaIn("/b").Locks)
-	assert.EqualValues(t, 9, l.QuotaOf("x").Locks)
-	assert.EqualValues(t, 0, (&List{Quotas: l.Quotas[1:]}).QuotaIn("/b").Locks)
+	l := ACL{Quotas: []Quota{{Namespace: "/", Locks: 7}, {Namespace: "/a", Locks: 3}, {Principal: "*", Locks: 9}}}
+	assert.EqualValues(t, 3, l.NamespaceQuota("/a").Locks)
+	assert.EqualValues(t, 7, l.NamespaceQuota("/b").Locks)
+	assert.EqualValues(t, 9, l.PrincipalQuota("x").Locks)
+	assert.EqualValues(t, 0, (&ACL{Quotas: l.Quotas[1:]}).NamespaceQuota("/b").Locks)
 }
 
 func TestInvalidQuotasAndRevocations(t *testing.T) {
-	fine := func(string) error { return nil }
-	for want, l := range map[string]List{
-		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{
+	acceptAnyName := func(string) error { return nil }
+	for want, l := range map[string]ACL{
+		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revocation{
 			{Serial: "1f"}, {Principal: "a", IssuedBefore: 1}, {Principal: "node/n1", IssuedBefore: 1},
 		}},
 		"can only limit locks":            {Quotas: []Quota{{Namespace: "/a", Sessions: 1}}},
@@ -53,12 +53,12 @@ func TestInvalidQuotasAndRevocations(t *testing.T) {
 		"sets no limit":                   {Quotas: []Quota{{Principal: "a"}}},
 		"is listed twice":                 {Quotas: []Quota{{Principal: "a", Locks: 1}, {Principal: "a", Locks: 2}}},
 		"* is allowed only":               {Quotas: []Quota{{Principal: "a*b", Locks: 1}}},
-		"exactly one of":                  {Revoked: []Revoked{{Principal: "a"}}},
-		"40 lowercase hexadecimal digits": {Revoked: []Revoked{{Serial: "xyz"}}},
-		"twice or out of order":           {Revoked: []Revoked{{Principal: "a", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 2}}},
+		"exactly one of":                  {Revoked: []Revocation{{Principal: "a"}}},
+		"40 lowercase hexadecimal digits": {Revoked: []Revocation{{Serial: "xyz"}}},
+		"twice or out of order":           {Revoked: []Revocation{{Principal: "a", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 2}}},
 		"maximum 1024":                    {Quotas: make([]Quota, MaxEntries+1)},
 	} {
-		if err := l.Check(fine); want == "" {
+		if err := l.Validate(acceptAnyName); want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want)

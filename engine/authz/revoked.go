@@ -19,25 +19,25 @@ const (
 	MaxRevokedNames = 1 << 14
 )
 
-// nodes is the prefix of node principals.
-const nodes = "node/"
+// nodePrincipalPrefix is the prefix of node principals.
+const nodePrincipalPrefix = "node/"
 
 var (
-	// serialSyntax matches a serial number in canonical form. X.509 limits serial numbers to 20 bytes.
-	serialSyntax = regexp.MustCompile(`^(0|[1-9a-f][0-9a-f]{0,39})$`)
-	// fieldPrefix matches prefixes such as "CN=" that appear in naming rules and openssl output.
-	fieldPrefix = regexp.MustCompile(`(?i)^(subject *[=:] *)?/?(cn|dns|uri) *[=:] *`)
+	// serialNumberPattern matches a serial number in canonical form. X.509 limits serial numbers to 20 bytes.
+	serialNumberPattern = regexp.MustCompile(`^(0|[1-9a-f][0-9a-f]{0,39})$`)
+	// subjectFieldPrefix matches prefixes such as "CN=" that appear in naming rules and openssl output.
+	subjectFieldPrefix = regexp.MustCompile(`(?i)^(subject *[=:] *)?/?(cn|dns|uri) *[=:] *`)
 )
 
 // Credential identifies a certificate by its serial number, or a password by its ID.
 type Credential struct {
-	Principal, Serial, Password string
-	// Issued is in Unix seconds.
-	Issued int64
+	Principal, Serial, PasswordID string
+	// IssuedAt is in Unix seconds.
+	IssuedAt int64
 }
 
-// Revoked permanently revokes credentials. Exactly one of Serial, Before and Password is set.
-type Revoked struct {
+// Revocation permanently revokes credentials. Exactly one of Serial, Before and Password is set.
+type Revocation struct {
 	// Principal is a pattern, as in a Rule, if Before is set. Otherwise it is only a label, so a
 	// wrong name cannot disable the revocation.
 	Principal string
@@ -49,48 +49,48 @@ type Revoked struct {
 	Password string
 }
 
-func (r Revoked) compare(other Revoked) int {
+func (r Revocation) compare(other Revocation) int {
 	return cmp.Or(strings.Compare(r.Principal, other.Principal), strings.Compare(r.Serial, other.Serial),
 		strings.Compare(r.Password, other.Password))
 }
 
-// OfNode reports whether the revocation applies to node principals.
-func (r Revoked) OfNode() bool { return strings.HasPrefix(r.Principal, nodes) }
+// AppliesToNodes reports whether the revocation applies to node principals.
+func (r Revocation) AppliesToNodes() bool { return strings.HasPrefix(r.Principal, nodePrincipalPrefix) }
 
 // Covers reports whether r revokes a credential.
-func (r Revoked) Covers(c Credential) bool {
+func (r Revocation) Covers(c Credential) bool {
 	switch {
 	case r.Serial != "":
 		return r.Serial == c.Serial
 	case r.Password != "":
-		return r.Password == c.Password
+		return r.Password == c.PasswordID
 	}
-	return c.Issued < r.IssuedBefore && r.MatchesPrincipal(c.Principal)
+	return c.IssuedAt < r.IssuedBefore && r.MatchesPrincipal(c.Principal)
 }
 
 // MatchesPrincipal reports whether a revocation by name applies to a principal.
-func (r Revoked) MatchesPrincipal(principal string) bool {
-	if strings.HasPrefix(principal, nodes) && !r.OfNode() {
+func (r Revocation) MatchesPrincipal(principal string) bool {
+	if strings.HasPrefix(principal, nodePrincipalPrefix) && !r.AppliesToNodes() {
 		return false // "*" matches all clients but not nodes
 	}
 	// DNS names are lowercased when they are mapped to principals.
-	return Matches(r.Principal, principal) || strings.Contains(principal, ".") && Matches(strings.ToLower(r.Principal), principal)
+	return MatchesPattern(r.Principal, principal) || strings.Contains(principal, ".") && MatchesPattern(strings.ToLower(r.Principal), principal)
 }
 
-// Resembles is like Covers, but ignores case and issue times. It is used to find near matches for
+// LooselyCovers is like Covers, but ignores case and issue times. It is used to find near matches for
 // operator input.
-func (r Revoked) Resembles(c Credential) bool {
+func (r Revocation) LooselyCovers(c Credential) bool {
 	r.Principal, c.Principal = strings.ToLower(r.Principal), strings.ToLower(c.Principal)
-	r.IssuedBefore = c.Issued + 1
+	r.IssuedBefore = c.IssuedAt + 1
 	return r.Covers(c)
 }
 
-// Index finds revocations without scanning them all. Patterns are stored under "*".
-type Index map[string][]Revoked
+// RevocationIndex finds revocations without scanning them all. Patterns are stored under "*".
+type RevocationIndex map[string][]Revocation
 
-// NewIndex indexes revocations by serial number, password ID or lowercase name.
-func NewIndex(revocations []Revoked) Index {
-	index := make(Index, len(revocations))
+// NewRevocationIndex indexes revocations by serial number, password ID or lowercase name.
+func NewRevocationIndex(revocations []Revocation) RevocationIndex {
+	index := make(RevocationIndex, len(revocations))
 	for _, r := range revocations {
 		key := cmp.Or(r.Serial, r.Password, strings.ToLower(r.Principal))
 		if strings.HasSuffix(key, "*") {
@@ -101,73 +101,75 @@ func NewIndex(revocations []Revoked) Index {
 	return index
 }
 
-// Revokes returns an entry that revokes a credential, if there is one.
-func (x Index) Revokes(c Credential) (by Revoked, revoked bool) {
-	for _, key := range [...]string{cmp.Or(c.Serial, c.Password), strings.ToLower(c.Principal), "*"} {
+// FindRevocation returns an entry that revokes a credential, if there is one.
+func (x RevocationIndex) FindRevocation(c Credential) (by Revocation, revoked bool) {
+	for _, key := range [...]string{cmp.Or(c.Serial, c.PasswordID), strings.ToLower(c.Principal), "*"} {
 		if by, revoked := findRevocation(x[key], c); revoked {
 			return by, true
 		}
 	}
-	return Revoked{}, false
+	return Revocation{}, false
 }
 
-// Revokes is like Index.Revokes, but scans the whole list.
-func (l *List) Revokes(c Credential) (by Revoked, revoked bool) { return findRevocation(l.Revoked, c) }
+// FindRevocation is like RevocationIndex.FindRevocation, but scans the whole list.
+func (l *ACL) FindRevocation(c Credential) (by Revocation, revoked bool) {
+	return findRevocation(l.Revoked, c)
+}
 
-func findRevocation(in []Revoked, c Credential) (by Revoked, revoked bool) {
+func findRevocation(in []Revocation, c Credential) (by Revocation, revoked bool) {
 	for _, r := range in {
 		if r.Covers(c) {
 			return r, true
 		}
 	}
-	return Revoked{}, false
+	return Revocation{}, false
 }
 
-// Missing returns the revocations that are not yet in the list. l may be nil.
-func (l *List) Missing(revocations []Revoked) []Revoked {
+// NewRevocations returns the revocations that are not yet in the list. l may be nil.
+func (l *ACL) NewRevocations(revocations []Revocation) []Revocation {
 	if l == nil {
 		return revocations
 	}
-	return slices.DeleteFunc(slices.Clone(revocations), func(r Revoked) bool {
-		i, found := slices.BinarySearchFunc(l.Revoked, r, Revoked.compare)
+	return slices.DeleteFunc(slices.Clone(revocations), func(r Revocation) bool {
+		i, found := slices.BinarySearchFunc(l.Revoked, r, Revocation.compare)
 		return found && l.Revoked[i].IssuedBefore >= r.IssuedBefore
 	})
 }
 
-// Revoke adds revocations and replaces the affected passwords with tombstones, which prevents them
+// AddRevocations adds revocations and replaces the affected passwords with tombstones, which prevents them
 // from being reissued with a later date. It does not modify the list's existing slices.
-func (l *List) Revoke(revocations ...Revoked) {
-	added := l.Missing(revocations)
+func (l *ACL) AddRevocations(revocations ...Revocation) {
+	added := l.NewRevocations(revocations)
 	if len(added) == 0 {
 		return
 	}
-	all, index := slices.Concat(l.Revoked, added), NewIndex(added)
+	all, index := slices.Concat(l.Revoked, added), NewRevocationIndex(added)
 	var kept []Password
 	for _, p := range l.Passwords {
-		if _, revoked := index.Revokes(p.credential()); revoked {
-			all = append(all, Revoked{Principal: p.Principal, Password: p.ID})
+		if _, revoked := index.FindRevocation(p.credential()); revoked {
+			all = append(all, Revocation{Principal: p.Principal, Password: p.ID})
 		} else {
 			kept = append(kept, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b Revoked) int { return cmp.Or(a.compare(b), cmp.Compare(b.IssuedBefore, a.IssuedBefore)) })
-	l.Revoked = slices.CompactFunc(all, func(a, b Revoked) bool { return a.compare(b) == 0 })
+	slices.SortFunc(all, func(a, b Revocation) int { return cmp.Or(a.compare(b), cmp.Compare(b.IssuedBefore, a.IssuedBefore)) })
+	l.Revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.compare(b) == 0 })
 	l.Passwords = kept
 }
 
 // RevocationUsage returns the number of entries that count toward MaxRevokedIDs and MaxRevokedNames.
-func (l *List) RevocationUsage() (ids, names int) {
+func (l *ACL) RevocationUsage() (ids, names int) {
 	for _, r := range l.Revoked {
 		if r.IssuedBefore == 0 {
 			ids++
-		} else if r.Principal != "*" && r.Principal != nodes+"*" {
+		} else if r.Principal != "*" && r.Principal != nodePrincipalPrefix+"*" {
 			names++
 		}
 	}
 	return ids + len(l.Passwords), names
 }
 
-func (l *List) checkRevocationLimits() error {
+func (l *ACL) checkRevocationLimits() error {
 	switch ids, names := l.RevocationUsage(); {
 	case ids > MaxRevokedIDs:
 		return fmt.Errorf("reached the limit of %d passwords and revoked serial numbers: use certificates and revoke by name", MaxRevokedIDs)
@@ -177,14 +179,14 @@ func (l *List) checkRevocationLimits() error {
 	return nil
 }
 
-// BareName removes surrounding whitespace and a prefix such as "dns:" or "CN=" from a name.
-func BareName(name string) string {
-	return fieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
+// TrimSubjectPrefix removes surrounding whitespace and a prefix such as "dns:" or "CN=" from a name.
+func TrimSubjectPrefix(name string) string {
+	return subjectFieldPrefix.ReplaceAllString(strings.TrimSpace(name), "")
 }
 
-func (l *List) checkRevoked(checkName func(string) error) error {
+func (l *ACL) checkRevoked(checkName func(string) error) error {
 	for i, r := range l.Revoked {
-		if err := cmp.Or(checkName(r.Principal), r.check(checkName)); err != nil {
+		if err := cmp.Or(checkName(r.Principal), r.validate(checkName)); err != nil {
 			return err
 		}
 		if i > 0 && l.Revoked[i-1].compare(r) >= 0 {
@@ -194,11 +196,11 @@ func (l *List) checkRevoked(checkName func(string) error) error {
 	return nil
 }
 
-// check rejects a revocation that cannot match any credential.
-func (r Revoked) check(checkName func(string) error) error {
+// validate rejects a revocation that cannot match any credential.
+func (r Revocation) validate(checkName func(string) error) error {
 	switch {
 	case r.Serial != "" && r.Password == "" && r.IssuedBefore == 0:
-		if !serialSyntax.MatchString(r.Serial) {
+		if !serialNumberPattern.MatchString(r.Serial) {
 			return fmt.Errorf("invalid serial number %.64q: must be up to 40 lowercase hexadecimal digits without leading zeros", r.Serial)
 		}
 		return nil
@@ -206,8 +208,8 @@ func (r Revoked) check(checkName func(string) error) error {
 		return checkPasswordID(r.Password)
 	case r.Serial != "" || r.Password != "" || r.IssuedBefore <= 0:
 		return errors.New("a revocation needs exactly one of: a serial number, a password ID, or a principal with a time")
-	case r.Principal != BareName(r.Principal):
-		return fmt.Errorf("invalid principal %q: use the bare name %q", r.Principal, BareName(r.Principal))
+	case r.Principal != TrimSubjectPrefix(r.Principal):
+		return fmt.Errorf("invalid principal %q: use the bare name %q", r.Principal, TrimSubjectPrefix(r.Principal))
 	}
 	return checkPattern(r.Principal, checkName)
 }

@@ -22,9 +22,9 @@ const (
 type Tree[K, V any] struct {
 	root *node[K, V]
 	cmp  func(a, b K) int
-	// spare caches the last leaf after the tree becomes empty. This saves allocations, because many
+	// spareLeaf caches the last leaf after the tree becomes empty. This saves allocations, because many
 	// trees alternate between having one item and being empty.
-	spare *node[K, V]
+	spareLeaf *node[K, V]
 }
 
 type item[K, V any] struct {
@@ -37,8 +37,8 @@ type node[K, V any] struct {
 	// size is the number of items in the subtree.
 	size  int
 	items []item[K, V]
-	// kids has one more element than items. It is empty in a leaf.
-	kids []*node[K, V]
+	// children has one more element than items. It is empty in a leaf.
+	children []*node[K, V]
 }
 
 // New returns an empty tree ordered by cmp.
@@ -65,14 +65,14 @@ func Get[K, V any](t *Tree[K, V], key K) (V, bool) {
 	return none, false
 }
 
-// Rank returns the number of items with smaller keys.
-func Rank[K, V any](t *Tree[K, V], key K) int {
+// CountBefore returns the number of items with smaller keys.
+func CountBefore[K, V any](t *Tree[K, V], key K) int {
 	rank := 0
 	for n := t.root; n != nil; {
 		i, found := searchNode(n, t.cmp, key)
 		rank += i
-		for k := range min(i, len(n.kids)) {
-			rank += n.kids[k].size
+		for k := range min(i, len(n.children)) {
+			rank += n.children[k].size
 		}
 		if found {
 			if k := childAt(n, i); k != nil {
@@ -91,8 +91,8 @@ func Min[K, V any](t *Tree[K, V]) (key K, value V, found bool) {
 		return key, value, false
 	}
 	n := t.root
-	for len(n.kids) > 0 {
-		n = n.kids[0]
+	for len(n.children) > 0 {
+		n = n.children[0]
 	}
 	return n.items[0].key, n.items[0].value, true
 }
@@ -105,8 +105,8 @@ func Max[K, V any](t *Tree[K, V]) (key K, value V, found bool) {
 	return lastItem(t.root)
 }
 
-// Before returns the item with the largest key that is smaller than key.
-func Before[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
+// LastBefore returns the item with the largest key that is smaller than key.
+func LastBefore[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
 	for n := t.root; n != nil; {
 		i, here := searchNode(n, t.cmp, key)
 		if i > 0 {
@@ -114,9 +114,9 @@ func Before[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
 			value = n.items[i-1].value
 			found = true
 		}
-		if here && len(n.kids) > 0 {
+		if here && len(n.children) > 0 {
 			// All items of this child lie between the previous item and the key.
-			return lastItem(n.kids[i])
+			return lastItem(n.children[i])
 		}
 		n = childAt(n, i)
 	}
@@ -125,8 +125,8 @@ func Before[K, V any](t *Tree[K, V], key K) (last K, value V, found bool) {
 
 // lastItem returns the subtree's largest item.
 func lastItem[K, V any](n *node[K, V]) (key K, value V, found bool) {
-	for len(n.kids) > 0 {
-		n = n.kids[len(n.kids)-1]
+	for len(n.children) > 0 {
+		n = n.children[len(n.children)-1]
 	}
 	i := n.items[len(n.items)-1]
 	return i.key, i.value, true
@@ -152,10 +152,10 @@ func searchNode[K, V any](n *node[K, V], cmp func(a, b K) int, key K) (int, bool
 
 // childAt returns the i-th child, or nil in a leaf.
 func childAt[K, V any](n *node[K, V], i int) *node[K, V] {
-	if len(n.kids) == 0 {
+	if len(n.children) == 0 {
 		return nil
 	}
-	return n.kids[i]
+	return n.children[i]
 }
 
 // mutableNode returns a version of n that is writable in the given generation, cloning it if necessary.
@@ -168,16 +168,16 @@ func mutableNode[K, V any](n *node[K, V], generation uint64) *node[K, V] {
 	}
 	c := &node[K, V]{generation: generation, size: n.size, items: make([]item[K, V], len(n.items), min(cap(n.items), maxItems))}
 	copy(c.items, n.items)
-	if len(n.kids) > 0 {
-		c.kids = make([]*node[K, V], len(n.kids), min(cap(n.kids), maxItems+1))
-		copy(c.kids, n.kids)
+	if len(n.children) > 0 {
+		c.children = make([]*node[K, V], len(n.children), min(cap(n.children), maxItems+1))
+		copy(c.children, n.children)
 	}
 	return c
 }
 
 // mutableChild makes the i-th child writable and returns it. n must already be writable.
 func mutableChild[K, V any](n *node[K, V], i int, generation uint64) *node[K, V] {
-	k := mutableNode(n.kids[i], generation)
-	n.kids[i] = k
+	k := mutableNode(n.children[i], generation)
+	n.children[i] = k
 	return k
 }

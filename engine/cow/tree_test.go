@@ -13,16 +13,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// check verifies the structure and returns the items in order.
-func check(t require.TestingT, tree Tree[int, int]) (keys []int) {
+// checkTreeStructure verifies the structure and returns the items in order.
+func checkTreeStructure(t require.TestingT, tree Tree[int, int]) (keys []int) {
 	var visit func(n *node[int, int], depth int) (size, height int)
 	visit = func(n *node[int, int], depth int) (int, int) {
 		require.LessOrEqual(t, len(n.items), maxItems)
 		require.NotEmpty(t, n.items)
 		size, height := len(n.items), 0
-		if len(n.kids) > 0 {
-			require.Len(t, n.kids, len(n.items)+1)
-			for i, k := range n.kids {
+		if len(n.children) > 0 {
+			require.Len(t, n.children, len(n.items)+1)
+			for i, k := range n.children {
 				s, h := visit(k, depth+1)
 				size += s
 				if i > 0 {
@@ -54,9 +54,9 @@ func TestEmptyTree(t *testing.T) {
 	_, _, found = Max(&tree)
 	assert.False(t, found)
 	assert.Zero(t, Len(&tree))
-	assert.Zero(t, Rank(&tree, 7))
-	assert.Empty(t, check(t, tree))
-	for range From(&tree, 3) {
+	assert.Zero(t, CountBefore(&tree, 7))
+	assert.Empty(t, checkTreeStructure(t, tree))
+	for range AllFrom(&tree, 3) {
 		t.Fatal("nothing to walk")
 	}
 }
@@ -73,7 +73,7 @@ func TestViewsSurviveEmptyingTree(t *testing.T) {
 	Delete(&tree, 4, 2)
 	Insert(&tree, 4, 3, 30)
 	for want, view := range map[int]*Tree[int, int]{1: &one, 2: &two, 3: &tree} {
-		assert.Equal(t, []int{want}, check(t, *view))
+		assert.Equal(t, []int{want}, checkTreeStructure(t, *view))
 		value, _ := Get(view, want)
 		assert.Equal(t, 10*want, value)
 	}
@@ -94,11 +94,11 @@ func TestOrdersOfInsertionAndDeletion(t *testing.T) {
 				for i := range n {
 					Insert(&tree, 0, inOrder(i), i)
 				}
-				require.Len(t, check(t, tree), n)
+				require.Len(t, checkTreeStructure(t, tree), n)
 				for i := range n {
 					Delete(&tree, 0, outOrder(i))
 					if i%500 == 0 {
-						require.Len(t, check(t, tree), n-i-1)
+						require.Len(t, checkTreeStructure(t, tree), n-i-1)
 					}
 				}
 				require.Nil(t, tree.root)
@@ -116,10 +116,10 @@ func TestAscendingInsertionFillsTheNodes(t *testing.T) {
 	leaves := 0
 	var visit func(nd *node[int, int])
 	visit = func(nd *node[int, int]) {
-		if len(nd.kids) == 0 {
+		if len(nd.children) == 0 {
 			leaves++
 		}
-		for _, k := range nd.kids {
+		for _, k := range nd.children {
 			visit(k)
 		}
 	}
@@ -177,24 +177,24 @@ func TestProp_TreeAndViewsMatchMap(t *testing.T) {
 			generation++
 		}
 		for _, v := range views {
-			keys := check(t, v.tree)
+			keys := checkTreeStructure(t, v.tree)
 			require.Len(t, keys, len(v.want))
 			for i, k := range keys {
 				got, found := Get(&v.tree, k)
 				require.True(t, found)
 				require.Equal(t, v.want[k], got)
-				require.Equal(t, i, Rank(&v.tree, k))
+				require.Equal(t, i, CountBefore(&v.tree, k))
 			}
 			from := rapid.IntRange(-1, space).Draw(t, "from")
 			var tail []int
-			for k := range From(&v.tree, from) {
+			for k := range AllFrom(&v.tree, from) {
 				tail = append(tail, k)
 			}
 			at, _ := slices.BinarySearch(keys, from)
 			require.Equal(t, len(keys)-at, len(tail))
 			require.True(t, slices.Equal(keys[at:], tail))
-			require.Equal(t, at, Rank(&v.tree, from))
-			before, _, found := Before(&v.tree, from)
+			require.Equal(t, at, CountBefore(&v.tree, from))
+			before, _, found := LastBefore(&v.tree, from)
 			require.Equal(t, at > 0, found)
 			if found {
 				require.Equal(t, keys[at-1], before)
@@ -224,7 +224,7 @@ func TestWalkStopsEarly(t *testing.T) {
 		}
 		assert.Equal(t, stop, n)
 		n = 0
-		for _, v := range From(&tree, "0000") {
+		for _, v := range AllFrom(&tree, "0000") {
 			require.Equal(t, n, v)
 			if n == stop {
 				break

@@ -8,8 +8,8 @@ func All[K, V any](t *Tree[K, V]) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) { walkSubtree(t.root, yield) }
 }
 
-// From yields the items with keys at or after key, in order.
-func From[K, V any](t *Tree[K, V], key K) iter.Seq2[K, V] {
+// AllFrom yields the items with keys at or after key, in order.
+func AllFrom[K, V any](t *Tree[K, V], key K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) { walkSubtreeFrom(t.root, t.cmp, key, yield) }
 }
 

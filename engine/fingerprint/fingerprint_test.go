@@ -49,7 +49,7 @@ func TestSmallDifferencesMakeDifferentFingerprints(t *testing.T) {
 	}
 }
 
-func TestBitsAreSpread(t *testing.T) {
+func TestOutputBitsAreUniform(t *testing.T) {
 	var ones [64]int
 	const n = 4096
 	for i := range n {

@@ -6,23 +6,23 @@ import "time"
 // not advance while there is no leader.
 type Time int64
 
-// End is the largest log time. Later deadlines are capped to it.
-const End = Time(1) << 62
+// MaxTime is the largest log time. Later deadlines are capped to it.
+const MaxTime = Time(1) << 62
 
-// Rate is 1/r, where r is the maximum clock drift. Every clock is assumed to run at between 1-r and
+// DriftDivisor is 1/r, where r is the maximum clock drift. Every clock is assumed to run at between 1-r and
 // 1+r times real time.
-const Rate = 100
+const DriftDivisor = 100
 
 // Sub returns the time from u to t.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// Passed reports whether a deadline has passed at now. A deadline of 0 never passes.
-func Passed(deadline, now Time) bool { return deadline != 0 && deadline <= now }
+// HasPassed reports whether a deadline has passed at now. A deadline of 0 never passes.
+func HasPassed(deadline, now Time) bool { return deadline != 0 && deadline <= now }
 
-// Add returns now plus d, capped at End. d must not be negative.
+// Add returns now plus d, capped at MaxTime. d must not be negative.
 func Add(now Time, d time.Duration) Time {
-	if Time(d) > End-now {
-		return End
+	if Time(d) > MaxTime-now {
+		return MaxTime
 	}
 	return now + Time(d)
 }
@@ -30,7 +30,7 @@ func Add(now Time, d time.Duration) Time {
 // MinGrace returns the smallest safe grace period, 2r*TTL/(1+r) rounded up. It ensures that a client stops using
 // its locks before the server expires them, even if the client's clock is slow and the leader's is fast.
 func MinGrace(ttl time.Duration) time.Duration {
-	return (2*ttl + Rate) / (Rate + 1)
+	return (2*ttl + DriftDivisor) / (DriftDivisor + 1)
 }
 
 // MinElapsed returns the minimum time that passes on any clock while d passes in log time.

@@ -20,13 +20,13 @@ const (
 	Permit Mode = 6
 )
 
-// Last is the largest mode number.
-const Last = 6
+// MaxMode is the largest mode number.
+const MaxMode = 6
 
-// compatible maps each mode to the set of modes that can be held alongside it.
+// compatibleModes maps each mode to the set of modes that can be held alongside it.
 //
 // When adding a mode, update all of the following:
-//   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
+//   - this package: the constants, MaxMode, the two tables, All, String and Intent. A Set has room
 //     for seven modes.
 //   - package engine: the names in state.go, and a ClusterVersion below which the engine rejects the mode.
 //     Lock records store one token per mode, so snapshots need a new snapshotVersion.
@@ -38,18 +38,18 @@ const Last = 6
 //   - the specification: Modes, With, Covered and Intent in tla/LockEngine.tla, and modes in
 //     tla/locktrace.mjs
 //   - the matrix in docs/reference/semantics.md
-var compatible = [Last + 1]Set{
-	IntentShared:          Of(IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Permit),
-	IntentExclusive:       Of(IntentShared, IntentExclusive, Permit),
-	Shared:                Of(IntentShared, Shared),
-	SharedIntentExclusive: Of(IntentShared),
+var compatibleModes = [MaxMode + 1]Set{
+	IntentShared:          SetOf(IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Permit),
+	IntentExclusive:       SetOf(IntentShared, IntentExclusive, Permit),
+	Shared:                SetOf(IntentShared, Shared),
+	SharedIntentExclusive: SetOf(IntentShared),
 	Exclusive:             0,
-	Permit:                Of(IntentShared, IntentExclusive, Permit),
+	Permit:                SetOf(IntentShared, IntentExclusive, Permit),
 }
 
-// joined maps two modes to the weakest mode that is at least as strong as both. Shared and IntentExclusive are
+// joinTable maps two modes to the weakest mode that is at least as strong as both. Shared and IntentExclusive are
 // the only pair that yields a third mode. Permit can be joined only with the intent modes.
-var joined = [Last + 1][Last + 1]Mode{
+var joinTable = [MaxMode + 1][MaxMode + 1]Mode{
 	IntentShared:          {0, IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive, Permit},
 	IntentExclusive:       {0, IntentExclusive, IntentExclusive, SharedIntentExclusive, SharedIntentExclusive, Exclusive, Permit},
 	Shared:                {0, Shared, SharedIntentExclusive, Shared, SharedIntentExclusive, Exclusive, 0},
@@ -59,10 +59,10 @@ var joined = [Last + 1][Last + 1]Mode{
 }
 
 // All contains every mode.
-var All = Of(IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive, Permit)
+var All = SetOf(IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive, Permit)
 
 // Valid reports whether the mode exists.
-func (m Mode) Valid() bool { return m <= Last && All.Has(m) }
+func (m Mode) Valid() bool { return m <= MaxMode && All.Has(m) }
 
 // String returns the mode's user-facing name.
 func (m Mode) String() string {
@@ -85,13 +85,13 @@ func (m Mode) String() string {
 }
 
 // Compatible reports whether different owners may hold a and b at the same time.
-func Compatible(a, b Mode) bool { return compatible[a].Has(b) }
+func Compatible(a, b Mode) bool { return compatibleModes[a].Has(b) }
 
 // Join returns the weakest mode that is at least as strong as both a and b, or 0 if there is none.
-func Join(a, b Mode) Mode { return joined[a][b] }
+func Join(a, b Mode) Mode { return joinTable[a][b] }
 
 // Covers reports whether a is at least as strong as b.
-func Covers(a, b Mode) bool { return joined[a][b] == a }
+func Covers(a, b Mode) bool { return joinTable[a][b] == a }
 
 // Intent returns the intent mode that a grant in mode m places on its ancestors.
 func Intent(m Mode) Mode {
@@ -102,7 +102,7 @@ func Intent(m Mode) Mode {
 }
 
 // CompatibleWithAll reports whether m is compatible with every mode of the set.
-func CompatibleWithAll(m Mode, others Set) bool { return others&^compatible[m] == 0 }
+func CompatibleWithAll(m Mode, others Set) bool { return others&^compatibleModes[m] == 0 }
 
 // Incompatible returns the modes that m is not compatible with.
-func Incompatible(m Mode) Set { return All &^ compatible[m] }
+func Incompatible(m Mode) Set { return All &^ compatibleModes[m] }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-var order = []Mode{IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive}
+var standardModes = []Mode{IntentShared, IntentExclusive, Shared, SharedIntentExclusive, Exclusive}
 
 // The expected matrix is copied from Gray et al. (1975), with the modes in the order IS, IX, S, SIX, X.
 func TestCompatibilityMatrix(t *testing.T) {
@@ -20,9 +20,9 @@ func TestCompatibilityMatrix(t *testing.T) {
 		"no no no no no",
 	} {
 		for j, want := range strings.Fields(row) {
-			a, b := order[i], order[j]
+			a, b := standardModes[i], standardModes[j]
 			assert.Equal(t, want == "yes", Compatible(a, b), "%v with %v", a, b)
-			assert.Equal(t, want == "yes", CompatibleWithAll(a, Of(b)), "%v with %v", a, b)
+			assert.Equal(t, want == "yes", CompatibleWithAll(a, SetOf(b)), "%v with %v", a, b)
 		}
 	}
 }
@@ -30,28 +30,28 @@ func TestCompatibilityMatrix(t *testing.T) {
 // The join of two modes must be the weakest mode that conflicts with everything that either of them
 // conflicts with.
 func TestJoinIsTheLeastUpperBound(t *testing.T) {
-	for _, a := range order {
-		for _, b := range order {
+	for _, a := range standardModes {
+		for _, b := range standardModes {
 			j := Join(a, b)
 			assert.Equal(t, Join(b, a), j)
 			assert.True(t, Covers(j, a) && Covers(j, b), "%v joins %v and %v", j, a, b)
-			for _, m := range order {
-				both := compatible[a] & compatible[b]
-				assert.Zero(t, compatible[j]&^both, "%v gets on with more than %v and %v", j, a, b)
+			for _, m := range standardModes {
+				both := compatibleModes[a] & compatibleModes[b]
+				assert.Zero(t, compatibleModes[j]&^both, "%v gets on with more than %v and %v", j, a, b)
 				if Covers(m, a) && Covers(m, b) {
 					assert.True(t, Covers(m, j), "%v covers both and not %v", m, j)
 				}
 			}
 			// Covers(a, b) must be true if and only if a conflicts with every mode that b conflicts with.
-			assert.Equal(t, compatible[a]&^compatible[b] == 0, Covers(a, b), "%v covers %v", a, b)
+			assert.Equal(t, compatibleModes[a]&^compatibleModes[b] == 0, Covers(a, b), "%v covers %v", a, b)
 		}
 	}
 	assert.Equal(t, SharedIntentExclusive, Join(Shared, IntentExclusive))
 }
 
 func TestMatrixIsSymmetric(t *testing.T) {
-	for a := range Mode(Last + 1) {
-		for b := range Mode(Last + 1) {
+	for a := range Mode(MaxMode + 1) {
+		for b := range Mode(MaxMode + 1) {
 			if a.Valid() && b.Valid() {
 				assert.Equal(t, Compatible(a, b), Compatible(b, a), "%v %v", a, b)
 			}
@@ -61,11 +61,11 @@ func TestMatrixIsSymmetric(t *testing.T) {
 
 func TestSetsOfModes(t *testing.T) {
 	assert.True(t, CompatibleWithAll(Exclusive, 0), "the empty set blocks nothing")
-	assert.False(t, CompatibleWithAll(Shared, Of(Shared, Exclusive)))
+	assert.False(t, CompatibleWithAll(Shared, SetOf(Shared, Exclusive)))
 	assert.Equal(t, All, Incompatible(Exclusive))
-	assert.Equal(t, Of(SharedIntentExclusive, IntentExclusive, Exclusive, Permit), Incompatible(Shared))
-	assert.Equal(t, []Mode{Shared, Exclusive}, slices.Collect(Of(Exclusive, Shared).All()))
-	assert.Equal(t, Of(Shared, Exclusive), Of(Shared).With(Exclusive))
+	assert.Equal(t, SetOf(SharedIntentExclusive, IntentExclusive, Exclusive, Permit), Incompatible(Shared))
+	assert.Equal(t, []Mode{Shared, Exclusive}, slices.Collect(SetOf(Exclusive, Shared).All()))
+	assert.Equal(t, SetOf(Shared, Exclusive), SetOf(Shared).With(Exclusive))
 }
 
 func TestCountsDropRemovedModes(t *testing.T) {
@@ -73,22 +73,22 @@ func TestCountsDropRemovedModes(t *testing.T) {
 	c.Add(Shared)
 	c.Add(Shared)
 	c.Add(Exclusive)
-	assert.Equal(t, Of(Shared, Exclusive), c.Set())
+	assert.Equal(t, SetOf(Shared, Exclusive), c.Modes())
 	c.Remove(Shared)
 	c.Remove(Exclusive)
-	assert.Equal(t, Of(Shared), c.Set())
+	assert.Equal(t, SetOf(Shared), c.Modes())
 	c.Remove(Shared)
-	assert.Zero(t, c.Set())
+	assert.Zero(t, c.Modes())
 }
 
 // An intent conflicts only with ancestor modes that would conflict with the underlying grant.
 func TestIntentsBlockConflictingModes(t *testing.T) {
 	for m := range All.All() {
-		announced := Intent(m)
-		assert.False(t, Compatible(Exclusive, announced), "whoever has the whole has %v too", m)
-		assert.Equal(t, Compatible(Shared, m) || m == IntentShared, Compatible(Shared, announced), "a reader of the whole and %v", m)
+		intent := Intent(m)
+		assert.False(t, Compatible(Exclusive, intent), "whoever has the whole has %v too", m)
+		assert.Equal(t, Compatible(Shared, m) || m == IntentShared, Compatible(Shared, intent), "a reader of the whole and %v", m)
 		for other := range All.All() {
-			assert.True(t, Compatible(announced, Intent(other)), "brothers do not meet in what is above them")
+			assert.True(t, Compatible(intent, Intent(other)), "brothers do not meet in what is above them")
 		}
 	}
 }

@@ -5,8 +5,8 @@ import "iter"
 // Set is a set of modes.
 type Set uint8
 
-// Of returns the set of the given modes.
-func Of(modes ...Mode) Set {
+// SetOf returns the set of the given modes.
+func SetOf(modes ...Mode) Set {
 	var s Set
 	for _, m := range modes {
 		s |= 1 << m
@@ -29,7 +29,7 @@ func (s Set) Without(m Mode) Set { return s &^ (1 << m) }
 // All yields the modes of the set in ascending order.
 func (s Set) All() iter.Seq[Mode] {
 	return func(yield func(Mode) bool) {
-		for m := Mode(1); m <= Last; m++ {
+		for m := Mode(1); m <= MaxMode; m++ {
 			if s.Has(m) && !yield(m) {
 				return
 			}
@@ -38,7 +38,7 @@ func (s Set) All() iter.Seq[Mode] {
 }
 
 // Counts counts grants or requests by mode.
-type Counts [Last]uint32
+type Counts [MaxMode]uint32
 
 // Add increments the count of m.
 func (c *Counts) Add(m Mode) { c[m-1]++ }
@@ -46,14 +46,14 @@ func (c *Counts) Add(m Mode) { c[m-1]++ }
 // Remove decrements the count of m, which must not be 0.
 func (c *Counts) Remove(m Mode) { c[m-1]-- }
 
-// Of returns the count of m.
-func (c *Counts) Of(m Mode) uint32 { return c[m-1] }
+// Count returns the count of m.
+func (c *Counts) Count(m Mode) uint32 { return c[m-1] }
 
-// Less subtracts n from the count of m, which must be at least n.
-func (c *Counts) Less(m Mode, n uint32) { c[m-1] -= n }
+// Subtract subtracts n from the count of m, which must be at least n.
+func (c *Counts) Subtract(m Mode, n uint32) { c[m-1] -= n }
 
-// Set returns the modes whose count is not 0.
-func (c *Counts) Set() Set {
+// Modes returns the modes whose count is not 0.
+func (c *Counts) Modes() Set {
 	var s Set
 	for i, n := range c {
 		if n != 0 {

@@ -9,29 +9,29 @@ import (
 // Key is a request's sort key in all of its queues. Smaller keys are served first. The key is computed
 // when the request is queued, and recomputed only when the policy changes or a drain starts or ends.
 type Key struct {
-	// Front is set for conversions, which sort before all other requests.
-	Front bool
-	// Nested is set if the requester holds a lock in a range that is being drained. These requests sort
+	// IsConversion is set for conversions, which sort before all other requests.
+	IsConversion bool
+	// HoldsDrainingLock is set if the requester holds a lock in a range that is being drained. These requests sort
 	// directly after conversions.
-	Nested bool
-	Rank   int64
-	// Waiter is the waiter ID. It makes keys unique and breaks ties in log order.
-	Waiter uint64
+	HoldsDrainingLock bool
+	Rank              int64
+	// WaiterID is the waiter ID. It makes keys unique and breaks ties in log order.
+	WaiterID uint64
 }
 
-// Last sorts after every request's key.
-var Last = Key{Rank: math.MaxInt64, Waiter: math.MaxUint64}
+// MaxKey sorts after every request's key.
+var MaxKey = Key{Rank: math.MaxInt64, WaiterID: math.MaxUint64}
 
 // Compare returns -1 if k is served before l, 1 if it is served after l, and 0 if they are equal.
 func (k Key) Compare(l Key) int {
-	if k.Front != l.Front {
-		if k.Front {
+	if k.IsConversion != l.IsConversion {
+		if k.IsConversion {
 			return -1
 		}
 		return 1
 	}
-	if k.Nested != l.Nested {
-		if k.Nested {
+	if k.HoldsDrainingLock != l.HoldsDrainingLock {
+		if k.HoldsDrainingLock {
 			return -1
 		}
 		return 1
@@ -39,7 +39,7 @@ func (k Key) Compare(l Key) int {
 	if c := cmp.Compare(k.Rank, l.Rank); c != 0 {
 		return c
 	}
-	return cmp.Compare(k.Waiter, l.Waiter)
+	return cmp.Compare(k.WaiterID, l.WaiterID)
 }
 
 // Policy determines the order in which waiters are served.
@@ -82,15 +82,15 @@ func (p Policy) String() string {
 	}
 }
 
-// Arrival holds the request attributes that policies sort by.
-type Arrival struct {
-	// Index is the log index of the request's entry.
-	Index uint64
-	// Waiter is the waiter ID, which increases with every queued request.
-	Waiter uint64
-	// Since and Deadline are log times in nanoseconds, at most 1 << 62. A Deadline of 0 means no
+// RequestAttributes holds the request attributes that policies sort by.
+type RequestAttributes struct {
+	// LogIndex is the log index of the request's entry.
+	LogIndex uint64
+	// WaiterID is the waiter ID, which increases with every queued request.
+	WaiterID uint64
+	// QueuedAt and Deadline are log times in nanoseconds, at most 1 << 62. A Deadline of 0 means no
 	// deadline.
-	Since    int64
+	QueuedAt int64
 	Deadline int64
 	// Priority ranges from 0 to MaxPriority.
 	Priority uint32
@@ -104,8 +104,8 @@ const MaxPriority = 1000
 // A request that spans namespaces with different rules uses its FIFO key in every queue. Ranks are
 // chosen so that adding a lock cannot be used to jump the queue. A FIFO key is equivalent to priority
 // 0 under Hybrid and to a short timeout under Deadline, and sorts last under Priority and Random.
-func (p Policy) Key(a Arrival, step time.Duration, seed uint64) Key {
-	k := Key{Rank: a.Since, Waiter: a.Waiter}
+func (p Policy) Key(a RequestAttributes, step time.Duration, seed uint64) Key {
+	k := Key{Rank: a.QueuedAt, WaiterID: a.WaiterID}
 	switch p {
 	case FIFO:
 	case Priority:
@@ -115,23 +115,25 @@ func (p Policy) Key(a Arrival, step time.Duration, seed uint64) Key {
 	case Deadline:
 		k.Rank = math.MaxInt64
 		if a.Deadline != 0 {
-			k.Rank = max(a.Since, a.Deadline-int64(step))
+			k.Rank = max(a.QueuedAt, a.Deadline-int64(step))
 		}
 	case Random:
 		const shift = 34 // keep ranks small so that they sort before FIFO ranks, which are log times
-		k.Rank = int64(scatter(seed^a.Waiter) >> shift)
+		k.Rank = int64(splitMix64(seed^a.WaiterID) >> shift)
 	}
 	return k
 }
 
-// scatter is the finalizer of SplitMix64 (Steele, Lea, Flood, "Fast Splittable Pseudorandom Number
+// splitMix64 is the finalizer of SplitMix64 (Steele, Lea, Flood, "Fast Splittable Pseudorandom Number
 // Generators", 2014). It is a bijection.
-func scatter(z uint64) uint64 {
+func splitMix64(z uint64) uint64 {
 	z += 0x9e3779b97f4a7c15
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return z ^ z>>31
 }
 
-// Conversion returns the key for a conversion. Conversions are served in log order, ahead of all new requests.
-func Conversion(a Arrival) Key { return Key{Front: true, Rank: int64(a.Index), Waiter: a.Waiter} }
+// ConversionKey returns the key for a conversion. Conversions are served in log order, ahead of all new requests.
+func ConversionKey(a RequestAttributes) Key {
+	return Key{IsConversion: true, Rank: int64(a.LogIndex), WaiterID: a.WaiterID}
+}

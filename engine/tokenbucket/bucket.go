@@ -19,8 +19,8 @@ type Bucket struct {
 // InUse returns the permits in use, rounded up.
 func (b Bucket) InUse() uint64 { return b.Used + min(b.Fraction, 1) }
 
-// scaled returns the permits in use, multiplied by Period.
-func (b Bucket) scaled() (hi, lo uint64) {
+// inUseTimesPeriod returns the permits in use, multiplied by Period.
+func (b Bucket) inUseTimesPeriod() (hi, lo uint64) {
 	hi, lo = bits.Mul64(b.Used, uint64(b.Period))
 	lo, carry := bits.Add64(lo, b.Fraction, 0)
 	return hi + carry, lo
@@ -28,7 +28,7 @@ func (b Bucket) scaled() (hi, lo uint64) {
 
 // Refilled returns the state of the bucket after refilling for duration d.
 func (b Bucket) Refilled(d time.Duration) Bucket {
-	hi, lo := b.scaled()
+	hi, lo := b.inUseTimesPeriod()
 	refilledHi, refilledLo := bits.Mul64(b.Rate, uint64(d))
 	lo, borrow := bits.Sub64(lo, refilledLo, 0)
 	hi, borrow = bits.Sub64(hi, refilledHi, borrow)
@@ -41,7 +41,7 @@ func (b Bucket) Refilled(d time.Duration) Bucket {
 
 // RefillTime returns the time until the bucket is full, rounded up.
 func (b Bucket) RefillTime() time.Duration {
-	hi, lo := b.scaled()
+	hi, lo := b.inUseTimesPeriod()
 	return time.Duration(divideUp(hi, lo, b.Rate))
 }
 

@@ -17,7 +17,7 @@ import (
 
 // retryDeadline limits how long the gateway retries a request. It is short enough for the client to
 // try another node before its waiting lease is removed from the queue.
-const retryDeadline = engine.ClaimWithin - 3*time.Second
+const retryDeadline = engine.ClaimTimeout - 3*time.Second
 
 // call holds the state of an authenticated HTTP request and doubles as the request context. It must
 // only be used by the handler goroutine.

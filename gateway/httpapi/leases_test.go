@@ -226,7 +226,7 @@ func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
 		for _, response := range responses {
 			require.Equal(t, "503 unknown_outcome", (<-response).outcome)
 		}
-		require.Less(t, clock.Since(asked), engine.ClaimWithin-500*time.Millisecond, "a caller must learn of it while it has its place")
+		require.Less(t, clock.Since(asked), engine.ClaimTimeout-500*time.Millisecond, "a caller must learn of it while it has its place")
 		b.user("a", "n1").want("503 no_leader", "Lease/Acquire", `{"path":"/y"}`)
 	})
 }

@@ -20,7 +20,7 @@ const maxBatchRounds = 3
 const (
 	// maxBatchKeys limits the number of keys in a batched transaction. A single command can exceed it
 	// but is charged for the memory.
-	maxBatchKeys = engine.MaxLocksAtOnce
+	maxBatchKeys = engine.MaxLocksPerRequest
 	// maxKeyBytes is the maximum combined size of a key's path and value.
 	maxKeyBytes = lockpath.MaxBytes + engine.MaxValueBytes
 	// prefetchAfter is the number of keys that a script must read before prefetch reads the others.

@@ -103,7 +103,7 @@ func (t *txn) fromScript(c call) reply {
 		return replyOrError(ok, t.conn.server.selectDB(&t.db, c.args[1]))
 	case c.onKeys == nil:
 		return failure(errNotInScript)
-	case len(c.args) > 1+engine.MaxKeysAtOnce: // the step limit cannot interrupt a command
+	case len(c.args) > 1+engine.MaxKeysPerRequest: // the step limit cannot interrupt a command
 		return failure(errTooManyKeys)
 	case c.writes && t.noWrites:
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))

@@ -28,7 +28,7 @@ func (t *txn) parseExpiry(command, end, amount string) (time.Duration, error) {
 	if end == "exat" || end == "pxat" {
 		ms = max(ms-t.wallTime().UnixMilli(), 0)
 	}
-	if ms > engine.MaxKeyHold.Milliseconds() {
+	if ms > engine.MaxKeyTTL.Milliseconds() {
 		return 0, errExpiry(command)
 	}
 	return time.Duration(ms) * time.Millisecond, nil

@@ -9,7 +9,7 @@ import (
 func get(t *txn, args []string) (reply, error) { return t.key(args[1]).get(), nil }
 
 func getMany(t *txn, args []string) (reply, error) {
-	if len(args)-1 > engine.MaxKeysAtOnce { // even if they are all the same key
+	if len(args)-1 > engine.MaxKeysPerRequest { // even if they are all the same key
 		return null, errTooManyKeys
 	}
 	values := make([]reply, len(args)-1)

@@ -81,7 +81,7 @@ func TestIdleClusterEvictsOldReceipts(t *testing.T) {
 			c.oneByOne("SET k v", "DEL k")
 		}
 		require.Regexp(t, "^-ERR the limit on memory", c.do("SET k v"))
-		clock.Sleep(engine.ReceiptsKept)
+		clock.Sleep(engine.ReceiptRetention)
 		require.Equal(t, "+OK", c.do("SET k v"))
 	})
 }
@@ -102,7 +102,7 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 		}
 		require.True(t, rejected())
 		for waited := time.Duration(0); rejected(); waited += pause / 4 {
-			require.Less(t, waited, engine.ReceiptsKept)
+			require.Less(t, waited, engine.ReceiptRetention)
 			clock.Sleep(pause / 4)
 		}
 	})

@@ -126,7 +126,7 @@ func (c *conn) watch(args []string) (reply, error) {
 				more = append(more, *k)
 			}
 		}
-		if len(m.watched)+len(more) > engine.MaxKeysAtOnce {
+		if len(m.watched)+len(more) > engine.MaxKeysPerRequest {
 			return null, errTooManyKeys
 		}
 		return ok, nil

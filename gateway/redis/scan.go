@@ -25,7 +25,7 @@ const (
 	maxPattern = 512
 	// minScanCount is the minimum effective COUNT. Every SCAN call reads all candidates anyway, so it
 	// returns as many keys as a single DEL accepts.
-	minScanCount = engine.MaxKeysAtOnce
+	minScanCount = engine.MaxKeysPerRequest
 	// bytesPerMatch is the number of bytes charged for each matching key, excluding its path.
 	bytesPerMatch = 128
 )

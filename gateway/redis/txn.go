@@ -76,7 +76,7 @@ type txn struct {
 
 // runState is the transaction state that is reset each time the commands are re-executed.
 type runState struct {
-	// keys holds every key that the run has read or written, at most engine.MaxKeysAtOnce.
+	// keys holds every key that the run has read or written, at most engine.MaxKeysPerRequest.
 	//
 	// Invariant: the replies depend only on these keys. Each key becomes a condition in the request to the leader.
 	keys []key
@@ -152,7 +152,7 @@ func (t *txn) checkSize() {
 			created++
 		}
 	}
-	if created > engine.MaxLocksAtOnce {
+	if created > engine.MaxLocksPerRequest {
 		t.exceed(errTooManyValues)
 	}
 }
@@ -235,7 +235,7 @@ func (t *txn) keyAt(path string) *key {
 	if k := find(t.keys, path); k != nil {
 		return k
 	}
-	if len(t.keys) == engine.MaxKeysAtOnce {
+	if len(t.keys) == engine.MaxKeysPerRequest {
 		t.exceed(errTooManyKeys)
 		return new(key)
 	}
@@ -280,7 +280,7 @@ func (t *txn) remaining(k *key) time.Duration {
 		return k.hold
 	}
 	t.readTTL = true
-	return min(max(time.Duration(k.was.until-t.now), engine.MinHold), engine.MaxKeyHold)
+	return min(max(time.Duration(k.was.until-t.now), engine.MinHold), engine.MaxKeyTTL)
 }
 
 func (t *txn) wallTime() time.Time {

@@ -11,11 +11,11 @@ import (
 )
 
 // changes describes the differences between two ACLs.
-func changes(before, after *authz.List) string {
+func changes(before, after *authz.ACL) string {
 	all := passwordChanges(before, after)
 	all = differences(all, before.Rules, after.Rules, authz.Rule.String)
 	all = differences(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
-	for _, r := range before.Missing(after.Revoked) {
+	for _, r := range before.NewRevocations(after.Revoked) {
 		if r.Password != "" {
 			all = append(all, fmt.Sprintf("password %s of %s revoked", r.Password, cmp.Or(r.Principal, "an unknown principal")))
 		} else {
@@ -29,10 +29,10 @@ func changes(before, after *authz.List) string {
 }
 
 // passwordChanges describes the passwords that were issued or restricted, omitting their hashes.
-func passwordChanges(before, after *authz.List) (all []string) {
+func passwordChanges(before, after *authz.ACL) (all []string) {
 	for i := range after.Passwords {
 		p := &after.Passwords[i]
-		if old := before.Password(p.ID); old == nil || old.Hash != p.Hash {
+		if old := before.FindPassword(p.ID); old == nil || old.Hash != p.Hash {
 			all = append(all, fmt.Sprintf("password %s of %s issued: %s", p.ID, p.Principal, limitsOf(p)))
 		} else if old.Expires != p.Expires || !slices.Equal(old.Networks, p.Networks) {
 			all = append(all, fmt.Sprintf("password %s of %s limited: %s", p.ID, p.Principal, limitsOf(p)))

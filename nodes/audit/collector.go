@@ -44,7 +44,7 @@ type Collector struct {
 	// local is the position of the last node-local record.
 	local Position
 	// acl is the current ACL. It is compared with the next ACL to describe what changed.
-	acl       authz.List
+	acl       authz.ACL
 	clocks    replica.Clocks
 	admission admission
 }
@@ -109,7 +109,7 @@ func (c *Collector) enter(epoch uint64) {
 // actionOf returns the audit action for an event, or "" if the event is not audited. Translator later
 // refines Released into a more specific action.
 func actionOf(k engine.EventKind, of *engine.Client) Action {
-	if k == engine.EventQueued && of != nil && of.Lease {
+	if k == engine.EventQueued && of != nil && of.IsLease {
 		return LeaseQueued
 	}
 	switch k { //nolint:exhaustive // TestEveryEventIsRecordedOrLeftOut lists the others
@@ -209,7 +209,7 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 // collectRuns adds an audit record for each run that was restarted or deleted, since either can cause
 // a job to run twice with the same run ID.
 func (c *Collector) collectRuns(a *replica.Applied, at time.Time) {
-	for i, change := range a.Outcome.Runs {
+	for i, change := range a.Outcome.RunChanges {
 		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
 		r := runAuditRecord(&change, a.Entry.Commands)
 		if r == nil || position.Compare(c.seen) <= 0 || !c.admit(r.Account(), a.Entry.Index) {

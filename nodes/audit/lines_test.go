@@ -95,7 +95,7 @@ func (s *server) useLeases(ops engine.SessionID) {
 	take := func(node string, secret byte, hold time.Duration) engine.Token {
 		return through(node, &engine.AcquireLease{
 			SecretHash: [32]byte{secret}, Principal: "web", Label: "curl/8.5", Path: "/leased", Mode: engine.Exclusive,
-			Hold: hold, Wait: engine.Waiting(time.Hour),
+			Hold: hold, Wait: engine.WaitTimeout(time.Hour),
 		}).(*engine.Leased).Grant.Token
 	}
 	release := func(secret byte, principal string) {
@@ -104,7 +104,7 @@ func (s *server) useLeases(ops engine.SessionID) {
 	take("n2", 1, 0)
 	take("n3", 2, 0) // this lease is queued and later abandoned
 	release(1, "web")
-	s.time += engine.ClaimWithin
+	s.time += engine.ClaimTimeout
 	take("n2", 3, time.Millisecond)
 	for i, principal := range []string{"web", "bob"} {
 		token := take("n2", byte(4+i), 0)
@@ -173,14 +173,14 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	})[0].(*engine.Revoked).RevocationNumber
 	s.apply(&engine.AckRevocation{Request: s.of(ci), RevocationNumber: number})
 
-	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.Priority})
-	s.apply(&engine.SetACL{Request: s.of(ops), ACL: authz.List{
+	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.PolicyPriority})
+	s.apply(&engine.SetACL{Request: s.of(ops), ACL: authz.ACL{
 		Rules: []authz.Rule{
 			{Principal: "alice", Path: "/", Permissions: authz.Admin}, {Principal: "ci", Path: "/", Permissions: authz.Acquire | authz.Value},
 		},
-		Revoked: []authz.Revoked{{Principal: "mallory", IssuedBefore: 1}},
+		Revoked: []authz.Revocation{{Principal: "mallory", IssuedBefore: 1}},
 	}})
-	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, ACL: authz.List{
+	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, ACL: authz.ACL{
 		Rules:  []authz.Rule{{Principal: "*", Path: "/", Permissions: authz.Acquire}, {Principal: "alice", Path: "/", Permissions: authz.Admin}},
 		Quotas: []authz.Quota{{Principal: "ci", Sessions: 100}},
 	}})
@@ -268,7 +268,7 @@ func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 // A node that joins a restored cluster has a data directory that predates the cluster's epoch.
 func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 	e := engine.New(engine.DefaultConfig(1))
-	view, err := e.Renew(7, 0 /* keepLeases */)
+	view, err := e.StartEpoch(7, 0 /* keepLeases */)
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&snapshot))
@@ -297,7 +297,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.Locked(func(e *engine.Engine) {
-		view, err := e.Renew(7, 0 /* keepLeases */)
+		view, err := e.StartEpoch(7, 0 /* keepLeases */)
 		require.NoError(t, err)
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})

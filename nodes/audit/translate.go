@@ -56,7 +56,7 @@ func (t *Translator) record(ev *item) Record {
 		r.Principal = ev.client.Principal
 		r.Client = ev.client.Label
 		r.Host = ev.client.Host
-		r.Lease = ev.client.Lease
+		r.Lease = ev.client.IsLease
 	}
 	if ev.reason != 0 && ev.reason != engine.EndReleased {
 		r.Reason = ev.reason.String()
@@ -94,7 +94,7 @@ func (t *Translator) ended(r *Record, ev *item) {
 	by := ev.revoker
 	asked, pending := t.revoking[ev.token]
 	delete(t.revoking, ev.token)
-	if byAnother := by != nil && (r.Action == Released || by.Lease); pending && !byAnother {
+	if byAnother := by != nil && (r.Action == Released || by.IsLease); pending && !byAnother {
 		by = cmp.Or(by, asked.by)
 		r.setOrigin(cmp.Or(ev.origin, asked.origin))
 		if r.Action == Released {
@@ -107,7 +107,7 @@ func (t *Translator) ended(r *Record, ev *item) {
 // dropped reports whether to record the event as KeyDropped. Only key writes can revoke a grant
 // without a session.
 func dropped(holder *engine.Client, by *engine.Revoker) bool {
-	return by != nil && by.Lease && by.Principal == holder.Principal
+	return by != nil && by.IsLease && by.Principal == holder.Principal
 }
 
 func (t *Translator) remember(ev *item) {

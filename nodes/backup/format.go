@@ -144,7 +144,7 @@ func open(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
 	if err == nil {
 		err = read(h, body)
 	}
-	unsupported := errors.Is(err, engine.ErrVersion) || errors.Is(err, engine.ErrObsolete)
+	unsupported := errors.Is(err, engine.ErrNewerVersion) || errors.Is(err, engine.ErrObsoleteFormat)
 	if err == nil || !errors.Is(err, ErrForeign) && !errors.Is(err, ErrVersion) {
 		// Use the checksum to distinguish corruption from other errors.
 		if _, failed := io.Copy(io.Discard, body); failed != nil {

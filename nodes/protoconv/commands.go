@@ -21,7 +21,7 @@ import (
 //lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue CheckVersion=-
 //lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Hierarchy=-
 //lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL
-//lockstep:copy fromACL(*lockstepv1.ACL) authz.List Passwords=-
+//lockstep:copy fromACL(*lockstepv1.ACL) authz.ACL Passwords=-
 //lockstep:copy fromPassword(*lockstepv1.Password) authz.Password Hash=-
 //lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AckedThrough
 //lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=verbs(Permissions)
@@ -36,13 +36,13 @@ func finishFromAcquireLease(c *engine.AcquireLease, m *lockstepv1.AcquireLease) 
 
 func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 	if m.Hierarchy != nil {
-		c.Hierarchy = engine.Off
+		c.Hierarchy = engine.SwitchOff
 		if m.GetHierarchy() {
-			c.Hierarchy = engine.On
+			c.Hierarchy = engine.SwitchOn
 		}
 	}
 	if m.GetRemove() {
-		c.Hierarchy += engine.Unset // deliberately invalid if Hierarchy was also set
+		c.Hierarchy += engine.SwitchUnset // deliberately invalid if Hierarchy was also set
 	}
 }
 

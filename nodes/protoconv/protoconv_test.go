@@ -28,7 +28,7 @@ func TestEnumerationsAgree(t *testing.T) {
 	assert.EqualValues(t, lockstepv1.EndReason_END_REASON_REVOKED, engine.EndRevoked)
 	assert.EqualValues(t, lockstepv1.EndReason_END_REASON_BROKEN, engine.EndBroken)
 	assert.EqualValues(t, lockstepv1.EndReason_END_REASON_WOUNDED, engine.EndWounded)
-	assert.EqualValues(t, lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT, engine.WoundWait)
+	assert.EqualValues(t, lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT, engine.SchemeWoundWait)
 	assert.EqualValues(t, lockstepv1.Reason_REASON_FORBIDDEN, engine.ReasonForbidden)
 	assert.EqualValues(t, lockstepv1.Reason_REASON_QUOTA, engine.ReasonQuota)
 	assert.EqualValues(t, lockstepv1.EndReason_END_REASON_FORBIDDEN, engine.EndForbidden)

@@ -46,7 +46,7 @@ func finishToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
 }
 
 // describeCycle describes a deadlock cycle.
-func describeCycle(links []engine.Link) string {
+func describeCycle(links []engine.DeadlockLink) string {
 	var b strings.Builder
 	for i := range links {
 		l, next := &links[i], &links[(i+1)%len(links)]

@@ -65,7 +65,7 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
-	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Wait = engine.WaitTimeout(in.GetWaitNs())
 	out.Priority = in.GetPriority()
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.LockDelay = time.Duration(in.GetLockDelayNs())
@@ -94,7 +94,7 @@ func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
 			out.AdditionalLocks[i] = fromLockRequest(list[i])
 		}
 	}
-	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Wait = engine.WaitTimeout(in.GetWaitNs())
 	out.Priority = in.GetPriority()
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.LockDelay = time.Duration(in.GetLockDelayNs())
@@ -184,8 +184,8 @@ func fromSetRules(in *lockstepv1.SetRules) (out *engine.SetRules) {
 	out = new(engine.SetRules)
 	out.Request = fromHeader(in.GetHeader())
 	out.Path = in.GetPath()
-	out.Policy = engine.Policy(Small(in.GetPolicy()))
-	out.DeadlockScheme = engine.Scheme(Small(in.GetDeadlockScheme()))
+	out.Policy = engine.QueuePolicy(Small(in.GetPolicy()))
+	out.DeadlockScheme = engine.DeadlockScheme(Small(in.GetDeadlockScheme()))
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	finishFromSetRules(out, in)
@@ -221,8 +221,8 @@ func fromQuota(in *lockstepv1.Quota) (out authz.Quota) {
 	return out
 }
 
-// fromRevokedCertificate converts *lockstepv1.RevokedCertificate to authz.Revoked.
-func fromRevokedCertificate(in *lockstepv1.RevokedCertificate) (out authz.Revoked) {
+// fromRevokedCertificate converts *lockstepv1.RevokedCertificate to authz.Revocation.
+func fromRevokedCertificate(in *lockstepv1.RevokedCertificate) (out authz.Revocation) {
 	out.Principal = in.GetPrincipal()
 	out.Serial = in.GetSerial()
 	out.IssuedBefore = in.GetIssuedBefore()
@@ -230,8 +230,8 @@ func fromRevokedCertificate(in *lockstepv1.RevokedCertificate) (out authz.Revoke
 	return out
 }
 
-// fromACL converts *lockstepv1.ACL to authz.List.
-func fromACL(in *lockstepv1.ACL) (out authz.List) {
+// fromACL converts *lockstepv1.ACL to authz.ACL.
+func fromACL(in *lockstepv1.ACL) (out authz.ACL) {
 	if list := in.GetRules(); len(list) > 0 {
 		out.Rules = make([]authz.Rule, len(list))
 		for i := range list {
@@ -245,7 +245,7 @@ func fromACL(in *lockstepv1.ACL) (out authz.List) {
 		}
 	}
 	if list := in.GetRevoked(); len(list) > 0 {
-		out.Revoked = make([]authz.Revoked, len(list))
+		out.Revoked = make([]authz.Revocation, len(list))
 		for i := range list {
 			out.Revoked[i] = fromRevokedCertificate(list[i])
 		}
@@ -295,7 +295,7 @@ func fromTakePermits(in *lockstepv1.TakePermits) (out *engine.TakePermits) {
 			out.Limits[i] = fromRateLimit(list[i])
 		}
 	}
-	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Wait = engine.WaitTimeout(in.GetWaitNs())
 	out.Withdraw = in.GetWithdraw()
 	out.Peek = in.GetPeek()
 	return out
@@ -726,8 +726,8 @@ func Grant(in *engine.Grant) (out *lockstepv1.Grant) {
 	return out
 }
 
-// toLink converts *engine.Link to *lockstepv1.Deadlock_Link.
-func toLink(in *engine.Link) (out *lockstepv1.Deadlock_Link) {
+// toLink converts *engine.DeadlockLink to *lockstepv1.Deadlock_Link.
+func toLink(in *engine.DeadlockLink) (out *lockstepv1.Deadlock_Link) {
 	if in == nil {
 		return nil
 	}
@@ -1055,8 +1055,8 @@ func toQuota(in *authz.Quota) (out *lockstepv1.Quota) {
 	return out
 }
 
-// toRevokedCertificate converts *authz.Revoked to *lockstepv1.RevokedCertificate.
-func toRevokedCertificate(in *authz.Revoked) (out *lockstepv1.RevokedCertificate) {
+// toRevokedCertificate converts *authz.Revocation to *lockstepv1.RevokedCertificate.
+func toRevokedCertificate(in *authz.Revocation) (out *lockstepv1.RevokedCertificate) {
 	if in == nil {
 		return nil
 	}
@@ -1068,8 +1068,8 @@ func toRevokedCertificate(in *authz.Revoked) (out *lockstepv1.RevokedCertificate
 	return out
 }
 
-// toACL converts *authz.List to *lockstepv1.ACL.
-func toACL(in *authz.List) (out *lockstepv1.ACL) {
+// toACL converts *authz.ACL to *lockstepv1.ACL.
+func toACL(in *authz.ACL) (out *lockstepv1.ACL) {
 	if in == nil {
 		return nil
 	}
@@ -1191,7 +1191,7 @@ func fromConvert(in *lockstepv1.Convert) (out *engine.Convert) {
 	out.Path = in.GetPath()
 	out.Token = engine.Token(in.GetToken())
 	out.Mode = fromMode(in.GetMode())
-	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Wait = engine.WaitTimeout(in.GetWaitNs())
 	return out
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 //lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant IsLease=- Link=- TraceId=-
-//lockstep:copy toLink(*engine.Link) *lockstepv1.Deadlock_Link Label=-
+//lockstep:copy toLink(*engine.DeadlockLink) *lockstepv1.Deadlock_Link Label=-
 //lockstep:copy Waiter(*engine.Waiter) *lockstepv1.Waiter Waiter=ID
 //lockstep:copy WaitOutcome(*engine.WaitOutcome) *lockstepv1.WaitOutcome
 //lockstep:copy Deadlock(*engine.Deadlock) *lockstepv1.Deadlock
@@ -21,7 +21,7 @@ import (
 //lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- OmittedHolders=-
 //lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- ReadInfo=-
 //lockstep:copy toBlockingLock(*engine.BlockingLock) *lockstepv1.BlockingLock Attempts=-
-//lockstep:copy toACL(*authz.List) *lockstepv1.ACL Version=- Principal=- Operator=- ReadInfo=- Usage=- Nodes=-
+//lockstep:copy toACL(*authz.ACL) *lockstepv1.ACL Version=- Principal=- Operator=- ReadInfo=- Usage=- Nodes=-
 //lockstep:copy toPassword(*authz.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*authz.Rule) *lockstepv1.AccessRule
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- BusiestAddress=-
@@ -37,7 +37,7 @@ func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
 }
 
 func finishEvent(m *lockstepv1.Event, e *engine.Event) {
-	m.IsLease = e.Client != nil && e.Client.Lease
+	m.IsLease = e.Client != nil && e.Client.IsLease
 	if e.Kind == engine.EventLeadershipBegan {
 		m.Node = e.Name
 	} else {
@@ -90,7 +90,7 @@ func lockState(l *engine.LockInfo) lockstepv1.LockState {
 }
 
 // ACL converts an access control list to its protobuf form.
-func ACL(l authz.List, version uint64) *lockstepv1.ACL {
+func ACL(l authz.ACL, version uint64) *lockstepv1.ACL {
 	acl := toACL(&l)
 	acl.Version = version
 	return acl

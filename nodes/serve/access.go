@@ -20,14 +20,14 @@ type Operators interface {
 	CertificatesRevoked()
 	// CheckRevokedMembers rejects certificate revocations that would disconnect cluster members. If
 	// confirmed is true, it allows them as long as a quorum remains.
-	CheckRevokedMembers(ctx context.Context, list *authz.List, confirmed bool) *engine.Rejected
+	CheckRevokedMembers(ctx context.Context, list *authz.ACL, confirmed bool) *engine.Rejected
 }
 
 // noteACL caches the access control list, so that readers need not lock the replica.
 func (s *Server) noteACL(e *engine.Engine) {
 	list, version := e.ACL()
 	if known := s.acl.Load(); version != 0 && (known == nil || known.version != version) {
-		s.acl.Store(&knownACL{list, authz.NewIndex(list.Revoked), version, make(chan struct{})})
+		s.acl.Store(&knownACL{list, authz.NewRevocationIndex(list.Revoked), version, make(chan struct{})})
 		if known != nil {
 			close(known.replaced)
 		}
@@ -39,8 +39,8 @@ func (s *Server) noteACL(e *engine.Engine) {
 
 // knownACL is an access control list with its version.
 type knownACL struct {
-	authz.List
-	revoked authz.Index
+	authz.ACL
+	revoked authz.RevocationIndex
 	version uint64
 	// replaced is closed when a newer ACL is applied.
 	replaced chan struct{}
@@ -48,9 +48,9 @@ type knownACL struct {
 
 // ACL returns the access control list that this node has applied. It returns the same pointer until
 // the list changes, and nil if no list was ever set.
-func (s *Server) ACL() *authz.List {
+func (s *Server) ACL() *authz.ACL {
 	if known := s.acl.Load(); known != nil {
-		return &known.List
+		return &known.ACL
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s *Server) Revoked(peer transport.Peer) error {
 	if list == nil {
 		return nil
 	}
-	by, revoked := s.acl.Load().revoked.Revokes(credentialOf(peer))
+	by, revoked := s.acl.Load().revoked.FindRevocation(credentialOf(peer))
 	next := "ask an operator for a new one"
 	if peer.Node != "" {
 		next = "issue a new one with `lockstepd certs renew`"
@@ -90,8 +90,8 @@ func (s *Server) Revoked(peer transport.Peer) error {
 
 // knownPermissions caches a client's permissions, quota and revocation status for one version of the ACL.
 type knownPermissions struct {
-	list    *authz.List
-	of      *authz.Of
+	list    *authz.ACL
+	of      *authz.PrincipalAccess
 	quota   authz.Quota
 	revoked error
 }
@@ -104,7 +104,7 @@ func (c *conn) lookUp(s *Server) knownPermissions {
 	}
 	known := c.known.Load()
 	if known == nil || known.list != list {
-		known = &knownPermissions{list: list, of: list.Of(c.key.principal), quota: quotaOf(list, c.key.principal)}
+		known = &knownPermissions{list: list, of: list.PermissionsOf(c.key.principal), quota: quotaOf(list, c.key.principal)}
 		known.revoked = s.Revoked(c.client)
 		c.known.Store(known)
 	}
@@ -112,16 +112,16 @@ func (c *conn) lookUp(s *Server) knownPermissions {
 }
 
 // quotaOf returns a principal's quota, applying the default request rate if none is set.
-func quotaOf(list *authz.List, principal string) authz.Quota {
-	quota := list.QuotaOf(principal)
-	if quota.Requests == 0 && len(list.Rules) > 0 && !list.Of(principal).Operator() {
+func quotaOf(list *authz.ACL, principal string) authz.Quota {
+	quota := list.PrincipalQuota(principal)
+	if quota.Requests == 0 && len(list.Rules) > 0 && !list.PermissionsOf(principal).IsOperator() {
 		quota.Requests = requestsPerSecond
 	}
 	return quota
 }
 
 // permissions returns the current permissions of the client's principal.
-func (c *conn) permissions(s *Server) *authz.Of { return c.lookUp(s).of }
+func (c *conn) permissions(s *Server) *authz.PrincipalAccess { return c.lookUp(s).of }
 
 // checkRevoked returns an error if the caller's credentials are revoked, which a relaying node may not
 // have seen yet.
@@ -151,7 +151,7 @@ func (q *request) checkAccess() *engine.Rejected {
 		return nil
 	case anyPermission, secretAndPermission:
 		// This keeps a client without permissions from filling the log with attempts.
-		if q.conn.permissions(q.server).Some() || q.row.who == secretAndPermission && q.usesOwnSecret() {
+		if q.conn.permissions(q.server).HasAnyPermission() || q.row.who == secretAndPermission && q.usesOwnSecret() {
 			return nil
 		}
 		return forbid("%q has no permissions; ask an operator for access", q.Principal())
@@ -160,7 +160,7 @@ func (q *request) checkAccess() *engine.Rejected {
 			return nil
 		}
 	case forcesRecord:
-		if q.mayAffectOthers() && q.conn.permissions(q.server).Some() {
+		if q.mayAffectOthers() && q.conn.permissions(q.server).HasAnyPermission() {
 			return nil
 		}
 	case operatorsOnly:
@@ -194,9 +194,9 @@ func (q *request) usesOwnSecret() (uses bool) {
 // does not reveal whether the path exists.
 func (q *request) checkReadAccess() *engine.Rejected {
 	switch who := q.row.who; {
-	case who == readsBelow && q.path != "" && !q.view.ReadsAnyBelow(q.path), who == readsLock && !q.view.Reads(q.path):
+	case who == readsBelow && q.path != "" && !q.view.CanReadAnyBelow(q.path), who == readsLock && !q.view.CanRead(q.path):
 		return q.forbidRead("%q needs the read permission on %s; ask an operator for access")
-	case who == readsHistory && !q.conn.permissions(q.server).May(authz.Read, q.path): // the other nodes rely on this check
+	case who == readsHistory && !q.conn.permissions(q.server).Allows(authz.Read, q.path): // the other nodes rely on this check
 		return q.forbidRead("%q needs the read permission on %s to view its history; use a narrower path or ask an operator for access")
 	}
 	return nil
@@ -219,15 +219,15 @@ func (c *Caller) redact(r *engine.Rejected) *engine.Rejected {
 		return r
 	}
 	of := c.conn.permissions(c.server)
-	if of.May(authz.Read, "/") {
+	if of.Allows(authz.Read, "/") {
 		return r
 	}
 	redacted := *r
-	if r.Holder != nil && !of.May(authz.Read, r.Holder.Path) {
+	if r.Holder != nil && !of.Allows(authz.Read, r.Holder.Path) {
 		redacted.Holder = nil
 	}
 	for i := range r.Links {
-		if !of.May(authz.Read, r.Links[i].Path) {
+		if !of.Allows(authz.Read, r.Links[i].Path) {
 			redacted.Links = nil
 			redacted.Detail += ": the cycle includes locks that you do not have permission to see"
 			break

@@ -15,7 +15,7 @@ import (
 // The leader must disconnect a revoked client, because the relaying node may not have seen the revocation yet.
 func TestRevokedCallerEnds(t *testing.T) {
 	s, peer := new(Server), transport.Peer{Principal: "p", Serial: "ab"}
-	s.acl.Store(&knownACL{revoked: authz.NewIndex([]authz.Revoked{{Serial: "ab"}})})
+	s.acl.Store(&knownACL{revoked: authz.NewRevocationIndex([]authz.Revocation{{Serial: "ab"}})})
 	c := s.newCaller(&conn{client: peer, relay: true}, piped{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})
 	assert.True(t, c.endIfRevoked())
 	assert.ErrorContains(t, c.out.Err(), "is revoked")

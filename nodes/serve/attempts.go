@@ -55,7 +55,7 @@ func contested(first engine.LockRequest, others []engine.LockRequest, holder *en
 }
 
 // keyBits is a bitmap indexed by a key's position in the request.
-type keyBits [engine.MaxKeysAtOnce / 8]byte
+type keyBits [engine.MaxKeysPerRequest / 8]byte
 
 func (b *keyBits) set(i int)      { b[i/8] |= 1 << (i % 8) }
 func (b *keyBits) has(i int) bool { return b[i/8]&(1<<(i%8)) != 0 }
@@ -63,7 +63,7 @@ func (b *keyBits) has(i int) bool { return b[i/8]&(1<<(i%8)) != 0 }
 // attemptedKeys returns the set of keys that the request is trying to acquire.
 func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBits) {
 	for i, k := range m.GetKeys() {
-		if k.GetIsAcquireAttempt() && i < engine.MaxKeysAtOnce { // the request may be invalid
+		if k.GetIsAcquireAttempt() && i < engine.MaxKeysPerRequest { // the request may be invalid
 			bits.set(i)
 		}
 	}
@@ -78,7 +78,7 @@ func (c *keyChange) countAttempts(response *engine.Keys) {
 		if !c.attempted.has(i) || got || state.Token == 0 && !state.Blocked {
 			continue
 		}
-		if c.conn.lookUp(c.server).of.May(authz.Acquire, change.Path) { // read-only clients must not be able to trigger alerts
+		if c.conn.lookUp(c.server).of.Allows(authz.Acquire, change.Path) { // read-only clients must not be able to trigger alerts
 			c.server.countRejection(c.Principal(), engine.LockRequest{Path: change.Path, Mode: engine.Exclusive}, response.Time)
 		}
 	}

@@ -70,7 +70,7 @@ func (s *Server) requireOperator(client *transport.Peer, because string) error {
 		err = fmt.Errorf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, because)
 	}
 	if s.Routes().Removed() {
-		err = errors.New(engine.RemovedDetail)
+		err = errors.New(engine.ClusterRemovedDetail)
 	}
 	if err == nil {
 		return nil

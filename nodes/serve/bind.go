@@ -48,7 +48,7 @@ func (q *request) tryBind() (rejected *engine.Rejected) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !info.IsLease && !e.HidesSession(info.Principal, q.Principal())
+		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, q.Principal())
 		rejected = q.mayBind(info, found, b)
 		if rejected != nil {
 			return

@@ -65,7 +65,7 @@ func (s *Server) measureCapacity(sources []func(capacity.Report)) {
 	var state *engine.CapacityView
 	s.replica.Locked(func(e *engine.Engine) { state = e.CapacityView() })
 	start, report := s.clocks.Mono.Now(), capacity.Report{}
-	state.Measure(report)
+	state.MeasureTotals(report)
 	s.limiter.measure(report, start)
 	if leadership := s.tracker.Current(); leadership != nil {
 		leadership.Measure(report)
@@ -79,7 +79,7 @@ func (s *Server) measureCapacity(sources []func(capacity.Report)) {
 	c.mu.Unlock()
 
 	scanned := capacity.Report{}
-	state.Scan(scanned)
+	state.MeasureLargest(scanned)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.scanned = scanned

@@ -29,7 +29,7 @@ func whole() []*lockstepv1.ClientFrame {
 			RequestId: random, Limits: []*lockstepv1.RateLimit{{Path: "/a", Rate: 1, PeriodNs: 1e9, Burst: 1, Cost: 1}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/a", PeriodMs: 1, RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.HashTextBytes),
+			Path: "/a", PeriodMs: 1, RequestId: strings.Repeat("r", 26), KeyHash: strings.Repeat("a", engine.MaxHashTextBytes),
 		}}},
 		{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
 			Path: "/a", PeriodMs: 1, RequestId: random,
@@ -127,7 +127,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListOrphans{
 			ListOrphans: &lockstepv1.ListOrphans{
-				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.HashTextBytes)},
+				Prefix: "/a", Principal: "p", AfterOrphan: &lockstepv1.OrphanedResource{Path: "/a", KeyHash: strings.Repeat("a", engine.MaxHashTextBytes)},
 			},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
@@ -143,7 +143,7 @@ func whole() []*lockstepv1.ClientFrame {
 	}
 }
 
-// elsewhere lists the string fields that are unused or validated outside parse and engine.Check.
+// elsewhere lists the string fields that are unused or validated outside parse and engine.ValidateCommand.
 var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":              "it belongs to an answer",
 	"lockstep.v1.ACL.read_info":              "it belongs to an answer",
@@ -190,7 +190,7 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 func wrong(f *lockstepv1.ClientFrame) error {
 	q, err := parsed(f, "someone")
 	if err == nil && q.command != nil {
-		if rejected := engine.Check(q.command); rejected != nil {
+		if rejected := engine.ValidateCommand(q.command); rejected != nil {
 			return errors.New(rejected.Detail)
 		}
 	}

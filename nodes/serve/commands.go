@@ -27,7 +27,7 @@ func (q *request) translate() (c engine.Command, err error) {
 	case *engine.InitRoutes:
 		c.Cluster = q.server.id.Cluster
 	case *engine.ActivateCluster:
-		c.Token = engine.TokenAt(q.server.clocks.Wall())
+		c.Token = engine.MaxTokenAt(q.server.clocks.Wall())
 		err = checkTokenBound(c)
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()

@@ -57,7 +57,7 @@ func explain(q *request) {
 	for _, h := range neighbors.Holders {
 		mention(h.Session)
 	}
-	sessions, translate := v.SessionsAt(mentioned), q.describe()
+	sessions, translate := v.SessionsByID(mentioned), q.describe()
 	for i := range sessions {
 		out.Sessions = append(out.Sessions, translate(&sessions[i]))
 	}

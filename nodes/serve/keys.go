@@ -45,7 +45,7 @@ type keyChange struct {
 
 func changeKeys(q *request) {
 	c := &keyChange{request: q, keys: q.command.(*engine.ChangeKeys)}
-	if c.keys.Changes() {
+	if c.keys.HasChanges() {
 		if response, busy := c.attempt(); response == nil && busy == nil {
 			return
 		}
@@ -108,11 +108,11 @@ func (c *keyChange) attempt() (response engine.Result, busy <-chan struct{}) {
 	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
 		var needsLog bool
-		response, needsLog = e.DryRun(c.keys)
+		response, needsLog = e.DryRunKeys(c.keys)
 		if needsLog {
 			successors, busy = c.server.keyQueues.begin(c)
 		}
-		c.mayQueue = c.polls && (response != nil || busy != nil) && e.Admits(c.keys)
+		c.mayQueue = c.polls && (response != nil || busy != nil) && e.IsAllowedKeyCreation(c.keys)
 	})
 	if response == nil && busy == nil {
 		proposeAll(c)
@@ -126,7 +126,7 @@ func (c *keyChange) attempt() (response engine.Result, busy <-chan struct{}) {
 // Proposing the command itself would not free memory, because every rejected attempt would add a new receipt.
 func (c *keyChange) dropOldReceipts() <-chan struct{} {
 	var old bool
-	c.server.replica.Locked(func(e *engine.Engine) { old = e.HasOldReceipts(c.leadership.Now()) })
+	c.server.replica.Locked(func(e *engine.Engine) { old = e.HasExpiredReceipts(c.leadership.Now()) })
 	if !old {
 		return nil
 	}

@@ -42,7 +42,7 @@ func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
 		for sequence := 0; sequence < holders/2; {
 			acked := uint64(sequence)
 			var batch []engine.Command
-			for range engine.ReplyWindow {
+			for range engine.ResponseWindow {
 				sequence++
 				batch = append(batch, &engine.Acquire{
 					Request: engine.Request{Session: id, Sequence: uint64(sequence), AckedThrough: acked},

@@ -20,7 +20,7 @@ const (
 	// maxLeaseSecret is the maximum length of a lease secret in bytes. It is larger than maxSecret because
 	// lease secrets are often text.
 	maxLeaseSecret = 256
-	// awaitTimeout is the maximum wait for AwaitLease. It is well below engine.ClaimWithin, so that a
+	// awaitTimeout is the maximum wait for AwaitLease. It is well below engine.ClaimTimeout, so that a
 	// client has time to fail over.
 	awaitTimeout = 4 * time.Second
 	// maxAwaits limits the number of concurrent AwaitLease requests per lease. A client only needs one,
@@ -83,7 +83,7 @@ func awaitLease(q *request) {
 	hash := q.leaseHash()
 	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
 	q.server.replica.Read(func(e *engine.Engine) {
-		if id, waits := e.WaitingLease(hash); !waits {
+		if id, waits := e.FindWaitingLease(hash); !waits {
 			q.reply(protoconv.Response(&engine.Done{}))
 		} else if err := q.server.awaits.add(id, q); err != nil {
 			q.fail(exhausted(err))

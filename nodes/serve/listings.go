@@ -34,7 +34,7 @@ type view struct {
 // newView returns a view for a read request. The engine's time only advances with writes, so the view takes the
 // current time from the leader's clock. Otherwise recent grants on an idle cluster would show an age of zero.
 func (q *request) newView() *view {
-	filtered, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
+	filtered, clocks := q.server.replica.View().FilterFor(q.Principal()), q.server.replica.Clocks()
 	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
 		Node: q.server.id.Node, Position: protoconv.Position(after(filtered.Index())),
 		Linearizable: q.leadership != nil, StalenessNs: int64(q.age), Routes: protoconv.PartialRoutes(filtered, cmp.Or(q.path, "/")),
@@ -92,7 +92,7 @@ func listLocks(q *request) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
 		for i := range l.Holders {
-			bytes += l.Holders[i].Source.Bytes()
+			bytes += l.Holders[i].Source.SizeBytes()
 		}
 		if l.Value != nil {
 			bytes += len(l.Value.Data)
@@ -114,7 +114,7 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
 		out.NearExpiry = s.Ending(info)
 		if info.IsLease { // leases have no heartbeats or connection
-			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
+			out.RemainingNs = remaining(q.view.LeaseExpiry(info.ID), q.view.now)
 			return out
 		}
 		out.HeartbeatAgeNs = int64(s.Leader.Heard(info.ID))
@@ -143,7 +143,7 @@ func (v *view) sessions(only []uint64, after uint64) iter.Seq[engine.SessionInfo
 			ids = append(ids, engine.SessionID(id))
 		}
 	}
-	return slices.Values(v.SessionsAt(slices.Compact(ids)))
+	return slices.Values(v.SessionsByID(slices.Compact(ids)))
 }
 
 func listSessions(q *request) {
@@ -249,7 +249,7 @@ func getACL(q *request) {
 	out.ReadInfo = q.view.info
 	if q.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
-			hash := list.Password(p.GetId()).Hash
+			hash := list.FindPassword(p.GetId()).Hash
 			p.Hash = hash[:]
 		}
 	}

@@ -60,7 +60,7 @@ type credentials struct {
 // restrictions if the password is correct.
 func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
 	list := s.ACL()
-	p := list.Password(presented.id)
+	p := list.FindPassword(presented.id)
 	if p == nil {
 		p = new(authz.Password) // no password has this hash
 	}
@@ -106,9 +106,9 @@ func passwordOf(peer transport.Peer) (id string, presented bool) {
 }
 
 // unusable returns an error if a peer cannot use its password.
-func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) error {
+func (s *Server) unusable(list *authz.ACL, id string, peer transport.Peer) error {
 	var why string
-	switch p := list.Password(id); {
+	switch p := list.FindPassword(id); {
 	case p == nil || p.Principal != peer.Principal:
 		why = "is revoked"
 	case p.Expired(s.clocks.Wall().Unix()):
@@ -125,12 +125,12 @@ func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) erro
 func (s *Server) endWithPassword(in *inbox, id string) {
 	for in.ctx.Err() == nil {
 		known := s.acl.Load()
-		if err := s.unusable(&known.List, id, in.peer); err != nil {
+		if err := s.unusable(&known.ACL, id, in.peer); err != nil {
 			in.end(err)
 			return
 		}
 		wait := expiryCheckInterval
-		if expires := known.Password(id).Expires; expires != 0 {
+		if expires := known.FindPassword(id).Expires; expires != 0 {
 			wait = min(wait, time.Unix(expires, 0).Sub(s.clocks.Wall()))
 		}
 		timer := s.clocks.Mono.NewTimer(wait)

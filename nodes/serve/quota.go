@@ -134,7 +134,7 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 	principal := q.Principal()
 	bucket := principal
 	if q.command != nil {
-		weight = engine.Weight(q.command)
+		weight = engine.CommandWeight(q.command)
 	}
 	switch q.row.cost {
 	case bindingQuota:
@@ -145,7 +145,7 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 	case releasing:
 		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
 	case byKeys:
-		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.Changes() && !c.Puts() {
+		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
 			minTokens = 1 - float64(quota)
 		}
 	case bySession:

@@ -32,7 +32,7 @@ func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
 func TestGatewayRejectionsUseQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, in := &Server{clocks: clocks.Steady(), operators: noOperator{}}, newInbox(transport.Peer{Principal: "p"})
-		s.acl.Store(&knownACL{List: authz.List{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
+		s.acl.Store(&knownACL{ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
 		c := s.newCaller(&conn{key: connKey{principal: "p"}, account: fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")}, in)
 		c.inbox = in
 		for range 10 {

@@ -66,7 +66,7 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 		}
 		command := serve.Command(frame, names[i])
 		if command == nil {
-			look(e.View().For(names[i]), frame)
+			look(e.View().FilterFor(names[i]), frame)
 			continue
 		}
 		switch a := apply(command).(type) {
@@ -92,5 +92,5 @@ func look(v *engine.FilteredView, f *lockstepv1.ClientFrame) {
 	v.Lock(path)
 	v.RulesOf(path)
 	v.Explain(path, int(f.GetExplain().GetLimit()))
-	v.ReadsAnyBelow(path)
+	v.CanReadAnyBelow(path)
 }

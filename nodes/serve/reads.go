@@ -246,7 +246,7 @@ func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	for _, w := range view.SessionWaiters(session) {
 		state.Waiters = append(state.Waiters, protoconv.Waiter(&w))
 	}
-	for _, w := range view.SessionEnded(session) {
+	for _, w := range view.SessionWaitOutcomes(session) {
 		state.WaitOutcomes = append(state.WaitOutcomes, protoconv.WaitOutcome(&w))
 	}
 	for sequence, result := range view.SessionResponses(session) {

@@ -51,7 +51,7 @@ func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 // need a quorum.
 func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	view := s.replica.View().Unfiltered()
-	query := engine.WaitQuery{Prefix: "/", Limit: maxTrees, Now: view.Time(), Ignore: s.ignored, Throttle: func() {}}
+	query := engine.WaitQuery{Prefix: "/", MaxTrees: maxTrees, Now: view.Time(), IgnoredPaths: s.ignored, Throttle: func() {}}
 	if leadership := s.tracker.Current(); leadership != nil {
 		query.Now = max(query.Now, leadership.Now())
 		query.Pollers = s.attempts.Pollers(query.Now)
@@ -66,7 +66,7 @@ func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 		}
 	}
 	slices.Sort(blockers)
-	for _, session := range view.SessionsAt(slices.Compact(blockers)) {
+	for _, session := range view.SessionsByID(slices.Compact(blockers)) {
 		out.Sessions = append(out.Sessions, protoconv.Session(&session))
 	}
 	return out

@@ -246,7 +246,7 @@ func (q *request) authorize(arrived time.Time) (err error) {
 	}
 	if q.command != nil {
 		q.frame = nil
-		if rejected := engine.Check(q.command); rejected != nil {
+		if rejected := engine.ValidateCommand(q.command); rejected != nil {
 			return rejectedError{rejected}
 		}
 	}

@@ -24,9 +24,9 @@ const (
 
 func credentialOf(peer transport.Peer) authz.Credential {
 	if id, presented := passwordOf(peer); presented {
-		return authz.Credential{Principal: peer.Principal, Password: id, Issued: peer.Issued.Unix()}
+		return authz.Credential{Principal: peer.Principal, PasswordID: id, IssuedAt: peer.Issued.Unix()}
 	}
-	return authz.Credential{Principal: peer.Principal, Serial: peer.Serial, Issued: peer.Issued.Unix()}
+	return authz.Credential{Principal: peer.Principal, Serial: peer.Serial, IssuedAt: peer.Issued.Unix()}
 }
 
 // setACL proposes an access control list, unless its revocations would lock out operators or nodes.
@@ -43,7 +43,7 @@ func setACL(q *request) {
 // checkRevocations ensures that an operator and a quorum keep access, and that newly issued
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
 func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
-	added := &authz.List{Revoked: q.server.ACL().Missing(c.ACL.Revoked)}
+	added := &authz.ACL{Revoked: q.server.ACL().NewRevocations(c.ACL.Revoked)}
 	invalid := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
@@ -54,7 +54,7 @@ func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 		}
 	}
 	// Clients may revoke the password that they are using, for example after a leak.
-	if by, revoked := added.Revokes(credentialOf(q.conn.client)); revoked && by.Password == "" {
+	if by, revoked := added.FindRevocation(credentialOf(q.conn.client)); revoked && by.Password == "" {
 		return invalid("this would permanently revoke the credential that you are using (%q, issued at %s): "+
 			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.client.Issued.UTC().Format(time.RFC3339))
 	}
@@ -103,11 +103,11 @@ func (s *Server) credentialsAt(node string, find *lockstepv1.RevokedCertificate)
 func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
 	out := &lockstepv1.NodeCredentials{Node: s.id.Node, Responded: true, AclVersion: s.ACLVersion(), NowNs: s.clocks.Wall().UnixNano()}
 	s.peers.DropRevoked() // ensures that all revocations up to the reported ACL version are enforced
-	wanted := authz.Revoked{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
+	wanted := authz.Revocation{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
 	add := func(c authz.Credential, connections int, own bool) {
-		if wanted.Resembles(c) {
+		if wanted.LooselyCovers(c) {
 			out.Credentials = append(out.Credentials, &lockstepv1.Credential{
-				Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued,
+				Principal: c.Principal, Serial: c.Serial, Password: c.PasswordID, Issued: c.IssuedAt,
 				Connections: uint32(connections), IsNodeCertificate: own,
 			})
 		}
@@ -124,7 +124,7 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 	}
 	if s.certificates != nil {
 		own := s.certificates()
-		add(authz.Credential{Principal: "node/" + s.id.Node, Serial: own.GetSerial(), Issued: own.GetIssuedS()}, 0, true /* own */)
+		add(authz.Credential{Principal: "node/" + s.id.Node, Serial: own.GetSerial(), IssuedAt: own.GetIssuedS()}, 0, true /* own */)
 	}
 	return out
 }

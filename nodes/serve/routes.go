@@ -54,7 +54,7 @@ func (q *request) checkRemoved() *engine.Rejected {
 			return nil
 		}
 	}
-	return &engine.Rejected{Reason: engine.ReasonRouteConflict, Detail: engine.RemovedDetail}
+	return &engine.Rejected{Reason: engine.ReasonRouteConflict, Detail: engine.ClusterRemovedDetail}
 }
 
 // checkReadRoutes rejects reads of paths that this cluster does not serve. Rules and history can be
@@ -63,12 +63,12 @@ func (q *request) checkReadRoutes() *engine.Rejected {
 	if q.view == nil || q.path == "" || q.frame.GetListRules() != nil {
 		return nil
 	}
-	return q.view.RejectRead(q.path)
+	return q.view.CheckReadRoute(q.path)
 }
 
 func getRoutes(q *request) {
 	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.view.Routes())}
-	if d := q.view.Draining(); d.DrainNumber != 0 {
+	if d := q.view.ActiveDrain(); d.DrainNumber != 0 {
 		out.ActiveDrain = protoconv.Draining(&d)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
@@ -95,14 +95,14 @@ func getRange(q *request) {
 	if m.GetListRecords() {
 		out = valuesPage(view, r, protoconv.RangeCursor(m))
 	} else {
-		summary := view.Summarize(r)
+		summary := view.SummarizeRange(r)
 		out = protoconv.RangeSummary(&summary)
 		for i := range summary.Locks {
 			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
 		}
 	}
 	out.Served = !table.Active || slices.ContainsFunc(table.Routes.In(r), table.Owns)
-	out.DrainNumber = uint64(view.Draining().DrainNumber)
+	out.DrainNumber = uint64(view.ActiveDrain().DrainNumber)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 
@@ -135,10 +135,10 @@ func checkTokenBound(c *engine.ActivateCluster) error {
 }
 
 // transferRange proposes a TransferRange if the range is idle and its values match the target's.
-func transferRange(q *request) { proposeUnless(q, (*engine.View).RejectGive) }
+func transferRange(q *request) { proposeUnless(q, (*engine.View).CheckTransferRange) }
 
 // acceptRange proposes an AcceptRange if its digest matches the local copy.
-func acceptRange(q *request) { proposeUnless(q, (*engine.View).RejectAccept) }
+func acceptRange(q *request) { proposeUnless(q, (*engine.View).CheckAcceptRange) }
 
 // proposeUnless proposes a command if it passes the given check. It is used for checks that are too
 // slow to run while applying the log entry.

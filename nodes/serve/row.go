@@ -17,7 +17,7 @@ type row struct {
 	consistency consistency
 	cost        cost
 	// check performs stateless validation of the remaining fields. It is nil if the request needs no
-	// validation beyond engine.Check.
+	// validation beyond engine.ValidateCommand.
 	check func(*lockstepv1.ClientFrame) error
 	// response is called after all checks pass. It must reply exactly once, but may do so asynchronously.
 	response func(*request)
@@ -92,7 +92,7 @@ func (c consistency) isLocal() bool {
 type cost uint8
 
 const (
-	// ordinary counts as one request, or as engine.Weight requests for a command. The large and
+	// ordinary counts as one request, or as engine.CommandWeight requests for a command. The large and
 	// bySearchTime classes also incur this charge.
 	ordinary cost = iota + 1
 	// releasing charges one request. It can overdraw the quota by one second's worth, because other

@@ -118,7 +118,7 @@ func searchLocks(q *request) {
 // addDemand adds the oldest waiter and the recent try-lock counts to a lock. The caller must have
 // checked that the principal can read the lock.
 func (q *request) addDemand(lock *lockstepv1.Lock) {
-	if ref, found := q.view.Ref(lock.GetPath()); found {
+	if ref, found := q.view.LockRef(lock.GetPath()); found {
 		session, since := ref.OldestWaiter()
 		lock.WaitingSession, lock.WaitingSinceNs = uint64(session), uint64(since)
 	}
@@ -128,7 +128,7 @@ func (q *request) addDemand(lock *lockstepv1.Lock) {
 // describeMentioned returns the visible sessions among ids, sorted and deduplicated. It modifies ids.
 func (q *request) describeMentioned(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
 	slices.Sort(ids)
-	sessions, describe := q.view.SessionsAt(slices.Compact(ids)), q.describe()
+	sessions, describe := q.view.SessionsByID(slices.Compact(ids)), q.describe()
 	for i := range sessions {
 		all = append(all, describe(&sessions[i]))
 	}
@@ -141,7 +141,7 @@ func searchSessions(q *request) {
 	page.bytes = searchPageBytes
 	found := q.searcher().Sessions(q.view.sessions(m.GetSessionIds(), 0), m, page.items)
 	out := &lockstepv1.SessionList{ReadInfo: q.view.info, Total: uint64(found.Total), More: found.More}
-	sessions, describe := q.view.SessionsAt(found.Items), q.describe()
+	sessions, describe := q.view.SessionsByID(found.Items), q.describe()
 	for i := range sessions {
 		if !page.reserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {
 			out.More = true

@@ -235,7 +235,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker PeerCaller) {
 // Applied implements replica.Sink. It sends events and responses to the bound sessions.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	s.applyTimes.recordIndex(e.Index(), s.clocks.Mono.Now())
-	e.Searched(s.chargeWork)
+	e.ReportSearchCosts(s.chargeWork)
 	s.noteACL(e)
 	s.routes.Store(e.Routes())
 	s.countAttempts(e, a)

@@ -130,7 +130,7 @@ func checkResetLimiter(f *lockstepv1.ClientFrame) error {
 }
 
 func checkKeyHash(hash string) error {
-	if hash != "" && (len(hash) != engine.HashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
+	if hash != "" && (len(hash) != engine.MaxHashTextBytes || strings.Trim(hash, "0123456789abcdef") != "") {
 		return errors.New("invalid key hash: use a value returned by ListOrphans")
 	}
 	return nil
@@ -142,7 +142,7 @@ func checkHistory(f *lockstepv1.ClientFrame) error {
 	_, err := audit.FromRequest(m)
 	return cmp.Or(
 		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeBytes), err,
+		checkText("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeNameBytes), err,
 	)
 }
 
@@ -156,8 +156,8 @@ const maxDiskIDBytes = 64
 func checkChange(f *lockstepv1.ClientFrame) error {
 	m := f.GetChangeMember()
 	return cmp.Or(
-		checkText("node name", m.GetNode(), engine.MaxNodeBytes), checkText("old node name", m.GetReplacedNode(), engine.MaxNodeBytes),
-		checkText("leader name", m.GetExpectedLeader(), engine.MaxNodeBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
+		checkText("node name", m.GetNode(), engine.MaxNodeNameBytes), checkText("old node name", m.GetReplacedNode(), engine.MaxNodeNameBytes),
+		checkText("leader name", m.GetExpectedLeader(), engine.MaxNodeNameBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
 		checkText("address", m.GetAddress(), maxAddressBytes), checkText("client description", m.GetClientLabel(), engine.MaxLabelBytes),
 		checkText("disk ID", m.GetExpectedDiskId(), maxDiskIDBytes),
 	)

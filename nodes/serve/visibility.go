@@ -20,7 +20,7 @@ type visibility struct {
 }
 
 func (c *Caller) visibility() visibility {
-	return visibility{principal: c.Principal(), totals: c.conn.permissions(c.server).May(authz.Read, "/"), operator: c.operator()}
+	return visibility{principal: c.Principal(), totals: c.conn.permissions(c.server).Allows(authz.Read, "/"), operator: c.operator()}
 }
 
 // connectionsOf reports whether the caller may see a principal's addresses, credentials and request rates.
@@ -30,11 +30,11 @@ func (v visibility) connectionsOf(principal string) bool {
 
 // filterACL returns the part of the ACL that the caller may see. It filters even if there are no rules
 // yet, in which case the engine treats everyone as an operator.
-func (v visibility) filterACL(list authz.List) authz.List {
+func (v visibility) filterACL(list authz.ACL) authz.ACL {
 	if v.operator {
 		return list
 	}
-	return list.Own(v.principal)
+	return list.EntriesFor(v.principal)
 }
 
 func (v visibility) filterStatus(st *lockstepv1.Status) {

@@ -19,7 +19,7 @@ func TestStatusHidesTheClientCountOfEachCA(t *testing.T) {
 }
 
 func TestACLWithoutRulesHidesOtherPrincipals(t *testing.T) {
-	list := authz.List{Passwords: []authz.Password{{ID: "1", Principal: "other"}}}
+	list := authz.ACL{Passwords: []authz.Password{{ID: "1", Principal: "other"}}}
 	assert.Empty(t, visibility{principal: "tenant"}.filterACL(list).Passwords)
 	assert.Equal(t, list, visibility{operator: true}.filterACL(list))
 }

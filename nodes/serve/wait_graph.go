@@ -14,7 +14,7 @@ const defaultTrees, maxTrees = 50, 500
 
 func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultTrees), maxTrees)
-	query := engine.WaitQuery{Prefix: q.path, Limit: int(limit), Now: q.view.now, Ignore: q.server.ignored, Throttle: q.turn.step}
+	query := engine.WaitQuery{Prefix: q.path, MaxTrees: int(limit), Now: q.view.now, IgnoredPaths: q.server.ignored, Throttle: q.turn.step}
 	if q.leadership != nil {
 		query.Pollers = q.server.attempts.Pollers(q.view.now)
 	}
@@ -78,6 +78,6 @@ func (s *Server) Blocked() Blocked {
 		}
 		return ages
 	}
-	waits, grants := s.replica.View().Blocked(pollers)
+	waits, grants := s.replica.View().WaitsAndBlockers(pollers)
 	return Blocked{Waits: aged(waits), Grants: aged(grants)}
 }

@@ -37,7 +37,7 @@ func (t *Tracer) Applied(e *engine.Engine, a *replica.Applied) {
 		}
 		switch {
 		case ev.Kind == engine.EventQueued && len(t.blockers) < maxBlocked:
-			for _, holder := range e.SourcesBlockers(ev.Waiter) {
+			for _, holder := range e.BlockersWithSources(ev.Waiter) {
 				t.link(e, ev, holder)
 			}
 		case ev.Kind == engine.EventWaitEnded:
@@ -78,7 +78,7 @@ func requestsPath(events []engine.Event, path string) bool {
 func (t *Tracer) link(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
 	span, links := spanOf(holder.Source), t.blockers[wait.Waiter]
 	known := slices.ContainsFunc(links, func(l trace.Link) bool { return l.SpanContext.Equal(span) })
-	if known || !span.IsValid() || !e.PermissionsOf(wait.Client.Principal).May(authz.Read, holder.Path) {
+	if known || !span.IsValid() || !e.PermissionsOf(wait.Client.Principal).Allows(authz.Read, holder.Path) {
 		return
 	}
 	attributes := []attribute.KeyValue{keyPath.String(holder.Path), token(holder.Token)}

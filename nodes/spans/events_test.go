@@ -24,8 +24,8 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 		for i, command := range []engine.Command{
 			&engine.BecomeLeader{Node: "n1", Term: 1},
 			&engine.OpenSession{SecretHash: [32]byte{1}, Principal: "ops", TTL: time.Minute, Grace: 10 * time.Second},
-			&engine.SetRules{Request: request(1), Path: "/a", Hierarchy: engine.On},
-			&engine.SetACL{Request: request(2), ACL: authz.List{Rules: []authz.Rule{
+			&engine.SetRules{Request: request(1), Path: "/a", Hierarchy: engine.SwitchOn},
+			&engine.SetACL{Request: request(2), ACL: authz.ACL{Rules: []authz.Rule{
 				{Principal: "ops", Path: "/", Permissions: authz.Admin | authz.Acquire}, {Principal: "team", Path: "/a/b", Permissions: authz.Acquire},
 			}}},
 			&engine.Acquire{Request: request(3), Owner: 1, Path: "/a", Mode: engine.Exclusive, Source: source()},

@@ -15,7 +15,7 @@ func Entry(a *replica.Applied) history.Entry {
 		Commands: To[[]history.Command](a.Entry.Commands),
 		Results:  To[[]history.Result](a.Outcome.Results),
 		Changes:  To[[]history.Change](a.Outcome.Events),
-		Runs:     To[[]history.RunChange](a.Outcome.Runs),
+		Runs:     To[[]history.RunChange](a.Outcome.RunChanges),
 	}
 }
 

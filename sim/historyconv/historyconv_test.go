@@ -23,7 +23,7 @@ func TestCommandsKeepTheirFields(t *testing.T) {
 		&engine.BecomeLeader{Node: "n1", Term: 2},
 		&engine.RaiseClusterVersion{Term: 2, Version: 1},
 		&engine.OpenSession{SecretHash: [32]byte{0xab}},
-		&engine.SetACL{Request: engine.Request{Sequence: 4}, ACL: authz.List{Rules: []authz.Rule{{Path: "/", Permissions: 3}}}},
+		&engine.SetACL{Request: engine.Request{Sequence: 4}, ACL: authz.ACL{Rules: []authz.Rule{{Path: "/", Permissions: 3}}}},
 	}))
 }
 

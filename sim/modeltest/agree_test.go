@@ -180,7 +180,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 // renewed returns the initial engine for a new epoch.
 func renewed(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64) *engine.Engine {
 	t.Helper()
-	_, err := e.Renew(number, time.Second)
+	_, err := e.StartEpoch(number, time.Second)
 	require.NoError(t, err)
 	return restored(t, e, limits)
 }
@@ -230,7 +230,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 		require.Equal(t, historyconv.To[history.SessionInfo](s), info, where)
 		require.Equal(t, historyconv.To[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
 		require.Equal(t, historyconv.To[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
-		require.Equal(t, historyconv.To[[]history.WaitOutcome](e.SessionEnded(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
+		require.Equal(t, historyconv.To[[]history.WaitOutcome](e.SessionWaitOutcomes(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
 	}
 	seenSessions, _ := m.Sessions(0, 0)
 	require.Equal(t, sessions, seenSessions, where)

@@ -37,7 +37,7 @@ func TestProp_ConversionsDoNotDeadlock(t *testing.T) {
 		for i := range sessions {
 			apply(&engine.OpenSession{SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute})
 		}
-		apply(&engine.SetRules{Request: request(1), Path: "/", DeadlockScheme: engine.Timeout})
+		apply(&engine.SetRules{Request: request(1), Path: "/", DeadlockScheme: engine.SchemeTimeout})
 		for range 300 {
 			s := engine.SessionID(1 + rng.IntN(sessions))
 			switch held := e.SessionGrants(s); {

@@ -20,8 +20,8 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	switch w.rng.IntN(14) {
 	case 11:
 		return &engine.SetRules{
-			Request: r, Path: w.oddPath(), Hierarchy: engine.Switch(w.rng.IntN(4)), Policy: engine.Policy(w.rng.IntN(7)),
-			DeadlockScheme: engine.Scheme(w.rng.IntN(7)), AgingStep: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
+			Request: r, Path: w.oddPath(), Hierarchy: engine.RuleSwitch(w.rng.IntN(4)), Policy: engine.QueuePolicy(w.rng.IntN(7)),
+			DeadlockScheme: engine.DeadlockScheme(w.rng.IntN(7)), AgingStep: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
 		}
 	case 10:
 		requested := []engine.LockRequest{
@@ -47,7 +47,7 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	case 8:
 		return &engine.Convert{
 			Request: r, Owner: engine.OwnerID(w.rng.IntN(2)), Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)),
-			Mode: engine.Mode(w.rng.IntN(8)), Wait: engine.Waiting(odd()),
+			Mode: engine.Mode(w.rng.IntN(8)), Wait: engine.WaitTimeout(odd()),
 		}
 	case 0:
 		return &engine.OpenSession{
@@ -62,7 +62,7 @@ func (w *world) nonsense(p *testClient) engine.Command {
 	case 3:
 		return &engine.Acquire{
 			Request: r, Owner: engine.OwnerID(w.rng.IntN(2)), Path: w.oddPath(), Mode: engine.Mode(w.rng.IntN(7)),
-			Wait: engine.Waiting(odd()), Hold: odd(), LockDelay: odd(),
+			Wait: engine.WaitTimeout(odd()), Hold: odd(), LockDelay: odd(),
 		}
 	case 4:
 		return &engine.Release{Request: r, Owner: engine.OwnerID(w.rng.IntN(3)), Path: w.oddPath(), Token: engine.Token(w.rng.IntN(50))}

@@ -61,7 +61,7 @@ func (w *world) corruptKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 		func() { c.Keys = append(c.Keys, *k) },
 		func() { k.Path = strings.ToValidUTF8(w.oddPath(), "//") },
 		func() { k.Path = strings.Repeat("/k", pick(w, 8, 9)) },
-		func() { k.Hold = pick(w, -1, 1, engine.MaxKeyHold, engine.MaxKeyHold+1) },
+		func() { k.Hold = pick(w, -1, 1, engine.MaxKeyTTL, engine.MaxKeyTTL+1) },
 		func() { k.Data = strings.Repeat("x", pick(w, 4096, 4097)) },
 		func() { k.Action = engine.KeyAction(w.rng.IntN(4)) },
 		func() { k.ExpectedBlocked = !k.ExpectedBlocked },
@@ -74,11 +74,11 @@ func (w *world) corruptKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 // without a log entry.
 func dryRunAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
 	t.Helper()
-	if engine.Check(c) != nil {
+	if engine.ValidateCommand(c) != nil {
 		return
 	}
 	var want history.Result
-	if response, needsLog := e.DryRun(c); !needsLog {
+	if response, needsLog := e.DryRunKeys(c); !needsLog {
 		want = historyconv.To[history.Result](response)
 	}
 	want.Detail = ""

@@ -30,9 +30,9 @@ func (w *world) setACL(r engine.Request) engine.Command {
 		c.Version++
 	}
 	if w.chance(5) {
-		c.ACL.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "p*", "q"), IssuedBefore: 1 + w.rng.Int64N(8)}}
+		c.ACL.Revoked = []authz.Revocation{{Principal: pick(w, "p0", "p1", "p*", "q"), IssuedBefore: 1 + w.rng.Int64N(8)}}
 	} else if w.chance(10) {
-		c.ACL.Revoked = []authz.Revoked{{Principal: "p1", Serial: "af"}}
+		c.ACL.Revoked = []authz.Revocation{{Principal: "p1", Serial: "af"}}
 	}
 	if w.chance(8) {
 		return c // an empty ACL allows everything
@@ -95,11 +95,11 @@ func (w *world) malformedACL(r engine.Request) engine.Command {
 	case 5:
 		c.ACL.Quotas = []authz.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
 	case 6:
-		c.ACL.Revoked = []authz.Revoked{{
+		c.ACL.Revoked = []authz.Revocation{{
 			Principal: pick(w, "node/n1", "p", "", "cn:p", "*p"), Serial: pick(w, "", "x", "af", "0a"), IssuedBefore: w.rng.Int64N(2),
 		}}
 	default:
-		c.ACL.Revoked = []authz.Revoked{{Principal: "p", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 1}}
+		c.ACL.Revoked = []authz.Revocation{{Principal: "p", IssuedBefore: 1}, {Principal: "a", IssuedBefore: 1}}
 	}
 	return c
 }
@@ -108,10 +108,10 @@ func (w *world) malformedACL(r engine.Request) engine.Command {
 func filteredViewsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.View, m *model.Service) {
 	t.Helper()
 	for _, principal := range []string{"p0", "p1", "p2", "nobody"} {
-		filtered, same := v.For(principal), m.For(principal)
+		filtered, same := v.FilterFor(principal), m.For(principal)
 		limit := rng.Uint32N(4)
 		prefix := []string{"/", "/a", "/a/b", "/b", "/c"}[rng.IntN(5)]
-		require.Equal(t, filtered.ReadsAnyBelow(prefix), same.ReadsAnyBelow(prefix), where)
+		require.Equal(t, filtered.CanReadAnyBelow(prefix), same.ReadsAnyBelow(prefix), where)
 		rows, more := same.Locks(prefix, "", limit)
 		comparePage(t, where, historyconv.To[[]history.Lock](collect(filtered.Locks(prefix, ""))), rows, limit, more)
 		waiters, more := same.Waiters(prefix, "", 0, limit)

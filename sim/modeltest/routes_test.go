@@ -25,7 +25,7 @@ func (w *world) federate(moves int) {
 // move generates a routing or move command, which is usually valid for the current state.
 func (w *world) move(r engine.Request) engine.Command {
 	e, name := w.engine(), "f"
-	table, d := e.Routes(), e.Draining()
+	table, d := e.Routes(), e.ActiveDrain()
 	if table != nil && w.chance(10) {
 		name = "g"
 	}
@@ -68,7 +68,7 @@ func (w *world) move(r engine.Request) engine.Command {
 
 // drainStep starts, aborts or commits a drain. If the range has moved away, the next step moves it back.
 func (w *world) drainStep(r engine.Request) engine.Command {
-	table, d := w.engine().Routes(), w.engine().Draining()
+	table, d := w.engine().Routes(), w.engine().ActiveDrain()
 	switch {
 	case table == nil:
 		return &engine.InitRoutes{Request: r, Federation: "f", Cluster: "a"}
@@ -98,7 +98,7 @@ func (w *world) finishHandoff(r engine.Request, table *routes.Table) engine.Comm
 	if w.chance(3) {
 		return w.copyValues(&engine.CopyValues{Request: r, Range: route.Range, FencingNumber: number}, table)
 	}
-	recopies := w.engine().View().Summarize(route.Range).CopyRequests
+	recopies := w.engine().View().SummarizeRange(route.Range).CopyRequests
 	return &engine.AcceptRange{
 		Request: r, Range: route.Range, RouteVersion: number, Digest: w.rng.Uint64N(2), CopyRequests: pick(w, recopies, 0),
 		AllowLoss: w.chance(3),

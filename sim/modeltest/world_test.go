@@ -247,7 +247,7 @@ func (w *world) request(p *testClient) engine.Command {
 // hoard generates commands that use up limited resources. It starts by making the first client an operator.
 func (w *world) hoard(p *testClient, r engine.Request) engine.Command {
 	if w.acl == 0 {
-		return &engine.SetACL{Request: r, ACL: authz.List{Rules: []authz.Rule{
+		return &engine.SetACL{Request: r, ACL: authz.ACL{Rules: []authz.Rule{
 			{Principal: "p0", Path: "/", Permissions: authz.Admin},
 			{Principal: "*", Path: "/a", Permissions: authz.Admin},
 			{Principal: "p1", Path: "/p1", Permissions: authz.Admin},
@@ -296,14 +296,14 @@ func (w *world) requested() []engine.LockRequest {
 func (w *world) setRules(r engine.Request) engine.Command {
 	c := &engine.SetRules{Request: r, Path: pick(w, "/", "/a", "/b", pick(w, w.paths...))}
 	if r.Sequence%8 == 0 {
-		c.Hierarchy = engine.Unset
+		c.Hierarchy = engine.SwitchUnset
 		return c
 	}
 	for *c == (engine.SetRules{Request: r, Path: c.Path}) {
-		c.Hierarchy = pick(w, engine.Unchanged, engine.On, engine.On, engine.Off)
-		c.Policy = pick(w, 0, 0, engine.FIFO, engine.Priority, engine.Hybrid, engine.Deadline, engine.Random)
-		c.DeadlockScheme = pick(w, 0, 0, engine.Timeout, engine.Detect, engine.Detect, engine.Detect, engine.WaitDie, engine.WoundWait,
-			engine.WoundWait, engine.Ordered)
+		c.Hierarchy = pick(w, engine.SwitchUnchanged, engine.SwitchOn, engine.SwitchOn, engine.SwitchOff)
+		c.Policy = pick(w, 0, 0, engine.PolicyFIFO, engine.PolicyPriority, engine.PolicyHybrid, engine.PolicyDeadline, engine.PolicyRandom)
+		c.DeadlockScheme = pick(w, 0, 0, engine.SchemeTimeout, engine.SchemeDetect, engine.SchemeDetect, engine.SchemeDetect, engine.SchemeWaitDie, engine.SchemeWoundWait,
+			engine.SchemeWoundWait, engine.SchemeOrdered)
 		c.AgingStep = pick(w, 0, 0, time.Millisecond, time.Second)
 		c.Seed = pick(w, 0, 0, w.rng.Uint64())
 	}
@@ -347,11 +347,11 @@ func (w *world) mode() engine.Mode {
 		engine.SharedIntentExclusive)
 }
 
-func (w *world) wait() engine.Waiting {
+func (w *world) wait() engine.WaitTimeout {
 	if w.patient && !w.chance(4) {
 		return engine.WaitForever
 	}
-	return pick(w, engine.NoWait, engine.WaitForever, engine.Waiting(time.Millisecond), engine.Waiting(2*time.Second))
+	return pick(w, engine.NoWait, engine.WaitForever, engine.WaitTimeout(time.Millisecond), engine.WaitTimeout(2*time.Second))
 }
 
 func (w *world) header(p *testClient) engine.Request {

@@ -194,12 +194,12 @@ func (w *World) lastEntry() uint64 {
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, enabled []string) history.Header {
 	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supported(p.Settings.Bounds)
-	limits.MaxHoldCount = tiny.Or("engine.MaxCount", 0)
-	limits.MaxOwnerAges = tiny.Or("engine.AgesKept", 0)
-	limits.MaxDeadlockLinks = tiny.Or("engine.MaxLinks", 0)
-	limits.MaxDeadlocks = tiny.Or("engine.DeadlocksKept", 0)
+	limits.MaxHoldCount = tiny.Or("engine.MaxHoldCount", 0)
+	limits.MaxOwnerAges = tiny.Or("engine.MaxVictimAges", 0)
+	limits.MaxDeadlockLinks = tiny.Or("engine.MaxDeadlockLinks", 0)
+	limits.MaxDeadlocks = tiny.Or("engine.MaxRecentDeadlocks", 0)
 	limits.MaxRateWaiters = tiny.Or("engine.MaxRateWaiters", 0)
-	limits.RequeuedAtOnce = tiny.Or("engine.requeuedAtOnce", 0)
-	limits.RequeuedLater = tiny.Or("engine.requeuedLater", 0)
+	limits.RequeuedAtOnce = tiny.Or("engine.immediateRequeueBudget", 0)
+	limits.RequeuedLater = tiny.Or("engine.intervalRequeueBudget", 0)
 	return nemesis.Header(p, history.TargetSim, limits, enabled)
 }

@@ -72,30 +72,31 @@ func (p *goPackage) commands() {
 	p.text.line("// The kinds of commands. The struct of the same name describes each.\nconst (\n%s)\n", &kinds)
 	p.text.line("var commandKindNames = []string{\n%s}\n\nvar newCommand = [...]func() Command{\n%s}\n", &words, &makers)
 	p.closedSwitch("body encodes a command without its request header", "(x codec) body(v Command) codec", &bodies, "x")
-	p.closedSwitch("decide executes a command that has no Request", "(e *Engine) decide(v Command) Result", &own, "nil")
-	p.closedSwitch("perform executes a request that its principal may make",
-		"(e *Engine) perform(s *session, v Command) Result", &requests, "nil")
+	p.closedSwitch("dispatchSessionless executes a command that has no Request",
+		"(e *Engine) dispatchSessionless(v Command) Result", &own, "nil")
+	p.closedSwitch("dispatchRequest executes a request that its principal may make",
+		"(e *Engine) dispatchRequest(s *session, v Command) Result", &requests, "nil")
 }
 
 // responds generates the kind numbers and encodings for results that are cached for retries.
 func (p *goPackage) responds() {
 	var makers, bodies source
 	for _, r := range p.numbered("response") {
-		p.text.line("func (*%s) kept() keptKind { return %d }\n", r.name, r.number)
+		p.text.line("func (*%s) cachedKind() cachedResultKind { return %d }\n", r.name, r.number)
 		if r.number != 0 {
 			makers.line("%d: func() Result { return new(%s) },", r.number, r.name)
 			bodies.line("case *%s:\nreturn %s", r.name, p.encoding(r))
 		}
 	}
-	p.text.line("var newKept = [...]func() Result{\n%s}\n", &makers)
-	p.closedSwitch("keptBody encodes an answer without its kind", "(x codec) keptBody(v Result) codec", &bodies, "x")
+	p.text.line("var newCachedResult = [...]func() Result{\n%s}\n", &makers)
+	p.closedSwitch("cachedResultBody encodes an answer without its kind", "(x codec) cachedResultBody(v Result) codec", &bodies, "x")
 }
 
 // closedSwitch generates a method that switches on the type of its parameter v and treats unknown
 // types as a bug.
 func (p *goPackage) closedSwitch(doc, signature string, cases *source, otherwise string) {
 	p.text.line("// %s.\nfunc %s {\nswitch v := v.(type) {\n%sdefault:", doc, signature, cases)
-	p.text.line("bug(%q, v)\nreturn %s\n}\n}\n", "%T is an unknown type", otherwise)
+	p.text.line("panicOnBug(%q, v)\nreturn %s\n}\n}\n", "%T is an unknown type", otherwise)
 }
 
 // encoding returns the expression that encodes struct v with codec x. It uses the codec method named
@@ -122,7 +123,7 @@ func (p *goPackage) encoding(n numbered) string {
 var encoders = map[string]string{
 	"uint8": "byte", "uint32": "uint32", "uint64": "uint", "int64": "int", "bool": "bool", "string": "string", "[32]byte": "hash",
 	"SessionID": "session", "OwnerID": "owner", "WaiterID": "waiter", "Token": "token", "Version": "version",
-	"Duration": "duration", "LogTime": "logTime", "Position": "position", "List": "accessList", "[]LockRequest": "requested",
+	"Duration": "duration", "LogTime": "logTime", "Position": "position", "ACL": "accessList", "[]LockRequest": "lockRequests",
 	"[]KeyChange": "keyChanges", "Range": "pathRange", "Clusters": "clusters", "Table": "table", "[]CopiedValue": "copiedValues",
 	"[]RateLimit": "rateLimits",
 }

@@ -22,27 +22,27 @@ import (
 // limitChecks maps each place that enforces a limit to its entries in package capacity. A nil value
 // needs a comment that explains why there is no usage to report.
 var limitChecks = map[string][]*capacity.Limit{
-	"limitSessions":      {capacity.Sessions},
-	"limitLocks":         {capacity.Locks},
-	"limitMemory":        {capacity.MemoryBytes},
-	"limitValues":        {capacity.ValueBytes},
-	"limitRules":         {capacity.Policies},
-	"limitLimiters":      {capacity.RateLimiters},
-	"limitRuns":          {capacity.RunRecords},
-	"limitKeyedLimiters": {capacity.RateLimiters},
-	"b.name":             {capacity.RateLimiters, capacity.RunRecords},
-	"limitRateReceipts":  {capacity.RateReceipts},
-	"limitRateWaiters":   {capacity.RateWaiters},
-	"limitRequests":      {capacity.LockRequests},
-	"limitHoldings":      {capacity.SessionLocks},
-	"limitWaits":         {capacity.SessionWaiters},
-	"limitWaitsOnLock":   {capacity.SessionWaiters},
-	"limitLeases":        {capacity.WaitingLeases},
-	"limitCount":         {capacity.Reentries},
-	"limitPlaces":        nil, // the size of one request
-	"limitPriority":      nil, // a field of one request
-	"limitValued":        nil, // the work of one request
-	"limitAtOnce":        nil, // resets with each log entry
+	"limitSessions":        {capacity.Sessions},
+	"limitLocks":           {capacity.Locks},
+	"limitMemory":          {capacity.MemoryBytes},
+	"limitValueBytes":      {capacity.ValueBytes},
+	"limitRules":           {capacity.Policies},
+	"limitLimiters":        {capacity.RateLimiters},
+	"limitRuns":            {capacity.RunRecords},
+	"limitKeyedLimiters":   {capacity.RateLimiters},
+	"b.name":               {capacity.RateLimiters, capacity.RunRecords},
+	"limitRateReceipts":    {capacity.RateReceipts},
+	"limitRateWaiters":     {capacity.RateWaiters},
+	"limitRequestsPerLock": {capacity.LockRequests},
+	"limitLocksPerSession": {capacity.SessionLocks},
+	"limitWaitsPerSession": {capacity.SessionWaiters},
+	"limitWaitsOnLock":     {capacity.SessionWaiters},
+	"limitWaitingLeases":   {capacity.WaitingLeases},
+	"limitHoldCount":       {capacity.Reentries},
+	"limitSlots":           nil, // the size of one request
+	"limitPriority":        nil, // a field of one request
+	"limitHierarchyValues": nil, // the work of one request
+	"limitLeaseWork":       nil, // resets with each log entry
 
 	`"sessions of this principal"`:                 {capacity.SessionQuota},
 	`"locks held or waited for by this principal"`: {capacity.LockQuota},
@@ -104,7 +104,7 @@ func TestEveryLimitHasACapacityEntry(t *testing.T) {
 			case *ast.SelectorExpr:
 				measured[types.ExprString(n)] = true
 			}
-			if limit := engineLimit(node); limit != "" && function != "exceeded" {
+			if limit := engineLimit(node); limit != "" && function != "checkLimit" {
 				checks[limit] = true
 			} else if enforcesNodeLimit(node) {
 				checks[path.Base(path.Dir(name))+"."+function] = true
@@ -127,9 +127,9 @@ var entryReceiver = regexp.MustCompile(`^\w+\.entry\.`)
 func engineLimit(node ast.Node) string {
 	if call, ok := node.(*ast.CallExpr); ok {
 		switch entryReceiver.ReplaceAllString(types.ExprString(call.Fun), "e.") {
-		case "e.exhausted":
+		case "e.rejectExhausted":
 			return types.ExprString(call.Args[0])
-		case "e.exceeded", "e.quotaReached":
+		case "e.checkLimit", "e.rejectOverQuota":
 			return types.ExprString(call.Args[1])
 		}
 	}

@@ -47,10 +47,10 @@ func TestListsOfClustersAreTranslated(t *testing.T) {
 		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Permissions: admin.PermissionAcquire | admin.PermissionValue}},
 		Quotas:  []admin.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
 		Revoked: []admin.RevokedCertificate{{Principal: "d", IssuedBefore: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
-	}, ACL(authz.List{
+	}, ACL(authz.ACL{
 		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Permissions: authz.Acquire | authz.Value}},
 		Quotas:  []authz.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
-		Revoked: []authz.Revoked{{Principal: "d", IssuedBefore: 7}, {Serial: "8f"}},
+		Revoked: []authz.Revocation{{Principal: "d", IssuedBefore: 7}, {Serial: "8f"}},
 	}))
 }
 

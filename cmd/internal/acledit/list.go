@@ -10,8 +10,8 @@ import (
 )
 
 // List converts an ACL to the engine's type, so that predictions use the same code as the cluster.
-func List(acl admin.ACL) *authz.List {
-	l := new(authz.List)
+func List(acl admin.ACL) *authz.ACL {
+	l := new(authz.ACL)
 	for _, r := range acl.Rules {
 		l.Rules = append(l.Rules, authz.Rule{Principal: r.Principal, Path: r.Path, Permissions: authz.Permissions(r.Permissions)})
 	}
@@ -26,7 +26,7 @@ func List(acl admin.ACL) *authz.List {
 }
 
 // ACL is the inverse of List.
-func ACL(l authz.List) admin.ACL {
+func ACL(l authz.ACL) admin.ACL {
 	acl := admin.ACL{Rules: []admin.AccessRule{}, Quotas: []admin.Quota{}, Revoked: []admin.RevokedCertificate{}}
 	for _, r := range l.Rules {
 		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Permissions: admin.Permissions(r.Permissions)})
@@ -101,6 +101,6 @@ func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
 // May reports whether a principal has a permission on a path, and returns the rule that grants it. The
 // rule is empty if the ACL has no rules.
 func May(acl admin.ACL, principal string, permission admin.Permissions, path string) (by admin.AccessRule, may bool) {
-	rule, may := List(acl).Of(principal).By(authz.Permissions(permission), path)
+	rule, may := List(acl).PermissionsOf(principal).GrantingRule(authz.Permissions(permission), path)
 	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Permissions: admin.Permissions(rule.Permissions)}, may
 }

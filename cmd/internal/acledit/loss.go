@@ -37,8 +37,8 @@ func Restricts(before, after admin.ACL) bool {
 	old, next := List(before), List(after)
 	return slices.ContainsFunc(old.Rules, func(r authz.Rule) bool {
 		// If r.Principal is a wildcard pattern, Of returns only the rules that apply to every matching principal.
-		a := affected{old: old.Of(r.Principal), next: next.Of(r.Principal)}
-		return !a.next.Some() || a.loses(r.Path)
+		a := affected{old: old.PermissionsOf(r.Principal), next: next.PermissionsOf(r.Principal)}
+		return !a.next.HasAnyPermission() || a.loses(r.Path)
 	})
 }
 
@@ -53,11 +53,11 @@ type Preview struct {
 
 type affected struct {
 	Loss
-	old, next *authz.Of
+	old, next *authz.PrincipalAccess
 }
 
 func (a *affected) loses(path string) bool {
-	return a.old.May(authz.Acquire, path) && !a.next.May(authz.Acquire, path)
+	return a.old.Allows(authz.Acquire, path) && !a.next.Allows(authz.Acquire, path)
 }
 
 // NewPreview starts a preview. usage must include every principal that has a session or lease.
@@ -68,8 +68,8 @@ func NewPreview(before, after admin.ACL, usage []admin.Usage) *Preview {
 		if u.Sessions+u.Leases == 0 {
 			continue
 		}
-		a := &affected{old: old.Of(u.Principal), next: next.Of(u.Principal)}
-		a.Loss = Loss{Principal: u.Principal, LosesAllPermissions: a.old.Some() && !a.next.Some()}
+		a := &affected{old: old.PermissionsOf(u.Principal), next: next.PermissionsOf(u.Principal)}
+		a.Loss = Loss{Principal: u.Principal, LosesAllPermissions: a.old.HasAnyPermission() && !a.next.HasAnyPermission()}
 		p.principals[u.Principal] = a
 		if u.Locks+u.Waiters > 0 && len(p.Prefixes(u.Principal)) > 0 {
 			p.Holders = append(p.Holders, u.Principal)
@@ -102,7 +102,7 @@ func (p *Preview) Prefixes(holders ...string) (prefixes []string) {
 func (p *Preview) Needs(prefix string, holders ...string) bool {
 	return slices.ContainsFunc(holders, func(principal string) bool {
 		a := p.principals[principal]
-		return !a.HasMoreHeldLocks && !a.next.May(authz.Acquire, prefix)
+		return !a.HasMoreHeldLocks && !a.next.Allows(authz.Acquire, prefix)
 	})
 }
 
@@ -149,17 +149,17 @@ func (p *Preview) Losses() (all []Loss) {
 // author is the operator making the change, and confirmed is the value of --yes.
 func Rejection(before, after admin.ACL, author string, confirmed bool) error {
 	next := List(after)
-	err := next.Check(func(string) error { return nil })
+	err := next.Validate(func(string) error { return nil })
 	switch {
 	case err != nil:
 		return err
-	case len(next.Rules) > 0 && !next.Governed():
+	case len(next.Rules) > 0 && !next.HasOperator():
 		return errors.New("no principal would have the admin permission on /, so the ACL could never be changed again")
 	case confirmed:
 		return nil
 	case len(next.Rules) == 0 && len(before.Rules) > 0:
 		return errors.New("removing all rules disables access control; use --yes to confirm")
-	case !next.Of(author).Operator():
+	case !next.PermissionsOf(author).IsOperator():
 		return errors.New(author + " (you) would lose the admin permission on /; use --yes to confirm")
 	default:
 		return nil

@@ -35,8 +35,8 @@ var (
 )
 
 // Revocation converts a revocation to the engine's type.
-func Revocation(r admin.RevokedCertificate) authz.Revoked {
-	converted := authz.Revoked{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
+func Revocation(r admin.RevokedCertificate) authz.Revocation {
+	converted := authz.Revocation{Principal: r.Principal, Serial: r.Serial, Password: r.Password}
 	if !r.IssuedBefore.IsZero() {
 		converted.IssuedBefore = r.IssuedBefore.Unix()
 	}
@@ -44,7 +44,7 @@ func Revocation(r admin.RevokedCertificate) authz.Revoked {
 }
 
 func credential(c admin.Credential) authz.Credential {
-	return authz.Credential{Principal: c.Principal, Serial: c.Serial, Password: c.Password, Issued: c.Issued.Unix()}
+	return authz.Credential{Principal: c.Principal, Serial: c.Serial, PasswordID: c.Password, IssuedAt: c.Issued.Unix()}
 }
 
 // Covers reports whether a node would reject a credential because of r.
@@ -63,7 +63,7 @@ type Resolver struct {
 // Resolve returns the revocations to store. known is false if they match no known credential or
 // principal, which usually indicates a typo.
 func (v Resolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
-	r.Principal = authz.BareName(r.Principal)
+	r.Principal = authz.TrimSubjectPrefix(r.Principal)
 	id, whole := password.ID(r.Principal)
 	switch {
 	case whole:
@@ -80,7 +80,7 @@ func (v Resolver) Resolve(r admin.RevokedCertificate) (all []admin.RevokedCertif
 	default:
 		all, known, err = v.resolveName(r)
 	}
-	if err := List(admin.ACL{Revoked: all}).Check(func(string) error { return nil }); err != nil {
+	if err := List(admin.ACL{Revoked: all}).Validate(func(string) error { return nil }); err != nil {
 		return nil, false, fmt.Errorf("%w: %w", ErrRevocation, err)
 	}
 	return all, known, err
@@ -122,7 +122,7 @@ func parseSerial(text string) (readings []string) {
 }
 
 func (v Resolver) resolveSerial(r admin.RevokedCertificate) (all []admin.RevokedCertificate, known bool, err error) {
-	typed, named := r.Serial, authz.Revoked{Principal: r.Principal}
+	typed, named := r.Serial, authz.Revocation{Principal: r.Principal}
 	var unseen []admin.RevokedCertificate
 	var otherOwner string
 	readings := parseSerial(typed)
@@ -130,7 +130,7 @@ func (v Resolver) resolveSerial(r admin.RevokedCertificate) (all []admin.Revoked
 		r.Serial = serial
 		seen := v.Find(r)
 		switch {
-		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.Resembles(credential(c)) }):
+		case slices.ContainsFunc(seen, func(c admin.Credential) bool { return r.Principal == "" || named.LooselyCovers(credential(c)) }):
 			all = append(all, r)
 		case len(seen) > 0:
 			otherOwner = seen[0].Principal
@@ -162,7 +162,9 @@ func (v Resolver) resolveName(r admin.RevokedCertificate) (all []admin.RevokedCe
 		return nil, false, fmt.Errorf("%w: %q looks like a file: specify the certificate's principal instead", ErrRevocation, r.Principal)
 	}
 	// Operators routinely revoke a node's unused certificates, so it is normal for no active certificate to match.
-	known = slices.ContainsFunc(similar, func(c admin.Credential) bool { return Covers(r, c) || Revocation(r).OfNode() && matchesName(r, c) })
+	known = slices.ContainsFunc(similar, func(c admin.Credential) bool {
+		return Covers(r, c) || Revocation(r).AppliesToNodes() && matchesName(r, c)
+	})
 	return []admin.RevokedCertificate{r}, known, nil
 }
 
@@ -174,7 +176,7 @@ func matchesName(r admin.RevokedCertificate, c admin.Credential) bool {
 // Postdated returns additional revocations for existing credentials that match r's principal but are
 // dated after its cutoff time. This happens if the issuer's clock was ahead.
 func (v Resolver) Postdated(r admin.RevokedCertificate) (all []admin.RevokedCertificate) {
-	r.Principal = authz.BareName(r.Principal)
+	r.Principal = authz.TrimSubjectPrefix(r.Principal)
 	for _, c := range v.credentials(r) {
 		if matchesName(r, c) && !Covers(r, c) {
 			all = append(all, admin.RevokedCertificate{Principal: c.Principal, Serial: c.Serial, Password: c.Password})
@@ -191,14 +193,14 @@ func (v Resolver) credentials(r admin.RevokedCertificate) []admin.Credential {
 			all = append(all, admin.Credential{Principal: p.Principal, Password: p.ID, Issued: p.Issued})
 		}
 	}
-	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !Revocation(r).Resembles(credential(c)) })
+	return slices.DeleteFunc(all, func(c admin.Credential) bool { return !Revocation(r).LooselyCovers(credential(c)) })
 }
 
 // names searches the ACLs for principals similar to r.Principal. It returns a placeholder credential,
 // with no issue time, for each match.
 func (v Resolver) names(r admin.RevokedCertificate) (all []admin.Credential) {
 	add := func(principal string) {
-		if c := (admin.Credential{Principal: principal}); principal != "" && Revocation(r).Resembles(credential(c)) {
+		if c := (admin.Credential{Principal: principal}); principal != "" && Revocation(r).LooselyCovers(credential(c)) {
 			all = append(all, c)
 		}
 	}

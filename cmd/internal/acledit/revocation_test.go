@@ -20,7 +20,7 @@ func resolver(seen ...admin.Credential) Resolver {
 	return Resolver{
 		Lists: []*admin.Access{{ACL: list, Passwords: []admin.Password{{ID: "0123456789ab", Principal: "ci", Issued: issued}}}},
 		Find: func(r admin.RevokedCertificate) []admin.Credential {
-			return slices.DeleteFunc(slices.Clone(seen), func(c admin.Credential) bool { return !Revocation(r).Resembles(credential(c)) })
+			return slices.DeleteFunc(slices.Clone(seen), func(c admin.Credential) bool { return !Revocation(r).LooselyCovers(credential(c)) })
 		},
 	}
 }

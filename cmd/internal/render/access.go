@@ -51,8 +51,8 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 			t.add(r.Principal, r.Path, r.Permissions.String())
 		}
 		p.table(t)
-		for _, idle := range acledit.List(a.ACL).Idle() {
-			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.By)
+		for _, idle := range acledit.List(a.ACL).RedundantRules() {
+			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.CoveredBy)
 		}
 	}
 	quotas := newTable("QUOTA FOR", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>", "LIMITERS>", "RUNS>")

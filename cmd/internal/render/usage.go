@@ -30,7 +30,7 @@ func NewUsage(a *admin.Access) Usage {
 	u := Usage{Principals: []PrincipalUsage{}, ReadInfo: a.ReadInfo}
 	quotas := acledit.List(a.ACL)
 	for _, used := range a.Usage {
-		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
+		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.PrincipalQuota(used.Principal))})
 	}
 	return u
 }

@@ -138,7 +138,7 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 			t.expiries.Gone(ev.Session)
 		}
 	}
-	t.due, t.hasDue = e.NextDue()
+	t.due, t.hasDue = e.NextDeadline()
 	t.stamped = e.Time()
 	if !t.expiries.AsPlanned() || t.deadline() < t.wakesAt {
 		t.ping()

@@ -53,7 +53,7 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 				submit(t, p, c.before)
 				p.Responding()
 				submit(t, p, c.pushed)
-				second.settle(&replica.Applied{Outcome: engine.Outcome{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
+				second.settle(&replica.Applied{Outcome: engine.ApplyResult{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
 				for range c.later {
 					synctest.Wait()
 					require.Empty(t, l.entries)

@@ -2,7 +2,7 @@ package propose
 
 import "lockstep/engine"
 
-// maxExtra limits the cost of applying one entry. A simple command has a weight of 1 (see engine.Weight), and
+// maxExtra limits the cost of applying one entry. A simple command has a weight of 1 (see engine.CommandWeight), and
 // any weight above that counts toward this limit. An entry at the limit blocks other requests for a few
 // milliseconds. A command that exceeds the limit by itself gets its own entry.
 const maxExtra = 64
@@ -12,7 +12,7 @@ const maxExtra = 64
 func fitting(queue []pending, limit int) int {
 	extra := 0
 	for i := range queue[:min(limit, len(queue))] {
-		extra += engine.Weight(queue[i].command) - 1
+		extra += engine.CommandWeight(queue[i].command) - 1
 		if extra > maxExtra && i > 0 {
 			return i
 		}
@@ -53,7 +53,7 @@ func roundRobin(queue []pending, limit, principals int) ([]pending, int) {
 				continue
 			}
 			first := l.places[0]
-			more := engine.Weight(queue[first].command) - 1
+			more := engine.CommandWeight(queue[first].command) - 1
 			if extra+more > maxExtra && len(next) > 0 {
 				l.places = nil
 				continue

@@ -86,7 +86,7 @@ func Next(s State, now time.Time, above uint64) (uint64, error) {
 }
 
 // Begin writes the initial state of a new epoch to a node's empty stores. It takes ownership of s.
-// Errors wrap ErrClock, ErrMembers, engine.ErrEpoch or a storage error.
+// Errors wrap ErrClock, ErrMembers, engine.ErrEpochMismatch or a storage error.
 func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	if cfg.Members[cfg.Node] == "" {
 		return Begun{}, fmt.Errorf("%w: it must include this node (%s)", ErrMembers, cfg.Node)
@@ -96,10 +96,10 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 		return Begun{}, err
 	}
 	if cfg.Federation != "" {
-		s.Engine.Attach(cfg.Federation, cfg.Cluster)
+		s.Engine.AttachToFederation(cfg.Federation, cfg.Cluster)
 	}
 	from := s.Engine.Epoch()
-	first, err := s.Engine.Renew(number, cfg.KeepLeases)
+	first, err := s.Engine.StartEpoch(number, cfg.KeepLeases)
 	if err != nil {
 		return Begun{}, err
 	}

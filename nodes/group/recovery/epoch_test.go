@@ -36,7 +36,7 @@ func restored(t require.TestingT, v *engine.View) *engine.Engine {
 func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) State {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {
-		view, err := e.Renew(epoch, 0 /* keepLeases */)
+		view, err := e.StartEpoch(epoch, 0 /* keepLeases */)
 		require.NoError(t, err)
 		e = restored(t, view)
 	}

@@ -23,14 +23,14 @@ func AppendEntry(dst []byte, term uint64, b engine.Batch) []byte {
 	return engine.AppendBatch(dst, b)
 }
 
-// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrVersion, engine.ErrObsolete or
+// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrNewerVersion, engine.ErrObsoleteFormat or
 // engine.ErrCorrupt.
 func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	if len(data) == 0 {
 		return engine.Entry{}, fmt.Errorf("%w: empty entry", engine.ErrCorrupt)
 	}
 	if data[0] != entryVersion {
-		return engine.Entry{}, fmt.Errorf("%w: entry has version %d, but this binary supports %d", engine.ErrVersion, data[0], entryVersion)
+		return engine.Entry{}, fmt.Errorf("%w: entry has version %d, but this binary supports %d", engine.ErrNewerVersion, data[0], entryVersion)
 	}
 	stampedIn, n := binary.Uvarint(data[1:])
 	if n <= 0 {

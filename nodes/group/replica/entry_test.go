@@ -34,7 +34,7 @@ func TestBadEntriesAreErrors(t *testing.T) {
 		want error
 	}{
 		"nothing":            {nil, engine.ErrCorrupt},
-		"a later version":    {append([]byte{2}, good[1:]...), engine.ErrVersion},
+		"a later version":    {append([]byte{2}, good[1:]...), engine.ErrNewerVersion},
 		"no term":            {good[:1], engine.ErrCorrupt},
 		"a term without end": {[]byte{1, 0xff, 0xff}, engine.ErrCorrupt},
 		"no batch":           {good[:2], engine.ErrCorrupt},

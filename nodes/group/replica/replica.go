@@ -17,7 +17,7 @@ import (
 // Applied is an entry and its results. It is shared and must not be modified.
 type Applied struct {
 	Entry   engine.Entry
-	Outcome engine.Outcome
+	Outcome engine.ApplyResult
 	// ProposedAt is the leader's wall-clock time when it proposed the entry, or zero if it was not
 	// recorded. It is the same on all nodes.
 	ProposedAt time.Time
@@ -121,7 +121,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 // that waits for the index of a configuration entry does not wait forever.
 func (r *Replica) NoteConfiguration(index uint64) {
 	r.mu.Lock()
-	r.engine.NoteIndex(index)
+	r.engine.AdvanceIndex(index)
 	r.epoch.Store(r.engine.Epoch())
 	reached := r.waiting.upTo(index)
 	r.mu.Unlock()
@@ -138,7 +138,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("replica: failed to load snapshot at index %d, term %d: %w", index, term, err)
 	}
-	restored.NoteIndex(index)
+	restored.AdvanceIndex(index)
 	r.mu.Lock()
 	if r.engine.Index() > 0 {
 		testprobe.Reached(testprobe.ReplicaReplacedAState)

@@ -22,7 +22,7 @@ func TestConfirmationFollowsItsEvents(t *testing.T) {
 		require.NoError(t, err)
 		proofs := make(chan *lockstepv1.Problem)
 		c := connectAs(t, hub, watch.Deps{
-			Operator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *authz.List { return nil },
+			Operator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *authz.ACL { return nil },
 			ACLVersion: func() uint64 { return 7 }, Confirm: func(time.Duration) *lockstepv1.Problem { return <-proofs },
 		})
 		c.held = make(chan struct{}, 1)
@@ -41,7 +41,7 @@ func TestConfirmationFollowsItsEvents(t *testing.T) {
 				Kind: engine.EventGranted, Path: fmt.Sprint("/", i), Position: engine.Position{Index: 1, Ordinal: uint32(i + 1)},
 			}
 		}
-		hub.Applied(nil, &replica.Applied{Outcome: engine.Outcome{Events: events}})
+		hub.Applied(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: events}})
 		proofs <- nil
 		synctest.Wait()
 		close(c.held)

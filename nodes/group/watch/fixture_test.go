@@ -89,7 +89,7 @@ func (s *state) Locked(f func(e *engine.Engine)) {
 }
 
 // apply runs commands through a real engine.
-func (s *state) apply(commands ...engine.Command) engine.Outcome {
+func (s *state) apply(commands ...engine.Command) engine.ApplyResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index++
@@ -117,7 +117,7 @@ func connect(t *testing.T, hub *watch.Hub, source watch.Source, clock clockwork.
 	t.Helper()
 	return connectAs(t, hub, watch.Deps{
 		Operator: func() bool { return false }, Recovered: func() bool { return true },
-		Source: source, Clock: clock, Node: "n1", ACL: func() *authz.List { return nil },
+		Source: source, Clock: clock, Node: "n1", ACL: func() *authz.ACL { return nil },
 	})
 }
 

@@ -185,7 +185,7 @@ func (h *Hub) chunk(number uint64) uint64 { return number / chunkEvents % uint64
 func (h *Hub) at(number uint64) *engine.Event { return &h.ring[h.chunk(number)][number%chunkEvents] }
 
 func sizeOf(e *engine.Event) int {
-	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.Bytes() + routesBytes(e.Routes)
+	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.SizeBytes() + routesBytes(e.Routes)
 }
 
 func valueBytes(v *engine.Value) int {
@@ -297,7 +297,7 @@ func (h *Hub) Stats() Stats {
 }
 
 // Measure reports the usage of the watch limits, and of the quotas in acl, which may be nil.
-func (h *Hub) Measure(r capacity.Report, acl *authz.List) {
+func (h *Hub) Measure(r capacity.Report, acl *authz.ACL) {
 	var stream, top capacity.Top
 	h.mu.RLock()
 	total, watches := h.stats.Watches, maps.Clone(h.watches)
@@ -308,7 +308,7 @@ func (h *Hub) Measure(r capacity.Report, acl *authz.List) {
 	for principal, n := range watches {
 		own := capacity.Principal(principal, int64(n))
 		top = top.Max(own)
-		r.Observe(capacity.WatchQuota, own, int64(acl.QuotaOf(principal).Watches))
+		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}
 	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.Watches))
 	fairshare.Observe(r, capacity.Watches, top, int64(total), maxWatches)

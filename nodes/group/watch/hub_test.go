@@ -108,7 +108,7 @@ func TestHistoryByteLimit(t *testing.T) {
 	assert.LessOrEqual(t, h.Stats().Bytes, cfg.Bytes)
 	assert.NotZero(t, h.Stats().Kept)
 	h.Applied(nil, &replica.Applied{
-		Entry: engine.Entry{Index: 51}, Outcome: engine.Outcome{Events: []engine.Event{{
+		Entry: engine.Entry{Index: 51}, Outcome: engine.ApplyResult{Events: []engine.Event{{
 			Position: at(51, 1), Kind: engine.EventValueSet, Path: "/a", Value: &engine.Value{Data: strings.Repeat("v", 500), Version: 1},
 		}}},
 	})
@@ -135,7 +135,7 @@ func TestRestoredStateBreaksEveryReader(t *testing.T) {
 	from, err := h.Seek(at(1, 1))
 	require.NoError(t, err)
 	e := engine.New(engine.DefaultConfig(1))
-	e.NoteIndex(100)
+	e.AdvanceIndex(100)
 	h.Restored(e)
 	_, _, _, err = h.Read(from, make([]engine.Event, 0, 8))
 	require.ErrorIs(t, err, watch.ErrGap, "what happened between 1 and 100 is unknown")

@@ -17,7 +17,7 @@ func (p *pump) refreshPermissions() {
 	if list == p.acl {
 		return
 	}
-	p.acl, p.of = list, list.Of(p.deps.Principal)
+	p.acl, p.of = list, list.PermissionsOf(p.deps.Principal)
 	for _, id := range p.ids() {
 		if w := p.watches[id]; !p.covers(w.prefix, w.exact) {
 			p.end(id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.forbids(w.prefix))
@@ -28,9 +28,9 @@ func (p *pump) refreshPermissions() {
 // covers reports whether the watcher has read permission on at least one of the watched paths.
 func (p *pump) covers(prefix string, exact bool) bool {
 	if exact {
-		return p.of.May(authz.Read, prefix)
+		return p.of.Allows(authz.Read, prefix)
 	}
-	return len(p.of.Readable(prefix)) > 0
+	return len(p.of.ReadableSpans(prefix)) > 0
 }
 
 func (p *pump) forbids(prefix string) string {
@@ -39,6 +39,6 @@ func (p *pump) forbids(prefix string) string {
 
 // visible reports whether a principal may see an event. Session and cluster-wide events require read
 // permission on the root, except for leader changes, which are visible to everyone.
-func visible(of *authz.Of, e *engine.Event) bool {
-	return of == nil || e.Kind == engine.EventLeadershipBegan || of.May(authz.Read, cmp.Or(e.Path, lockpath.Root))
+func visible(of *authz.PrincipalAccess, e *engine.Event) bool {
+	return of == nil || e.Kind == engine.EventLeadershipBegan || of.Allows(authz.Read, cmp.Or(e.Path, lockpath.Root))
 }

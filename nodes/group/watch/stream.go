@@ -45,7 +45,7 @@ type Deps struct {
 	Principal string
 	// ACL returns the node's current access control list, or nil if none is set. The pointer only
 	// changes when the list does.
-	ACL func() *authz.List
+	ACL func() *authz.ACL
 	// ACLVersion returns the version of the current access control list.
 	ACLVersion func() uint64
 	// Confirm waits until the hub has the events for every command acknowledged more than maxAge before
@@ -126,8 +126,8 @@ type pump struct {
 	// scratch holds the buffers borrowed for the current time slice. It is nil while the stream is not running.
 	scratch *scratch
 	// of caches the watcher's permissions, and acl is the list that they were computed from.
-	of  *authz.Of
-	acl *authz.List
+	of  *authz.PrincipalAccess
+	acl *authz.ACL
 	// broken is the first error that made the stream unusable.
 	broken error
 	// load tracks the principal's CPU usage. began is when the current time slice started, and work is

@@ -81,14 +81,14 @@ func TestEventsAfterALostPermissionStayHidden(t *testing.T) {
 	set := func(sequence uint64, path string) {
 		s.apply(&engine.SetValue{Request: engine.Request{Session: 1, Sequence: sequence}, Path: path, Data: "x"})
 	}
-	before := &authz.List{Rules: []authz.Rule{{Principal: "w", Path: "/", Permissions: authz.Read}}}
-	after := &authz.List{Rules: []authz.Rule{{Principal: "o", Path: "/", Permissions: authz.Admin}}}
-	var now atomic.Pointer[authz.List]
+	before := &authz.ACL{Rules: []authz.Rule{{Principal: "w", Path: "/", Permissions: authz.Read}}}
+	after := &authz.ACL{Rules: []authz.Rule{{Principal: "o", Path: "/", Permissions: authz.Admin}}}
+	var now atomic.Pointer[authz.ACL]
 	var armed atomic.Bool
 	now.Store(before)
 	c := connectAs(t, hub, watch.Deps{
 		Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
-		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *authz.List {
+		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *authz.ACL {
 			known := now.Load()
 			if armed.CompareAndSwap(true, false) {
 				now.Store(after)
@@ -193,12 +193,12 @@ func TestListingOfALockWithManyHolders(t *testing.T) {
 		}
 		sequence := uint64(held % (holders / 2))
 		batch = batch[:0]
-		for range engine.ReplyWindow {
+		for range engine.ResponseWindow {
 			held++
 			sequence++
 			batch = append(batch, &engine.Acquire{
 				Request: engine.Request{
-					Session: s.last(), Sequence: sequence, AckedThrough: (sequence - 1) / engine.ReplyWindow * engine.ReplyWindow,
+					Session: s.last(), Sequence: sequence, AckedThrough: (sequence - 1) / engine.ResponseWindow * engine.ResponseWindow,
 				},
 				Owner: engine.OwnerID(held), Path: path, Mode: engine.Shared,
 			})
@@ -350,7 +350,7 @@ func TestWatchesOfOnePrincipalPause(t *testing.T) {
 		connected := func(principal string, watches uint64) *client {
 			c := connectAs(t, hub, watch.Deps{
 				Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
-				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *authz.List { return nil },
+				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *authz.ACL { return nil },
 			})
 			c.quiet.Store(true)
 			for id := range watches {
@@ -411,7 +411,7 @@ func TestPanicIsReportedAndEndsTheStream(t *testing.T) {
 		require.NoError(t, err)
 		var reported any
 		c := connectAs(t, hub, watch.Deps{
-			Operator: func() bool { return false }, Recovered: func() bool { return true }, ACL: func() *authz.List { return nil },
+			Operator: func() bool { return false }, Recovered: func() bool { return true }, ACL: func() *authz.ACL { return nil },
 			Source: buggy{}, Clock: clockwork.NewRealClock(), Bug: func(bug any) { reported = bug },
 		})
 		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true})

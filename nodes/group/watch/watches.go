@@ -51,7 +51,7 @@ func (p *pump) start(request *lockstepv1.StartWatch) {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, full)
 		return
 	}
-	if err := p.hub.enter(&p.usage, p.acl.QuotaOf(p.deps.Principal).Watches, p.deps.Operator); err != nil {
+	if err := p.hub.enter(&p.usage, p.acl.PrincipalQuota(p.deps.Principal).Watches, p.deps.Operator); err != nil {
 		p.ended(request.GetWatch(), lockstepv1.WatchEnded_REASON_QUOTA, err.Error())
 		return
 	}
@@ -148,7 +148,7 @@ func (p *pump) snapshot(w *watch) (view *engine.FilteredView, err error) {
 			err = errNoData
 			return
 		}
-		view = e.View().For(p.deps.Principal)
+		view = e.View().FilterFor(p.deps.Principal)
 		w.after = endOf(e.Index())
 		w.from, err = p.hub.Seek(w.after)
 	})
@@ -165,7 +165,7 @@ func (p *pump) list(w *watch, view *engine.FilteredView) error {
 		list, size = p.newList(w, view.Time()), 0
 		return p.flush()
 	}
-	for lock := range view.Parts(w.prefix, "", recordHolders) {
+	for lock := range view.LockChunks(w.prefix, "", recordHolders) {
 		if w.exact && lock.Path != w.prefix {
 			break // the exact path sorts first, so only descendants remain
 		}

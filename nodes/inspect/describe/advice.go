@@ -35,7 +35,7 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	if awaited := d.Neighbors.AwaitedPaths; len(awaited) > 0 {
 		add("see who is waiting for that lock and why", "lockstep explain %s", prose.ShellArg(awaited[0], "PATH"))
 	}
-	if d.Neighbors.More {
+	if d.Neighbors.Truncated {
 		add("list the locks below it", "lockstep locks %s", prose.ShellArg(d.lock.GetPath(), "PATH"))
 	}
 	if chain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {

@@ -76,7 +76,7 @@ var situations = []situation{
 	{name: "conversion", blocker: ahead + `path: "/a/b" converting_token: 2}`},
 	{
 		name: "priority", blocker: ahead + `path: "/a" priority: 5}`, explanation: `rules {policy: POLICY_PRIORITY}`,
-		neighbors: engine.Neighbors{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, More: true},
+		neighbors: engine.Neighbors{AwaitedPaths: []string{"/a"}, DelayedPaths: []string{"/a/b/c", "/a/b/d"}, DelayedUntil: 105e9, Truncated: true},
 	},
 }
 

@@ -18,7 +18,7 @@ func (d *describer) summary() string {
 			break
 		}
 	}
-	return s + d.pollers() + prose.If(d.Neighbors.More, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
+	return s + d.pollers() + prose.If(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
 }
 
 func (d *describer) state() string {

@@ -15,9 +15,9 @@ func (s *Searcher) Locks(prefix, after string, m *lockstepv1.LockSearch, limit i
 	best := ranking[engine.LockRef]{page: window{int(m.GetSkip()), limit}}
 	inPath, involved := newPattern(m.GetPath()), s.involved(m)
 	total := 0
-	for path, l := range s.View.Scan(prefix) {
+	for path, l := range s.View.LockRefs(prefix) {
 		s.Step()
-		if !inPath.inLockName(path) || !l.Used() || involved != nil && !l.Involves(involved) {
+		if !inPath.inLockName(path) || !l.InUse() || involved != nil && !l.InvolvesSession(involved) {
 			continue
 		}
 		total++
@@ -78,7 +78,7 @@ func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
 func (s *Searcher) lockRank(path string, l engine.LockRef, order lockstepv1.LockSearch_Order) rank {
 	switch order {
 	case lockstepv1.LockSearch_ORDER_WAITERS:
-		return rank{-int64(l.Waiters()), -int64(s.Attempts[path].Rejected), heldSince(l)}
+		return rank{-int64(l.WaiterCount()), -int64(s.Attempts[path].Rejected), heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_AGE:
 		return rank{heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_WAIT:

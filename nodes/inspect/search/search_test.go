@@ -69,7 +69,7 @@ func (b *fixture) header(id engine.SessionID) engine.Request {
 }
 
 func (b *fixture) searcher(principal string) *Searcher {
-	return &Searcher{View: b.View().For(principal), Now: b.now, Leader: byNumber{}, Step: func() {}}
+	return &Searcher{View: b.View().FilterFor(principal), Now: b.now, Leader: byNumber{}, Step: func() {}}
 }
 
 func oneOf[T any](t *rapid.T, items ...T) T { return rapid.SampledFrom(items).Draw(t, "choice") }
@@ -84,10 +84,10 @@ func generateSearcher(t *rapid.T) *Searcher {
 	for range 4 {
 		b.open("root", oneOf(t, labels...))
 	}
-	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), ACL: authz.List{Rules: []authz.Rule{
+	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), ACL: authz.ACL{Rules: []authz.Rule{
 		{Principal: "root", Path: "/", Permissions: authz.Admin | authz.Acquire}, {Principal: "ann", Path: "/a", Permissions: authz.Acquire},
 	}}}))
-	b.do(&engine.SetRules{Request: b.header(1), Path: "/a", Hierarchy: engine.On, Policy: engine.Random})
+	b.do(&engine.SetRules{Request: b.header(1), Path: "/a", Hierarchy: engine.SwitchOn, Policy: engine.PolicyRandom})
 	for i := range 40 {
 		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
 		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
@@ -147,7 +147,7 @@ func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string]
 				ids, wanted = append(ids, w.Session), min(wanted, float64(w.QueuedAt))
 			}
 		}
-		involved := slices.ContainsFunc(s.View.SessionsAt(ids), func(info engine.SessionInfo) bool {
+		involved := slices.ContainsFunc(s.View.SessionsByID(ids), func(info engine.SessionInfo) bool {
 			return isWanted(info, m.GetClient(), m.GetHost()) && (m.GetSession() == 0 || m.GetSession() == uint64(info.ID))
 		})
 		if involved && has(l.Path, m.GetPath()) {
@@ -183,7 +183,7 @@ func slowSessions(s *Searcher, request *lockstepv1.ListSessions) map[engine.Sess
 		group, remaining := 1.0, math.Inf(1)
 		if !info.IsLease {
 			remaining = (info.TTL - s.Leader.Heard(info.ID)).Seconds()
-		} else if end := s.View.LeaseEnd(info.ID); end != 0 {
+		} else if end := s.View.LeaseExpiry(info.ID); end != 0 {
 			remaining = end.Sub(s.Now).Seconds()
 		}
 		if remaining <= 1 {

@@ -46,7 +46,7 @@ func (f *clientFilter) matches(id engine.SessionID, c *engine.Client) bool {
 	if f.host.empty() || f.host.in(c.Host) {
 		return true
 	}
-	if c.Lease { // leases have no connection
+	if c.IsLease { // leases have no connection
 		return false
 	}
 	address, _ := f.leader.Connection(id, c.Principal)

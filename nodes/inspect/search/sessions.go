@@ -25,7 +25,7 @@ func (s *Searcher) Sessions(candidates iter.Seq[engine.SessionInfo], request *lo
 	total, ends := 0, s.leaseEnds(m.GetNearExpiry())
 	for info := range candidates {
 		s.Step()
-		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, Lease: info.IsLease}
+		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, IsLease: info.IsLease}
 		if info.IsLease && request.GetWithoutLeases() || !f.matches(info.ID, &c) ||
 			m.GetNearExpiry() && !ending(&info, s.remaining(&info, ends)) {
 			continue
@@ -58,7 +58,7 @@ func (s *Searcher) sessionRank(info *engine.SessionInfo, order lockstepv1.Sessio
 
 // Ending reports whether a session or lease is about to expire.
 func (s *Searcher) Ending(info *engine.SessionInfo) bool {
-	return ending(info, s.remaining(info, s.View.LeaseEnd))
+	return ending(info, s.remaining(info, s.View.LeaseExpiry))
 }
 
 func ending(info *engine.SessionInfo, remaining time.Duration) bool {
@@ -88,7 +88,7 @@ type leaseEnds func(engine.SessionID) engine.LogTime
 // leaseEnds returns a function that looks up lease expiry times. The function switches to a single full scan if
 // it is called often enough. If onlySoon is set, it may return 0 for leases that are not expiring soon.
 func (s *Searcher) leaseEnds(onlySoon bool) leaseEnds {
-	grants, n := s.View.GrantEnds()
+	grants, n := s.View.GrantExpiries()
 	lookups := n / recordsPerLookup
 	ends := map[engine.SessionID]engine.LogTime{}
 	var scanOnce sync.Once
@@ -103,7 +103,7 @@ func (s *Searcher) leaseEnds(onlySoon bool) leaseEnds {
 	return func(id engine.SessionID) engine.LogTime {
 		if lookups > 0 {
 			lookups--
-			return s.View.LeaseEnd(id)
+			return s.View.LeaseExpiry(id)
 		}
 		scanOnce.Do(scanGrants)
 		return ends[id]

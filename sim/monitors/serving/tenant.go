@@ -11,7 +11,7 @@ import (
 
 var (
 	// A client only acknowledges responses it has received, and keeps its sequence numbers within the window.
-	repliesInWindow = newRule("RepliesInWindow")
+	repliesInWindow = newRule("ResponsesInWindow")
 	// A client reuses a sequence number only if every attempt of the original request was rejected.
 	sequencesAreNotReused = newRule("SequencesAreNotReused")
 	// A client waits at least as long as the node specified before retrying on the same stream.
@@ -59,7 +59,7 @@ func (t *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
 		}
 	}
 	ahead := h.GetSequence() - h.GetAckedThrough()
-	t.require(repliesInWindow, ahead >= 1 && ahead <= engine.ReplyWindow, "%s sent request %d in session %d while acknowledging %d",
+	t.require(repliesInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
 		t.name, h.GetSequence(), t.session, h.GetAckedThrough())
 	if seen := position(h.GetEventsSeenThrough()); seen.Compare(t.seen) > 0 {
 		t.seen = seen

@@ -71,13 +71,13 @@ func affectsPrincipal(r admin.RevokedCertificate, principal string) bool {
 // mayAffectOperator reports whether r may revoke an operator's credential. The nodes' operators option is not
 // visible to clients, so a principal without rules, such as a former operator, is assumed to be listed in it.
 func mayAffectOperator(lists []*admin.Access, r admin.RevokedCertificate) bool {
-	if acledit.Revocation(r).OfNode() {
+	if acledit.Revocation(r).AppliesToNodes() {
 		return false
 	}
 	return slices.ContainsFunc(lists, func(list *admin.Access) bool {
 		hasRules := false
 		for _, rule := range list.Rules {
-			if !authz.Matches(rule.Principal, r.Principal) && !affectsPrincipal(r, rule.Principal) {
+			if !authz.MatchesPattern(rule.Principal, r.Principal) && !affectsPrincipal(r, rule.Principal) {
 				continue
 			}
 			if rule.Path == "/" && rule.Permissions&admin.PermissionAdmin != 0 {

@@ -50,7 +50,7 @@ using remain valid, so renew them first. If a node key has leaked, you must also
 	before := cmd.Flags().String("before", "", "revoke credentials issued before this RFC 3339 `time` (default: now)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		flags.revoke = []admin.RevokedCertificate{{Principal: args[0], Serial: *serial}}
-		node, isNode := strings.CutPrefix(authz.BareName(args[0]), nodePrefix)
+		node, isNode := strings.CutPrefix(authz.TrimSubjectPrefix(args[0]), nodePrefix)
 		if isNode {
 			out.Notef("clients still trust revoked node certificates; if a key has leaked, also rotate the CA (see `lockstepd certs ca --help`)")
 		}

@@ -158,14 +158,14 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 // adviseOnPassword warns if a new password has no permissions, unrestricted access or operator access.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := prose.Escape(p.Principal)
-	switch of := acledit.List(list).Of(p.Principal); {
+	switch of := acledit.List(list).PermissionsOf(p.Principal); {
 	case len(list.Rules) == 0:
 		out.Notef("the ACL is empty, so this password gives access to every lock and may have operator permissions. See `lockstep " +
 			"acl allow --help`.")
-	case !of.Some():
+	case !of.HasAnyPermission():
 		out.Notef("%s has no permissions yet. To grant them, run: lockstep acl allow %s PATH acquire",
 			who, prose.ShellArg(p.Principal, "PRINCIPAL"))
-	case of.Operator():
+	case of.IsOperator():
 		out.Notef("%s is an operator, so anyone with this password can change permissions and issue passwords.", who)
 	}
 }

@@ -101,8 +101,8 @@ func (c *checker) checkEntry(in *incarnation, e *engine.Engine, events []engine.
 	if in.retired || e.Index() <= in.index {
 		return
 	}
-	wasMember, sameDrain := in.isMember(), in.drain.DrainNumber == e.Draining().DrainNumber
-	in.index, in.drain = e.Index(), e.Draining()
+	wasMember, sameDrain := in.isMember(), in.drain.DrainNumber == e.ActiveDrain().DrainNumber
+	in.index, in.drain = e.Index(), e.ActiveDrain()
 	in.table.Store(e.Routes())
 	switch {
 	case in.isMember() && !wasMember:

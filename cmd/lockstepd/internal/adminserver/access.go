@@ -125,7 +125,7 @@ func (a Access) check(r *http.Request) error {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		shown := r.TLS.PeerCertificates[0]
 		principal, node, err := a.Identify(r.TLS.PeerCertificates)
-		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return authz.Matches(pattern, principal) }) {
+		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
 				Principal: principal, Node: node, Address: r.RemoteAddr, Serial: shown.SerialNumber.Text(16), Issued: certs.Issued(shown),
 			})

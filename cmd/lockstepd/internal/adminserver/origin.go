@@ -39,7 +39,7 @@ func (a Access) checkHost(r *http.Request) error {
 		host == "" || // browsers always send a Host header
 		notIP == nil || // IP addresses cannot be rebound
 		name == "localhost" || strings.HasSuffix(name, ".localhost") ||
-		slices.ContainsFunc(a.Hosts, func(pattern string) bool { return authz.Matches(strings.ToLower(pattern), name) })
+		slices.ContainsFunc(a.Hosts, func(pattern string) bool { return authz.MatchesPattern(strings.ToLower(pattern), name) })
 	if known {
 		return nil
 	}

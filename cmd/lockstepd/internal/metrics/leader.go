@@ -110,8 +110,8 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	for i, c := range a.Entry.Commands {
 		l.decided(c, a.Outcome.Results[i])
 	}
-	for i := range a.Outcome.Runs {
-		l.runChanged(&a.Outcome.Runs[i])
+	for i := range a.Outcome.RunChanges {
+		l.runChanged(&a.Outcome.RunChanges[i])
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
@@ -163,7 +163,7 @@ func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
 		n := l.namespace(ev.Path)
 		n.held.Observe(seconds(ev.StartedAt, ev.Time))
 		n.grantsEnded.of(ev.Reason).Inc()
-		if ev.Client != nil && ev.Client.Lease {
+		if ev.Client != nil && ev.Client.IsLease {
 			l.leasesEnded.of(ev.Reason).Inc()
 			if ev.Reason == engine.EndHoldExpired && !l.ignore.Contains(ev.Path) {
 				n.leasesExpired.Inc()

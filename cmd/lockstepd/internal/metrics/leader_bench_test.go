@@ -37,7 +37,7 @@ func BenchmarkScrape(b *testing.B) {
 	m := New()
 	for i := range 2 * MaxNamespaces {
 		m.Led(nil,
-			&replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
+			&replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },

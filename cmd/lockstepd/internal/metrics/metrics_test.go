@@ -145,7 +145,7 @@ func TestBackupMetrics(t *testing.T) {
 func TestNamespacesAreBounded(t *testing.T) {
 	m := New()
 	for i := range 10 * MaxNamespaces {
-		m.Led(nil, &replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{
+		m.Led(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d/a/b", i)},
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d", i)},
 		}}}, 0)
@@ -263,11 +263,11 @@ func TestRunAndRateLimitMetrics(t *testing.T) {
 		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
 		defer c.Stop()
 		request := &engine.TakePermits{Limits: []engine.RateLimit{{Path: "/api/login"}}}
-		applied := &replica.Applied{Outcome: engine.Outcome{
+		applied := &replica.Applied{Outcome: engine.ApplyResult{
 			Results: []engine.Result{
 				&engine.RateDecision{Allowed: true}, &engine.RateDecision{Queued: true}, &engine.RateDecision{}, &engine.RateDecision{},
 			},
-			Runs: []engine.RunChange{
+			RunChanges: []engine.RunChange{
 				{Run: engine.Run{Path: "/good/job", State: engine.RunRunning}},
 				{Run: engine.Run{Path: "/good/job", State: engine.RunSucceeded}},
 				{Run: engine.Run{Path: "/good/job", State: engine.RunFailed}, Deleted: true},

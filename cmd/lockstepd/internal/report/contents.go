@@ -78,7 +78,7 @@ func writeEvents(out *output, all []timedEvent) {
 
 func writeLocks(out *output, view *engine.View) {
 	isLease := view.Unfiltered().IsLease
-	for lock := range view.Parts("/", "", holdersPerLine) {
+	for lock := range view.LockChunks("/", "", holdersPerLine) {
 		if !out.message(protoconv.Lock(&lock, view.Time(), isLease)) {
 			return
 		}

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// BenchmarkWorst runs every command and every read in every expensive state, and prints the most
+// BenchmarkWorstCases runs every command and every read in every expensive state, and prints the most
 // expensive entries, including the follow-up entries.
-func BenchmarkWorst(b *testing.B) {
+func BenchmarkWorstCases(b *testing.B) {
 	defer lockThread()()
 	n := 100_000
 	if testing.Short() {
@@ -25,11 +25,11 @@ func BenchmarkWorst(b *testing.B) {
 		entries     int
 	}
 	var rows []row
-	for _, state := range slices.Sorted(maps.Keys(worstStates)) {
+	for _, state := range slices.Sorted(maps.Keys(worstCaseStates)) {
 		b.Run(state, func(b *testing.B) {
 			costs := map[string][]time.Duration{}
 			for b.Loop() {
-				playWorst(b, worstStates[state], n, costs)
+				measureWorstCase(b, worstCaseStates[state], n, costs)
 			}
 			dearest := time.Duration(0)
 			for what, entries := range costs {
@@ -50,29 +50,29 @@ func BenchmarkWorst(b *testing.B) {
 	out.Flush()
 }
 
-// playWorst records the cost of each read and of each entry caused by a command. It uses the fastest
+// measureWorstCase records the cost of each read and of each entry caused by a command. It uses the fastest
 // of several runs to reduce noise.
-func playWorst(b *testing.B, build func(c *loaded, n int), n int, costs map[string][]time.Duration) {
+func measureWorstCase(b *testing.B, build func(c *worstCaseState, n int), n int, costs map[string][]time.Duration) {
 	b.Helper()
 	note := func(what string, at int, op func()) {
-		began := threadTime()
+		began := threadCPUTime()
 		op()
-		took := threadTime() - began
+		took := threadCPUTime() - began
 		if at == len(costs[what]) {
 			costs[what] = append(costs[what], took)
 		}
 		costs[what][at] = min(costs[what][at], took)
 	}
-	for what, command := range worstCommands {
-		c, at := newLoaded(b, build, n), 0
+	for what, command := range worstCaseCommands {
+		c, at := newWorstCaseState(b, build, n), 0
 		runtime.GC()
-		for next := command(c); next != nil; next = c.follows() {
-			note(what, at, func() { c.enter(next) })
+		for next := command(c); next != nil; next = c.followUpTick() {
+			note(what, at, func() { c.applyCommand(next) })
 			at++
 		}
 	}
-	c := newLoaded(b, build, n)
-	for what, read := range worstReads {
+	c := newWorstCaseState(b, build, n)
+	for what, read := range worstCaseReads {
 		note(what, 0, func() { read(c) })
 	}
 }

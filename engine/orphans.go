@@ -35,37 +35,37 @@ func (l OrphanedResource) compare(k OrphanedResource) int {
 	return cmp.Or(strings.Compare(l.Path, k.Path), cmp.Compare(l.Kind, k.Kind), cmp.Compare(l.Token, k.Token))
 }
 
-// addLeftover records a leftover and charges it to u.
-func (e *Engine) addLeftover(l OrphanedResource, u *user) {
-	cow.Insert(&e.left, e.generation, l, u.Principal)
-	e.digest.sum += e.sumOf(l, u.Principal)
-	e.users[u.Principal] = u // forgetUser may have just removed it
-	*u.counterOf(l.Kind)++
+// addOrphan records a leftover and charges it to u.
+func (e *Engine) addOrphan(l OrphanedResource, u *principalUsage) {
+	cow.Insert(&e.orphanCreators, e.viewGeneration, l, u.Principal)
+	e.digest.fingerprintSum += e.orphanFingerprint(l, u.Principal)
+	e.byPrincipal[u.Principal] = u // dropUsageIfEmpty may have just removed it
+	*u.orphanCounter(l.Kind)++
 }
 
-// removeLeftover deletes a leftover and returns the user that it was charged to.
-func (e *Engine) removeLeftover(l OrphanedResource) *user {
-	u := e.creatorOf(l)
-	cow.Delete(&e.left, e.generation, l)
-	e.digest.sum -= e.sumOf(l, u.Principal)
-	*u.counterOf(l.Kind)--
-	e.forgetUser(u)
+// removeOrphan deletes a leftover and returns the usage that it was charged to.
+func (e *Engine) removeOrphan(l OrphanedResource) *principalUsage {
+	u := e.orphanCreator(l)
+	cow.Delete(&e.orphanCreators, e.viewGeneration, l)
+	e.digest.fingerprintSum -= e.orphanFingerprint(l, u.Principal)
+	*u.orphanCounter(l.Kind)--
+	e.dropUsageIfEmpty(u)
 	return u
 }
 
-// creatorOf returns the user that a leftover is charged to, or nil if it does not exist.
-func (e *Engine) creatorOf(l OrphanedResource) *user {
-	if cow.Len(&e.left) == 0 {
+// orphanCreator returns the usage that a leftover is charged to, or nil if it does not exist.
+func (e *Engine) orphanCreator(l OrphanedResource) *principalUsage {
+	if cow.Len(&e.orphanCreators) == 0 {
 		return nil
 	}
-	principal, known := cow.Get(&e.left, l)
+	principal, known := cow.Get(&e.orphanCreators, l)
 	if !known {
 		return nil
 	}
-	return e.users[principal]
+	return e.byPrincipal[principal]
 }
 
-func (u *user) counterOf(k OrphanKind) *uint32 {
+func (u *principalUsage) orphanCounter(k OrphanKind) *uint32 {
 	switch k {
 	case OrphanedValue:
 		return &u.Values
@@ -76,29 +76,29 @@ func (u *user) counterOf(k OrphanKind) *uint32 {
 	return &u.OrphanedLocks
 }
 
-func (e *Engine) sumOf(l OrphanedResource, principal string) uint64 {
-	e.buffers.encoded = appendLeftover(e.buffers.encoded[:0], l, principal)
-	return fingerprint.Of(seedLeft, e.buffers.encoded)
+func (e *Engine) orphanFingerprint(l OrphanedResource, principal string) uint64 {
+	e.buffers.encodedBytes = appendOrphan(e.buffers.encodedBytes[:0], l, principal)
+	return fingerprint.Of(seedOrphan, e.buffers.encodedBytes)
 }
 
-func appendLeftover(dst []byte, l OrphanedResource, principal string) []byte {
-	return writer(dst).left(&l, &principal).data
+func appendOrphan(dst []byte, l OrphanedResource, principal string) []byte {
+	return newEncoder(dst).orphan(&l, &principal).data
 }
 
-func (x codec) left(l *OrphanedResource, principal *string) codec {
+func (x codec) orphan(l *OrphanedResource, principal *string) codec {
 	x = x.string(&l.Path).byte((*byte)(&l.Kind)).token(&l.Token).string(principal)
-	return x.must(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
+	return x.require(l.Kind >= OrphanedGrant && l.Kind <= OrphanedRules)
 }
 
 // Orphans yields the leftovers at and below prefix with their principals, starting after the given leftover.
 func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[OrphanedResource, string] {
 	return func(yield func(OrphanedResource, string) bool) {
-		for _, span := range s.of.Readable(prefix) {
+		for _, span := range s.permissions.ReadableSpans(prefix) {
 			from := OrphanedResource{Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for l, principal := range cow.From(&s.view.left, from) {
+			for l, principal := range cow.AllFrom(&s.view.orphanCreators, from) {
 				if l.Path >= span.To {
 					break
 				}
@@ -116,16 +116,16 @@ func (s *FilteredView) Orphans(prefix string, after OrphanedResource) iter.Seq2[
 func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[LimiterID, string] {
 	after := last.recordKey()
 	return func(yield func(LimiterID, string) bool) {
-		for _, span := range s.of.Readable(prefix) {
+		for _, span := range s.permissions.ReadableSpans(prefix) {
 			from := RecordKey{Kind: RecordLimiter, Path: span.From}
 			if from.compare(after) < 0 {
 				from = after
 			}
-			for key, r := range cow.From(&s.view.records, from) {
+			for key, r := range cow.AllFrom(&s.view.keyedRecords, from) {
 				if key.Kind != RecordLimiter || key.Path >= span.To {
 					break
 				}
-				isVisible := s.of.May(authz.Admin, key.Path) && s.view.Routes().Serves(key.Path)
+				isVisible := s.permissions.Allows(authz.Admin, key.Path) && s.view.Routes().Serves(key.Path)
 				if key != after && isVisible && !yield(key.limiterID(), r.principal) {
 					return
 				}
@@ -138,26 +138,26 @@ func (s *FilteredView) Limiters(prefix string, last LimiterID) iter.Seq2[Limiter
 // before other work can continue. Once the session ends, the grant keeps its token but has no owner.
 // It lasts until its hold expires or it is revoked by an operator or by the original principal.
 
-// leaveBehind detaches a persistent grant from its ended session. It returns false if the grant should
+// orphanPersistentGrant detaches a persistent grant from its ended session. It returns false if the grant should
 // end instead, because it is not persistent or is being revoked.
-func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndReason) bool {
+func (e *Engine) orphanPersistentGrant(s *session, path string, token Token, reason EndReason) bool {
 	l, _ := e.findLock(path)
-	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocation != 0 {
+	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocationNumber != 0 {
 		return false
 	}
 	testprobe.Reached(testprobe.EngineLeftAGrantBehind)
-	l = e.touchLock(l)
+	l = e.mutableLock(l)
 	g, _ := l.holders.get(token)
 	s.removeGrant(l, g)
-	s.grants--
-	s.user.Grants--
-	e.charge(s.user, -shareOf(path), -g.memory())
-	e.addLeftover(OrphanedResource{path, OrphanedGrant, token}, s.user)
-	e.charge(s.user, shareOf(path), g.memory())
-	s.grantsChanged = e.emit(Event{
+	s.grantCount--
+	s.usage.Grants--
+	e.chargeUsage(s.usage, -lockShare(path), -g.memoryBytes())
+	e.addOrphan(OrphanedResource{path, OrphanedGrant, token}, s.usage)
+	e.chargeUsage(s.usage, lockShare(path), g.memoryBytes())
+	s.lastGrantChange = e.emitEvent(Event{
 		Kind: EventOrphaned, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})
-	l.holders.change(e.generation, token, func(g *grant) { g.session, g.owner = 0, 0 })
+	l.holders.updateGrant(e.viewGeneration, token, func(g *grant) { g.session, g.owner = 0, 0 })
 	e.runRecords.interruptRun(token)
 	return true
 }

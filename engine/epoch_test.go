@@ -12,9 +12,9 @@ import (
 	"lockstep/engine/authz"
 )
 
-// renewed returns a copy of e restored into a new epoch.
-func renewed(t require.TestingT, e *Engine, epoch uint64) *Engine {
-	view, err := e.Renew(epoch, time.Minute)
+// restoreIntoEpoch returns a copy of e restored into a new epoch.
+func restoreIntoEpoch(t require.TestingT, e *Engine, epoch uint64) *Engine {
+	view, err := e.StartEpoch(epoch, time.Minute)
 	require.NoError(t, err)
 	var b bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&b))
@@ -25,10 +25,10 @@ func renewed(t require.TestingT, e *Engine, epoch uint64) *Engine {
 
 // Renew always produces a valid state with no waiters. Once the old sessions expire, every grant
 // fences out all tokens from earlier epochs.
-func TestProp_RenewedStateIsValidAndExcludesTheOldOne(t *testing.T) {
+func TestProp_NewEpochIsValidAndFencesOldTokens(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(smallLimits())
-		e := replay(w.log(t, 1+pick(t, 60, "entries"), 3), w.limits)
+		w := newLogGenerator(smallLimits())
+		e := replayLog(w.generateLog(t, 1+randomInt(t, 60, "entries"), 3), w.limits)
 		var kept []Grant
 		values := e.Counts().Values
 		for l := range e.View().Locks("/", "") {
@@ -36,16 +36,16 @@ func TestProp_RenewedStateIsValidAndExcludesTheOldOne(t *testing.T) {
 		}
 		last := e.LastToken()
 		for _, epoch := range []uint64{5, 6} { // a renewed state can be renewed again
-			e = renewed(t, e, epoch)
+			e = restoreIntoEpoch(t, e, epoch)
 			assert.Equal(t, epoch, e.Epoch())
 			assert.Zero(t, e.Counts().Waiters)
 			assert.Equal(t, values, e.Counts().Values)
 			assert.EqualValues(t, len(kept), e.Counts().Grants, "grants stay until their sessions expire")
 			assert.Greater(t, e.LastToken(), last)
 		}
-		term := e.term + 1
+		term := e.appliedTerm + 1
 		apply := func(commands ...Command) []Result {
-			return e.Apply(Entry{Index: e.index + 1, Term: term, Batch: Batch{Time: e.time + 1, Commands: commands}}).Results
+			return e.Apply(Entry{Index: e.appliedIndex + 1, Term: term, Batch: Batch{Time: e.logTime + 1, Commands: commands}}).Results
 		}
 		apply(&BecomeLeader{Node: "n9", Term: term})
 		for s := range e.View().Sessions(0) {
@@ -80,7 +80,7 @@ func TestOldEpochSessionsCannotResume(t *testing.T) {
 		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive},
 		&Unresponsive{Term: 1, Session: 1, HeartbeatAge: 9 * time.Second},
 	}}})
-	next := renewed(t, e, 2)
+	next := restoreIntoEpoch(t, e, 2)
 	s, found := next.Session(1)
 	require.True(t, found)
 	assert.Zero(t, s.Unresponsive, "the client may have sent heartbeats since")
@@ -94,17 +94,17 @@ func TestOldEpochSessionsCannotResume(t *testing.T) {
 func TestEpochsAreMonotonic(t *testing.T) {
 	for name, epoch := range map[string]uint64{"the same": 7, "an earlier one": 6, "beyond the last": MaxEpoch + 1} {
 		t.Run(name, func(t *testing.T) {
-			_, err := lived(t).Renew(epoch, 0 /* keepLeases */)
-			require.ErrorIs(t, err, ErrEpoch)
+			_, err := newPopulatedEngine(t).StartEpoch(epoch, 0 /* keepLeases */)
+			require.ErrorIs(t, err, ErrEpochMismatch)
 		})
 	}
-	e := lived(t)
+	e := newPopulatedEngine(t)
 	e.lastToken = FirstToken(9)
-	_, err := e.Renew(9, 0 /* keepLeases */)
-	require.ErrorIs(t, err, ErrEpoch, "it would repeat tokens")
+	_, err := e.StartEpoch(9, 0 /* keepLeases */)
+	require.ErrorIs(t, err, ErrEpochMismatch, "it would repeat tokens")
 }
 
-func TestNewEpochHonorsPossibleGrants(t *testing.T) {
+func TestNewEpochExtendsTimedGrants(t *testing.T) {
 	e := New(DefaultConfig(1))
 	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
 		&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
@@ -116,7 +116,7 @@ func TestNewEpochHonorsPossibleGrants(t *testing.T) {
 		&AcquireLease{SecretHash: [32]byte{3}, Principal: "p", Path: "/short", Mode: Exclusive, Hold: time.Second},
 	}}})
 	for _, epoch := range []uint64{2, 3} { // a second restore adds nothing
-		e = renewed(t, e, epoch)
+		e = restoreIntoEpoch(t, e, epoch)
 		s, _ := e.Session(1)
 		assert.Equal(t, 10*time.Second, s.TTL)
 		left := map[string]time.Duration{}
@@ -129,16 +129,16 @@ func TestNewEpochHonorsPossibleGrants(t *testing.T) {
 
 func TestDetachKeepsRulesButNoCredentialsOrRoutes(t *testing.T) {
 	e := New(DefaultConfig(1))
-	e.Attach("production", "a")
+	e.AttachToFederation("production", "a")
 	assert.False(t, e.Routes().Serves("/x"))
 	shop := authz.Rule{Principal: "shop", Path: "/shop", Permissions: authz.Acquire}
-	e.acl = &acl{List: authz.List{
+	e.acl = &versionedACL{ACL: authz.ACL{
 		Rules:     []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Read}, shop},
-		Revoked:   []authz.Revoked{{Principal: "operator"}},
+		Revoked:   []authz.Revocation{{Principal: "operator"}},
 		Passwords: []authz.Password{{ID: "0123456789ab", Principal: "shop"}},
 	}}
-	e.Detach("operator")
+	e.DetachForRehearsal("operator")
 	assert.Nil(t, e.Routes())
 	list, _ := e.ACL()
-	assert.Equal(t, authz.List{Rules: []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Admin}, shop}}, list)
+	assert.Equal(t, authz.ACL{Rules: []authz.Rule{{Principal: "operator", Path: "/", Permissions: authz.Admin}, shop}}, list)
 }

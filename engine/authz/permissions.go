@@ -22,19 +22,19 @@ const (
 	// on "/" is an operator and can also change members, permissions and quotas.
 	Admin Permissions = 1 << 4
 
-	all = Read | Acquire | Value | Force | Admin
+	allPermissions = Read | Acquire | Value | Force | Admin
 )
 
-var verbNames = [...]string{"read", "acquire", "value", "force", "admin"}
+var permissionNames = [...]string{"read", "acquire", "value", "force", "admin"}
 
 // Valid reports whether the set is non-empty and contains only known permissions.
-func (v Permissions) Valid() bool { return v != 0 && v&^all == 0 }
+func (v Permissions) Valid() bool { return v != 0 && v&^allPermissions == 0 }
 
-// include returns v plus the permissions that it implies.
-func (v Permissions) include() Permissions {
+// withImplied returns v plus the permissions that it implies.
+func (v Permissions) withImplied() Permissions {
 	switch {
 	case v&Admin != 0:
-		return all
+		return allPermissions
 	case v != 0:
 		return v | Read
 	default:
@@ -45,13 +45,13 @@ func (v Permissions) include() Permissions {
 // String returns the permission names, separated by commas.
 func (v Permissions) String() string {
 	var names []string
-	for i, name := range verbNames {
+	for i, name := range permissionNames {
 		if v&(1<<i) != 0 {
 			names = append(names, name)
 		}
 	}
-	if v&^all != 0 {
-		names = append(names, fmt.Sprintf("unknown(%d)", uint8(v&^all)))
+	if v&^allPermissions != 0 {
+		names = append(names, fmt.Sprintf("unknown(%d)", uint8(v&^allPermissions)))
 	}
 	return strings.Join(names, ",")
 }

@@ -1,0 +1,159 @@
+package engine
+
+import (
+	"cmp"
+	"iter"
+
+	"lockstep/api/lockpath"
+	"lockstep/engine/cow"
+	"lockstep/engine/mode"
+	"lockstep/engine/queue"
+)
+
+// queueSearchIndex indexes a lock's queue for deadlock detection. A waiter is "simple" if it requests only this
+// lock and its owner holds no overlapping locks, and "complex" otherwise. Most waiters are simple, and
+// the search can skip nearly all of those (see deadlockGraph.addSimpleWaiterEdges).
+type queueSearchIndex struct {
+	// complexWaiters holds the waiters that may also depend on other locks.
+	complexWaiters cow.Tree[modeQueueKey, *waiter]
+	// permitRequests holds the simple semaphore requests, largest first.
+	permitRequests cow.Tree[permitRequestKey, *waiter]
+	// conversions holds this lock's pending conversions.
+	conversions cow.Tree[conversionKey, *waiter]
+}
+
+// modeQueueKey orders waiters by mode, then by queue key.
+type modeQueueKey struct {
+	mode Mode
+	key  queue.Key
+}
+
+func (k modeQueueKey) compare(l modeQueueKey) int {
+	return cmp.Or(cmp.Compare(k.mode, l.mode), k.key.Compare(l.key))
+}
+
+// complexWaiterBefore returns the last complex waiter that has mode m and is queued ahead of k.
+func (r *queueSearchIndex) complexWaiterBefore(m Mode, k queue.Key) (*waiter, bool) {
+	last, w, found := cow.LastBefore(&r.complexWaiters, modeQueueKey{m, k})
+	return w, found && last.mode == m
+}
+
+type permitRequestKey struct {
+	permits uint32
+	key     queue.Key
+}
+
+func (k permitRequestKey) compare(l permitRequestKey) int {
+	return cmp.Or(cmp.Compare(l.permits, k.permits), k.key.Compare(l.key))
+}
+
+// permitRequestsUpTo yields the simple semaphore requests, largest first. For each request size, it stops
+// after the first request that is not queued ahead of key.
+func (r *queueSearchIndex) permitRequestsUpTo(key queue.Key) iter.Seq2[permitRequestKey, *waiter] {
+	return func(yield func(permitRequestKey, *waiter) bool) {
+		for next := cow.All(&r.permitRequests); next != nil; {
+			requests := next
+			next = nil
+			for k, w := range requests {
+				if !yield(k, w) {
+					return
+				}
+				if k.key.Compare(key) >= 0 {
+					next = cow.AllFrom(&r.permitRequests, permitRequestKey{k.permits, queue.MaxKey})
+					break
+				}
+			}
+		}
+	}
+}
+
+// conversionKey orders conversions by current mode, requested mode and waiter ID.
+type conversionKey struct {
+	fromMode, toMode Mode
+	id               WaiterID
+}
+
+func (k conversionKey) compare(l conversionKey) int {
+	return cmp.Or(cmp.Compare(k.fromMode, l.fromMode), cmp.Compare(k.toMode, l.toMode), cmp.Compare(k.id, l.id))
+}
+
+func newQueueSearchIndex() *queueSearchIndex {
+	return &queueSearchIndex{
+		complexWaiters: cow.New[modeQueueKey, *waiter](modeQueueKey.compare),
+		permitRequests: cow.New[permitRequestKey, *waiter](permitRequestKey.compare),
+		conversions:    cow.New[conversionKey, *waiter](conversionKey.compare),
+	}
+}
+
+// isSimpleAt reports whether w requests only path and its owner holds no overlapping locks.
+func (w *waiter) isSimpleAt(path string) bool {
+	return len(w.requested) == 1 && w.firstPath() == path && w.ownOverlaps == 0
+}
+
+// addWaiter adds a request that is queued at a lock in mode m.
+func (r *queueSearchIndex) addWaiter(w *waiter, path string, m Mode) {
+	if w.convertingToken != 0 && w.firstPath() == path {
+		cow.Insert(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id}, w)
+	}
+	switch {
+	case !w.isSimpleAt(path):
+		cow.Insert(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey}, w)
+	case m == mode.Permit:
+		cow.Insert(&r.permitRequests, 0, permitRequestKey{w.requested[0].Permits, w.queueKey}, w)
+	}
+}
+
+func (r *queueSearchIndex) removeWaiter(w *waiter, path string, m Mode) {
+	if w.convertingToken != 0 && w.firstPath() == path {
+		cow.Delete(&r.conversions, 0, conversionKey{w.convertingFromMode, w.firstMode(), w.id})
+	}
+	switch {
+	case !w.isSimpleAt(path):
+		cow.Delete(&r.complexWaiters, 0, modeQueueKey{m, w.queueKey})
+	case m == mode.Permit:
+		cow.Delete(&r.permitRequests, 0, permitRequestKey{w.requested[0].Permits, w.queueKey})
+	}
+}
+
+// reindexAfterGrantLoss updates the indexes for an owner's waiting request after the owner loses grant g. It returns the
+// waiter if it is queued on the grant's lock or one of that lock's ancestors, and nil otherwise.
+func (e *Engine) reindexAfterGrantLoss(s *session, path string, g *grant) *waiter {
+	if s == nil || !s.isOwnerWaiting(g.owner) {
+		return nil
+	}
+	w, _ := cow.Get(&s.index.waitersByOwner, g.owner)
+	if !s.mayHoldLocks(g.owner) {
+		cow.Delete(&e.deadlockDetector.waitersHoldingLocks, 0, w.id)
+	}
+	lostOverlaps := 0
+	for _, p := range e.appendSlots(make([]queueSlot, 0, 8), []LockRequest{{Path: path, Mode: g.mode}}) {
+		if _, found := w.findSlot(p.path); found {
+			lostOverlaps++
+		}
+	}
+	if lostOverlaps == 0 && !lockpath.Contains(path, w.blockedSlot.path) {
+		return nil
+	}
+	slot, _ := w.findSlot(w.blockedSlot.path)
+	e.unmarkBlocked(w)
+	if w.ownOverlaps > lostOverlaps || lostOverlaps == 0 {
+		w.ownOverlaps -= lostOverlaps
+	} else {
+		for _, p := range w.slots {
+			l, _ := e.findLock(p.path)
+			l.queue.searchIndex.removeWaiter(w, p.path, p.mode)
+		}
+		w.ownOverlaps = 0
+		for _, p := range w.slots {
+			l, _ := e.findLock(p.path)
+			l.queue.searchIndex.addWaiter(w, p.path, p.mode)
+		}
+	}
+	e.markBlocked(w, slot)
+	l, _ := e.findLock(w.blockedSlot.path)
+	e.markDirty(l)
+	if lostOverlaps == 0 {
+		return nil
+	}
+	return w
+}

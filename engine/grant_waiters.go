@@ -1,0 +1,262 @@
+package engine
+
+import (
+	"lockstep/engine/cow"
+	"lockstep/engine/mode"
+	"lockstep/engine/queue"
+	"lockstep/internal/testprobe"
+)
+
+// markDirty marks a lock's waiters for reevaluation after its holders, delays or queue change. The caller
+// must call grantUnblocked before making any other decision.
+func (e *Engine) markDirty(l *lock) {
+	if l.queue == nil {
+		e.pruneLock(l) // no waiters to wake
+	} else if !l.queue.blocked.isDirty {
+		l.queue.blocked.isDirty = true
+		e.dirtyPaths = append(e.dirtyPaths, l.path)
+	}
+}
+
+// grantUnblocked grants newly unblocked waiters in queue order until none are left. A waiter can only be
+// unblocked by a change to the lock that is blocking it, so only modified locks are checked.
+//
+// If the WorkPerEntry budget runs out, the remaining waiters stay in ready for later entries. They
+// keep their queue positions in the meantime.
+//
+// During a drain, settle may replace waiters with copies, so callers must look them up again afterward.
+func (e *Engine) grantUnblocked() {
+	if len(e.dirtyPaths) == 0 && (cow.Len(&e.readyWaiters) == 0 || e.workBudget == 0) {
+		return
+	}
+	reevaluated, granted := e.buffers.reevaluatedPaths[:0], 0
+	for {
+		for len(e.dirtyPaths) > 0 {
+			last := len(e.dirtyPaths) - 1
+			path := e.dirtyPaths[last]
+			e.dirtyPaths = e.dirtyPaths[:last]
+			reevaluated = append(reevaluated, path)
+			if l, found := e.findLock(path); found && l.queue != nil {
+				l.queue.blocked.isDirty = false
+				e.addReadyWaiter(e.nextGrantableWaiter(l))
+			}
+		}
+		k, w, found := cow.Min(&e.readyWaiters)
+		if !found || e.workBudget == 0 {
+			break
+		}
+		cow.Delete(&e.readyWaiters, 0, k)
+		s, _ := cow.Get(&e.sessions, w.session)
+		if !e.isEligible(s, w) || e.isBlocked(s, w) {
+			l, _ := e.findLock(w.blockedSlot.path) // another waiter on this lock may now be grantable
+			e.markDirty(l)
+			continue
+		}
+		e.chargeRequestWork(w)
+		switch {
+		case !e.isStillAuthorized(s, w):
+			e.removeWaiter(w, EndForbidden) // the ACL has changed since it was queued
+		case e.needsUnservedLock(w):
+			e.removeWaiter(w, EndMoved) // the routes have changed since it was queued
+		case e.mustParkForDrain(w):
+			e.parkWaiter(w)
+		default:
+			e.grantWaiter(w)
+			granted++
+		}
+	}
+	if granted > 1 {
+		testprobe.Reached(testprobe.EngineWokeSeveral)
+	}
+	for _, path := range reevaluated {
+		if l, found := e.findLock(path); found {
+			e.pruneLock(l)
+		}
+	}
+	e.buffers.reevaluatedPaths = reevaluated
+}
+
+// chargeRequestWork charges the cost of granting or requeueing w to the entry's budget.
+func (es *entryState) chargeRequestWork(w *waiter) { es.chargeWork(workPerRequest + workCost(w)) }
+
+// workCost returns the cost of updating all of a request's queue entries. Entries beyond the first
+// baseSlotCount cost more, because their paths are longer and their queues are shared by fewer requests.
+func workCost(w *waiter) int {
+	return len(w.slots) + workPerDeepSlot*max(0, len(w.slots)-baseSlotCount)
+}
+
+// workPerDeepSlot is the extra cost, charged against WorkPerEntry, of each queue entry beyond the
+// first baseSlotCount.
+const workPerDeepSlot = 3
+
+// workPerRequest is the fixed cost charged against WorkPerEntry for each request.
+const workPerRequest = 4
+
+// workPerRemoval is the cost of removing a waiter from one queue, which may unblock other requests.
+const workPerRemoval = 2
+
+func (es *entryState) chargeWork(units int) { es.workBudget = max(0, es.workBudget-units) }
+
+// addReadyWaiter does nothing if w is nil or is already listed.
+func (e *Engine) addReadyWaiter(w *waiter) {
+	if w == nil {
+		return
+	}
+	if _, known := cow.Get(&e.readyWaiters, w.queueKey); !known {
+		cow.Insert(&e.readyWaiters, 0, w.queueKey, w)
+	}
+}
+
+// nextGrantableWaiter returns the first waiter that was blocked on l and can now be granted, or nil. Waiters that
+// are now blocked by another lock are moved to that lock's index.
+func (e *Engine) nextGrantableWaiter(l *lock) (best *waiter) {
+	reblocked := e.buffers.reblocked[:0]
+	for i := range l.queue.blocked.groups {
+		group, isAtFront := &l.queue.blocked.groups[i], true
+		if group.parkedByDrain {
+			continue
+		}
+		for k, w := range cow.AllFrom(&group.waiters, group.resumeKey) {
+			if best != nil && k.Compare(best.queueKey) > 0 {
+				break
+			}
+			s, _ := cow.Get(&e.sessions, w.session)
+			if !e.isEligible(s, w) {
+				if isAtFront {
+					group.resumeKey = k
+				}
+				continue
+			}
+			isAtFront = false
+			if !e.canGrantSlot(l, s, w, group.mode) {
+				break // the same blocker also blocks all requests behind it
+			}
+			slot, blocked := e.firstBlockedSlot(s, w)
+			if !blocked {
+				best = w
+				break
+			}
+			reblocked = append(reblocked, reblockedWaiter{w, slot})
+		}
+	}
+	for _, m := range reblocked {
+		e.unmarkBlocked(m.waiter)
+		e.markBlocked(m.waiter, m.slot)
+	}
+	e.buffers.reblocked = reblocked
+	return best
+}
+
+// reblockedWaiter is a waiter that is now blocked by a different lock, identified by an index into its slots.
+type reblockedWaiter struct {
+	*waiter
+	slot int
+}
+
+func (e *Engine) grantWaiter(w *waiter) {
+	s := e.dequeueWaiter(w)
+	e.deadlockDetector.dropPendingChecks(s, w)
+	if w.convertingToken != 0 {
+		l, _ := e.findLock(w.firstPath())
+		e.changeGrantMode(s, l, w.convertingToken, w.firstMode(), w)
+	} else {
+		e.issueGrants(s, w)
+	}
+	// Granting can unblock other waiters, because a conversion releases its old mode and semaphore
+	// requests are served in order.
+	for _, p := range w.slots {
+		if l, _ := e.findLock(p.path); l.queue != nil {
+			e.markDirty(l)
+		}
+	}
+}
+
+// blockedIndex indexes the waiters that are blocked on a lock. The other waiters in its queue are blocked
+// elsewhere, so changes to this lock cannot unblock them. The index is only an optimization and does
+// not affect which requests are granted.
+type blockedIndex struct {
+	groups []blockedGroup
+	// isDirty is set if the lock is in the engine's list of changed locks.
+	isDirty bool
+}
+
+// blockClass holds the attributes, other than queue position, that determine whether a request is blocked on a lock.
+type blockClass struct {
+	mode Mode
+	// ownModes holds the modes in which the owner holds the lock or something below it.
+	ownModes mode.Set
+	// skippableModes holds the modes of earlier waiters that this request is allowed to skip. See unskippableModes.
+	skippableModes mode.Set
+	// hasExpiredOwnGrant is set if the owner has an expired grant on the requested lock that has not been removed yet.
+	hasExpiredOwnGrant bool
+	// parkedByDrain is set if a drain prevents the request from being granted. The other fields are then zero.
+	parkedByDrain bool
+}
+
+// blockedGroup holds the waiters of one class in queue order. If the first is blocked, they all are. This
+// is true even if the blocking holder is itself one of these waiters, because owners in a class hold
+// the same modes and therefore block each other.
+type blockedGroup struct {
+	blockClass
+	waiters cow.Tree[queue.Key, *waiter]
+	// resumeKey is the key at which to resume scanning. All earlier waiters are no longer eligible for a grant. This
+	// avoids rescanning them when many waiters time out together and are removed one at a time.
+	resumeKey queue.Key
+}
+
+// minQueueKey is smaller than the key of any request.
+var minQueueKey = queue.Key{IsConversion: true}
+
+// groupFor returns the list of waiters for a class, creating it if necessary.
+func (s *blockedIndex) groupFor(class blockClass) *blockedGroup {
+	empty := -1
+	for i := range s.groups {
+		switch {
+		case s.groups[i].blockClass == class:
+			return &s.groups[i]
+		case cow.Len(&s.groups[i].waiters) == 0:
+			empty = i
+		}
+	}
+	if empty < 0 {
+		s.groups = append(s.groups, blockedGroup{waiters: cow.New[queue.Key, *waiter](queue.Key.Compare)})
+		empty = len(s.groups) - 1
+	}
+	s.groups[empty].blockClass, s.groups[empty].resumeKey = class, minQueueKey
+	return &s.groups[empty]
+}
+
+// blockClassOf returns the class of a request that is queued on l in mode m.
+func (lr *lockReader) blockClassOf(w *waiter, l *lock, m Mode) blockClass {
+	if w.parkedByDrain {
+		return blockClass{parkedByDrain: true}
+	}
+	if w.ownOverlaps == 0 {
+		return blockClass{mode: m}
+	}
+	s, _ := cow.Get(&lr.sessions, w.session)
+	_, own := lr.splitModesByOwner(l, s, w.owner)
+	return blockClass{
+		mode: m, ownModes: own, skippableModes: mode.All &^ lr.unskippableModes(l.path, s, w.owner, mode.All),
+		hasExpiredOwnGrant: w.convertingToken == 0 && w.requestFor(l.path) != nil && s.ownerHoldsLock(w.owner, l.path),
+	}
+}
+
+// markBlocked records that w is blocked at w.slots[slot].
+func (e *Engine) markBlocked(w *waiter, slot int) {
+	w.blockedSlot = w.slots[slot]
+	l, _ := e.findLock(w.blockedSlot.path)
+	w.blockClass = e.blockClassOf(w, l, w.blockedSlot.mode)
+	group := l.queue.blocked.groupFor(w.blockClass)
+	if w.queueKey.Compare(group.resumeKey) <= 0 {
+		group.resumeKey = minQueueKey
+	}
+	cow.Insert(&group.waiters, 0, w.queueKey, w)
+}
+
+// unmarkBlocked removes w from the index of the lock that was blocking it.
+func (e *Engine) unmarkBlocked(w *waiter) {
+	l, _ := e.findLock(w.blockedSlot.path)
+	cow.Delete(&l.queue.blocked.groupFor(w.blockClass).waiters, 0, w.queueKey)
+	w.blockedSlot = queueSlot{}
+}
