@@ -53,8 +53,8 @@ func (o *operator) must(_ []admin.MemberInfo, err error) {
 func (o *operator) start() (node, address string) {
 	o.hosts++
 	node = fmt.Sprintf("m%d", o.hosts)
-	o.c.Prepare(nodestest.Extra{Host: node})
-	o.c.Restart(node)
+	o.c.PrepareNode(nodestest.NodeSpec{Host: node})
+	o.c.StartNode(node)
 	o.host[node] = node
 	return node, o.c.Address(node)
 }
@@ -94,16 +94,16 @@ func (o *operator) round() {
 
 	wiped := o.pick(false)
 	c.Crash(o.host[wiped])
-	c.Exchange(o.host[wiped], nil)
-	c.Restart(o.host[wiped])
+	c.SwapDisk(o.host[wiped], nil)
+	c.StartNode(o.host[wiped])
 	o.must(o.admin.ReplaceMember(ctx, wiped))
 
 	moved, from := o.pick(false), ""
 	o.hosts++
 	from, o.host[moved] = o.host[moved], fmt.Sprintf("m%d", o.hosts)
 	c.Shutdown(from)
-	c.Prepare(nodestest.Extra{Host: o.host[moved], Node: moved, Disk: c.Store(from)})
-	c.Restart(o.host[moved])
+	c.PrepareNode(nodestest.NodeSpec{Host: o.host[moved], Node: moved, Disk: c.Store(from)})
+	c.StartNode(o.host[moved])
 	o.must(o.admin.SetMemberAddress(ctx, moved, c.Address(o.host[moved])))
 
 	demoted := o.pick(false)
@@ -116,7 +116,7 @@ func (o *operator) round() {
 func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		c.Leader()
+		c.AwaitLeader()
 		cl, _ := c.connect(t)
 		ctx, stop := context.WithCancel(t.Context())
 		var wg sync.WaitGroup

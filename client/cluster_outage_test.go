@@ -39,7 +39,7 @@ func withCut(t *testing.T, f func(t *testing.T, c *clienttest.Cluster, cl *clien
 func TestClientRefreshesEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		network, _ := c.Client("operator")
+		network, _ := c.NewClientHost("operator")
 		asked := 0
 		cl, err := client.New(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, 1)),
@@ -62,7 +62,7 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 // Log time stops while there is no leader, but reported durations must include the outage.
 func TestTimePassesWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.WallTime = true }})
+		c := clienttest.Start(t, nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.WallTime = true }})
 		cl, _ := c.Connect(t)
 		_, err := session(t, cl, client.WithTTL(10*time.Minute)).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
@@ -210,8 +210,8 @@ func (s *searches) Handle(_ context.Context, r slog.Record) error {
 func TestTimeoutsAdaptToIncreasedLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		c.Leader()
-		network, host := c.Client("operator")
+		c.AwaitLeader()
+		network, host := c.NewClientHost("operator")
 		searches := &searches{Handler: slog.DiscardHandler}
 		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(searches),

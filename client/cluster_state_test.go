@@ -18,7 +18,7 @@ import (
 func TestClusterStatusWaitsBrieflyForUnreachableNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		leader, followers := c.Leader(), c.Followers()
+		leader, followers := c.AwaitLeader(), c.Followers()
 		one, _ := c.Connect(t)
 		session(t, one) // connects to the leader
 		ask := func() admin.Cluster {

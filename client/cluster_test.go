@@ -36,7 +36,7 @@ func start(t *testing.T, cfg nodestest.Config) *cluster {
 // connect starts a client process on its own host.
 func (c *cluster) connect(t *testing.T, change ...func(*client.Config)) (*client.Client, string) {
 	t.Helper()
-	network, host := c.Client("operator")
+	network, host := c.NewClientHost("operator")
 	c.clients++
 	cfg := client.DefaultConfig(c.Addresses()...)
 	for _, f := range change {
@@ -106,7 +106,7 @@ func TestClusterAcquireWaitRelease(t *testing.T) {
 func TestClusterSurvivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		c.Leader()
+		c.AwaitLeader()
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
 		var wg sync.WaitGroup
 		const workers, rounds = 8, 30
@@ -134,10 +134,10 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 		}
 		for range 5 {
 			<-mono.After(3 * time.Second)
-			leader := c.Leader()
+			leader := c.AwaitLeader()
 			c.Crash(leader)
 			<-mono.After(2 * time.Second)
-			c.Restart(leader)
+			c.StartNode(leader)
 		}
 		wg.Wait()
 		assert.Equal(t, workers*rounds, counted)
@@ -152,7 +152,7 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 func TestClusterReportsNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{})
-		leader := c.Leader()
+		leader := c.AwaitLeader()
 		cl, _ := c.connect(t)
 		s := session(t, cl, client.WithTTL(time.Minute))
 		var down []string
@@ -168,7 +168,7 @@ func TestClusterReportsNoQuorum(t *testing.T) {
 		st, err := admin.New(cl).Status(t.Context(), c.Address(leader))
 		require.NoError(t, err)
 		assert.False(t, st.Quorum)
-		c.Restart(down[0])
+		c.StartNode(down[0])
 		g, err := s.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 		assert.True(t, g.Held())
@@ -227,7 +227,7 @@ func TestClusterMaxHold(t *testing.T) {
 func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		c.Leader()
+		c.AwaitLeader()
 		cl, host := c.connect(t)
 		s := session(t, cl)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -273,10 +273,10 @@ func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 					c.Net().CutConnections(host, n)
 				}
 			case 15:
-				leader := c.Leader()
+				leader := c.AwaitLeader()
 				c.Crash(leader)
 				<-mono.After(time.Second)
-				c.Restart(leader)
+				c.StartNode(leader)
 			}
 		}
 		<-watched
@@ -289,7 +289,7 @@ func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 func TestClusterLeaderIsIsolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		leader := c.Leader()
+		leader := c.AwaitLeader()
 		cl, _ := c.connect(t)
 		s := session(t, cl)
 		g, err := s.Lock("/a").Acquire(t.Context())
@@ -316,7 +316,7 @@ func TestClusterLeaderIsIsolated(t *testing.T) {
 func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: 2 * time.Millisecond})
-		c.Leader()
+		c.AwaitLeader()
 		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
 		observer, _ := c.connect(t)
 		watching, stopWatching := context.WithCancel(t.Context())
@@ -394,9 +394,9 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 		defer operator.Close()
 		_, err := admin.New(operator).AddReplica(t.Context(), "n4", "n4:1")
 		require.NoError(t, err)
-		c.Prepare(nodestest.Extra{Host: "n4"})
-		c.Restart("n4")
-		c.Await("the replica has joined", func() bool { return c.Node("n4").Ready() == nil })
+		c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
+		c.StartNode("n4")
+		c.Await("the replica has joined", func() bool { return c.Node("n4").CheckReadiness() == nil })
 
 		for name, prefers := range map[string]bool{"prefers it": true, "prefers the leader": false} {
 			reader, _ := c.connect(t, func(cfg *client.Config) {

@@ -102,8 +102,8 @@ func TestBreakerClosesByItself(t *testing.T) {
 		<-mono.After(time.Minute)
 		require.NoError(t, read(client.ReadStale(client.AnyAge)))
 		require.ErrorIs(t, read(), client.ReasonCircuitOpen)
-		c.Restart(followers[0])
-		c.Leader()
+		c.StartNode(followers[0])
+		c.AwaitLeader()
 		<-mono.After(time.Second)
 		require.NoError(t, read())
 	})
@@ -122,7 +122,7 @@ func TestBreakerIgnoresElectionsAndQuotas(t *testing.T) {
 			}
 		}
 		require.NoError(t, errOf(cl.Acquire(t.Context(), "/a")))
-		c.Crash(c.Leader())
+		c.Crash(c.AwaitLeader())
 		tries()
 		require.NoError(t, admin.New(cl).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Requests: 1}}}, 0, true))
 		tries()

@@ -43,10 +43,10 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := start(t, nodestest.Config{})
-				leader := c.Leader()
+				leader := c.AwaitLeader()
 				<-mono.After(time.Second)
 				for seed := range uint64(6) {
-					network, _ := c.Client("operator")
+					network, _ := c.NewClientHost("operator")
 					began := mono.Now()
 					cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
 						Network: slowNode{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
@@ -70,11 +70,11 @@ func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 		requests := func(node string) uint64 {
 			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(node)}, true })
 			session(t, cl)
-			before := c.Node(node).Stats().Requests
+			before := c.Node(node).Stats().RequestCount
 			<-mono.After(25 * time.Second)
-			return c.Node(node).Stats().Requests - before
+			return c.Node(node).Stats().RequestCount - before
 		}
-		assert.Zero(t, requests(c.Leader()))
+		assert.Zero(t, requests(c.AwaitLeader()))
 		assert.EqualValues(t, 2, requests(c.Followers()[0]))
 	})
 }
@@ -82,7 +82,7 @@ func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Nodes: 1, Latency: 100 * time.Millisecond})
-		network, _ := c.Client("operator")
+		network, _ := c.NewClientHost("operator")
 		began := mono.Now()
 		probe, err := network.Dial(t.Context(), c.Address("n1"))
 		require.NoError(t, err)
@@ -167,7 +167,7 @@ func (n downUntil) Dial(ctx context.Context, address string) (transport.Conn, er
 func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Nodes: 1})
-		network, _ := c.Client("operator")
+		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Address("n1"), "dead:1")
 		cfg.InBackground = true
 		restarting := downUntil{network, mono.Now().Add(time.Second)}

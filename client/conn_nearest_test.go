@@ -21,7 +21,7 @@ func answeredBy(t *testing.T, cl *client.Client, opts ...client.ReadOption) stri
 func TestReadsGoToTheNearestNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: 20 * time.Millisecond})
-		leader, near, other := c.Leader(), c.Followers()[0], c.Followers()[1]
+		leader, near, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
 		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.NearestReads = []string{c.Address(leader)}, true })
 		c.Net().SetLatency(host, near, time.Millisecond)
 		c.Net().SetLatency(near, host, time.Millisecond)
@@ -54,7 +54,7 @@ func TestReadsGoToTheLeastLoadedOfEqualNodes(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: time.Millisecond})
 		idle := c.Followers()[0]
 		for range 20 {
-			for _, busy := range []string{c.Leader(), c.Followers()[1]} {
+			for _, busy := range []string{c.AwaitLeader(), c.Followers()[1]} {
 				c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(busy)}, true })
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // exampleCluster is an in-process, three-node cluster. Real applications use client.Open.
 var exampleCluster = sync.OnceValue(func() *nodestest.Cluster {
 	cluster := nodestest.Start(outsideTests{}, nodestest.Config{})
-	cluster.Leader()
+	cluster.AwaitLeader()
 	return cluster
 })
 
@@ -24,7 +24,7 @@ var exampleClients uint64
 
 func connect() *client.Client {
 	cluster := exampleCluster()
-	network, _ := cluster.Client("operator")
+	network, _ := cluster.NewClientHost("operator")
 	exampleClients++
 	c, err := client.New(context.Background(), client.DefaultConfig(cluster.Addresses()...), client.Deps{
 		Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(99, exampleClients)),

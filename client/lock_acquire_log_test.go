@@ -21,7 +21,7 @@ func TestLongWaitNamesTheHolder(t *testing.T) {
 		_, err := holder.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		var log strings.Builder
-		network, _ := c.Client("operator")
+		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Addresses()...)
 		cfg.LongWait = 10 * time.Second
 		cl, err := client.New(t.Context(), cfg, client.Deps{

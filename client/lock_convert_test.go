@@ -146,7 +146,7 @@ func TestUpgradeSurvivesFailover(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- mine.Upgrade(t.Context()) }()
 		<-mono.After(100 * time.Millisecond)
-		leader := c.Leader()
+		leader := c.AwaitLeader()
 		released := make(chan error, 1)
 		go func() { released <- other.Release(t.Context()) }()
 		<-mono.After(time.Millisecond)

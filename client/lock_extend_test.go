@@ -25,7 +25,7 @@ type timedHolder struct {
 func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := timedHolder{cluster: start(t, nodestest.Config{Latency: time.Millisecond})}
-		h.Leader()
+		h.AwaitLeader()
 		<-mono.After(10 * time.Second) // let the cluster settle
 		h.client, h.host = h.connect(t)
 		s := session(t, h.client, client.WithTTL(10*time.Minute))

@@ -268,7 +268,7 @@ func TestDoKeepsItsLockUntilItReturns(t *testing.T) {
 		t.Helper()
 		other := c.Session(t)
 		mono.Sleep(2 * stopMargin)
-		c.Isolate(c.Leader()) // the session must find the next leader
+		c.Isolate(c.AwaitLeader()) // the session must find the next leader
 		require.ErrorIs(t, errOf(other.Acquire(t.Context(), "/a", client.WithWait(time.Minute))), client.ErrTimeout)
 		c.Net().HealAll()
 	})
@@ -358,7 +358,7 @@ func TestCloseBlocksOnlyForSignaledWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withCut(t, func(t *testing.T, c *clienttest.Cluster, other *client.Client, _ func()) {
 				ctx, closed := t.Context(), make(chan struct{})
-				network, _ := c.Client("operator")
+				network, _ := c.NewClientHost("operator")
 				cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
 					Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)), Closed: func() { close(closed) },
 				})

@@ -253,7 +253,7 @@ func TestMultiLockAcrossLeaderChange(t *testing.T) {
 		require.NoError(t, err)
 		done := acquireAll(t.Context(), waiting.Locks(several("/a", "/b")))
 		<-mono.After(time.Second)
-		c.Crash(c.Leader())
+		c.Crash(c.AwaitLeader())
 		require.NoError(t, blockers.Release(t.Context()))
 		g := <-done
 		require.NoError(t, g.err)

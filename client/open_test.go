@@ -59,7 +59,7 @@ func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	require.NoError(t, err)
 	cfg := nodes.DefaultConfig()
 	cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Version = "n1", "test", 1, "test"
-	cfg.Listen, cfg.Address, cfg.Members = address, address, map[string]string{"n1": address}
+	cfg.ListenAddress, cfg.Address, cfg.InitialMembers = address, address, map[string]string{"n1": address}
 	store := memstore.New()
 	n, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: raftwire.Stores{Log: store, Stable: store, Snapshots: store},

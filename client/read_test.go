@@ -37,7 +37,7 @@ func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 func TestStaleReadIsTriedOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{})
-		leader, isolated, other := c.Leader(), c.Followers()[0], c.Followers()[1]
+		leader, isolated, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(isolated)}, true })
 		stale := client.ReadStale(time.Second)
 		require.Equal(t, isolated, answeredBy(t, cl, stale))

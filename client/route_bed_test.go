@@ -50,7 +50,7 @@ func (f *federated) open(home string, tune ...func(*client.Config, *client.Deps)
 	cluster := f.Clusters[home]
 	cfg := client.DefaultConfig(cluster.Addresses()...)
 	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clients))}
-	deps.Network, _ = cluster.Client("operator")
+	deps.Network, _ = cluster.NewClientHost("operator")
 	for _, change := range tune {
 		change(&cfg, &deps)
 	}

@@ -220,7 +220,7 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 				confirming()
 				require.Equal(t, []string{"unconfirmed@c"}, slices.Compact(confirming()))
 
-				f.Clusters["c"].Restart("c1")
+				f.Clusters["c"].StartNode("c1")
 				f.sleep(15 * time.Second)
 				require.Equal(t, []string{"gap [/a/1@a /users/1@b]"}, watch())
 				f.set(c, "/z/1", "v")

@@ -162,10 +162,10 @@ func TestRouting_NoErrorsOrRegressionsDuringMove(t *testing.T) {
 			f.Move(t, "/orders", cluster.Name())
 			f.sleep(200 * time.Millisecond)
 			if i%7 == 0 {
-				leader := cluster.Leader()
+				leader := cluster.AwaitLeader()
 				cluster.Crash(leader)
-				cluster.Leader()
-				cluster.Restart(leader)
+				cluster.AwaitLeader()
+				cluster.StartNode(leader)
 				f.sleep(time.Second)
 			}
 		}
@@ -183,7 +183,7 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 		b, writer, ctx := f.Clusters["b"], f.open("a"), t.Context()
 		near := b.Followers()[0]
 		k := cache.New(f.open("b", func(cfg *client.Config, deps *client.Deps) {
-			network, host := b.Client("operator")
+			network, host := b.NewClientHost("operator")
 			cfg.NearestReads, deps.Network = true, network
 			for _, far := range slices.DeleteFunc(b.Names(), func(name string) bool { return name == near }) {
 				b.Net().SetLatency(host, far, 20*time.Millisecond)

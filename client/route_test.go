@@ -88,7 +88,7 @@ func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 		require.Equal(t, []string{"listing [/orders/1@]"}, watch())
 		require.Zero(t, count.tables.Load()+count.dials.Load())
 
-		require.NoError(t, admin.New(f.open("a")).InitRoutes(t.Context(), nodestest.Name))
+		require.NoError(t, admin.New(f.open("a")).InitRoutes(t.Context(), nodestest.DefaultClusterName))
 		f.divide()
 		lease, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})
 		require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 func (f *federated) divide() {
 	t, ctx := f.t, f.t.Context()
 	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{
-		Name: "b", Nodes: 1, Seed: 1, Beside: f.Clusters["a"].Cluster, Tune: func(c *nodes.Config) { c.Federation = nodestest.Name },
+		Name: "b", Nodes: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster, Configure: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
 	})
 	a, b := admin.New(f.open("a")), admin.New(f.open("b"))
 	tableOf := func(cluster *admin.Client) *routes.Table {
@@ -112,7 +112,7 @@ func (f *federated) divide() {
 		return table
 	}
 	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), AddressRevision: 1})
-	update := admin.ClusterUpdate{Federation: nodestest.Name, Clusters: both}
+	update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: both}
 	require.NoError(t, errors.Join(a.SetClusters(ctx, update), b.SetClusters(ctx, update)))
 	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "b"}
 	var err error
@@ -252,16 +252,16 @@ func TestRouting_OldTableHeals(t *testing.T) {
 			f.freeze("b")
 		},
 		"moved, then restored": func(t *testing.T, f *federated) {
-			backup := f.Clusters["b"].Backup()
+			backup := f.Clusters["b"].CloneLeaderDisk()
 			f.Move(t, "/orders", "c")
-			f.Clusters["b"].Restore(backup)
+			f.Clusters["b"].RestoreFromDisk(backup)
 		},
 		"restored": func(t *testing.T, f *federated) {
-			f.Clusters["b"].Restore(f.Clusters["b"].Backup())
+			f.Clusters["b"].RestoreFromDisk(f.Clusters["b"].CloneLeaderDisk())
 			f.Activate(t, "a", "b")
 		},
 		"wiped": func(t *testing.T, f *federated) {
-			f.Clusters["b"].Restore(nil)
+			f.Clusters["b"].RestoreFromDisk(nil)
 			f.Activate(t, "a", "b")
 		},
 	} {
@@ -290,7 +290,7 @@ func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		announce := func(revision uint32, addresses ...string) {
 			news := routes.Clusters{{Name: "b", Addresses: addresses, AddressRevision: revision}}
-			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.Name, Clusters: news}))
+			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: news}))
 		}
 		announce(10, "gone:1")
 		c := f.open("a")
@@ -367,7 +367,7 @@ func TestBreakerOfAWipedClusterClosesByItself(t *testing.T) {
 		f.Clusters["b"].Crash("b1")
 		require.ErrorIs(t, errOf(c.Value(t.Context(), "/orders/1")), client.ErrUnavailable)
 		f.sleep(time.Minute)
-		f.Clusters["b"].Restore(nil)
+		f.Clusters["b"].RestoreFromDisk(nil)
 		f.Activate(t, "a", "b")
 		f.sleep(time.Minute)
 		require.NoError(t, errOf(c.Acquire(t.Context(), "/orders/1", client.WithWait(0))))
@@ -377,12 +377,12 @@ func TestBreakerOfAWipedClusterClosesByItself(t *testing.T) {
 // A wiped cluster has no routes to other clusters until it is activated.
 func TestClientOfAnInactiveClusterLoadsTheRoutesLater(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
-		f.Clusters["b"].Restore(nil)
+		f.Clusters["b"].RestoreFromDisk(nil)
 		c := f.open("b")
 		f.sleep(5 * time.Second)
 		f.Activate(t, "a", "b")
 		f.sleep(5 * time.Second)
-		f.Clusters["b"].Restore(nil)
+		f.Clusters["b"].RestoreFromDisk(nil)
 		f.Activate(t, "a", "b")
 		f.set(c, "/orders/1", "reached")
 	})

@@ -51,11 +51,11 @@ func TestSessionsReportClientUsage(t *testing.T) {
 func TestClientOpensDuringOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		names := append(c.Followers(), c.Leader())
+		names := append(c.Followers(), c.AwaitLeader())
 		for _, name := range names {
 			c.Crash(name)
 		}
-		network, _ := c.Client("operator")
+		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Addresses()...)
 		cfg.InBackground = true
 		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
@@ -64,9 +64,9 @@ func TestClientOpensDuringOutage(t *testing.T) {
 		_, err = cl.NewSession(t.Context())
 		require.ErrorIs(t, err, client.ErrUnavailable)
 		for _, name := range names {
-			c.Restart(name)
+			c.StartNode(name)
 		}
-		c.Leader()
+		c.AwaitLeader()
 		session, err := cl.NewSession(t.Context())
 		require.NoError(t, err)
 		_, err = session.Lock("/a").Acquire(t.Context())

@@ -108,7 +108,7 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 			require.Equal(t, client.EventConfirmed, (<-events).Kind)
 		}
 		c.Net().Partition(node, c.Followers()[1])
-		c.Net().Partition(node, c.Leader())
+		c.Net().Partition(node, c.AwaitLeader())
 		for range 3 {
 			require.Equal(t, client.EventUnconfirmed, (<-events).Kind)
 		}
@@ -141,9 +141,9 @@ func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 		}
 		cl, _ := c.connect(t)
 		for range 2 { // once from the first epoch, and once from a restored one
-			backup := c.Backup()
+			backup := c.CloneLeaderDisk()
 			old := write(cl, 20)
-			c.Restore(backup)
+			c.RestoreFromDisk(backup)
 			<-mono.After(time.Minute)
 			current := write(cl, 40)
 			write(cl, 1)

@@ -340,7 +340,7 @@ func (h *hostile) heartbeats() error {
 				return err
 			}
 		}
-		frame, err := transport.AppendMessage(nil, nodestest.Heartbeats(1, slices.Repeat([]uint64{r.session}, 1024)...))
+		frame, err := transport.AppendMessage(nil, nodestest.HeartbeatFrame(1, slices.Repeat([]uint64{r.session}, 1024)...))
 		if err != nil {
 			return err
 		}

@@ -264,7 +264,7 @@ func (h *hostile) open(conn transport.Conn, purpose transport.Purpose) (transpor
 func (h *hostile) random() error {
 	for i, address := range h.nodes {
 		go func() {
-			r := &nodestest.Random{Rand: rand.New(rand.NewPCG(1, uint64(i))), Secret: make([]byte, 32)}
+			r := &nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(1, uint64(i))), Secret: make([]byte, 32)}
 			for {
 				conn, err := h.network.Dial(context.Background(), address)
 				if err != nil {
@@ -277,7 +277,7 @@ func (h *hostile) random() error {
 					}
 					go func() { _, _ = io.Copy(io.Discard, stream) }() // until the node ends the stream
 					for id := uint64(1); err == nil; id++ {
-						f := r.Request()
+						f := r.NextRequest()
 						f.Id = id
 						frame, _ := transport.AppendMessage(nil, f) // encoding cannot fail
 						_, err = stream.Write(frame)

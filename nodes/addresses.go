@@ -11,49 +11,49 @@ import (
 // This file handles nodes that start at a new address. DESIGN.md explains why that is safe.
 
 const (
-	// Before starting, a moved node probes its old address originalProbes times, waiting
-	// originalProbePause before each attempt.
-	originalProbes     = 3
-	originalProbePause = 500 * time.Millisecond
-	// voterProbePause is how long a moved node waits between probes of the other voters.
-	voterProbePause = time.Second
-	// addressRetryPause is how long the leader waits before retrying a failed address update.
-	addressRetryPause = 5 * time.Second
+	// Before starting, a moved node probes its old address oldAddressProbeCount times, waiting
+	// oldAddressProbeDelay before each attempt.
+	oldAddressProbeCount = 3
+	oldAddressProbeDelay = 500 * time.Millisecond
+	// voterProbeInterval is how long a moved node waits between probes of the other voters.
+	voterProbeInterval = time.Second
+	// addressRetryDelay is how long the leader waits before retrying a failed address update.
+	addressRetryDelay = 5 * time.Second
 )
 
-// checkNotCopy returns ErrOutdated if this node has a new address, but another instance is still
+// checkNotDiskCopy returns ErrDiskDisabled if this node has a new address, but another instance is still
 // running at the old one. The copy could otherwise join a member that cannot reach the original.
-func (n *Node) checkNotCopy() error {
+func (n *Node) checkNotDiskCopy() error {
 	former := n.identity.Load().FormerAddress()
 	if former == "" {
 		return nil
 	}
 	n.deps.Logger.Info("node address changed; checking for an instance at the old address", "old", former, "new", n.cfg.Address)
-	for range originalProbes {
-		<-n.deps.Clocks.Mono.After(originalProbePause)
-		if err := n.probeOriginal(n.lifetime); err != nil {
+	for range oldAddressProbeCount {
+		<-n.deps.Clocks.Mono.After(oldAddressProbeDelay)
+		if err := n.probeOldAddress(n.lifetimeCtx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// probeOriginal probes the node's former address. If another instance responds there, it disables this
-// disk and returns ErrOutdated.
-func (n *Node) probeOriginal(ctx context.Context) error {
-	keeper := n.identity.Load()
-	self, former := n.cfg.Node, keeper.FormerAddress()
+// probeOldAddress probes the node's former address. If another instance responds there, it disables this
+// disk and returns ErrDiskDisabled.
+func (n *Node) probeOldAddress(ctx context.Context) error {
+	identityMgr := n.identity.Load()
+	self, former := n.cfg.Node, identityMgr.FormerAddress()
 	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
-	if found.GetClusterId() == keeper.ClusterID() && found.GetProcessId() != keeper.Process(self) {
-		return keeper.MarkCopy()
+	if found.GetClusterId() == identityMgr.ClusterID() && found.GetProcessId() != identityMgr.Process(self) {
+		return identityMgr.MarkCopy()
 	}
 	return nil
 }
 
-// confirmAddress runs the probes of a node whose log does not have its advertised address, until the node
-// has joined or ctx is done. It returns ErrOutdated if a moved node finds its original.
-func (n *Node) confirmAddress(ctx context.Context, raft *raftwire.Raft) error {
-	keeper := n.identity.Load()
+// confirmAdvertisedAddress runs the probes of a node whose log does not have its advertised address, until the node
+// has joined or ctx is done. It returns ErrDiskDisabled if a moved node finds its original.
+func (n *Node) confirmAdvertisedAddress(ctx context.Context, raft *raftwire.Raft) error {
+	identityMgr := n.identity.Load()
 	stored := make(map[string]string)
 	for _, m := range raft.Members() {
 		if m.Voter || m.Node == n.cfg.Node {
@@ -61,36 +61,36 @@ func (n *Node) confirmAddress(ctx context.Context, raft *raftwire.Raft) error {
 		}
 	}
 	for {
-		isMovePending := keeper.MovedFrom() != "" && !keeper.Ready()
+		isMovePending := identityMgr.MovedFrom() != "" && !identityMgr.Ready()
 		if isMovePending {
-			if err := n.probeOriginal(ctx); err != nil {
+			if err := n.probeOldAddress(ctx); err != nil {
 				return err
 			}
 		}
-		if !keeper.MayDialPeers() {
-			keeper.RecordProbes(n.peers.IntroductionsWithin(ctx, stored, requiredProbeTimeout))
+		if !identityMgr.MayDialPeers() {
+			identityMgr.RecordProbes(n.peers.IntroductionsWithin(ctx, stored, startupProbeTimeout))
 		}
-		if !isMovePending && keeper.MayDialPeers() {
+		if !isMovePending && identityMgr.MayDialPeers() {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-n.deps.Clocks.Mono.After(voterProbePause):
+		case <-n.deps.Clocks.Mono.After(voterProbeInterval):
 		}
 	}
 }
 
-// storeAddresses applies pending address changes. A member's address is only updated if it responds at
+// applyAddressChanges applies pending address changes. A member's address is only updated if it responds at
 // the new address and no other process does at the old one. It reports whether all requests were handled.
-func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bool) {
-	keeper := n.identity.Load()
-	requested := keeper.RequestedAddresses()
+func (n *Node) applyAddressChanges(ctx context.Context, raft *raftwire.Raft) (allApplied bool) {
+	identityMgr := n.identity.Load()
+	requested := identityMgr.RequestedAddresses()
 	if len(requested) == 0 {
 		return true
 	}
-	n.changing <- struct{}{}
-	defer func() { <-n.changing }()
+	n.membershipLock <- struct{}{}
+	defer func() { <-n.membershipLock }()
 	term := raft.Term() // another leader may change the members during the probes
 	moved := slices.DeleteFunc(raft.Members(), func(m raftwire.Server) bool { return requested[m.Node] == "" })
 	stored := make(map[string]string)
@@ -98,23 +98,23 @@ func (n *Node) storeAddresses(ctx context.Context, raft *raftwire.Raft) (done bo
 		stored[m.Node] = m.Address
 	}
 	atOld, atNew := n.peers.IntroductionsAt(ctx, stored), n.peers.IntroductionsAt(ctx, requested)
-	changing, cancel := n.timeout(changeTimeout)
+	changeCtx, cancel := n.newTimeoutContext(configChangeTimeout)
 	defer cancel()
-	done = true
+	allApplied = true
 	for _, m := range moved {
 		found := atNew[m.Node]
 		isOnlyProcess := atOld[m.Node] == nil || atOld[m.Node].GetProcessId() == found.GetProcessId()
-		verified := isOnlyProcess && found.GetOldAddress() == m.Address && found.GetProcessId() == keeper.Process(m.Node)
+		verified := isOnlyProcess && found.GetOldAddress() == m.Address && found.GetProcessId() == identityMgr.Process(m.Node)
 		m.Address = requested[m.Node]
 		if !verified || raftwire.CheckAddress(m.Address) != nil || raft.Term() != term {
-			done = false
+			allApplied = false
 			continue
 		}
-		if err := raft.Put(changing, m); err != nil {
+		if err := raft.Put(changeCtx, m); err != nil {
 			n.deps.Logger.Info("failed to update member address; retrying", "peer", m.Node, "error", err)
 			return false
 		}
 		n.deps.Logger.Info("updated member address", "peer", m.Node, "old", stored[m.Node], "new", m.Address)
 	}
-	return done
+	return allApplied
 }

@@ -12,17 +12,17 @@ import (
 // another backup is in progress.
 func (n *Node) Backup(w io.Writer) (backup.Header, error) {
 	if n.raft.Load() == nil || !n.running.Load() {
-		return backup.Header{}, ErrStopping
+		return backup.Header{}, ErrNotRunning
 	}
 	return n.server.Backup(w)
 }
 
-// LastArrival returns the highest Route.Version among the ranges that this cluster owns, or 0 if the
+// HighestOwnedRouteNumber returns the highest Route.Version among the ranges that this cluster owns, or 0 if the
 // node is not ready. The result is comparable to a fencing token. If a backup's last token is lower,
 // the backup was taken before one of those ranges moved to this cluster.
-func (n *Node) LastArrival() (number uint64) {
+func (n *Node) HighestOwnedRouteNumber() (number uint64) {
 	table := n.server.Routes()
-	if table == nil || n.Ready() != nil {
+	if table == nil || n.CheckReadiness() != nil {
 		return 0
 	}
 	for _, route := range table.Routes {
@@ -33,5 +33,5 @@ func (n *Node) LastArrival() (number uint64) {
 	return number
 }
 
-// ReportBackups updates the scheduled backup section of the node status.
-func (n *Node) ReportBackups(state *lockstepv1.ScheduledBackups) { n.server.ReportBackups(state) }
+// SetBackupStatus updates the scheduled backup section of the node status.
+func (n *Node) SetBackupStatus(state *lockstepv1.ScheduledBackups) { n.server.SetBackupStatus(state) }

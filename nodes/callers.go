@@ -28,47 +28,47 @@ func (n *Node) Authenticate(ctx context.Context, user, password, address string)
 }
 
 // Admit registers a gateway client and returns the caller to pass to serve.Handle. It returns
-// ErrStopping if the node is not running. See serve.Server.Admit for other errors.
+// ErrNotRunning if the node is not running. See serve.Server.Admit for other errors.
 func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 	if !n.isRunning() {
-		return nil, ErrStopping
+		return nil, ErrNotRunning
 	}
 	return n.server.Admit(peer)
 }
 
 // Watch serves a set of watches for a caller returned by Admit, passing one frame at a time to send.
-// In addition to the errors from watch.Hub.Watch, it fails with serve.ErrEnded if the caller is
+// In addition to the errors from watch.Hub.Watch, it fails with serve.ErrCallerClosed if the caller is
 // closed, and fails if this node is not a member. It is safe to call concurrently for the same caller.
 func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error {
 	ctx, cancel := caller.Context(ctx)
 	defer cancel()
-	deps, err := n.watcher(ctx, caller.Principal())
+	deps, err := n.newWatchDeps(ctx, caller.Principal())
 	if err != nil {
 		return err
 	}
-	return n.hub.Watch(ctx, deps, set, send)
+	return n.watchHub.Watch(ctx, deps, set, send)
 }
 
 func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
-	deps, err := n.watcher(ctx, in.Peer.Principal)
+	deps, err := n.newWatchDeps(ctx, in.Peer.Principal)
 	if err != nil {
 		in.Conn.Close(err.Error())
 		return
 	}
-	n.hub.Serve(ctx, deps, in.Stream, in.Frames)
+	n.watchHub.Serve(ctx, deps, in.Stream, in.Frames)
 }
 
-// watcher returns the dependencies for a principal's watches, or an error if this node cannot serve events.
-func (n *Node) watcher(ctx context.Context, principal string) (watch.Deps, error) {
+// newWatchDeps returns the dependencies for a principal's watches, or an error if this node cannot serve events.
+func (n *Node) newWatchDeps(ctx context.Context, principal string) (watch.Deps, error) {
 	if err := n.identity.Load().LeftOut(); err != nil {
 		return watch.Deps{}, err
 	}
 	return watch.Deps{
 		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
-		Recovered:  func() bool { return n.server.Recovered(ctx) },
+		Recovered:  func() bool { return n.server.HasReplayedLog(ctx) },
 		ACLVersion: n.server.ACLVersion,
-		Confirm:    func(maxAge time.Duration) *lockstepv1.Problem { return n.server.Confirm(principal, maxAge) },
-		Operator:   func() bool { return n.preferred(principal) },
+		Confirm:    func(maxAge time.Duration) *lockstepv1.Problem { return n.server.ConfirmUpToDate(principal, maxAge) },
+		Operator:   func() bool { return n.mayUseOperatorReserve(principal) },
 		Bug:        func(bug any) { n.server.ReportPanic(principal, bug) },
 	}, nil
 }

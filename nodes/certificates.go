@@ -10,25 +10,24 @@ import (
 	"lockstep/transport"
 )
 
-// Revoked returns an error if a peer's certificate was revoked.
-func (n *Node) Revoked(peer transport.Peer) error { return n.server.Revoked(peer) }
+// CheckRevoked returns an error if a peer's certificate was revoked.
+func (n *Node) CheckRevoked(peer transport.Peer) error { return n.server.CheckRevoked(peer) }
 
-// CertificatesRevoked implements serve.Operators.
-func (n *Node) CertificatesRevoked() { go n.peers.DropRevoked() }
+// OnCertificatesRevoked implements serve.AccessController.
+func (n *Node) OnCertificatesRevoked() { go n.peers.DropRevoked() }
 
-// outsider records that a peer presented the certificate of a revoked or unknown node.
-func (n *Node) outsider(peer transport.Peer, why string) {
-	if n.deps.Audit != nil {
-		n.deps.Audit.Note(audit.Record{
-			Action: audit.ConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: why,
+func (n *Node) auditNonMemberRejection(peer transport.Peer, reason string) {
+	if n.deps.AuditLog != nil {
+		n.deps.AuditLog.Note(audit.Record{
+			Action: audit.ConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: reason,
 			Address: peer.Address, Credential: peer.Serial,
 		})
 	}
 }
 
-// CheckRevokedMembers implements serve.Operators. An unresponsive member does not count toward the
+// CheckMemberRevocations implements serve.AccessController. An unresponsive member does not count toward the
 // remaining quorum, because its certificate is unknown.
-func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.ACL, confirmed bool) *engine.Rejected {
+func (n *Node) CheckMemberRevocations(ctx context.Context, list *authz.ACL, confirmed bool) *engine.Rejected {
 	if !slices.ContainsFunc(list.Revoked, func(r authz.Revocation) bool { return r.AppliesToNodes() || r.Serial != "" }) {
 		return nil
 	}
@@ -38,37 +37,37 @@ func (n *Node) CheckRevokedMembers(ctx context.Context, list *authz.ACL, confirm
 		if m.Voter {
 			voters++
 		}
-		used := n.certificateOf(ctx, m.Node)
-		if used.Serial == "" {
+		certificate := n.fetchMemberCertificate(ctx, m.Node)
+		if certificate.Serial == "" {
 			continue
 		}
-		if _, revoked := list.FindRevocation(used); revoked {
+		if _, revoked := list.FindRevocation(certificate); revoked {
 			affected = m.Node
 		} else if m.Voter {
 			remaining++
 		}
 	}
-	const renew = "renew its certificate first with `lockstepd certs renew`"
+	const renewAdvice = "renew its certificate first with `lockstepd certs renew`"
 	switch {
 	case affected != "" && remaining <= voters/2:
-		why := "the cluster would lose its quorum because " + affected + " is using a certificate that would be revoked; " + renew
-		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: why}
+		reason := "the cluster would lose its quorum because " + affected + " is using a certificate that would be revoked; " + renewAdvice
+		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: reason}
 	case affected != "" && !confirmed:
-		why := affected + " is using a certificate that would be revoked, and would be disconnected; " + renew + ", or confirm the change"
-		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: why}
+		reason := affected + " is using a certificate that would be revoked, and would be disconnected; " + renewAdvice + ", or confirm the change"
+		return &engine.Rejected{Reason: engine.ReasonLockout, Detail: reason}
 	}
 	return nil
 }
 
-// certificateOf returns the certificate that a member uses for new connections. The serial is empty if
+// fetchMemberCertificate returns the certificate that a member uses for new connections. The serial is empty if
 // the member does not respond.
-func (n *Node) certificateOf(ctx context.Context, node string) authz.Credential {
+func (n *Node) fetchMemberCertificate(ctx context.Context, node string) authz.Credential {
 	own := n.certificates()
 	if node != n.cfg.Node {
-		if !n.connected(node) {
+		if !n.isConnectedTo(node) {
 			return authz.Credential{}
 		}
-		reply := n.abilitiesOf(ctx, node)
+		reply := n.fetchCapabilities(ctx, node)
 		own = reply.GetCertificates()
 	}
 	return authz.Credential{Principal: "node/" + node, Serial: own.GetSerial(), IssuedAt: own.GetIssuedS()}

@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	chaosTTL     = 4 * time.Second
-	chaosFaults  = 40
-	chaosWorkers = 6
-	chaosPaths   = 3
+	chaosSessionTTL  = 4 * time.Second
+	chaosFaultCount  = 40
+	chaosWorkerCount = 6
+	chaosPathCount   = 3
 )
 
 // TestChaos has real clients contend for a few locks in virtual time while nodes crash, stop, restart
@@ -47,30 +47,30 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// exclusion tracks which grants each client considers valid.
-type exclusion struct {
+// exclusionChecker tracks which grants each client considers valid.
+type exclusionChecker struct {
 	t *testing.T
 
-	mu     sync.Mutex
-	grants map[string][]*client.Grant
-	last   map[string]client.Token
-	seen   map[client.Token]bool
-	count  int
+	mu                sync.Mutex
+	validGrantsByPath map[string][]*client.Grant
+	lastTokenByPath   map[string]client.Token
+	seenTokens        map[client.Token]bool
+	grantCount        int
 }
 
-func (w *exclusion) lastToken(path string) client.Token {
+func (w *exclusionChecker) lastToken(path string) client.Token {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.last[path]
+	return w.lastTokenByPath[path]
 }
 
-// granted checks a new grant. floor is the lock's last token when Acquire was called.
-func (w *exclusion) granted(g *client.Grant, floor client.Token) {
+// checkGrant checks a new grant. floor is the lock's last token when Acquire was called.
+func (w *exclusionChecker) checkGrant(g *client.Grant, floor client.Token) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	path := g.Path()
 	var valid []*client.Grant
-	for _, other := range w.grants[path] {
+	for _, other := range w.validGrantsByPath[path] {
 		if other.Held() {
 			valid = append(valid, other)
 		}
@@ -78,37 +78,37 @@ func (w *exclusion) granted(g *client.Grant, floor client.Token) {
 	if g.Held() && len(valid) > 0 {
 		w.t.Errorf("%s is considered by valid %v and %v", path, valid, g)
 	}
-	w.grants[path] = append(valid, g)
-	if g.Token() <= floor || w.seen[g.Token()] {
+	w.validGrantsByPath[path] = append(valid, g)
+	if g.Token() <= floor || w.seenTokens[g.Token()] {
 		w.t.Errorf("%s: token %d after %d", path, g.Token(), floor)
 	}
-	w.seen[g.Token()] = true
-	w.last[path] = max(w.last[path], g.Token())
-	w.count++
+	w.seenTokens[g.Token()] = true
+	w.lastTokenByPath[path] = max(w.lastTokenByPath[path], g.Token())
+	w.grantCount++
 }
 
-func (w *exclusion) grantsSeen() int {
+func (w *exclusionChecker) grantsSeen() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.count
+	return w.grantCount
 }
 
 func runChaos(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	c := nodestest.Start(t, nodestest.Config{
 		Nodes: 3 + 2*random.IntN(2), Seed: seed, Latency: time.Duration(random.IntN(5)) * time.Millisecond,
-		Tune: func(cfg *nodes.Config) {
+		Configure: func(cfg *nodes.Config) {
 			cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 50, 20, 2*time.Second
 		},
 	})
 	defer c.Stop()
-	c.Leader()
-	w := &exclusion{t: t, grants: map[string][]*client.Grant{}, last: map[string]client.Token{}, seen: map[client.Token]bool{}}
+	c.AwaitLeader()
+	w := &exclusionChecker{t: t, validGrantsByPath: map[string][]*client.Grant{}, lastTokenByPath: map[string]client.Token{}, seenTokens: map[client.Token]bool{}}
 	ctx, stop := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
 	var hosts []string
-	for i := range chaosWorkers {
-		network, host := c.Client("worker")
+	for i := range chaosWorkerCount {
+		network, host := c.NewClientHost("worker")
 		hosts = append(hosts, host)
 		cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(seed, uint64(100+i))),
@@ -117,37 +117,37 @@ func runChaos(t *testing.T, seed uint64) {
 		require.NoError(t, err)
 		workers.Go(func() {
 			defer cl.Close()
-			work(ctx, c, cl, w, rand.New(rand.NewPCG(seed, uint64(200+i))))
+			runChaosWorker(ctx, c, cl, w, rand.New(rand.NewPCG(seed, uint64(200+i))))
 		})
 	}
-	for range chaosFaults {
-		inject(c, random, hosts)
+	for range chaosFaultCount {
+		injectRandomFault(c, random, hosts)
 		sleep(c, time.Duration(random.IntN(2500))*time.Millisecond)
 	}
-	heal(c)
+	healCluster(c)
 	before := w.grantsSeen()
 	sleep(c, 20*time.Second)
-	assert.Greater(t, w.grantsSeen()-before, chaosWorkers, "no progress after healing")
+	assert.Greater(t, w.grantsSeen()-before, chaosWorkerCount, "no progress after healing")
 	stop()
 	workers.Wait()
-	sleep(c, 2*chaosTTL) // wait for all sessions to expire and the log to become idle
-	agree(t, c)
+	sleep(c, 2*chaosSessionTTL) // wait for all sessions to expire and the log to become idle
+	requireReplicasConverge(t, c)
 	t.Logf("seed %d: %d grants", seed, w.grantsSeen())
 }
 
-// work acquires and releases locks until ctx is canceled, replacing its session if it expires.
-func work(ctx context.Context, c *nodestest.Cluster, cl *client.Client, w *exclusion, random *rand.Rand) {
+// runChaosWorker acquires and releases locks until ctx is canceled, replacing its session if it expires.
+func runChaosWorker(ctx context.Context, c *nodestest.Cluster, cl *client.Client, w *exclusionChecker, random *rand.Rand) {
 	var session *client.Session
 	for ctx.Err() == nil {
 		if session == nil || session.State() == client.StateExpired {
 			var err error
-			session, err = cl.NewSession(ctx, client.WithTTL(chaosTTL))
+			session, err = cl.NewSession(ctx, client.WithTTL(chaosSessionTTL))
 			if err != nil {
 				sleep(c, 50*time.Millisecond)
 				continue
 			}
 		}
-		path := fmt.Sprintf("/chaos/%d", random.IntN(chaosPaths))
+		path := fmt.Sprintf("/chaos/%d", random.IntN(chaosPathCount))
 		floor := w.lastToken(path)
 		var options []client.LockOption
 		if random.IntN(4) == 0 {
@@ -161,10 +161,10 @@ func work(ctx context.Context, c *nodestest.Cluster, cl *client.Client, w *exclu
 			sleep(c, 10*time.Millisecond)
 			continue
 		}
-		w.granted(g, floor)
+		w.checkGrant(g, floor)
 		until := c.Clocks().Mono.Now().Add(time.Duration(random.IntN(300)) * time.Millisecond)
 		if random.IntN(6) == 0 {
-			until = until.Add(2 * chaosTTL) // longer than a grant remains valid when the cluster is unreachable
+			until = until.Add(2 * chaosSessionTTL) // longer than a grant remains valid when the cluster is unreachable
 		}
 		for g.Held() && c.Clocks().Mono.Now().Before(until) && ctx.Err() == nil {
 			sleep(c, 10*time.Millisecond)
@@ -175,32 +175,32 @@ func work(ctx context.Context, c *nodestest.Cluster, cl *client.Client, w *exclu
 	}
 }
 
-// inject injects one random fault, or heals the network.
-func inject(c *nodestest.Cluster, random *rand.Rand, hosts []string) {
+// injectRandomFault injects one random fault, or heals the network.
+func injectRandomFault(c *nodestest.Cluster, random *rand.Rand, hosts []string) {
 	names := c.Names()
-	one, other := names[random.IntN(len(names))], names[random.IntN(len(names))]
+	node, other := names[random.IntN(len(names))], names[random.IntN(len(names))]
 	host := hosts[random.IntN(len(hosts))]
 	switch random.IntN(11) {
 	case 0:
-		if leader := c.Leading(); leader != "" {
+		if leader := c.CurrentLeader(); leader != "" {
 			c.Crash(leader)
 		}
 	case 1:
-		c.Crash(one)
+		c.Crash(node)
 	case 2:
-		c.Shutdown(one)
+		c.Shutdown(node)
 	case 3, 4:
-		if c.Node(one) == nil {
-			c.Restart(one)
+		if c.Node(node) == nil {
+			c.StartNode(node)
 		}
 	case 5:
-		if leader := c.Leading(); leader != "" {
+		if leader := c.CurrentLeader(); leader != "" {
 			c.Isolate(leader)
 		}
 	case 6:
-		c.Net().PartitionOneWay(one, other)
+		c.Net().PartitionOneWay(node, other)
 	case 7:
-		c.Net().Partition(host, one)
+		c.Net().Partition(host, node)
 	case 8, 9:
 		// Partition a client from all nodes, and sometimes crash the leader too.
 		for _, name := range names {
@@ -209,7 +209,7 @@ func inject(c *nodestest.Cluster, random *rand.Rand, hosts []string) {
 				c.Net().PartitionOneWay(name, host)
 			}
 		}
-		if leader := c.Leading(); leader != "" && random.IntN(2) == 0 {
+		if leader := c.CurrentLeader(); leader != "" && random.IntN(2) == 0 {
 			c.Crash(leader)
 		}
 	case 10:
@@ -217,23 +217,23 @@ func inject(c *nodestest.Cluster, random *rand.Rand, hosts []string) {
 	}
 }
 
-func heal(c *nodestest.Cluster) {
+func healCluster(c *nodestest.Cluster) {
 	c.Net().HealAll()
 	for _, name := range c.Names() {
 		if c.Node(name) == nil {
-			c.Restart(name)
+			c.StartNode(name)
 		}
 	}
-	c.Leader()
+	c.AwaitLeader()
 }
 
-// agree waits until all nodes have applied the same entries, and compares their states.
-func agree(t *testing.T, c *nodestest.Cluster) {
+// requireReplicasConverge waits until all nodes have applied the same entries, and compares their states.
+func requireReplicasConverge(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
 	c.Await("all nodes to come to one index", func() bool {
-		index := c.Node(c.Names()[0]).Stats().Index
+		index := c.Node(c.Names()[0]).Stats().AppliedIndex
 		for _, name := range c.Names() {
-			if c.Node(name).Stats().Index != index {
+			if c.Node(name).Stats().AppliedIndex != index {
 				return false
 			}
 		}

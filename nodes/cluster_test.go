@@ -12,8 +12,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// inCluster runs f with a cluster in virtual time.
-func inCluster(t *testing.T, cfg nodestest.Config, f func(t *testing.T, c *nodestest.Cluster)) {
+// withCluster runs f with a cluster in virtual time.
+func withCluster(t *testing.T, cfg nodestest.Config, f func(t *testing.T, c *nodestest.Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := nodestest.Start(t, cfg)
@@ -22,36 +22,36 @@ func inCluster(t *testing.T, cfg nodestest.Config, f func(t *testing.T, c *nodes
 	})
 }
 
-var secret = []byte("a secret of thirty-two bytes, ok")
+var testSecret = []byte("a secret of thirty-two bytes, ok")
 
-func open() *lockstepv1.ClientFrame {
+func defaultOpenSessionFrame() *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
-		Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "test",
+		Secret: testSecret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "test",
 	}}}
 }
 
-func header(session, sequence uint64) *lockstepv1.RequestHeader {
+func newRequestHeader(session, sequence uint64) *lockstepv1.RequestHeader {
 	return &lockstepv1.RequestHeader{Session: session, Sequence: sequence}
 }
 
-func acquire(session, sequence uint64, path string, wait time.Duration) *lockstepv1.ClientFrame {
+func newAcquireFrame(session, sequence uint64, path string, wait time.Duration) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-		Header: header(session, sequence), Owner: 1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait),
+		Header: newRequestHeader(session, sequence), Owner: 1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: int64(wait),
 	}}}
 }
 
-func TestClusterElectsAndServesEveryNodesClients(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+func TestClusterServesClientsOnEveryNode(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		for i, name := range c.Names() {
-			network, _ := c.Client("someone")
+			network, _ := c.NewClientHost("someone")
 			caller := nodestest.NewCaller(t, c.Connect(network, name))
-			frame := open()
-			frame.GetOpenSession().Secret = append([]byte(name), secret...)
-			c.Await(name+" knows the leader", func() bool { return c.Node(name).Ready() == nil })
-			opened := caller.Must(frame).GetSessionOpened()
+			frame := defaultOpenSessionFrame()
+			frame.GetOpenSession().Secret = append([]byte(name), testSecret...)
+			c.Await(name+" knows the leader", func() bool { return c.Node(name).CheckReadiness() == nil })
+			opened := caller.MustCall(frame).GetSessionOpened()
 			require.NotNil(t, opened, "at %s, leader %s", name, leader)
-			granted := caller.Must(acquire(opened.GetSession(), 1, "/a/"+name, 0)).GetGranted()
+			granted := caller.MustCall(newAcquireFrame(opened.GetSession(), 1, "/a/"+name, 0)).GetGranted()
 			require.NotNil(t, granted)
 			assert.EqualValues(t, i+1, granted.GetGrant().GetToken())
 		}

@@ -8,51 +8,50 @@ import (
 	"lockstep/engine"
 )
 
-// versionCheckInterval is how often the leader polls members for their supported cluster version
+// clusterVersionCheckInterval is how often the leader polls members for their supported cluster version
 // during an upgrade.
-const versionCheckInterval = 5 * time.Second
+const clusterVersionCheckInterval = 5 * time.Second
 
 // SetMaxClusterVersion makes this node act like a release that supports cluster versions only up to v. Tests and the
 // simulator use it.
 func (n *Node) SetMaxClusterVersion(v engine.ClusterVersion) { n.maxClusterVersion.Store(uint32(v)) }
 
-// versionMonitor raises the cluster version while this node is the leader. It is not safe for concurrent use.
-type versionMonitor struct {
-	node *Node
-	// next is the earliest time of the next check.
-	next time.Time
-	// lastReason is the last logged reason why the version could not be raised.
-	lastReason string
+// clusterVersionUpgrader raises the cluster version while this node is the leader. It is not safe for concurrent use.
+type clusterVersionUpgrader struct {
+	node        *Node
+	nextCheckAt time.Time
+	// lastLoggedReason is the last logged reason why the version could not be raised.
+	lastLoggedReason string
 }
 
-// check proposes the highest cluster version that this node supports, if all other members support it too.
-func (m *versionMonitor) check() {
+// maybeRaiseVersion proposes the highest cluster version that this node supports, if all other members support it too.
+func (m *clusterVersionUpgrader) maybeRaiseVersion() {
 	n := m.node
-	t, now := n.tracker.Current(), n.deps.Clocks.Mono.Now()
+	current, now := n.leaderTracker.Current(), n.deps.Clocks.Mono.Now()
 	target := engine.ClusterVersion(n.maxClusterVersion.Load())
-	if t == nil || now.Before(m.next) || n.clusterVersion() >= target {
+	if current == nil || now.Before(m.nextCheckAt) || n.clusterVersion() >= target {
 		return
 	}
-	m.next = now.Add(versionCheckInterval)
-	if err := n.checkMembersSupport(target); err != nil {
-		if m.lastReason != err.Error() {
-			m.lastReason = err.Error()
+	m.nextCheckAt = now.Add(clusterVersionCheckInterval)
+	if err := n.checkMembersSupportVersion(target); err != nil {
+		if m.lastLoggedReason != err.Error() {
+			m.lastLoggedReason = err.Error()
 			n.deps.Logger.Info("cannot raise the cluster version yet", "target", target, "reason", err)
 		}
 		return
 	}
-	_ = t.SubmitOwn(&engine.RaiseClusterVersion{Term: t.Term(), Version: target}, ignored{}) // the next check retries
+	_ = current.SubmitOwn(&engine.RaiseClusterVersion{Term: current.Term(), Version: target}, noopCompletion{}) // the next check retries
 }
 
-// checkMembersSupport returns an error unless every other member confirms that it supports v. A member
+// checkMembersSupportVersion returns an error unless every other member confirms that it supports v. A member
 // would halt if it encountered an unsupported version in the log.
-func (n *Node) checkMembersSupport(v engine.ClusterVersion) error {
-	ctx, cancel := n.timeout(abilitiesTimeout)
+func (n *Node) checkMembersSupportVersion(v engine.ClusterVersion) error {
+	ctx, cancel := n.newTimeoutContext(capabilitiesTimeout)
 	defer cancel()
-	for _, node := range namesOf(n.Members(), n.cfg.Node) {
+	for _, node := range memberNamesExcept(n.Members(), n.cfg.Node) {
 		var reply *lockstepv1.CapabilitiesReply
-		if n.responds(node) {
-			reply = n.abilitiesOf(ctx, node)
+		if n.isResponsive(node) {
+			reply = n.fetchCapabilities(ctx, node)
 		}
 		if reply == nil {
 			return fmt.Errorf("%s is unreachable, so its version is unknown; start it or remove it from the cluster", node)
@@ -69,11 +68,10 @@ func (n *Node) clusterVersion() (v engine.ClusterVersion) {
 	return v
 }
 
-// ignored is a propose.Completion that discards the result.
-type ignored struct{}
+type noopCompletion struct{}
 
 // Decided implements propose.Completion.
-func (ignored) Decided(engine.Result) {}
+func (noopCompletion) Decided(engine.Result) {}
 
 // Failed implements propose.Completion.
-func (ignored) Failed(error) {}
+func (noopCompletion) Failed(error) {}

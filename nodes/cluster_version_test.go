@@ -20,11 +20,11 @@ func TestClusterVersionRisesWhenAllMembersSupportIt(t *testing.T) {
 		for _, name := range c.Names() {
 			c.Node(name).SetMaxClusterVersion(0)
 		}
-		staysZero := func(why string) {
+		staysZero := func(reason string) {
 			<-c.Clocks().Mono.After(time.Minute)
-			require.Zero(t, c.Node(c.Leader()).ClusterVersion(), why)
+			require.Zero(t, c.Node(c.AwaitLeader()).ClusterVersion(), reason)
 		}
-		leader, followers := c.Leader(), c.Followers()
+		leader, followers := c.AwaitLeader(), c.Followers()
 		for _, name := range followers {
 			c.Node(name).SetMaxClusterVersion(engine.MaxClusterVersion)
 		}
@@ -34,7 +34,7 @@ func TestClusterVersionRisesWhenAllMembersSupportIt(t *testing.T) {
 		staysZero("a follower is old")
 		c.Crash(followers[0])
 		staysZero("a follower is unresponsive")
-		c.Restart(followers[0])
+		c.StartNode(followers[0])
 		c.Await("the cluster version is raised", func() bool { return c.Node(followers[1]).ClusterVersion() == engine.MaxClusterVersion })
 	})
 }

@@ -30,13 +30,13 @@ type Config struct {
 	Version string
 	// IsDevelopment turns off the warning about clusters that cannot tolerate a failure.
 	IsDevelopment bool
-	// Listen is the address that the node listens on.
-	Listen string
-	// Members maps the voters of a new cluster to their addresses. It includes this node and must
+	// ListenAddress is the address that the node listens on.
+	ListenAddress string
+	// InitialMembers maps the voters of a new cluster to their addresses. It includes this node and must
 	// be the same on all of them. It is used only while the node's log is empty. Such a node
 	// waits for InitCluster, or until a cluster adds it.
-	Members map[string]string
-	// MinUptimeForInit delays InitCluster after a start. Members could list the wiped first nodes of a
+	InitialMembers map[string]string
+	// MinUptimeForInit delays InitCluster after a start. InitialMembers could list the wiped first nodes of a
 	// cluster that has grown, whose other nodes need time to dial them.
 	MinUptimeForInit time.Duration
 	// FirstToken is the first fencing token of a new cluster. It must not exceed the first token of
@@ -45,16 +45,16 @@ type Config struct {
 	// Federation is the name of the cluster's federation, if any. A federated cluster does not serve any
 	// paths until it has a confirmed routing table.
 	Federation string
-	// AlertsIgnore lists the paths that are never reported as stuck.
-	AlertsIgnore engine.IgnoredPaths
+	// AlertIgnoredPaths lists the paths that are never reported as stuck.
+	AlertIgnoredPaths engine.IgnoredPaths
 
-	// Limits caps the size of the replicated state. It must be the same on all nodes and must never
+	// EngineLimits caps the size of the replicated state. It must be the same on all nodes and must never
 	// change after bootstrap.
-	Limits engine.Limits
-	// Batches limits the length of the proposal queue and the size of each log entry. Rounds configures
-	// the timing of quorum checks.
-	Batches propose.Config
-	Rounds  quorum.Config
+	EngineLimits engine.Limits
+	// Proposer limits the length of the proposal queue and the size of each log entry. QuorumCheck
+	// configures the timing of quorum checks.
+	Proposer    propose.Config
+	QuorumCheck quorum.Config
 
 	// Watches limits the number of watches and the event history kept for resuming them.
 	Watches watch.Config
@@ -64,20 +64,20 @@ type Config struct {
 	// DefaultConfig uses "*", but lockstepd has no default.
 	Operators []string
 
-	// Shares limits each principal's use of connections and other node resources.
-	Shares fairshare.Limits
+	// ShareLimits limits each principal's use of connections and other node resources.
+	ShareLimits fairshare.Limits
 	// StopTimeout is the time limit for a graceful shutdown, including the leadership transfer.
 	StopTimeout time.Duration
 }
 
-// DefaultConfig returns the default configuration. The caller must set Node, Cluster, Epoch, Listen and Address.
+// DefaultConfig returns the default configuration. The caller must set Node, Cluster, Epoch, ListenAddress and Address.
 func DefaultConfig() Config {
 	return Config{
-		Config: raftwire.DefaultConfig(), Limits: engine.DefaultLimits(),
-		Batches: propose.DefaultConfig(), Rounds: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
+		Config: raftwire.DefaultConfig(), EngineLimits: engine.DefaultLimits(),
+		Proposer: propose.DefaultConfig(), QuorumCheck: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
 		Operators:   []string{"*"},
 		FirstToken:  1,
-		Shares:      fairshare.DefaultLimits(),
+		ShareLimits: fairshare.DefaultLimits(),
 		StopTimeout: 10 * time.Second,
 	}
 }
@@ -85,48 +85,50 @@ func DefaultConfig() Config {
 // Validate reports which fields are invalid, and why.
 func (c Config) Validate() error {
 	var problems []error
-	reject := func(bad bool, format string, args ...any) {
+	addErrorIf := func(bad bool, format string, args ...any) {
 		if bad {
 			problems = append(problems, fmt.Errorf("nodes: "+format, args...))
 		}
 	}
-	reject(c.Listen == "", "Listen is empty")
-	reject(len(c.Node) > engine.MaxNodeNameBytes, "Node is %d bytes long; the limit is %d", len(c.Node), engine.MaxNodeNameBytes)
+	addErrorIf(c.ListenAddress == "", "ListenAddress is empty")
+	addErrorIf(len(c.Node) > engine.MaxNodeNameBytes, "Node is %d bytes long; the limit is %d", len(c.Node), engine.MaxNodeNameBytes)
 	if c.Federation != "" {
 		err := cmp.Or(routes.ValidateName("federation", c.Federation), routes.ValidateName("cluster", c.Cluster))
-		reject(err != nil, "%v", err)
+		addErrorIf(err != nil, "%v", err)
 	}
-	reject(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
-	reject(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
-	if address, member := c.Members[c.Node]; len(c.Members) > 0 {
-		reject(!member, "Members does not include this node, %q", c.Node)
-		reject(member && address != c.Address, "Members lists %q at %q, but Address is %q", c.Node, address, c.Address)
+	addErrorIf(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
+	addErrorIf(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
+	if address, isMember := c.InitialMembers[c.Node]; len(c.InitialMembers) > 0 {
+		addErrorIf(!isMember, "InitialMembers does not include this node, %q", c.Node)
+		addErrorIf(isMember && address != c.Address, "InitialMembers lists %q at %q, but Address is %q", c.Node, address, c.Address)
 	}
-	for _, node := range slices.Sorted(maps.Keys(c.Members)) {
-		problems = append(problems, raftwire.CheckAddress(c.Members[node]))
+	for _, node := range slices.Sorted(maps.Keys(c.InitialMembers)) {
+		problems = append(problems, raftwire.CheckAddress(c.InitialMembers[node]))
 	}
-	reject(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
-	reject(c.Rounds.RetryInterval <= 0, "Rounds.RetryInterval %v is not positive", c.Rounds.RetryInterval)
-	reject(c.Rounds.Timeout < c.Rounds.RetryInterval,
-		"Rounds.Timeout %v is below Rounds.RetryInterval %v", c.Rounds.Timeout, c.Rounds.RetryInterval)
+	addErrorIf(c.QuorumCheck.Linger < 0, "QuorumCheck.Linger %v is negative", c.QuorumCheck.Linger)
+	addErrorIf(c.QuorumCheck.RetryInterval <= 0, "QuorumCheck.RetryInterval %v is not positive", c.QuorumCheck.RetryInterval)
+	addErrorIf(c.QuorumCheck.Timeout < c.QuorumCheck.RetryInterval,
+		"QuorumCheck.Timeout %v is below QuorumCheck.RetryInterval %v", c.QuorumCheck.Timeout, c.QuorumCheck.RetryInterval)
 	return errors.Join(append(problems,
-		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)
+		c.peersConfig().Validate(), c.Config.Validate(), c.Proposer.Validate(), c.Watches.Validate(), c.engineConfig().Validate())...)
 }
 
-func (c Config) peers() peers.Config {
+func (c Config) peersConfig() peers.Config {
 	cfg := peers.DefaultConfig()
 	cfg.Node = c.Node
 	cfg.Cluster = c.Cluster
 	cfg.Epoch = c.Epoch
 	cfg.Agent = c.Version
-	cfg.Shares = c.Shares
+	cfg.Shares = c.ShareLimits
 	return cfg
 }
 
-// detector returns the timing of the failure detector. It considers a leader dead after about 0.4
+// detectorConfig returns the timing of the failure detector. It considers a leader dead after about 0.4
 // HeartbeatTimeout.
-func (c Config) detector() detector.Config {
+func (c Config) detectorConfig() detector.Config {
 	return detector.Config{Interval: c.HeartbeatTimeout / 10, Misses: 4}
 }
 
-func (c Config) engine() engine.Config { return engine.Config{Epoch: c.Epoch, Limits: c.Limits} }
+func (c Config) engineConfig() engine.Config {
+	return engine.Config{Epoch: c.Epoch, Limits: c.EngineLimits}
+}

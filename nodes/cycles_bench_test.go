@@ -10,18 +10,18 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// BenchmarkPairs measures acquire/release cycles on a three-node cluster. The network and stores are
+// BenchmarkAcquireRelease measures acquire/release cycles on a three-node cluster. The network and stores are
 // in memory, so it only measures the server code.
-func BenchmarkPairs(b *testing.B) {
+func BenchmarkAcquireRelease(b *testing.B) {
 	for _, sessions := range []int{1, 16, 64, 256} {
-		b.Run(fmt.Sprintf("sessions=%d", sessions), func(b *testing.B) { benchmarkPairs(b, sessions) })
+		b.Run(fmt.Sprintf("sessions=%d", sessions), func(b *testing.B) { benchmarkAcquireRelease(b, sessions) })
 	}
 }
 
-func benchmarkPairs(b *testing.B, sessions int) {
+func benchmarkAcquireRelease(b *testing.B, sessions int) {
 	c := nodestest.Start(b, nodestest.Config{})
-	leader := c.Leader()
-	network, _ := c.Client("bench")
+	leader := c.AwaitLeader()
+	network, _ := c.NewClientHost("bench")
 	callers := make([]*nodestest.Caller, min(4, sessions))
 	for i := range callers {
 		callers[i] = nodestest.NewCaller(b, c.Connect(network, leader))
@@ -33,7 +33,7 @@ func benchmarkPairs(b *testing.B, sessions int) {
 	workers := make([]worker, sessions)
 	for i := range workers {
 		caller := callers[i%len(callers)]
-		opened := caller.Must(openSession(fmt.Appendf(nil, "the secret of worker %d", i))).GetSessionOpened()
+		opened := caller.MustCall(openSessionFrame(fmt.Appendf(nil, "the secret of worker %d", i))).GetSessionOpened()
 		workers[i] = worker{caller, opened.GetSession()}
 	}
 	b.ReportAllocs()
@@ -45,11 +45,11 @@ func benchmarkPairs(b *testing.B, sessions int) {
 		group.Go(func() {
 			path := fmt.Sprintf("/bench/%d", i)
 			for sequence := uint64(1); left.Add(-1) >= 0; sequence += 2 {
-				f := w.caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+				f := w.caller.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence, AckedThrough: sequence - 1},
 					Owner:  1, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
 				}}})
-				w.caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{
+				w.caller.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{
 					Header: &lockstepv1.RequestHeader{Session: w.session, Sequence: sequence + 1, AckedThrough: sequence},
 					Owner:  1, Path: path, Token: f.GetGranted().GetGrant().GetToken(),
 				}}})

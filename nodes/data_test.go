@@ -26,14 +26,14 @@ import (
 // testdata/data holds the data directories of a small cluster for each supported format. Before
 // releasing a format change, generate an archive for the new format:
 //
-//	go test ./nodes -run TestDataOfEveryFormat -write-data testdata/data/11.tar.gz
-var writeData = flag.String("write-data", "", "write the data directories of a new cluster to this file")
+//	go test ./nodes -run TestDataDirsOfEveryFormatLoad -write-data testdata/data/11.tar.gz
+var writeDataFlag = flag.String("write-data", "", "write the data directories of a new cluster to this file")
 
-func TestDataOfEveryFormat(t *testing.T) {
-	if *writeData != "" {
+func TestDataDirsOfEveryFormatLoad(t *testing.T) {
+	if *writeDataFlag != "" {
 		dir := t.TempDir()
-		withData(t, dir, fill)
-		require.NoError(t, pack(*writeData, dir))
+		withClusterOnDataDirs(t, dir, writeSampleData)
+		require.NoError(t, writeTarball(*writeDataFlag, dir))
 	}
 	all, err := filepath.Glob("testdata/data/*.tar.gz")
 	require.NoError(t, err)
@@ -41,9 +41,9 @@ func TestDataOfEveryFormat(t *testing.T) {
 	for _, archive := range all {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			dir := t.TempDir()
-			require.NoError(t, unpack(archive, dir))
-			withData(t, dir, isThere)
-			withData(t, dir, isThere) // data rewritten by this version must be readable, too
+			require.NoError(t, extractTarball(archive, dir))
+			withClusterOnDataDirs(t, dir, assertSampleData)
+			withClusterOnDataDirs(t, dir, assertSampleData) // data rewritten by this version must be readable, too
 		})
 	}
 }
@@ -51,23 +51,23 @@ func TestDataOfEveryFormat(t *testing.T) {
 // A log from a pre-release build must not be replayed with the current semantics.
 func TestObsoleteDataIsRejected(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, unpack("testdata/obsolete.tar.gz", dir))
+	require.NoError(t, extractTarball("testdata/obsolete.tar.gz", dir))
 	cfg := disk.DefaultConfig()
 	cfg.Directory, cfg.MinFree = filepath.Join(dir, "n1"), 0
-	cfg.Identity = disk.Identity{Cluster: nodestest.Name, Node: "n1"}
+	cfg.Identity = disk.Identity{Cluster: nodestest.DefaultClusterName, Node: "n1"}
 	_, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
 	require.ErrorIs(t, err, disk.ErrFormat)
 	require.ErrorContains(t, err, "start a new cluster")
 }
 
-// withData runs f with a cluster that uses the data directories n1, n2 and n3 in dir.
-func withData(t *testing.T, dir string, f func(t *testing.T, c *nodestest.Cluster)) {
+// withClusterOnDataDirs runs f with a cluster that uses the data directories n1, n2 and n3 in dir.
+func withClusterOnDataDirs(t *testing.T, dir string, f func(t *testing.T, c *nodestest.Cluster)) {
 	t.Helper()
 	var open []*disk.Directory
-	c := nodestest.Start(t, nodestest.Config{Stores: func(name string) raftwire.Stores {
+	c := nodestest.Start(t, nodestest.Config{NewStores: func(name string) raftwire.Stores {
 		cfg := disk.DefaultConfig()
 		cfg.Directory, cfg.SegmentSize, cfg.MinFree = filepath.Join(dir, name), 64<<10, 0
-		cfg.Identity = disk.Identity{Cluster: nodestest.Name, Node: name}
+		cfg.Identity = disk.Identity{Cluster: nodestest.DefaultClusterName, Node: name}
 		d, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		open = append(open, d)
@@ -82,15 +82,16 @@ func withData(t *testing.T, dir string, f func(t *testing.T, c *nodestest.Cluste
 	}
 }
 
-// fill writes the locks and the value that isThere checks, both before and after a snapshot.
-func fill(t *testing.T, c *nodestest.Cluster) {
+// writeSampleData writes the locks and the value that assertSampleData checks, both before and after a
+// snapshot.
+func writeSampleData(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
-	g := newRawClient(t, c, "holder", c.Leader())
+	g := newRawClient(t, c, "holder", c.AwaitLeader())
 	for _, path := range []string{"/a", "/b", "/held"} {
 		g.acquire(path)
 	}
-	g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
-		Header: g.header(), Path: "/config", Data: []byte("precious"),
+	g.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
+		Header: g.nextHeader(), Path: "/config", Data: []byte("precious"),
 	}}})
 	for _, name := range c.Names() {
 		require.NoError(t, c.Node(name).Snapshot(t.Context()))
@@ -98,11 +99,11 @@ func fill(t *testing.T, c *nodestest.Cluster) {
 	g.acquire("/behind the snapshot")
 }
 
-func isThere(t *testing.T, c *nodestest.Cluster) {
+func assertSampleData(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
-	network, _ := c.Client("operator")
-	caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
-	listed := caller.Must(&lockstepv1.ClientFrame{
+	network, _ := c.NewClientHost("operator")
+	caller := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
+	listed := caller.MustCall(&lockstepv1.ClientFrame{
 		Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/"}},
 	}).GetLockList()
 	tokens := make(map[string]uint64)
@@ -118,7 +119,7 @@ func isThere(t *testing.T, c *nodestest.Cluster) {
 	id := c.Node("n1").Status().GetClusterId()
 	assert.Len(t, id, 32)
 	c.Await("the disks of all members are known", func() bool {
-		for _, m := range c.Node(c.Leader()).Members() {
+		for _, m := range c.Node(c.AwaitLeader()).Members() {
 			if m.Disk == "" || !m.Voter {
 				return false
 			}
@@ -130,7 +131,7 @@ func isThere(t *testing.T, c *nodestest.Cluster) {
 	}
 }
 
-func pack(archive, dir string) error {
+func writeTarball(archive, dir string) error {
 	file, err := os.Create(archive)
 	if err != nil {
 		return err
@@ -140,7 +141,7 @@ func pack(archive, dir string) error {
 	return errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), zipped.Close(), file.Close())
 }
 
-func unpack(archive, dir string) error {
+func extractTarball(archive, dir string) error {
 	file, err := os.Open(archive)
 	if err != nil {
 		return err

@@ -17,41 +17,41 @@ import (
 	"lockstep/transport"
 )
 
-// StallTime is how long a disk operation can take before the disk is considered stalled.
-const StallTime = 5 * time.Second
+// DiskStallThreshold is how long a disk operation can take before the disk is considered stalled.
+const DiskStallThreshold = 5 * time.Second
 
 // Problems returns everything that is wrong with this node. Probes, the status and metrics are all
 // derived from this list. Probes are unauthenticated, so only warnings may contain file paths.
 func (n *Node) Problems() health.Problems {
-	all := n.localProblems()
-	if all.Has(health.NotRunning) {
-		return all
+	problems := n.localProblems()
+	if problems.Has(health.NotRunning) {
+		return problems
 	}
 	node := n.cfg.Node
 	leader, _ := n.raft.Load().Leader()
 	switch notJoined := cmp.Or(n.identity.Load().LeftOut(), n.identity.Load().NotReadyReason()); {
 	case errors.Is(notJoined, identity.ErrDiskRejected):
-		all.Add(health.DiskRejected, node, notJoined.Error(), "")
+		problems.Add(health.DiskRejected, node, notJoined.Error(), "")
 	case notJoined != nil:
-		all.Add(health.NotJoined, node, notJoined.Error(), "")
+		problems.Add(health.NotJoined, node, notJoined.Error(), "")
 	case leader == "":
-		all.Add(health.NoLeader, node, "no leader is known", "if this persists, run `lockstep status`")
-	case leader == node && n.tracker.Current() == nil:
-		all.Add(health.NoLeader, node, node+" was elected and is becoming leader", "if this persists, run `lockstep status`")
-	case !n.server.CaughtUp():
-		all.Add(health.Lagging, node, node+" has restarted and is catching up", "wait before you restart another node")
+		problems.Add(health.NoLeader, node, "no leader is known", "if this persists, run `lockstep status`")
+	case leader == node && n.leaderTracker.Current() == nil:
+		problems.Add(health.NoLeader, node, node+" was elected and is becoming leader", "if this persists, run `lockstep status`")
+	case !n.server.HasCaughtUp():
+		problems.Add(health.Lagging, node, node+" has restarted and is catching up", "wait before you restart another node")
 	}
 	if leader == node { // a follower's member list may be stale
-		all = append(all, n.membershipWarnings()...)
+		problems = append(problems, n.membershipWarnings()...)
 	}
-	all.Sort()
-	return all
+	problems.Sort()
+	return problems
 }
 
-// minTolerantVoters is the smallest number of voters that tolerates a failure.
-const minTolerantVoters = 3
+// minFaultTolerantVoters is the smallest number of voters that tolerates a failure.
+const minFaultTolerantVoters = 3
 
-func (n *Node) membershipWarnings() (all health.Problems) {
+func (n *Node) membershipWarnings() (problems health.Problems) {
 	var voters uint64
 	var addresses []string
 	for _, m := range n.Members() {
@@ -60,53 +60,53 @@ func (n *Node) membershipWarnings() (all health.Problems) {
 			voters++
 		}
 	}
-	if voters < minTolerantVoters && !n.cfg.IsDevelopment {
-		all.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
+	if voters < minFaultTolerantVoters && !n.cfg.IsDevelopment {
+		problems.Add(health.FewVoters, "", "the cluster has only "+prose.Count(voters, "voter")+" and cannot tolerate a node failure",
 			"run at least three voters: see `lockstep members add --help`")
 	}
-	if only := n.raft.Load().Voters(); len(only) == 1 && only[0].Node == n.cfg.Node && only[0].Address != n.cfg.Address {
-		all.Add(health.AddressUnreachable, n.cfg.Node,
-			fmt.Sprintf("%s advertises %s but is stored as %s, and cannot restart until they match", n.cfg.Node, n.cfg.Address, only[0].Address),
+	if voterList := n.raft.Load().Voters(); len(voterList) == 1 && voterList[0].Node == n.cfg.Node && voterList[0].Address != n.cfg.Address {
+		problems.Add(health.AddressUnreachable, n.cfg.Node,
+			fmt.Sprintf("%s advertises %s but is stored as %s, and cannot restart until they match", n.cfg.Node, n.cfg.Address, voterList[0].Address),
 			"update its advertise option, or run `lockstep members set-address`")
 	}
 	table := n.server.Routes()
 	hasOtherClusters := table != nil && table.Active && !table.Removed() && len(table.Clusters.Names()) > 1
 	if hasOtherClusters && !slices.Equal(table.Self().Addresses, routes.PublishedAddresses(addresses)) {
-		all.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
+		problems.Add(health.StaleAddresses, "", "the federation has outdated node addresses for cluster "+n.cfg.Cluster,
 			"run `lockstep routes sync` so that clients of the other clusters can reach it")
 	}
-	return all
+	return problems
 }
 
 // localProblems returns the problems that are independent of elections. Unlike Problems, it never
 // blocks on the disk.
-func (n *Node) localProblems() (all health.Problems) {
+func (n *Node) localProblems() (problems health.Problems) {
 	node := n.cfg.Node
 	if !n.isRunning() {
-		all.Add(health.NotRunning, node, node+" is starting or stopping", "if this persists, restart it")
-		return all
+		problems.Add(health.NotRunning, node, node+" is starting or stopping", "if this persists, restart it")
+		return problems
 	}
 	if n.deps.HostProblems != nil {
-		all = n.deps.HostProblems()
+		problems = n.deps.HostProblems()
 	}
 	if n.listenerClosed.Load() {
-		all.Add(health.ListenerFailed, node, node+" is no longer accepting connections", "restart it")
+		problems.Add(health.ListenerFailed, node, node+" is no longer accepting connections", "restart it")
 	}
-	const checkDisk = "check disk health and I/O load; the node exits if a write exceeds raft.write-deadline"
+	const diskAdvice = "check disk health and I/O load; the node exits if a write exceeds raft.write-deadline"
 	switch raft := n.raft.Load(); {
-	case all.Has(health.DiskStalled):
-	case raft.SlowWrite(0 /* only the current one */) > StallTime:
-		all.Add(health.DiskStalled, node, "the disk on "+node+" is stalled", checkDisk)
+	case problems.Has(health.DiskStalled):
+	case raft.SlowWrite(0 /* only the current one */) > DiskStallThreshold:
+		problems.Add(health.DiskStalled, node, "the disk on "+node+" is stalled", diskAdvice)
 	case raft.SlowWrite(time.Minute) > n.cfg.HeartbeatTimeout:
 		took := raft.SlowWrite(time.Minute).Round(time.Millisecond)
-		all.Add(health.DiskSlow, node, fmt.Sprintf("the disk on %s is slow: a write took %v within the last minute", node, took), checkDisk)
+		problems.Add(health.DiskSlow, node, fmt.Sprintf("the disk on %s is slow: a write took %v within the last minute", node, took), diskAdvice)
 	}
-	own := n.certificates()
-	self := transport.Peer{Principal: "node/" + node, Node: node, Serial: own.GetSerial(), Issued: time.Unix(own.GetIssuedS(), 0)}
-	if err := n.Revoked(self); own != nil && err != nil {
-		all.Add(health.CertificateRevoked, node, err.Error(), "")
+	ownCerts := n.certificates()
+	self := transport.Peer{Principal: "node/" + node, Node: node, Serial: ownCerts.GetSerial(), Issued: time.Unix(ownCerts.GetIssuedS(), 0)}
+	if err := n.CheckRevoked(self); ownCerts != nil && err != nil {
+		problems.Add(health.CertificateRevoked, node, err.Error(), "")
 	}
-	return slices.Concat(all, diagnosis.Certificates(node, own, n.deps.Clocks.Wall()), n.server.Problems())
+	return slices.Concat(problems, diagnosis.Certificates(node, ownCerts, n.deps.Clocks.Wall()), n.server.HealthProblems())
 }
 
 func (n *Node) isRunning() bool {
@@ -114,52 +114,54 @@ func (n *Node) isRunning() bool {
 	return raft != nil && n.running.Load() && raft.Status().State != raftwire.Stopped
 }
 
-// failing reports whether this node is too unhealthy to count toward quorum in membership safety checks.
-func (n *Node) failing() bool { return len(n.localProblems().Failures(n.cfg.Node)) > 0 }
+// hasLocalFailure reports whether this node is too unhealthy to count toward quorum in membership safety checks.
+func (n *Node) hasLocalFailure() bool { return len(n.localProblems().Failures(n.cfg.Node)) > 0 }
 
-// Healthy is the liveness probe. It returns an error if the node needs a restart.
-func (n *Node) Healthy() error { return probeError(n.localProblems().WithSeverity(health.Fatal)) }
+// CheckLiveness is the liveness probe. It returns an error if the node needs a restart.
+func (n *Node) CheckLiveness() error {
+	return healthProbeError(n.localProblems().WithSeverity(health.Fatal))
+}
 
-// Ready is the readiness probe. It returns an error if the node cannot serve requests or persist data.
-func (n *Node) Ready() error {
+// CheckReadiness is the readiness probe. It returns an error if the node cannot serve requests or persist data.
+func (n *Node) CheckReadiness() error {
 	if n.isRunning() {
 		n.server.RefreshLag()
 	}
-	return probeError(n.Problems().Failures(n.cfg.Node))
+	return healthProbeError(n.Problems().Failures(n.cfg.Node))
 }
 
-func probeError(failures health.Problems) error {
+func healthProbeError(failures health.Problems) error {
 	switch {
 	case len(failures) == 0:
 		return nil
 	case failures.Has(health.NotRunning):
-		return ErrStopping
+		return ErrNotRunning
 	default:
 		return errors.New("nodes: " + failures[0].String())
 	}
 }
 
-// MayStop reports whether it is safe to stop this node. It returns nil if the node is not a voter, or
+// CheckSafeToStop reports whether it is safe to stop this node. It returns nil if the node is not a voter, or
 // if a majority of the voters would be healthy, up to date and connected to each other without it.
-// Otherwise it returns ErrNoQuorum. The check takes one or two seconds and is advisory: two nodes
+// Otherwise it returns ErrWouldLoseQuorum. The check takes one or two seconds and is advisory: two nodes
 // that run it concurrently may both pass.
-func (n *Node) MayStop() error {
+func (n *Node) CheckSafeToStop() error {
 	if !n.isRunning() {
-		return ErrStopping
+		return ErrNotRunning
 	}
 	cluster := n.server.ClusterStatus()
 	voters := 0
 	for _, m := range cluster.GetNodes() {
-		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
-		if self && (!votes || m.GetStatus().GetClusterId() == "") { // a node with an empty disk cannot vote
+		isSelf, isVoter := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
+		if isSelf && (!isVoter || m.GetStatus().GetClusterId() == "") { // a node with an empty disk cannot vote
 			return nil
 		}
-		if votes {
+		if isVoter {
 			voters++
 		}
 	}
-	if voters > 0 && voters < minTolerantVoters {
-		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
+	if voters > 0 && voters < minFaultTolerantVoters {
+		return fmt.Errorf("%w without this node: %w", ErrWouldLoseQuorum, ErrTooFewVoters)
 	}
 	others := slices.DeleteFunc(diagnosis.HealthyVoters(cluster, diagnosis.Problems(cluster)), func(m *lockstepv1.Cluster_Node) bool {
 		return m.GetMember().GetNode() == n.cfg.Node
@@ -168,12 +170,12 @@ func (n *Node) MayStop() error {
 		return nil
 	}
 	err := fmt.Errorf("%w: without this node, only %d of its %d voters would be healthy; run `lockstep status` for details",
-		ErrNoQuorum, len(others), voters)
+		ErrWouldLoseQuorum, len(others), voters)
 	if len(others) > voters/2 {
-		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrNoQuorum, diagnosis.BrokenLinks(others)[0].Message)
+		err = fmt.Errorf("%w without this node: %s; check the network between them", ErrWouldLoseQuorum, diagnosis.BrokenLinks(others)[0].Message)
 	}
 	if leader, _ := n.raft.Load().Leader(); leader != "" {
-		return fmt.Errorf("%w, and %w", err, ErrNeeded)
+		return fmt.Errorf("%w, and %w", err, ErrNeededForQuorum)
 	}
 	return err
 }

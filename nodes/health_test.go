@@ -13,10 +13,10 @@ import (
 
 func TestFewVotersWarning(t *testing.T) {
 	for _, isDevelopment := range []bool{false, true} {
-		cfg := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.IsDevelopment = isDevelopment }}
-		inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
-			leader := c.Node(c.Leader())
-			awaitVote(c, c.Leader())
+		cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.IsDevelopment = isDevelopment }}
+		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+			leader := c.Node(c.AwaitLeader())
+			awaitVoter(c, c.AwaitLeader())
 			assert.False(t, leader.Problems().Has(health.FewVoters))
 			for _, follower := range c.Followers() {
 				require.NoError(t, leader.Demote(t.Context(), follower))

@@ -8,11 +8,11 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// requiredProbeTimeout limits the probes that must succeed before a node can proceed. Each opens a new
+// startupProbeTimeout limits the probes that must succeed before a node can proceed. Each opens a new
 // connection, which takes several round trips between regions.
-const requiredProbeTimeout = 4 * time.Second
+const startupProbeTimeout = 4 * time.Second
 
-// InitCluster creates a cluster from Config.Members, which must all be reachable and empty. It returns
+// InitCluster creates a cluster from Config.InitialMembers, which must all be reachable and empty. It returns
 // nil once the decision is durable, and the members then finish on their own. Otherwise nothing has
 // changed. A problem with CODE_MEMBERSHIP_REJECTED needs an operator's attention, and any other is temporary.
 func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
@@ -22,17 +22,17 @@ func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	if n.deps.Clocks.Mono.Since(n.startedAt) < n.cfg.MinUptimeForInit {
 		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: n.cfg.Node + " has only just started"}
 	}
-	others := maps.Clone(n.cfg.Members)
+	others := maps.Clone(n.cfg.InitialMembers)
 	delete(others, n.cfg.Node)
-	problem := n.identity.Load().InitCluster(n.peers.IntroductionsWithin(ctx, others, requiredProbeTimeout))
+	problem := n.identity.Load().InitCluster(n.peers.IntroductionsWithin(ctx, others, startupProbeTimeout))
 	if problem.GetCode() == lockstepv1.Code_CODE_NOT_JOINED { // clients would retry this code
 		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP_REJECTED
 	}
 	return problem
 }
 
-func (n *Node) creatingCluster() {
-	if n.deps.CreatingCluster != nil {
-		n.deps.CreatingCluster()
+func (n *Node) notifyCreatingCluster() {
+	if n.deps.OnCreateCluster != nil {
+		n.deps.OnCreateCluster()
 	}
 }

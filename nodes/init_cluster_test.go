@@ -15,22 +15,22 @@ import (
 
 func TestEmptyNodesWaitForInit(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		inCluster(t, nodestest.Config{Nodes: size, SkipInit: true}, func(t *testing.T, c *nodestest.Cluster) {
+		withCluster(t, nodestest.Config{Nodes: size, SkipInit: true}, func(t *testing.T, c *nodestest.Cluster) {
 			for range 2 { // the first request must not apply to the wiped disks
-				settle(c, time.Minute)
+				waitFor(c, time.Minute)
 				for _, name := range c.Names() {
-					require.ErrorContains(t, c.Node(name).Ready(), "lockstep init")
-					require.NoError(t, c.Node(name).Healthy(), "a supervisor must not restart a waiting node")
+					require.ErrorContains(t, c.Node(name).CheckReadiness(), "lockstep init")
+					require.NoError(t, c.Node(name).CheckLiveness(), "a supervisor must not restart a waiting node")
 				}
 				require.Nil(t, c.Node("n1").InitCluster(t.Context()))
-				c.Leader()
+				c.AwaitLeader()
 				assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP_REJECTED, c.Node("n1").InitCluster(t.Context()).GetCode())
 				for _, name := range c.Names() {
 					c.Crash(name)
-					c.Exchange(name, nil)
+					c.SwapDisk(name, nil)
 				}
 				for _, name := range c.Names() {
-					c.Restart(name)
+					c.StartNode(name)
 				}
 			}
 		})
@@ -39,26 +39,26 @@ func TestEmptyNodesWaitForInit(t *testing.T) {
 
 func TestWipedFirstNodesRejectImmediateInit(t *testing.T) {
 	for _, size := range []int{1, 3} {
-		cfg := nodestest.Config{Nodes: size, Tune: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
-		inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		cfg := nodestest.Config{Nodes: size, Configure: func(cfg *nodes.Config) { cfg.MinUptimeForInit = peers.MaxRedialInterval }}
+		withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 			first := c.Names()
-			c.Prepare(nodestest.Extra{Host: "n4"})
-			c.Restart("n4")
-			require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n4", c.Address("n4")))
-			settle(c, 10*time.Second)
+			c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
+			c.StartNode("n4")
+			require.NoError(t, c.Node(c.AwaitLeader()).AddVoter(t.Context(), "n4", c.Address("n4")))
+			waitFor(c, 10*time.Second)
 			for _, name := range first {
 				c.Crash(name)
-				c.Exchange(name, nil)
+				c.SwapDisk(name, nil)
 			}
 			c.Isolate("n4") // until its next attempt to connect
-			settle(c, time.Minute)
+			waitFor(c, time.Minute)
 			for _, name := range first {
-				c.Restart(name)
+				c.StartNode(name)
 			}
 			c.StartInit("n1")
-			settle(c, time.Second)
+			waitFor(c, time.Second)
 			c.Net().HealAll()
-			settle(c, 10*time.Second)
+			waitFor(c, 10*time.Second)
 			assert.Empty(t, c.Node("n1").ClusterID())
 		})
 	}

@@ -18,35 +18,35 @@ import (
 )
 
 func TestOutcomeUnknownAfterLeaderLoss(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "g", leader)
 		c.Isolate(leader)
-		first, err := g.ops.Send(g.acquireFrame("/a", 0, 0))
+		first, err := g.opsStream.Send(g.acquireFrame("/a", 0, 0))
 		require.NoError(t, err)
 		var last <-chan *lockstepv1.NodeFrame
 		for i := range 150 { // more than can be in flight
 			sleep(c, 2*time.Millisecond)
-			last, err = g.ops.Send(g.acquireFrame(fmt.Sprint("/b", i), 0, 0))
+			last, err = g.opsStream.Send(g.acquireFrame(fmt.Sprint("/b", i), 0, 0))
 			require.NoError(t, err)
 		}
 		assert.Equal(t, lockstepv1.Code_CODE_UNKNOWN_OUTCOME, (<-first).GetProblem().GetCode(), "it may be in the log of the others")
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, (<-last).GetProblem().GetCode(), "it certainly is in no log")
-		<-g.ops.Done()
+		<-g.opsStream.Done()
 	})
 }
 
 func TestStalledClientIsDisconnected(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "g", leader)
 		for i := range 200 {
 			g.acquire(fmt.Sprintf("/some/rather/long/path/to/make/answers/large/%d", i))
 		}
-		network, _ := c.Client("lazy")
+		network, _ := c.NewClientHost("lazy")
 		stream, _ := nodestest.OpenStream(t, c.Connect(network, leader), transport.PurposeOps)
 		for id := uint64(1); ; id++ {
-			f := listLocks(within(-1), "/", "", 0)
+			f := listLocksFrame(maxStaleness(-1), "/", "", 0)
 			f.Id = id
 			frame, err := transport.AppendMessage(nil, f)
 			require.NoError(t, err)
@@ -58,7 +58,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 				sleep(c, time.Millisecond)
 			}
 		}
-		assert.Equal(t, alive, g.beat())
+		assert.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		g.acquire("/b")
 	})
 }
@@ -66,19 +66,19 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 // A client requests more than its stream can buffer and never reads it. The node must eventually free
 // those resources.
 func TestUnreadResponsesAreDropped(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "g", leader)
 		for i := range 200 {
-			header := g.header()
+			header := g.nextHeader()
 			header.AckedThrough = header.GetSequence() - 1
-			require.NotNil(t, g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
+			require.NotNil(t, g.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
 				Header: header, Path: fmt.Sprintf("/%d", i), Data: make([]byte, engine.MaxValueBytes),
 			}}}).GetValueSet())
 		}
-		network, _ := c.Client("lazy")
+		network, _ := c.NewClientHost("lazy")
 		stream, _ := nodestest.OpenStream(t, c.Connect(network, leader), transport.PurposeOps)
-		f := listLocks(within(-1), "/", "", 0)
+		f := listLocksFrame(maxStaleness(-1), "/", "", 0)
 		f.Id = 1
 		frame, err := transport.AppendMessage(nil, f)
 		require.NoError(t, err)
@@ -94,39 +94,39 @@ func TestUnreadResponsesAreDropped(t *testing.T) {
 
 // A heartbeat flood from one client must not crowd out other clients' heartbeats.
 func TestHeartbeatFloodIsIsolated(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g, eager := newRawClient(t, c, "g", leader), newRawClient(t, c, "eager", leader)
 		var flood []byte
 		for id := range uint64(quorum.DefaultConfig().Queue + 1) {
 			var err error
-			flood, err = transport.AppendMessage(flood, nodestest.Heartbeats(id+1, eager.session))
+			flood, err = transport.AppendMessage(flood, nodestest.HeartbeatFrame(id+1, eager.session))
 			require.NoError(t, err)
 		}
 		stream, _ := nodestest.OpenStream(t, eager.conn, transport.PurposeHeartbeat)
 		go stream.Write(flood)
 		for range 20 {
 			sleep(c, time.Millisecond)
-			require.Equal(t, alive, g.beat())
+			require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		}
 		stream.Reset()
 	})
 }
 
 func TestWaitersAreListedInPages(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		holder := newRawClient(t, c, "holder", leader)
 		for _, path := range []string{"/a", "/b"} {
 			holder.acquire(path)
 			for i := range 3 {
-				newRawClient(t, c, fmt.Sprintf("waiter%s%d", path, i), leader).queue(path)
+				newRawClient(t, c, fmt.Sprintf("waiter%s%d", path, i), leader).acquireQueued(path)
 			}
 		}
 		var waiters []uint64
 		list := &lockstepv1.ListWaiters{Limit: 2}
 		for more := true; more; {
-			page := holder.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: list}}).GetWaiterList()
+			page := holder.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: list}}).GetWaiterList()
 			require.NotNil(t, page)
 			for _, w := range page.GetWaiters() {
 				waiters = append(waiters, w.GetWaiter())
@@ -139,27 +139,27 @@ func TestWaitersAreListedInPages(t *testing.T) {
 }
 
 func TestHealthTracksNodeLifecycle(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		node := c.Node(leader)
-		require.NoError(t, node.Healthy())
-		require.NoError(t, node.Ready())
+		require.NoError(t, node.CheckLiveness())
+		require.NoError(t, node.CheckReadiness())
 		status := node.Status()
 		assert.Equal(t, leader, status.GetLeader().GetNode())
 		assert.Len(t, status.GetMembers(), 3)
 		assert.True(t, status.GetServing())
 		c.Shutdown(leader)
-		require.ErrorIs(t, node.Healthy(), nodes.ErrStopping)
-		require.ErrorIs(t, node.Ready(), nodes.ErrStopping)
+		require.ErrorIs(t, node.CheckLiveness(), nodes.ErrNotRunning)
+		require.ErrorIs(t, node.CheckReadiness(), nodes.ErrNotRunning)
 
-		alone := c.Followers()[0]
+		isolated := c.Followers()[0]
 		for _, name := range c.Names() {
-			if name != alone {
+			if name != isolated {
 				c.Crash(name)
 			}
 		}
 		c.Await("a node that knows no leader", func() bool {
-			return c.Node(alone).Problems().Has(health.NoLeader) && c.Node(alone).Ready() != nil && c.Node(alone).Healthy() == nil
+			return c.Node(isolated).Problems().Has(health.NoLeader) && c.Node(isolated).CheckReadiness() != nil && c.Node(isolated).CheckLiveness() == nil
 		})
 	})
 }
@@ -167,27 +167,27 @@ func TestHealthTracksNodeLifecycle(t *testing.T) {
 func TestConfigValidation(t *testing.T) {
 	good := nodes.DefaultConfig()
 	good.Node, good.Cluster, good.Epoch = "n1", "c", 1
-	good.Listen, good.Address = ":7000", "n1:7000"
+	good.ListenAddress, good.Address = ":7000", "n1:7000"
 	require.NoError(t, good.Validate())
 	for name, c := range map[string]struct {
-		change func(*nodes.Config)
-		say    string
+		change      func(*nodes.Config)
+		wantMessage string
 	}{
 		"no node":            {func(c *nodes.Config) { c.Node = "" }, "Node"},
-		"no listen address":  {func(c *nodes.Config) { c.Listen = "" }, "Listen"},
-		"no own member":      {func(c *nodes.Config) { c.Members = map[string]string{"n2": "n2:7000"} }, "Members"},
-		"another address":    {func(c *nodes.Config) { c.Members = map[string]string{"n1": "n1:7001"} }, "n1:7001"},
+		"no listen address":  {func(c *nodes.Config) { c.ListenAddress = "" }, "Listen"},
+		"no own member":      {func(c *nodes.Config) { c.InitialMembers = map[string]string{"n2": "n2:7000"} }, "Members"},
+		"another address":    {func(c *nodes.Config) { c.InitialMembers = map[string]string{"n1": "n1:7001"} }, "n1:7001"},
 		"lease too long":     {func(c *nodes.Config) { c.LeaderLease = time.Minute }, "LeaderLease"},
-		"no queue":           {func(c *nodes.Config) { c.Batches.Queue = 0 }, "Queue (0)"},
+		"no queue":           {func(c *nodes.Config) { c.Proposer.Queue = 0 }, "Queue (0)"},
 		"no watches":         {func(c *nodes.Config) { c.Watches.Events = 0 }, "Events"},
 		"no time to stop":    {func(c *nodes.Config) { c.StopTimeout = 0 }, "StopTimeout"},
-		"impatient rounds":   {func(c *nodes.Config) { c.Rounds.Timeout = time.Millisecond }, "Rounds.Timeout"},
-		"no sessions at all": {func(c *nodes.Config) { c.Limits.Sessions = 0 }, "sessions"},
+		"impatient rounds":   {func(c *nodes.Config) { c.QuorumCheck.Timeout = time.Millisecond }, "QuorumCheck.Timeout"},
+		"no sessions at all": {func(c *nodes.Config) { c.EngineLimits.Sessions = 0 }, "sessions"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad := good
 			c.change(&bad)
-			require.ErrorContains(t, bad.Validate(), c.say)
+			require.ErrorContains(t, bad.Validate(), c.wantMessage)
 		})
 	}
 }

@@ -11,30 +11,29 @@ import (
 // This file contains the steps that the leader takes to complete a change requested through members.go.
 
 const (
-	// diskCheckInterval is how often the leader checks for pending disk registrations and promotions.
+	// reconcileInterval is how often the leader checks for pending disk registrations and promotions.
 	// identitySaveInterval is how often a node persists the last known state of its peers' disks.
-	diskCheckInterval    = 250 * time.Millisecond
+	reconcileInterval    = 250 * time.Millisecond
 	identitySaveInterval = 10 * time.Second
-	// changeTimeout is the time limit for one configuration change.
-	changeTimeout = 5 * time.Second
+	configChangeTimeout  = 5 * time.Second
 )
 
-// keepMembers runs the membership maintenance loop. On the leader, it registers disks and addresses,
+// runMembershipLoop runs the membership maintenance loop. On the leader, it registers disks and addresses,
 // promotes members that have caught up, and raises the cluster version. On all nodes, it periodically
 // saves identity state.
-func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
-	pace := poller{node: n, raft: raft, interval: diskCheckInterval, wake: n.identity.Load().AddressRequests()}
-	saved := n.deps.Clocks.Mono.Now()
+func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
+	pacer := loopPacer{node: n, raft: raft, activeInterval: reconcileInterval, wakeCh: n.identity.Load().AddressRequests()}
+	savedAt := n.deps.Clocks.Mono.Now()
 	var committed uint64
-	var committedAt, retryAddresses time.Time
-	versions := versionMonitor{node: n}
-	for pace.wait(ctx) {
+	var committedAt, retryAddressesAt time.Time
+	upgrader := clusterVersionUpgrader{node: n}
+	for pacer.waitForNextCheck(ctx) {
 		n.identity.Load().Proceed()
 		if raft.Leading() {
 			n.reconcileMembers(raft, committed)
-			versions.check()
-			if n.deps.Clocks.Mono.Now().After(retryAddresses) && !n.storeAddresses(ctx, raft) {
-				retryAddresses = n.deps.Clocks.Mono.Now().Add(addressRetryPause)
+			upgrader.maybeRaiseVersion()
+			if n.deps.Clocks.Mono.Now().After(retryAddressesAt) && !n.applyAddressChanges(ctx, raft) {
+				retryAddressesAt = n.deps.Clocks.Mono.Now().Add(addressRetryDelay)
 			}
 		}
 		now := n.deps.Clocks.Mono.Now()
@@ -43,34 +42,34 @@ func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 		if !raft.Leading() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxLag {
 			committed, committedAt = raft.CommitIndex(), now
 		}
-		pace.spent = now.Sub(saved)
-		if pace.spent >= identitySaveInterval {
+		pacer.sinceIdentitySave = now.Sub(savedAt)
+		if pacer.sinceIdentitySave >= identitySaveInterval {
 			n.identity.Load().Save()
-			saved, pace.spent = now, 0
+			savedAt, pacer.sinceIdentitySave = now, 0
 		}
 	}
 }
 
 // reconcileMembers performs the next step of a pending membership change, if there is one.
 func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
-	n.changing <- struct{}{}
-	defer func() { <-n.changing }()
-	if m, _ := memberOf(raft, n.cfg.Node); !m.Voter && raft.Agreed() {
+	n.membershipLock <- struct{}{}
+	defer func() { <-n.membershipLock }()
+	if m, _ := findMember(raft, n.cfg.Node); !m.Voter && raft.Agreed() {
 		// The previous leader committed this node's demotion or removal while it was already campaigning
 		// (rule U14). Raft only steps down for changes committed after the election.
-		handing, cancel := n.timeout(changeTimeout)
+		transferCtx, cancel := n.newTimeoutContext(configChangeTimeout)
 		defer cancel()
-		n.deps.Logger.Warn("leader is no longer a voter; transferring leadership", "result", n.handOver(handing, raft, ""))
+		n.deps.Logger.Warn("leader is no longer a voter; transferring leadership", "result", n.transferToHealthyVoter(transferCtx, raft, ""))
 		return
 	}
 	for _, m := range raft.Members() {
-		what, change := n.nextStep(raft, m, committed)
+		what, change := n.nextReconcileStep(raft, m, committed)
 		if change == nil {
 			continue
 		}
-		changing, cancel := n.timeout(changeTimeout)
+		changeCtx, cancel := n.newTimeoutContext(configChangeTimeout)
 		defer cancel()
-		if err := change(changing); err != nil {
+		if err := change(changeCtx); err != nil {
 			n.deps.Logger.Info("failed to update member; retrying", "peer", m.Node, "change", what, "error", err)
 			return
 		}
@@ -79,36 +78,36 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	}
 }
 
-// nextStep returns the next configuration change to make for m, or nil if there is none. committed is a recent
+// nextReconcileStep returns the next configuration change to make for m, or nil if there is none. committed is a recent
 // commit index. A member has caught up once it has stored all entries up to that index.
 //
 // When replacing a live voter, the new member is promoted first. When replacing a dead voter, the old
 // one is removed first. This order never reduces the cluster's fault tolerance.
-func (n *Node) nextStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
-	keeper := n.identity.Load()
-	disk := keeper.Disk(m.Node)
+func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
+	identityMgr := n.identity.Load()
+	disk := identityMgr.Disk(m.Node)
 	put := func(ctx context.Context) error { return raft.Put(ctx, m) }
-	stored := committed > 0 && (m.Node == n.cfg.Node || keeper.Stored(m.Node, m.Disk) >= committed)
-	old, both := memberOf(raft, m.Replaces)
-	remove := func(ctx context.Context) error { return n.withdraw(ctx, raft, old.Node, raft.Remove) }
+	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.Stored(m.Node, m.Disk) >= committed)
+	old, oldExists := findMember(raft, m.Replaces)
+	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.Remove) }
 	switch {
 	case m.Voter && m.Joining && m.Node == n.cfg.Node:
 		m.Disk, m.Joining = disk, false // it was elected, so it must have its data
 		return "keep as voter", put
 	case m.Voter && m.Joining:
 		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.Demote(ctx, m.Node) }
-	case m.Disk == "" && disk != "" && n.responds(m.Node) && keeper.Disk(m.Node) == disk: // a response proves that this is not the lost disk
+	case m.Disk == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.Disk(m.Node) == disk: // a response proves that this is not the lost disk
 		m.Disk = disk
 		return "register disk", put
-	case m.Voter && m.Replaces != "" && !both:
+	case m.Voter && m.Replaces != "" && !oldExists:
 		m.Replaces = ""
 		return "finish replacement", put
 	case m.Voter && m.Replaces != "":
-		if n.hasQuorumWithout(raft, old.Node) && stored && n.responds(m.Node) {
+		if n.hasQuorumWithout(raft, old.Node) && isCaughtUp && n.isResponsive(m.Node) {
 			return "replace voter " + old.Node, remove
 		}
-	case m.Joining && m.Disk != "" && stored && keeper.Gathered(committed) && n.healthyNodes(m.Node)[m.Node]:
-		if both && old.Voter && !n.responds(old.Node) {
+	case m.Joining && m.Disk != "" && isCaughtUp && identityMgr.Gathered(committed) && n.healthyNodes(m.Node)[m.Node]:
+		if oldExists && old.Voter && !n.isResponsive(old.Node) {
 			if !n.hasQuorumWithout(raft, old.Node) {
 				return "", nil // the removal could not commit, even if the old voter recovered
 			}

@@ -15,12 +15,12 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// prepareChange returns a function that sends the same conditional request to the current leader.
-func prepareChange(c *nodestest.Cluster, kind lockstepv1.ChangeMember_Change, node, address string) (send func() error) {
-	request := changeMember(kind, node, address).GetChangeMember()
-	request.SetPreconditions(c.Node(c.Leader()).ListMembers())
+// prepareMemberChange returns a function that sends the same conditional request to the current leader.
+func prepareMemberChange(c *nodestest.Cluster, kind lockstepv1.ChangeMember_Change, node, address string) (send func() error) {
+	request := changeMemberFrame(kind, node, address).GetChangeMember()
+	request.SetPreconditions(c.Node(c.AwaitLeader()).ListMembers())
 	return func() error {
-		_, err := c.Node(c.Leader()).ChangeMember(request)
+		_, err := c.Node(c.AwaitLeader()).ChangeMember(request)
 		return err
 	}
 }
@@ -42,75 +42,75 @@ func TestRetriedMembershipChangeHasNoSecondEffect(t *testing.T) {
 		"set address":         {setAddress, setAddress, "n4"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-				require.NoError(t, prepareChange(c, add, "n4", "n4:1")())
-				send := prepareChange(c, tt.change, tt.node, "new:1")
+			withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+				require.NoError(t, prepareMemberChange(c, add, "n4", "n4:1")())
+				send := prepareMemberChange(c, tt.change, tt.node, "new:1")
 				require.NoError(t, send())
 				require.NoError(t, send(), "the requested state holds")
-				require.NoError(t, prepareChange(c, tt.undo, tt.node, "n4:1")())
-				before := c.Node(c.Leader()).Members()
-				c.Crash(c.Leader())
+				require.NoError(t, prepareMemberChange(c, tt.undo, tt.node, "n4:1")())
+				before := c.Node(c.AwaitLeader()).Members()
+				c.Crash(c.AwaitLeader())
 				require.ErrorIs(t, send(), raftwire.ErrMembersChanged)
-				assert.Equal(t, before, c.Node(c.Leader()).Members())
+				assert.Equal(t, before, c.Node(c.AwaitLeader()).Members())
 			})
 		})
 	}
 }
 
 func TestRetriedDiskReplacementKeepsTheNewDisk(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		lost := c.Followers()[0]
 		c.Crash(lost)
-		c.Exchange(lost, memstore.New())
-		c.Restart(lost)
-		send := prepareChange(c, lockstepv1.ChangeMember_CHANGE_REPLACE, lost, "")
+		c.SwapDisk(lost, memstore.New())
+		c.StartNode(lost)
+		send := prepareMemberChange(c, lockstepv1.ChangeMember_CHANGE_REPLACE, lost, "")
 		require.NoError(t, send())
-		awaitVote(c, lost)
-		rejoined := memberOf(c, lost)
+		awaitVoter(c, lost)
+		rejoined := memberOnLeader(c, lost)
 		require.NoError(t, send())
 		c.Crash(lost)
 		require.NoError(t, send())
-		assert.Equal(t, rejoined, memberOf(c, lost))
+		assert.Equal(t, rejoined, memberOnLeader(c, lost))
 	})
 }
 
 func TestRetriedTransferDoesNotUndoALaterOne(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		first, second := c.Leader(), c.Followers()[0]
-		send := prepareChange(c, lockstepv1.ChangeMember_CHANGE_TRANSFER, second, "")
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		first, second := c.AwaitLeader(), c.Followers()[0]
+		send := prepareMemberChange(c, lockstepv1.ChangeMember_CHANGE_TRANSFER, second, "")
 		require.ErrorIs(t, send(), raftwire.ErrNotLeader)
 		require.NoError(t, send())
-		require.ErrorIs(t, c.Node(second).HandOver(t.Context(), "", first), raftwire.ErrNotLeader)
+		require.ErrorIs(t, c.Node(second).TransferChecked(t.Context(), "", first), raftwire.ErrNotLeader)
 		require.ErrorIs(t, send(), raftwire.ErrMembersChanged)
-		assert.Equal(t, first, c.Leader())
+		assert.Equal(t, first, c.AwaitLeader())
 	})
 }
 
-func TestConditionalChangeFailsBehindAnUncommittedOne(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		send := prepareChange(c, lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, "n5", "n5:1")
+func TestConditionalChangeFailsAfterUncommittedChange(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		send := prepareMemberChange(c, lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, "n5", "n5:1")
 		for _, follower := range c.Followers() {
-			c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+			c.Net().SetLatency(c.AwaitLeader(), follower, 50*time.Millisecond)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		require.ErrorIs(t, c.Node(c.Leader()).AddReplica(ctx, "n4", "n4:1"), raftwire.ErrUnknownOutcome)
+		require.ErrorIs(t, c.Node(c.AwaitLeader()).AddReplica(ctx, "n4", "n4:1"), raftwire.ErrUnknownOutcome)
 		require.ErrorIs(t, send(), raftwire.ErrMembersChanged)
 	})
 }
 
 func TestMembershipVersionSurvivesSnapshotInstallation(t *testing.T) {
-	cfg := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.TrailingLogs = 1 }}
-	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
-		leader, behind := c.Node(c.Leader()), c.Followers()[0]
+	cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.TrailingLogs = 1 }}
+	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		leader, behind := c.Node(c.AwaitLeader()), c.Followers()[0]
 		c.Crash(behind)
 		for _, name := range []string{"n4", "n5", "n6"} {
 			require.NoError(t, leader.AddReplica(t.Context(), name, name+":1"))
 		}
 		require.NoError(t, leader.Snapshot(t.Context()))
 		for range 2 { // the second start loads the snapshot from disk
-			c.Restart(behind)
-			awaitVote(c, behind)
+			c.StartNode(behind)
+			awaitVoter(c, behind)
 			assert.Equal(t, leader.ListMembers().GetVersion().GetIndex(), c.Node(behind).ListMembers().GetVersion().GetIndex())
 			c.Crash(behind)
 		}

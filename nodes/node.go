@@ -40,30 +40,30 @@ type Deps struct {
 	// Rand must not be shared. It is only used during New.
 	Rand   *rand.Rand
 	Logger *slog.Logger
-	// Tracing, if not nil, receives spans while this node is the leader. It must not block.
-	Tracing trace.TracerProvider
-	// Applied, if not nil, receives every applied entry before its effects become visible to clients.
-	Applied replica.Sink
+	// TracerProvider, if not nil, receives spans while this node is the leader. It must not block.
+	TracerProvider trace.TracerProvider
+	// ApplySink, if not nil, receives every applied entry before its effects become visible to clients.
+	ApplySink replica.Sink
 	// Certificates, if not nil, returns the certificates that the network uses. The node only reports them.
 	Certificates func() *lockstepv1.Certificates
-	// DiskFree, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
-	DiskFree func() (uint64, error)
+	// FreeDiskBytes, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
+	FreeDiskBytes func() (uint64, error)
 	// HostProblems, if not nil, reports problems with disks and other caller-managed resources. It must not block.
 	HostProblems func() health.Problems
 	// Observer, if not nil, collects metrics.
-	Observer Observer
-	// Audit, if not nil, is the node's audit log. The node does not close it.
-	Audit audit.Log
-	// CreatingCluster, if not nil, is called before the node writes the first log entry of a new cluster.
-	CreatingCluster func()
-	// Report, if not nil, writes a bug report on request. It is never called concurrently.
-	Report func(io.Writer) error
-	// Bug, if not nil, is called when a request handler panics. The node logs the panic and keeps
+	Observer MetricsObserver
+	// AuditLog, if not nil, is the node's audit log. The node does not close it.
+	AuditLog audit.Log
+	// OnCreateCluster, if not nil, is called before the node writes the first log entry of a new cluster.
+	OnCreateCluster func()
+	// WriteBugReport, if not nil, writes a bug report on request. It is never called concurrently.
+	WriteBugReport func(io.Writer) error
+	// OnPanic, if not nil, is called when a request handler panics. The node logs the panic and keeps
 	// running. Tests and the simulator use this hook to fail.
-	Bug func(what string)
+	OnPanic func(what string)
 	// Halt must stop the process immediately and must not return. It is called when the node cannot
 	// continue safely, for example because a store failed or a log entry cannot be applied. For disk
-	// problems, reason is a *raftwire.StoreError or ErrOutdated.
+	// problems, reason is a *raftwire.StoreError or ErrDiskDisabled.
 	Halt func(reason error)
 }
 
@@ -72,24 +72,24 @@ type Node struct {
 	cfg  Config
 	deps Deps
 
-	replica *replica.Replica
-	hub     *watch.Hub
-	tracker *leadership.Tracker
-	peers   *peers.Manager
-	asker   *peerrpc.Caller
-	server  *serve.Server
-	// splitBrain collects evidence of a split brain from the peer manager, the identity keeper and
+	replica       *replica.Replica
+	watchHub      *watch.Hub
+	leaderTracker *leadership.Tracker
+	peers         *peers.Manager
+	peerRPC       *peerrpc.Caller
+	server        *serve.Server
+	// splitBrain collects evidence of a split brain from the peer manager, the identity manager and
 	// replica comparisons.
 	splitBrain *splitbrain.Monitor
-	// raft, identity and detector are set when Run has opened them.
-	raft     atomic.Pointer[raftwire.Raft]
-	identity atomic.Pointer[identity.Keeper]
-	detector atomic.Pointer[detector.Detector]
+	// raft, identity and failureDetector are set when Run has opened them.
+	raft            atomic.Pointer[raftwire.Raft]
+	identity        atomic.Pointer[identity.Keeper]
+	failureDetector atomic.Pointer[detector.Detector]
 	// rand generates the identity of a new disk.
 	rand *rand.Rand
-	// changing serializes membership changes. It is a channel because simulated time cannot advance
+	// membershipLock serializes membership changes. It is a channel because simulated time cannot advance
 	// while a goroutine is blocked on a mutex.
-	changing chan struct{}
+	membershipLock chan struct{}
 	// startedAt is written once, before running is set.
 	startedAt time.Time
 	// running is set while the node is serving streams.
@@ -99,9 +99,9 @@ type Node struct {
 	// maxClusterVersion is the highest cluster version that this node claims to support.
 	maxClusterVersion atomic.Uint32
 
-	// lifetime is canceled when the node shuts down.
-	lifetime context.Context
-	end      context.CancelFunc
+	// lifetimeCtx is canceled when the node shuts down.
+	lifetimeCtx    context.Context
+	cancelLifetime context.CancelFunc
 }
 
 // New creates a node. Call Run to start it.
@@ -112,11 +112,11 @@ func New(cfg Config, deps Deps) (*Node, error) {
 	if err := deps.validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, deps: deps, changing: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, deps: deps, membershipLock: make(chan struct{}, 1)}
 	n.SetMaxClusterVersion(engine.MaxClusterVersion)
-	n.lifetime, n.end = context.WithCancel(context.Background())
-	if err := n.build(); err != nil {
-		n.end()
+	n.lifetimeCtx, n.cancelLifetime = context.WithCancel(context.Background())
+	if err := n.buildComponents(); err != nil {
+		n.cancelLifetime()
 		return nil, err
 	}
 	return n, nil
@@ -130,63 +130,63 @@ func (d Deps) validate() error {
 	return nil
 }
 
-// build creates the node's components. Sinks are notified in subscription order, and the leadership
+// buildComponents creates the node's components. Sinks are notified in subscription order, and the leadership
 // tracker must run before any sink that reports an entry's effects.
-func (n *Node) build() error {
+func (n *Node) buildComponents() error {
 	cfg, deps := n.cfg, n.deps
 	n.rand = rand.New(rand.NewPCG(deps.Rand.Uint64(), deps.Rand.Uint64()))
 	var err error
-	n.replica, err = replica.New(cfg.engine(), deps.Logger, deps.Halt)
+	n.replica, err = replica.New(cfg.engineConfig(), deps.Logger, deps.Halt)
 	if err != nil {
 		return err
 	}
-	if deps.Applied != nil {
-		n.replica.Subscribe(deps.Applied)
+	if deps.ApplySink != nil {
+		n.replica.Subscribe(deps.ApplySink)
 	}
 	n.splitBrain = splitbrain.New(cfg.Node, deps.Logger)
-	n.peers, err = peers.New(cfg.peers(), peers.Deps{
+	n.peers, err = peers.New(cfg.peersConfig(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
-		Welcome: func() *lockstepv1.Welcome { return n.server.Welcome() }, Epoch: n.replica.Epoch,
-		Revoked: n.Revoked, Outsider: n.outsider, Operator: n.preferred, SecondProcess: n.splitBrain.SecondProcess,
+		Welcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
+		Revoked: n.CheckRevoked, Outsider: n.auditNonMemberRejection, Operator: n.mayUseOperatorReserve, SecondProcess: n.splitBrain.SecondProcess,
 	})
 	if err != nil {
 		return err
 	}
-	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, FirstToken: cfg.FirstToken}
-	leaderships.Federation, leaderships.Cluster = cfg.Federation, cfg.Cluster
-	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
-		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
-		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,
+	leaderCfg := leadership.Config{Propose: cfg.Proposer, Confirm: cfg.QuorumCheck, FirstToken: cfg.FirstToken}
+	leaderCfg.Federation, leaderCfg.Cluster = cfg.Federation, cfg.Cluster
+	n.leaderTracker = leadership.New(cfg.Node, leaderCfg, leadership.Deps{
+		Voters: raftVoterClient{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
+		Changed: func() { n.server.OnLeaderChange() }, Operator: n.mayUseOperatorReserve,
 	})
-	n.replica.Subscribe(n.tracker)
+	n.replica.Subscribe(n.leaderTracker)
 	if deps.Observer != nil {
-		n.replica.Subscribe(observed{n.tracker, deps.Observer})
+		n.replica.Subscribe(leaderObserverSink{n.leaderTracker, deps.Observer})
 	}
 	var tracer *spans.Tracer
-	if deps.Tracing != nil {
-		tracer = spans.New(deps.Tracing, deps.Clocks, func() bool { return n.tracker.Current() != nil })
+	if deps.TracerProvider != nil {
+		tracer = spans.New(deps.TracerProvider, deps.Clocks, func() bool { return n.leaderTracker.Current() != nil })
 		n.replica.Subscribe(tracer)
 	}
 	n.server = serve.New(serve.Deps{
-		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Federation: cfg.Federation},
-		Replica:  n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
-		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil, Stopped: n.lifetime.Done(),
-		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
-		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
-		Meter: n.Meter(), Report: deps.Report, Tracer: tracer, Problems: n.Problems, AlertsIgnore: cfg.AlertsIgnore,
+		Identity: serve.NodeIdentity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Federation: cfg.Federation},
+		Replica:  n.replica, LeaderTracker: n.leaderTracker, Peers: n.peers, Membership: n, AccessControl: n,
+		Clocks: deps.Clocks, Logger: deps.Logger, IncludeStatusCounts: deps.Observer != nil, StopCh: n.lifetimeCtx.Done(),
+		InitialConnID: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, AuditLog: deps.AuditLog, OnPanic: deps.OnPanic,
+		FreeDiskBytes: deps.FreeDiskBytes, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
+		Meter: n.RequestMeter(), WriteBugReport: deps.WriteBugReport, Tracer: tracer, HealthProblems: n.Problems, AlertIgnoredPaths: cfg.AlertIgnoredPaths,
 	})
-	if deps.Audit != nil {
-		n.replica.Subscribe(deps.Audit)
+	if deps.AuditLog != nil {
+		n.replica.Subscribe(deps.AuditLog)
 	}
-	n.hub, err = watch.New(cfg.Watches)
+	n.watchHub, err = watch.New(cfg.Watches)
 	if err != nil {
 		return err
 	}
-	n.replica.Subscribe(n.hub)
+	n.replica.Subscribe(n.watchHub)
 	n.AddCapacitySource(n.peers.Measure)
-	n.AddCapacitySource(func(r capacity.Report) { n.hub.Measure(r, n.server.ACL()) })
+	n.AddCapacitySource(func(r capacity.Report) { n.watchHub.Measure(r, n.server.ACL()) })
 	n.peers.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
-	n.asker = peerrpc.New(n.lifetime, n.peers, responder{n.server, n}, deps.Logger)
+	n.peerRPC = peerrpc.New(n.lifetimeCtx, n.peers, peerRequestHandler{n.server, n}, deps.Logger)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (n *Node) Status() *lockstepv1.Status {
 		}
 	}
 	status := n.server.Status()
-	serve.HideSubjects(status) // the admin HTTP server is not limited to operators
+	serve.RedactCapacitySubjects(status) // the admin HTTP server is not limited to operators
 	return status
 }
 

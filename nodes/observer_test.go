@@ -13,15 +13,14 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// leaderships is an observer that counts its notifications.
-type leaderships struct {
-	nodestest.Meter
-	mu                      sync.Mutex
-	began, opened, acquired int
-	beats, expired          int
+type countingObserver struct {
+	nodestest.CountingMeter
+	mu                                              sync.Mutex
+	leadershipCount, openedSessionCount, grantCount int
+	heartbeatCount, expiryCount                     int
 }
 
-func (l *leaderships) Led(e *engine.Engine, a *replica.Applied, now engine.LogTime) {
+func (l *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.Applied, now engine.LogTime) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now < a.Entry.Time || e.Index() != a.Entry.Index {
@@ -30,51 +29,51 @@ func (l *leaderships) Led(e *engine.Engine, a *replica.Applied, now engine.LogTi
 	for _, ev := range a.Outcome.Events {
 		switch ev.Kind {
 		case engine.EventLeadershipBegan:
-			l.began++
+			l.leadershipCount++
 		case engine.EventSessionOpened:
-			l.opened++
+			l.openedSessionCount++
 		case engine.EventGranted:
-			l.acquired++
+			l.grantCount++
 		}
 	}
 }
 
-func (l *leaderships) Expiry(time.Duration) {
+func (l *countingObserver) Expiry(time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expired++
+	l.expiryCount++
 }
 
-func (l *leaderships) Heartbeat(time.Duration) {
+func (l *countingObserver) Heartbeat(time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.beats++
+	l.heartbeatCount++
 }
 
 // If followers or log replay notified the observer, metrics would count each event once per node and
 // again after every restart.
 func TestOnlyTheLeaderObservesAnEntryAndOnlyOnce(t *testing.T) {
-	told := &leaderships{}
-	cfg := nodestest.Config{Observer: func(string) nodes.Observer { return told }}
-	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
-		network, _ := c.Client("operator")
+	observer := &countingObserver{}
+	cfg := nodestest.Config{NewObserver: func(string) nodes.MetricsObserver { return observer }}
+	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
+		network, _ := c.NewClientHost("operator")
 		conn := c.Connect(network, leader)
 		caller := nodestest.NewCaller(t, conn)
-		session := caller.Must(open()).GetSessionOpened().GetSession()
-		caller.Must(acquire(session, 1, "/a", 0))
-		_, err := nodestest.NewHeartbeatCaller(t, conn).Beat(session)
+		session := caller.MustCall(defaultOpenSessionFrame()).GetSessionOpened().GetSession()
+		caller.MustCall(newAcquireFrame(session, 1, "/a", 0))
+		_, err := nodestest.NewHeartbeatCaller(t, conn).SendHeartbeats(session)
 		assert.NoError(t, err)
-		assert.EqualValues(t, 2, c.Node(leader).Stats().Requests)
-		assert.Equal(t, 1, c.Node(leader).Stats().Clients)
+		assert.EqualValues(t, 2, c.Node(leader).Stats().RequestCount)
+		assert.Equal(t, 1, c.Node(leader).Stats().DirectClients)
 		assert.EqualValues(t, 2, c.Node(leader).Status().GetRequests())
 		c.Crash(leader)
-		c.Await("another leader", func() bool { return c.Leading() != "" })
-		c.Restart(leader) // replays its log
-		c.Await("the old leader has caught up", func() bool { return c.Node(leader).Stats().Counts.Grants == 1 })
-		c.Await("the end of the session", func() bool { return c.Node(leader).Stats().Counts.Grants == 0 })
-		told.mu.Lock()
-		defer told.mu.Unlock()
-		assert.Equal(t, []int{2, 1, 1, 1, 1}, []int{told.began, told.opened, told.acquired, told.beats, told.expired})
+		c.Await("another leader", func() bool { return c.CurrentLeader() != "" })
+		c.StartNode(leader) // replays its log
+		c.Await("the old leader has caught up", func() bool { return c.Node(leader).Stats().EngineCounts.Grants == 1 })
+		c.Await("the end of the session", func() bool { return c.Node(leader).Stats().EngineCounts.Grants == 0 })
+		observer.mu.Lock()
+		defer observer.mu.Unlock()
+		assert.Equal(t, []int{2, 1, 1, 1, 1}, []int{observer.leadershipCount, observer.openedSessionCount, observer.grantCount, observer.heartbeatCount, observer.expiryCount})
 	})
 }

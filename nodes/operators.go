@@ -9,35 +9,34 @@ import (
 	"lockstep/engine/authz"
 )
 
-// Operator reports whether a principal can make cluster-wide changes. If ACL rules exist, this
+// IsOperator reports whether a principal can make cluster-wide changes. If ACL rules exist, this
 // requires the admin permission on "/". Otherwise the principal must match Config.Operators.
-func (n *Node) Operator(principal string) bool {
+func (n *Node) IsOperator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
 		return list.PermissionsOf(principal).IsOperator()
 	}
 	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return authz.MatchesPattern(pattern, principal) })
 }
 
-// preferred reports whether a principal can use the capacity reserved for operators. It is always
+// mayUseOperatorReserve reports whether a principal can use the capacity reserved for operators. It is always
 // false if every principal is an operator.
-func (n *Node) preferred(principal string) bool {
+func (n *Node) mayUseOperatorReserve(principal string) bool {
 	list := n.server.ACL()
-	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.Operators, "*")) && n.Operator(principal)
+	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.Operators, "*")) && n.IsOperator(principal)
 }
 
-// abilitiesTimeout is the time limit for an CapabilitiesRequest.
-const abilitiesTimeout = time.Second
+const capabilitiesTimeout = time.Second
 
-// abilitiesOf fetches a member's capabilities. It returns nil on timeout.
-func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.CapabilitiesReply {
-	responded := make(chan *lockstepv1.CapabilitiesReply, 1)
-	n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
-		func(reply *lockstepv1.PeerReply) { responded <- reply.GetCapabilities() })
-	timer := n.deps.Clocks.Mono.NewTimer(abilitiesTimeout)
+// fetchCapabilities returns nil on timeout.
+func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.CapabilitiesReply {
+	replies := make(chan *lockstepv1.CapabilitiesReply, 1)
+	n.peerRPC.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
+		func(reply *lockstepv1.PeerReply) { replies <- reply.GetCapabilities() })
+	timer := n.deps.Clocks.Mono.NewTimer(capabilitiesTimeout)
 	defer timer.Stop()
 	select {
-	case known := <-responded:
-		return known
+	case capabilities := <-replies:
+		return capabilities
 	case <-timer.Chan():
 		return nil
 	case <-ctx.Done():
@@ -46,10 +45,10 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Capabil
 }
 
 // Abilities implements peerrpc.Responder.
-func (a responder) Abilities() *lockstepv1.CapabilitiesReply {
+func (a peerRequestHandler) Abilities() *lockstepv1.CapabilitiesReply {
 	return &lockstepv1.CapabilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
-		HasLocalFailure: a.node.failing(),
+		HasLocalFailure: a.node.hasLocalFailure(),
 	}
 }
 

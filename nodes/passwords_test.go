@@ -18,77 +18,77 @@ import (
 	"lockstep/transport/password"
 )
 
-const annsAddress = "10.0.0.7:5000"
+const loginAddress = "10.0.0.7:5000"
 
-func accessOf(ops *rawClient) *lockstepv1.ACL {
-	return ops.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}).GetAcl()
+func fetchACL(ops *rawClient) *lockstepv1.ACL {
+	return ops.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}).GetAcl()
 }
 
 func changePassword(ops *rawClient, change *lockstepv1.Password, revoked ...*lockstepv1.RevokedCertificate) *lockstepv1.NodeFrame {
-	f := aclFrame(ops, accessOf(ops).GetVersion())
+	f := aclFrame(ops, fetchACL(ops).GetVersion())
 	f.GetSetAcl().Password, f.GetSetAcl().Acl.Revoked = change, revoked
-	return ops.ops.Must(f)
+	return ops.opsStream.MustCall(f)
 }
 
-func generateForAnn() (text string, change *lockstepv1.Password) {
+func newTestPassword() (text string, change *lockstepv1.Password) {
 	text, id := password.New()
 	hash := password.Hash(text)
 	return text, &lockstepv1.Password{Id: id, Principal: "ann", Hash: hash[:], Issued: 1000}
 }
 
-func issueToAnn(t *testing.T, ops *rawClient) (text, id string) {
+func issueTestPassword(t *testing.T, ops *rawClient) (text, id string) {
 	t.Helper()
-	text, change := generateForAnn()
+	text, change := newTestPassword()
 	response := changePassword(ops, change)
 	require.NotNil(t, response.GetDone(), "%v", response)
 	return text, change.GetId()
 }
 
-func logIn(t *testing.T, node *nodes.Node, text string) handled {
+func logIn(t *testing.T, node *nodes.Node, text string) gatewayClient {
 	t.Helper()
-	peer, err := node.Authenticate(t.Context(), "", text, annsAddress)
+	peer, err := node.Authenticate(t.Context(), "", text, loginAddress)
 	require.NoError(t, err)
 	caller, err := node.Admit(peer)
 	require.NoError(t, err)
-	return handled{caller, t}
+	return gatewayClient{caller, t}
 }
 
 func TestWrongPasswordsReturnSameError(t *testing.T) {
-	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+	runOnLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		foreign, _ := password.New()
-		_, want := c.Node(node).Authenticate(t.Context(), "", foreign, annsAddress)
-		require.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, want))
-		ops := newRawClient(t, c, "ops", c.Leader())
-		text, id := issueToAnn(t, ops)
+		_, want := c.Node(node).Authenticate(t.Context(), "", foreign, loginAddress)
+		require.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, problemCodeOf(t, want))
+		ops := newRawClient(t, c, "ops", c.AwaitLeader())
+		text, id := issueTestPassword(t, ops)
 		assert.Equal(t, "ann", logIn(t, c.Node(node), text).Principal())
-		assert.Empty(t, accessOf(ops).GetPasswords()[0].GetHash())
+		assert.Empty(t, fetchACL(ops).GetPasswords()[0].GetHash())
 		for _, wrong := range [][2]string{{"ops", text}, {"ann", foreign}, {"", text[:len(text)-1] + "x"}, {"ann", id}, {"ann", ""}} {
-			_, err := c.Node(node).Authenticate(t.Context(), wrong[0], wrong[1], annsAddress)
+			_, err := c.Node(node).Authenticate(t.Context(), wrong[0], wrong[1], loginAddress)
 			assert.Equal(t, want, err, wrong)
 		}
 	})
 }
 
 func TestPasswordRevocationClosesCallers(t *testing.T) {
-	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		ops := newRawClient(t, c, "ops", c.Leader())
-		other, _ := issueToAnn(t, ops)
+	runOnLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		ops := newRawClient(t, c, "ops", c.AwaitLeader())
+		other, _ := issueTestPassword(t, ops)
 		bystander := logIn(t, c.Node(node), other)
-		ends := func(why string, change *lockstepv1.Password, revoked ...*lockstepv1.RevokedCertificate) {
-			bystander.must(listLocks(nil, "/", "", 0))
-			text, id := issueToAnn(t, ops)
+		ends := func(reason string, change *lockstepv1.Password, revoked ...*lockstepv1.RevokedCertificate) {
+			bystander.mustHandle(listLocksFrame(nil, "/", "", 0))
+			text, id := issueTestPassword(t, ops)
 			idle := logIn(t, c.Node(node), text)
 			change.Id = id
 			require.NotNil(t, changePassword(ops, change, revoked...).GetDone())
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
-			_, err := idle.Next(ctx)
-			require.ErrorIs(t, err, serve.ErrEnded, why)
-			require.ErrorContains(t, err, why)
+			_, err := idle.NextEvent(ctx)
+			require.ErrorIs(t, err, serve.ErrCallerClosed, reason)
+			require.ErrorContains(t, err, reason)
 			assert.GreaterOrEqual(t, c.Clocks().Wall().Unix(), change.GetExpires())
-			_, err = c.Node(node).Authenticate(t.Context(), "ann", text, annsAddress)
-			require.ErrorContains(t, err, why)
-			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
+			_, err = c.Node(node).Authenticate(t.Context(), "ann", text, loginAddress)
+			require.ErrorContains(t, err, reason)
+			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, problemCodeOf(t, err))
 		}
 		ends("revoked", &lockstepv1.Password{Revoke: true})
 		ends("expired at", &lockstepv1.Password{Expires: c.Clocks().Wall().Unix() + 2})
@@ -100,106 +100,106 @@ func TestPasswordRevocationClosesCallers(t *testing.T) {
 }
 
 func TestPasswordChangesOnLaggingFollower(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		ops, follower := newRawClient(t, c, "ops", c.Leader()), c.Followers()[0]
-		c.Await("the follower is ready", func() bool { return c.Node(follower).Ready() == nil })
-		c.Net().SetLatency(c.Leader(), follower, 80*time.Millisecond)
-		text, id := issueToAnn(t, ops)
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, follower := newRawClient(t, c, "ops", c.AwaitLeader()), c.Followers()[0]
+		c.Await("the follower is ready", func() bool { return c.Node(follower).CheckReadiness() == nil })
+		c.Net().SetLatency(c.AwaitLeader(), follower, 80*time.Millisecond)
+		text, id := issueTestPassword(t, ops)
 		thief := logIn(t, c.Node(follower), text)
-		session := thief.open()
+		session := thief.openSession()
 		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
-		_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/x", 0))
-		require.ErrorIs(t, err, serve.ErrEnded)
+		_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
+		require.ErrorIs(t, err, serve.ErrCallerClosed)
 		sleep(c, time.Second)
 		assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
 	})
 }
 
-func TestRestartedNodeDoesNotTrustThePasswordsOfItsSnapshot(t *testing.T) {
+func TestRestartedNodeDistrustsSnapshotPasswords(t *testing.T) {
 	often := func(cfg *nodes.Config) {
 		cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, 100*time.Millisecond
 	}
-	inCluster(t, nodestest.Config{Tune: often}, func(t *testing.T, c *nodestest.Cluster) {
-		ops, leader, followers := newRawClient(t, c, "ops", c.Leader()), c.Leader(), c.Followers()
-		kept, _ := issueToAnn(t, ops)
-		revoked, id := issueToAnn(t, ops)
+	withCluster(t, nodestest.Config{Configure: often}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, leader, followers := newRawClient(t, c, "ops", c.AwaitLeader()), c.AwaitLeader(), c.Followers()
+		kept, _ := issueTestPassword(t, ops)
+		revoked, id := issueTestPassword(t, ops)
 		c.Await("the cluster version is raised", func() bool { return c.Node(leader).ClusterVersion() == engine.MaxClusterVersion })
 		sleep(c, time.Second)
 		c.Crash(followers[0])
 		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
 		c.Crash(leader)
 		c.Crash(followers[1])
-		c.Restart(followers[0])
+		c.StartNode(followers[0])
 		sleep(c, time.Second)
 		code := func(text string) lockstepv1.Code {
-			_, err := c.Node(followers[0]).Authenticate(t.Context(), "", text, annsAddress)
-			return codeOf(t, err)
+			_, err := c.Node(followers[0]).Authenticate(t.Context(), "", text, loginAddress)
+			return problemCodeOf(t, err)
 		}
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, code(revoked))
-		_, err := c.Node(followers[0]).Authenticate(t.Context(), "", kept, annsAddress)
+		_, err := c.Node(followers[0]).Authenticate(t.Context(), "", kept, loginAddress)
 		assert.ErrorContains(t, err, "with a client certificate, `lockstep status`")
-		c.Restart(leader)
+		c.StartNode(leader)
 		c.Await("the other password works", func() bool { return code(kept) == 0 })
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, code(revoked))
 	})
 }
 
-func TestOnlyWrongPasswordsWaitForTheLeader(t *testing.T) {
-	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		text, _ := issueToAnn(t, newRawClient(t, c, "ops", c.Leader()))
+func TestOnlyFailedLoginsTriggerReadIndex(t *testing.T) {
+	runOnLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		text, _ := issueTestPassword(t, newRawClient(t, c, "ops", c.AwaitLeader()))
 		logIn(t, c.Node(node), text)
-		takes := func(text string) time.Duration {
+		measure := func(text string) time.Duration {
 			began := c.Clocks().Mono.Now()
 			for range 21 {
-				_, _ = c.Node(node).Authenticate(t.Context(), "", text, annsAddress)
+				_, _ = c.Node(node).Authenticate(t.Context(), "", text, loginAddress)
 			}
 			return c.Clocks().Mono.Since(began)
 		}
 		foreign, _ := password.New()
-		assert.Zero(t, takes(text))
-		assert.GreaterOrEqual(t, takes(foreign), time.Second, "an unauthenticated client causes at most 20 proofs per second")
+		assert.Zero(t, measure(text))
+		assert.GreaterOrEqual(t, measure(foreign), time.Second, "an unauthenticated client causes at most 20 ReadIndex rounds per second")
 	})
 }
 
 func BenchmarkAuthenticate(b *testing.B) {
 	c := nodestest.Start(b, nodestest.Config{Nodes: 1})
-	node := c.Node(c.Leader())
-	network, _ := c.Client("ops")
-	ops := nodestest.NewCaller(b, c.Connect(network, c.Leader()))
-	text, change := generateForAnn()
+	node := c.Node(c.AwaitLeader())
+	network, _ := c.NewClientHost("ops")
+	ops := nodestest.NewCaller(b, c.Connect(network, c.AwaitLeader()))
+	text, change := newTestPassword()
 	change.Networks = []string{"10.0.0.0/8"}
-	ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-		Header:   &lockstepv1.RequestHeader{Session: ops.Must(open()).GetSessionOpened().GetSession(), Sequence: 1},
+	ops.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
+		Header:   &lockstepv1.RequestHeader{Session: ops.MustCall(defaultOpenSessionFrame()).GetSessionOpened().GetSession(), Sequence: 1},
 		Password: change,
 	}}})
 	for b.Loop() {
-		if _, err := node.Authenticate(b.Context(), "ann", text, annsAddress); err != nil {
+		if _, err := node.Authenticate(b.Context(), "ann", text, loginAddress); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func TestNodesReportCredentialsAndConfirmRevocations(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		ops, followers := newRawClient(t, c, "ops", c.Leader()), c.Followers()
-		text, id := issueToAnn(t, ops)
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, followers := newRawClient(t, c, "ops", c.AwaitLeader()), c.Followers()
+		text, id := issueTestPassword(t, ops)
 		logIn(t, c.Node(followers[0]), text)
 		request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{
 			GetAcl: &lockstepv1.GetACL{FindCredentials: &lockstepv1.RevokedCertificate{Principal: "A*"}},
 		}}
 		report := func(node string) *lockstepv1.NodeCredentials {
-			all := ops.ops.Must(request).GetAcl().GetNodes()
+			all := ops.opsStream.MustCall(request).GetAcl().GetNodes()
 			return all[slices.IndexFunc(all, func(n *lockstepv1.NodeCredentials) bool { return n.GetNode() == node })]
 		}
 		assert.EqualValues(t, 1, report(followers[0]).GetCredentials()[0].GetConnections())
 
 		c.Crash(followers[1])
-		revocation := aclFrame(ops, 1, allow("bob", "/", authz.Read), allow("ops", "/", authz.Admin))
+		revocation := aclFrame(ops, 1, allowRule("bob", "/", authz.Read), allowRule("ops", "/", authz.Admin))
 		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Password: id}}
-		require.NotNil(t, ops.ops.Must(revocation).GetDone())
+		require.NotNil(t, ops.opsStream.MustCall(revocation).GetDone())
 		c.Await("the follower confirms", func() bool { return report(followers[0]).GetAclVersion() == 2 })
 		assert.Zero(t, report(followers[0]).GetCredentials()[0].GetConnections())
 		assert.False(t, report(followers[1]).GetResponded())
-		assert.Empty(t, newRawClient(t, c, "bob", c.Leader()).ops.Must(request).GetAcl().GetNodes())
+		assert.Empty(t, newRawClient(t, c, "bob", c.AwaitLeader()).opsStream.MustCall(request).GetAcl().GetNodes())
 	})
 }

@@ -12,68 +12,67 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// attack is an unauthorized request for the victim's data.
-type attack struct {
-	ask func(a *attacker) *lockstepv1.ClientFrame
-	// sound reports whether the response is correct. All responses are also checked for leaks.
-	sound func(f *lockstepv1.NodeFrame) bool
+// attackCase is an unauthorized request for the victim's data.
+type attackCase struct {
+	newRequest func(a *attacker) *lockstepv1.ClientFrame
+	// All responses are also checked for leaks.
+	isExpectedResponse func(f *lockstepv1.NodeFrame) bool
 }
 
 type attacker struct {
 	*rawClient
-	victim uint64
-	grant  *lockstepv1.Grant
+	victimSession uint64
+	victimGrant   *lockstepv1.Grant
 }
 
-func forbidden(f *lockstepv1.NodeFrame) bool {
+func isForbidden(f *lockstepv1.NodeFrame) bool {
 	return f.GetRejection().GetReason() == lockstepv1.Reason_REASON_FORBIDDEN
 }
 
-func rejectedWith(r lockstepv1.Reason) func(*lockstepv1.NodeFrame) bool {
+func matchRejectionReason(r lockstepv1.Reason) func(*lockstepv1.NodeFrame) bool {
 	return func(f *lockstepv1.NodeFrame) bool { return f.GetRejection().GetReason() == r }
 }
 
-func notBound(f *lockstepv1.NodeFrame) bool {
+func isNotBound(f *lockstepv1.NodeFrame) bool {
 	return f.GetProblem().GetCode() == lockstepv1.Code_CODE_NOT_BOUND
 }
 
-// theirs returns the header of a request that pretends to come from the victim's session.
-func (a *attacker) theirs() *lockstepv1.RequestHeader {
-	return &lockstepv1.RequestHeader{Session: a.victim, Sequence: 1000}
+func (a *attacker) forgedVictimHeader() *lockstepv1.RequestHeader {
+	return &lockstepv1.RequestHeader{Session: a.victimSession, Sequence: 1000}
 }
 
-// attacks lists the expected response to an unauthorized principal for every request type. New request
+// attacksByRequestType lists the expected response to an unauthorized principal for every request type. New request
 // types must be added here.
-var attacks = map[protoreflect.Name]attack{
+var attacksByRequestType = map[protoreflect.Name]attackCase{
 	"open_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return openSession([]byte("another secret, long enough"))
+		return openSessionFrame([]byte("another secret, long enough"))
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil }},
 	"bind_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Secret: a.secret}},
+			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victimSession, Secret: a.secret}},
 		}
-	}, rejectedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
+	}, matchRejectionReason(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
 	"end_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.theirs()}}}
-	}, notBound},
-	"acquire": {func(a *attacker) *lockstepv1.ClientFrame { return a.acquireFrame("/victim/1", 0, 0) }, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.forgedVictimHeader()}}}
+	}, isNotBound},
+	"acquire": {func(a *attacker) *lockstepv1.ClientFrame { return a.acquireFrame("/victim/1", 0, 0) }, isForbidden},
 	"release": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{
-			Release: &lockstepv1.Release{Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+			Release: &lockstepv1.Release{Header: a.nextHeader(), Owner: 1, Path: "/victim/1", Token: a.victimGrant.GetToken()},
 		}}
-	}, rejectedWith(lockstepv1.Reason_REASON_NOT_HOLDER)},
+	}, matchRejectionReason(lockstepv1.Reason_REASON_NOT_HOLDER)},
 	"cancel": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.theirs(), TargetSequence: 1}}}
-	}, notBound},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.forgedVictimHeader(), TargetSequence: 1}}}
+	}, isNotBound},
 	"get_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victim}}}
-	}, notBound},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victimSession}}}
+	}, isNotBound},
 	"validate": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{
-			Validate: &lockstepv1.Validate{Session: a.victim, Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+			Validate: &lockstepv1.Validate{Session: a.victimSession, Owner: 1, Path: "/victim/1", Token: a.victimGrant.GetToken()},
 		}}
-	}, notBound},
-	"list_locks": {func(a *attacker) *lockstepv1.ClientFrame { return listLocks(nil, "/", "", 0) }, func(f *lockstepv1.NodeFrame) bool {
+	}, isNotBound},
+	"list_locks": {func(a *attacker) *lockstepv1.ClientFrame { return listLocksFrame(nil, "/", "", 0) }, func(f *lockstepv1.NodeFrame) bool {
 		return len(f.GetLockList().GetLocks()) == 1
 	}},
 	"list_sessions": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -81,10 +80,10 @@ var attacks = map[protoreflect.Name]attack{
 	}, func(f *lockstepv1.NodeFrame) bool { return len(f.GetSessionList().GetSessions()) > 0 }},
 	"get_wait_graph": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/victim"}}}
-	}, forbidden},
+	}, isForbidden},
 	"list_waiters": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/victim"}}}
-	}, forbidden},
+	}, isForbidden},
 	"get_status": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
@@ -105,22 +104,22 @@ var attacks = map[protoreflect.Name]attack{
 	}},
 	"convert": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{
-			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), Mode: lockstepv1.Mode_MODE_SHARED,
+			Header: a.nextHeader(), Owner: 1, Path: "/victim/1", Token: a.victimGrant.GetToken(), Mode: lockstepv1.Mode_MODE_SHARED,
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"extend": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
-			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), HoldNs: int64(time.Hour),
+			Header: a.nextHeader(), Owner: 1, Path: "/victim/1", Token: a.victimGrant.GetToken(), HoldNs: int64(time.Hour),
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"set_rules": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{
-			SetRules: &lockstepv1.SetRules{Header: a.header(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM},
+			SetRules: &lockstepv1.SetRules{Header: a.nextHeader(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM},
 		}}
-	}, forbidden},
+	}, isForbidden},
 	"list_rules": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/victim"}}}
-	}, forbidden},
+	}, isForbidden},
 	"list_deadlocks": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: &lockstepv1.ListDeadlocks{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
@@ -128,27 +127,27 @@ var attacks = map[protoreflect.Name]attack{
 	}},
 	"get_lock": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/victim/1"}}}
-	}, forbidden},
+	}, isForbidden},
 	"explain": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/victim/1"}}}
-	}, forbidden},
+	}, isForbidden},
 	"set_value": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{
-			SetValue: &lockstepv1.SetValue{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Data: []byte("mine")},
+			SetValue: &lockstepv1.SetValue{Header: a.nextHeader(), Path: "/victim/1", Token: a.victimGrant.GetToken(), Data: []byte("mine")},
 		}}
-	}, forbidden},
+	}, isForbidden},
 	"revoke": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{
-			Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Immediate: true},
+			Revoke: &lockstepv1.Revoke{Header: a.nextHeader(), Path: "/victim/1", Token: a.victimGrant.GetToken(), Immediate: true},
 		}}
-	}, forbidden},
+	}, isForbidden},
 	"ack_revocation": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_AckRevocation{AckRevocation: &lockstepv1.AckRevocation{Header: a.theirs(), RevocationNumber: 1}},
+			Body: &lockstepv1.ClientFrame_AckRevocation{AckRevocation: &lockstepv1.AckRevocation{Header: a.forgedVictimHeader(), RevocationNumber: 1}},
 		}
-	}, notBound},
+	}, isNotBound},
 	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
-		return nodestest.Heartbeats(0, a.victim)
+		return nodestest.HeartbeatFrame(0, a.victimSession)
 	}, func(f *lockstepv1.NodeFrame) bool {
 		results := f.GetHeartbeatReply().GetResults()
 		return len(results) == 1 && results[0].GetState() == lockstepv1.HeartbeatResult_STATE_NOT_BOUND && results[0].GetTtlNs() == 0
@@ -163,114 +162,114 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{
 			ChangeMember: &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: "n1"},
 		}}
-	}, forbidden},
+	}, isForbidden},
 	"init_cluster": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitCluster{InitCluster: &lockstepv1.InitCluster{}}}
-	}, forbidden},
+	}, isForbidden},
 	"list_history": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
-	}, forbidden},
+	}, isForbidden},
 	"get_routes": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{}}}
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetRoutes() != nil && f.GetRoutes().GetTable() == nil }},
 	"get_range": {func(*attacker) *lockstepv1.ClientFrame {
 		m := &lockstepv1.GetRange{Range: &lockstepv1.Range{Prefix: "/victim"}, ListRecords: true}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: m}}
-	}, forbidden},
+	}, isForbidden},
 	"init_routes": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"set_clusters": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"activate_cluster": {func(a *attacker) *lockstepv1.ClientFrame {
-		m := &lockstepv1.ActivateCluster{Header: a.header()}
+		m := &lockstepv1.ActivateCluster{Header: a.nextHeader()}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ActivateCluster{ActivateCluster: m}}
-	}, forbidden},
+	}, isForbidden},
 	"set_routes": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"spread_namespace": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: a.header()}},
+			Body: &lockstepv1.ClientFrame_SpreadNamespace{SpreadNamespace: &lockstepv1.SpreadNamespace{Header: a.nextHeader()}},
 		}
-	}, forbidden},
+	}, isForbidden},
 	"drain": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"copy_values": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"transfer_range": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TransferRange{TransferRange: &lockstepv1.TransferRange{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"accept_range": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: &lockstepv1.AcceptRange{Header: a.header()}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcceptRange{AcceptRange: &lockstepv1.AcceptRange{Header: a.nextHeader()}}}
+	}, isForbidden},
 	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
-		return aclFrame(a.rawClient, 1, allow("stranger", "/", authz.Admin))
-	}, forbidden},
+		return aclFrame(a.rawClient, 1, allowRule("stranger", "/", authz.Admin))
+	}, isForbidden},
 	"get_acl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
 		usage := f.GetAcl().GetUsage()
 		return len(f.GetAcl().GetRules()) == 1 && !f.GetAcl().GetOperator() && len(usage) == 1 && usage[0].GetPrincipal() == "stranger"
 	}},
-	"acquire_lease": {func(*attacker) *lockstepv1.ClientFrame { return leaseFrame("/victim/1", []byte("0123456789abcdef")) }, forbidden},
+	"acquire_lease": {func(*attacker) *lockstepv1.ClientFrame { return leaseFrame("/victim/1", []byte("0123456789abcdef")) }, isForbidden},
 	"extend_lease": {func(*attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: leaked}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: leakedLeaseSecret}}}
+	}, isForbidden},
 	"release_lease": {func(*attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leaked}}}
-	}, forbidden},
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leakedLeaseSecret}}}
+	}, isForbidden},
 	"await_lease": {func(*attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leaked}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leakedLeaseSecret}}}
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetDone() != nil }},
 	"change_keys": {func(*attacker) *lockstepv1.ClientFrame {
-		return keysFrame(1, putKey("/mine/key", ""), &lockstepv1.KeyChange{Path: "/victim/key"})
-	}, forbidden},
-	"take_permits": {func(*attacker) *lockstepv1.ClientFrame { return takeFrame("/victim/1", 1) }, forbidden},
+		return keysFrame(1, putKeyChange("/mine/key", ""), &lockstepv1.KeyChange{Path: "/victim/key"})
+	}, isForbidden},
+	"take_permits": {func(*attacker) *lockstepv1.ClientFrame { return takePermitsFrame("/victim/1", 1) }, isForbidden},
 	"reset_limiter": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ResetLimiter{ResetLimiter: &lockstepv1.ResetLimiter{
-			Path: "/victim/1", PeriodMs: 1000, RequestId: string(leaked),
+			Path: "/victim/1", PeriodMs: 1000, RequestId: string(leakedLeaseSecret),
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"get_run": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRun{GetRun: &lockstepv1.GetRun{
 			Path: "/victim/1", Id: "v1",
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"start_run": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
-			Path: "/victim/1", Id: "v1", Token: 1, Nonce: string(leaked),
+			Path: "/victim/1", Id: "v1", Token: 1, Nonce: string(leakedLeaseSecret),
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"finish_run": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_FinishRun{FinishRun: &lockstepv1.FinishRun{
-			Path: "/victim/1", Id: "v1", Nonce: string(leaked), Outcome: lockstepv1.RunState_RUN_STATE_FAILED,
+			Path: "/victim/1", Id: "v1", Nonce: string(leakedLeaseSecret), Outcome: lockstepv1.RunState_RUN_STATE_FAILED,
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"delete_run": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_DeleteRun{DeleteRun: &lockstepv1.DeleteRun{
 			Path: "/victim/1", Id: "v1", Token: 1,
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"list_runs": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRuns{ListRuns: &lockstepv1.ListRuns{
 			Prefix: "/victim",
 		}}}
-	}, forbidden},
+	}, isForbidden},
 	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
-		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
+		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptSHA1([]byte(victimName))})
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},
 	"list_orphans": {func(a *attacker) *lockstepv1.ClientFrame {
 		list := &lockstepv1.ListOrphans{Prefix: "/victim"}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListOrphans{ListOrphans: list}}
-	}, forbidden},
+	}, isForbidden},
 }
 
-// leaked is the secret for one of the victim's leases.
-var leaked = []byte("the secret of a lease")
+// leakedLeaseSecret is the secret for one of the victim's leases.
+var leakedLeaseSecret = []byte("the secret of a lease")
 
 func leaseFrame(path string, secret []byte) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{

@@ -7,7 +7,7 @@ import (
 )
 
 // TransferLeadership transfers leadership to the given voter, or to the best candidate if node is empty. Unlike
-// HandOver, it skips all safety checks. Tests and the simulator use it for fault injection.
+// ChangeMember, it skips all safety checks. Tests and the simulator use it for fault injection.
 func (n *Node) TransferLeadership(ctx context.Context, node string) error {
 	return n.withRaft(func(r *raftwire.Raft) error { return r.Transfer(ctx, node) })
 }
@@ -30,7 +30,7 @@ func (n *Node) Members() []raftwire.Server {
 func (n *Node) withRaft(f func(*raftwire.Raft) error) error {
 	r := n.raft.Load()
 	if r == nil {
-		return ErrStopping
+		return ErrNotRunning
 	}
 	return f(r)
 }
@@ -42,5 +42,5 @@ func (n *Node) RaftStatus() (raft raftwire.Status, leading bool) {
 	if r == nil {
 		return raftwire.Status{}, false
 	}
-	return r.Status(), n.tracker.Current() != nil
+	return r.Status(), n.leaderTracker.Current() != nil
 }

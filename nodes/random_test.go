@@ -24,15 +24,14 @@ import (
 
 // Normal test runs use a few seeds. `make hunt` explores new ones.
 const (
-	seedsPlayed = 6
-	// stormRequests is how many requests each principal sends.
-	stormRequests = 250
+	defaultSeedCount      = 6
+	requestsPerFuzzClient = 250
 )
 
 // FuzzRequestsOnStreams sends arbitrary requests from various principals on all stream types and through Handle.
 // No node may halt or panic, and an unrelated client must keep its lock and be able to acquire another.
 func FuzzRequestsOnStreams(f *testing.F) {
-	for seed := range uint64(seedsPlayed) {
+	for seed := range uint64(defaultSeedCount) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -42,33 +41,33 @@ func FuzzRequestsOnStreams(f *testing.F) {
 				c.Stop()
 				<-c.Clocks().Mono.After(10 * time.Second) // let in-flight reads finish
 			}()
-			safe, ops := newRawClient(t, c, "safe", c.Leader()), newRawClient(t, c, "ops", c.Leader())
-			governed := seed%3 > 0
-			if governed {
-				require.NotNil(t, ops.ops.Must(aclFrame(ops, 0, nodestest.Cast()...)).GetDone())
+			safe, ops := newRawClient(t, c, "safe", c.AwaitLeader()), newRawClient(t, c, "ops", c.AwaitLeader())
+			hasACL := seed%3 > 0
+			if hasACL {
+				require.NotNil(t, ops.opsStream.MustCall(aclFrame(ops, 0, nodestest.SampleACLRules()...)).GetDone())
 			}
-			held := safe.ops.Must(safe.acquireFrame("/safe/held", 0, 0)).GetGranted().GetGrant()
+			held := safe.opsStream.MustCall(safe.acquireFrame("/safe/held", 0, 0)).GetGranted().GetGrant()
 			require.NotNil(t, held)
-			var storms []*storm
+			var clients []*fuzzClient
 			for i, name := range []string{"nobody", "reader", "user", "team", "ops"} {
-				s := &storm{
-					t: t, c: c, name: name, operator: !governed || name == "ops", Random: nodestest.Random{Rand: rand.New(rand.NewPCG(seed, uint64(i)))},
+				s := &fuzzClient{
+					t: t, cluster: c, principal: name, isOperator: !hasACL || name == "ops", RequestGenerator: nodestest.RequestGenerator{Rand: rand.New(rand.NewPCG(seed, uint64(i)))},
 				}
-				s.network, _ = c.Client(name)
-				storms = append(storms, s)
+				s.network, _ = c.NewClientHost(name)
+				clients = append(clients, s)
 			}
-			for range stormRequests {
-				for _, s := range storms {
-					s.step()
+			for range requestsPerFuzzClient {
+				for _, s := range clients {
+					s.sendRandomRequest()
 				}
-				_, err := safe.beats.Beat(safe.session)
+				_, err := safe.heartbeatStream.SendHeartbeats(safe.session)
 				require.NoError(t, err)
 			}
-			still := safe.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
+			still := safe.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 				Session: safe.session, Owner: held.GetOwner(), Path: held.GetPath(), Token: held.GetToken(),
 			}}})
 			require.True(t, still.GetValidated().GetHeld(), "%v", still)
-			require.NotNil(t, safe.ops.Must(safe.acquireFrame("/safe/next", 0, 0)).GetGranted())
+			require.NotNil(t, safe.opsStream.MustCall(safe.acquireFrame("/safe/next", 0, 0)).GetGranted())
 			for _, name := range c.Names() {
 				c.Node(name).Replica().Read(func(e *engine.Engine) { require.NoError(t, e.CheckInvariants(), name) })
 			}
@@ -76,39 +75,39 @@ func FuzzRequestsOnStreams(f *testing.F) {
 	})
 }
 
-// storm is a client that sends random requests.
-type storm struct {
-	nodestest.Random
-	t       *testing.T
-	c       *nodestest.Cluster
-	name    string
-	network transport.Network
-	// operator is set if the client can remove permissions and nodes.
-	operator bool
-	caller   *nodestest.Caller
-	// handled is the caller for Handle. It may be closed.
-	handled *serve.Caller
-	session uint64
+// fuzzClient is a client that sends random requests.
+type fuzzClient struct {
+	nodestest.RequestGenerator
+	t         *testing.T
+	cluster   *nodestest.Cluster
+	principal string
+	network   transport.Network
+	// isOperator is set if the client can remove permissions and nodes.
+	isOperator bool
+	caller     *nodestest.Caller
+	// gatewayCaller is the caller for Handle. It may be closed.
+	gatewayCaller *serve.Caller
+	session       uint64
 }
 
-func (s *storm) step() {
+func (s *fuzzClient) sendRandomRequest() {
 	s.t.Helper()
 	if s.caller == nil || s.IntN(60) == 0 {
 		s.connect()
 	}
 	if s.IntN(10) == 0 {
-		s.other()
+		s.sendOnOtherStream()
 		return
 	}
-	f := s.Request()
-	if s.operator && (f.GetSetAcl() != nil || f.GetChangeMember() != nil) {
+	f := s.NextRequest()
+	if s.isOperator && (f.GetSetAcl() != nil || f.GetChangeMember() != nil) {
 		return
 	}
 	if s.IntN(5) == 0 {
-		s.handle(f)
+		s.sendViaGateway(f)
 		return
 	}
-	answer, err := s.caller.Send(f)
+	reply, err := s.caller.Send(f)
 	if err != nil {
 		s.caller = nil
 		return
@@ -117,57 +116,57 @@ func (s *storm) step() {
 		return
 	}
 	select {
-	case a, open := <-answer:
+	case a, open := <-reply:
 		if !open {
 			s.caller = nil
 		}
-		s.Notice(a.GetGranted().GetGrant().GetToken())
-		s.Notice(a.GetQueued().GetWaiter())
-		if s.Ended(a.GetRejection().GetReason()) {
-			s.open()
+		s.RecordID(a.GetGranted().GetGrant().GetToken())
+		s.RecordID(a.GetQueued().GetWaiter())
+		if s.IsSessionLost(a.GetRejection().GetReason()) {
+			s.openSession()
 		}
-	case <-s.c.Clocks().Mono.After(20 * time.Millisecond):
+	case <-s.cluster.Clocks().Mono.After(20 * time.Millisecond):
 	}
 }
 
-// handle calls Handle on a random node with a short timeout and checks the response type.
-func (s *storm) handle(f *lockstepv1.ClientFrame) {
+// sendViaGateway calls Handle on a random node with a short timeout and checks the response type.
+func (s *fuzzClient) sendViaGateway(f *lockstepv1.ClientFrame) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Duration(1+s.IntN(20_000))*time.Microsecond)
 	defer cancel()
-	if s.handled == nil || s.IntN(10) == 0 {
+	if s.gatewayCaller == nil || s.IntN(10) == 0 {
 		var err error
-		s.handled, err = s.c.Node(s.c.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.name})
+		s.gatewayCaller, err = s.cluster.Node(s.cluster.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.principal})
 		if err != nil {
 			return
 		}
 	}
 	if s.IntN(2) == 0 { // move the session's events between the stream and this caller
-		_, _ = serve.Handle(ctx, s.handled, bindSession(s.session, s.Secret))
+		_, _ = serve.Handle(ctx, s.gatewayCaller, bindSessionFrame(s.session, s.Secret))
 	}
-	answer, err := serve.Handle(ctx, s.handled, f)
-	if err != nil || answer.GetRejection() != nil {
+	reply, err := serve.Handle(ctx, s.gatewayCaller, f)
+	if err != nil || reply.GetRejection() != nil {
 		return
 	}
-	s.Notice(answer.GetGranted().GetGrant().GetToken())
+	s.RecordID(reply.GetGranted().GetGrant().GetToken())
 	if strings.HasSuffix(string(f.BodyName()), "_lease") { // lease requests have no dedicated method
-		require.True(s.t, answer.GetLeased() != nil || answer.GetDone() != nil, "%v", answer)
+		require.True(s.t, reply.GetLeased() != nil || reply.GetDone() != nil, "%v", reply)
 		return
 	}
-	if f.GetChangeKeys() != nil && answer.GetKeys() != nil || f.GetShareScript() != nil && answer.GetScript() != nil {
+	if f.GetChangeKeys() != nil && reply.GetKeys() != nil || f.GetShareScript() != nil && reply.GetScript() != nil {
 		return // Redis requests have no dedicated method either
 	}
-	if want, listed := recordResponses[f.BodyName()]; listed {
-		require.Equal(s.t, want, bodyField(answer).Name())
+	if want, listed := responseFieldsByRequest[f.BodyName()]; listed {
+		require.Equal(s.t, want, bodyField(reply).Name())
 		return
 	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
-	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the response %v", response, answer)
+	require.NotNil(s.t, fields.ByNumber(bodyField(reply).Number()), "%s lacks the response %v", response, reply)
 }
 
-// recordResponses maps rate limit and run requests to their response types.
-var recordResponses = map[protoreflect.Name]protoreflect.Name{
+// responseFieldsByRequest maps rate limit and run requests to their response types.
+var responseFieldsByRequest = map[protoreflect.Name]protoreflect.Name{
 	"take_permits": "rate_decision", "reset_limiter": "done",
 	"get_run": "run_info", "start_run": "run_started", "finish_run": "run_finished", "list_runs": "run_list", "delete_run": "done",
 }
@@ -177,46 +176,46 @@ func bodyField(frame proto.Message) protoreflect.FieldDescriptor {
 }
 
 // connect opens a stream and a session on a random node.
-func (s *storm) connect() {
+func (s *fuzzClient) connect() {
 	s.t.Helper()
-	s.caller = nodestest.NewCaller(s.t, s.c.Connect(s.network, s.c.Names()[s.IntN(3)]))
-	s.open()
+	s.caller = nodestest.NewCaller(s.t, s.cluster.Connect(s.network, s.cluster.Names()[s.IntN(3)]))
+	s.openSession()
 }
 
-func (s *storm) open() {
-	s.Secret = fmt.Appendf(nil, "%s, with the random number %d", s.name, s.Uint64())
-	if opened, err := s.caller.Call(openSession(s.Secret)); err == nil && opened.GetSessionOpened() != nil {
+func (s *fuzzClient) openSession() {
+	s.Secret = fmt.Appendf(nil, "%s, with the random number %d", s.principal, s.Uint64())
+	if opened, err := s.caller.Call(openSessionFrame(s.Secret)); err == nil && opened.GetSessionOpened() != nil {
 		s.session = opened.GetSessionOpened().GetSession()
-		s.Begin(s.session)
+		s.SetSession(s.session)
 	}
 }
 
-// other sends frames on a stream other than the ops stream, or sends an arbitrary Hello.
-func (s *storm) other() {
+// sendOnOtherStream sends frames on a stream other than the ops stream, or sends an arbitrary Hello.
+func (s *fuzzClient) sendOnOtherStream() {
 	s.t.Helper()
 	purpose := transport.Purpose(1 + s.IntN(5))
-	conn := s.c.Connect(s.network, s.c.Names()[s.IntN(3)])
+	conn := s.cluster.Connect(s.network, s.cluster.Names()[s.IntN(3)])
 	defer conn.Close("done")
 	stream, err := conn.OpenStream(s.t.Context(), purpose)
 	if err != nil {
 		return
 	}
-	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version, Cluster: nodestest.Name}
+	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version, Cluster: nodestest.DefaultClusterName}
 	if s.IntN(4) == 0 {
-		s.Fill(hello)
+		s.FillMessage(hello)
 	}
 	var data []byte
-	for _, m := range append([]proto.Message{hello}, s.frames(purpose)...) {
+	for _, m := range append([]proto.Message{hello}, s.randomFrames(purpose)...) {
 		data, err = transport.AppendMessage(data, m)
 		require.NoError(s.t, err)
 	}
 	go io.Copy(io.Discard, stream) //nolint:errcheck // the response is irrelevant
 	if _, err := stream.Write(data); err == nil {
-		<-s.c.Clocks().Mono.After(time.Millisecond)
+		<-s.cluster.Clocks().Mono.After(time.Millisecond)
 	}
 }
 
-func (s *storm) frames(purpose transport.Purpose) (all []proto.Message) {
+func (s *fuzzClient) randomFrames(purpose transport.Purpose) (all []proto.Message) {
 	for range s.IntN(8) {
 		var m proto.Message = new(lockstepv1.PeerRequest)
 		switch purpose {
@@ -227,10 +226,10 @@ func (s *storm) frames(purpose transport.Purpose) (all []proto.Message) {
 		case transport.PurposeBulk:
 			m = new(lockstepv1.BackupRequest)
 		}
-		s.Fill(m)
-		if f, is := m.(*lockstepv1.ClientFrame); is && s.IntN(4) > 0 {
+		s.FillMessage(m)
+		if f, ok := m.(*lockstepv1.ClientFrame); ok && s.IntN(4) > 0 {
 			bundle := new(lockstepv1.SendHeartbeats)
-			s.Fill(bundle)
+			s.FillMessage(bundle)
 			f.Id, f.Body = 1, &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}
 		}
 		all = append(all, m)

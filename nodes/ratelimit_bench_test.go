@@ -11,8 +11,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// takeFrame returns the nth request, spreading requests across 10,000 limiters.
-func takeFrame(path string, n int64) *lockstepv1.ClientFrame {
+// takePermitsFrame returns the nth request, spreading requests across 10,000 limiters.
+func takePermitsFrame(path string, n int64) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: &lockstepv1.TakePermits{
 		RequestId: fmt.Sprintf("%026d", n),
 		Limits: []*lockstepv1.RateLimit{
@@ -22,10 +22,12 @@ func takeFrame(path string, n int64) *lockstepv1.ClientFrame {
 }
 
 // BenchmarkTakeVersusAcquire compares a rate limit call with an acquire, through three nodes as in
-// BenchmarkPairs. The locks are not released.
+// BenchmarkAcquireRelease. The locks are not released.
 func BenchmarkTakeVersusAcquire(b *testing.B) {
 	b.Run("take", func(b *testing.B) {
-		benchmarkCalls(b, func(_ *lockstepv1.RequestHeader, n int64) *lockstepv1.ClientFrame { return takeFrame("/bench", n) })
+		benchmarkCalls(b, func(_ *lockstepv1.RequestHeader, n int64) *lockstepv1.ClientFrame {
+			return takePermitsFrame("/bench", n)
+		})
 	})
 	b.Run("acquire", func(b *testing.B) {
 		benchmarkCalls(b, func(h *lockstepv1.RequestHeader, n int64) *lockstepv1.ClientFrame {
@@ -39,11 +41,11 @@ func BenchmarkTakeVersusAcquire(b *testing.B) {
 func benchmarkCalls(b *testing.B, frame func(h *lockstepv1.RequestHeader, n int64) *lockstepv1.ClientFrame) {
 	b.Helper()
 	c := nodestest.Start(b, nodestest.Config{})
-	network, _ := c.Client("bench")
-	caller := nodestest.NewCaller(b, c.Connect(network, c.Leader()))
+	network, _ := c.NewClientHost("bench")
+	caller := nodestest.NewCaller(b, c.Connect(network, c.AwaitLeader()))
 	sessions := make([]uint64, 64)
 	for i := range sessions {
-		sessions[i] = caller.Must(openSession(fmt.Appendf(nil, "the secret of worker %d", i))).GetSessionOpened().GetSession()
+		sessions[i] = caller.MustCall(openSessionFrame(fmt.Appendf(nil, "the secret of worker %d", i))).GetSessionOpened().GetSession()
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -54,7 +56,7 @@ func benchmarkCalls(b *testing.B, frame func(h *lockstepv1.RequestHeader, n int6
 			var sequence uint64
 			for n := calls.Add(1); n <= int64(b.N); n = calls.Add(1) {
 				sequence++
-				f := caller.Must(frame(&lockstepv1.RequestHeader{Session: session, Sequence: sequence, AckedThrough: sequence - 1}, n))
+				f := caller.MustCall(frame(&lockstepv1.RequestHeader{Session: session, Sequence: sequence, AckedThrough: sequence - 1}, n))
 				if f.GetGranted() == nil && !f.GetRateDecision().GetAllowed() {
 					b.Error(f)
 					return

@@ -16,7 +16,7 @@ import (
 	"lockstep/transport"
 )
 
-func listLocks(stale *int64, prefix, after string, limit uint32) *lockstepv1.ClientFrame {
+func listLocksFrame(stale *int64, prefix, after string, limit uint32) *lockstepv1.ClientFrame {
 	list := &lockstepv1.ListLocks{Prefix: prefix, AfterPath: after, Limit: limit}
 	if stale != nil {
 		list.Consistency = &lockstepv1.Consistency{MaxStalenessNs: stale}
@@ -24,21 +24,21 @@ func listLocks(stale *int64, prefix, after string, limit uint32) *lockstepv1.Cli
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: list}}
 }
 
-func within(d time.Duration) *int64 {
+func maxStaleness(d time.Duration) *int64 {
 	ns := int64(d)
 	return &ns
 }
 
 func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
 		follower := c.Followers()[0]
-		c.Await("the follower knows the leader", func() bool { return c.Node(follower).Ready() == nil })
-		network, _ := c.Client("reader")
+		c.Await("the follower knows the leader", func() bool { return c.Node(follower).CheckReadiness() == nil })
+		network, _ := c.NewClientHost("reader")
 		reader := nodestest.NewCaller(t, c.Connect(network, follower))
 
-		fresh := reader.Must(listLocks(within(time.Second), "/", "", 0)).GetLockList()
+		fresh := reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetLockList()
 		require.NotNil(t, fresh)
 		assert.Equal(t, follower, fresh.GetReadInfo().GetNode())
 		assert.False(t, fresh.GetReadInfo().GetLinearizable())
@@ -49,18 +49,18 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 		g.acquire("/b")
 		for range 5 {
 			sleep(c, 2*time.Second)
-			require.Equal(t, alive, g.beat())
+			require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		}
-		no := reader.Must(listLocks(within(time.Second), "/", "", 0)).GetProblem()
-		assert.Equal(t, lockstepv1.Code_CODE_TOO_STALE, no.GetCode(), "%v", no)
-		old := reader.Must(listLocks(within(-1), "/", "", 0)).GetLockList()
+		denied := reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetProblem()
+		assert.Equal(t, lockstepv1.Code_CODE_TOO_STALE, denied.GetCode(), "%v", denied)
+		old := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetLockList()
 		require.NotNil(t, old)
 		assert.Len(t, old.GetLocks(), 1)
 		assert.GreaterOrEqual(t, old.GetReadInfo().GetStalenessNs(), int64(10*time.Second), "how old it may be is shown")
 
 		c.Net().HealAll()
 		c.Await("a fresh response with both locks", func() bool {
-			return len(reader.Must(listLocks(within(time.Second), "/", "", 0)).GetLockList().GetLocks()) == 2
+			return len(reader.MustCall(listLocksFrame(maxStaleness(time.Second), "/", "", 0)).GetLockList().GetLocks()) == 2
 		})
 	})
 }
@@ -68,11 +68,11 @@ func TestStaleReadsEnforceMaxStaleness(t *testing.T) {
 // A stopped follower will never apply the leader's read index, so it must not keep waiting for it.
 func TestShutdownInterruptsReadIndexWait(t *testing.T) {
 	const latency = time.Millisecond
-	inCluster(t, nodestest.Config{Latency: latency}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{Latency: latency}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		name := c.Followers()[0]
 		follower := c.Node(name)
-		c.Await("the follower is ready", func() bool { return follower.Ready() == nil })
+		c.Await("the follower is ready", func() bool { return follower.CheckReadiness() == nil })
 		follower.Lag() // opens the stream to the leader
 
 		// Followers only learn about a commit from the next AppendEntries, which is usually later than ReadIndex.
@@ -95,41 +95,41 @@ func TestShutdownInterruptsReadIndexWait(t *testing.T) {
 
 // A restarted node only has its last snapshot, so it must not report locks as free.
 func TestLeaderlessNodeDoesNotReportFreeLocks(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		newRawClient(t, c, "g", c.Leader()).acquire("/a")
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		newRawClient(t, c, "g", c.AwaitLeader()).acquire("/a")
 		for _, name := range c.Names() {
 			c.Crash(name)
 		}
 		first, second := c.Names()[0], c.Names()[1]
-		c.Restart(first)
-		c.Await("the node runs", func() bool { return c.Node(first).Healthy() == nil })
-		network, _ := c.Client("reader")
+		c.StartNode(first)
+		c.Await("the node runs", func() bool { return c.Node(first).CheckLiveness() == nil })
+		network, _ := c.NewClientHost("reader")
 		reader := nodestest.NewCaller(t, c.Connect(network, first))
-		no := reader.Must(listLocks(within(-1), "/", "", 0)).GetProblem()
-		require.NotNil(t, no)
-		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, no.GetCode(), "clients ask another node")
-		assert.Contains(t, no.GetDetail(), first+" cannot serve reads because it has not reached a leader")
+		denied := reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetProblem()
+		require.NotNil(t, denied)
+		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, denied.GetCode(), "clients ask another node")
+		assert.Contains(t, denied.GetDetail(), first+" cannot serve reads because it has not reached a leader")
 
-		c.Restart(second)
+		c.StartNode(second)
 		c.Await("the node knows the lock again", func() bool {
-			return len(reader.Must(listLocks(within(-1), "/", "", 0)).GetLockList().GetLocks()) == 1
+			return len(reader.MustCall(listLocksFrame(maxStaleness(-1), "/", "", 0)).GetLockList().GetLocks()) == 1
 		})
 	})
 }
 
 func TestLinearizableListPagination(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		for i := range 7 {
 			g.acquire(fmt.Sprintf("/t/%d", i))
 		}
 		g.acquire("/tt")
 		for _, node := range c.Names() {
-			c.Await(node+" knows the leader", func() bool { return c.Node(node).Ready() == nil })
+			c.Await(node+" knows the leader", func() bool { return c.Node(node).CheckReadiness() == nil })
 			reader := nodestest.NewCaller(t, c.Connect(g.network, node))
 			var paths []string
 			for after, more := "", true; more; {
-				list := reader.Must(listLocks(nil, "/t", after, 3)).GetLockList()
+				list := reader.MustCall(listLocksFrame(nil, "/t", after, 3)).GetLockList()
 				require.NotNil(t, list)
 				assert.True(t, list.GetReadInfo().GetLinearizable())
 				for _, l := range list.GetLocks() {
@@ -140,7 +140,7 @@ func TestLinearizableListPagination(t *testing.T) {
 			}
 			assert.Equal(t, []string{"/t/0", "/t/1", "/t/2", "/t/3", "/t/4", "/t/5", "/t/6"}, paths, "at %s", node)
 		}
-		sessions := g.ops.Must(&lockstepv1.ClientFrame{
+		sessions := g.opsStream.MustCall(&lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{}},
 		}).GetSessionList()
 		require.Len(t, sessions.GetSessions(), 1)
@@ -150,30 +150,30 @@ func TestLinearizableListPagination(t *testing.T) {
 
 // The reported age of a lock must keep increasing even if there are no writes.
 func TestListingTimeAdvancesWhileIdle(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
 		for range 5 {
 			sleep(c, 2*time.Second)
-			require.Equal(t, alive, g.beat())
+			require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		}
-		list := g.ops.Must(listLocks(nil, "/a", "", 0)).GetLockList()
+		list := g.opsStream.MustCall(listLocksFrame(nil, "/a", "", 0)).GetLockList()
 		require.Len(t, list.GetLocks(), 1)
 		lock := list.GetLocks()[0]
 		assert.GreaterOrEqual(t, lock.GetNowNs()-lock.GetHolders()[0].GetGrantedAtNs(), uint64(10*time.Second))
 	})
 }
 
-// watcher reads a node's watch stream.
-type watcher struct {
+// rawWatcher reads a node's watch stream.
+type rawWatcher struct {
 	t      *testing.T
 	stream transport.Stream
 	frames *transport.FrameReader
 }
 
-func newWatcher(t *testing.T, conn transport.Conn, start *lockstepv1.StartWatch) *watcher {
+func newRawWatcher(t *testing.T, conn transport.Conn, start *lockstepv1.StartWatch) *rawWatcher {
 	t.Helper()
-	w := &watcher{t: t}
+	w := &rawWatcher{t: t}
 	w.stream, w.frames = nodestest.OpenStream(t, conn, transport.PurposeWatch)
 	require.NoError(t, transport.ReadMessage(w.frames, new(lockstepv1.Welcome)))
 	frame, err := transport.AppendMessage(nil, &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
@@ -183,7 +183,7 @@ func newWatcher(t *testing.T, conn transport.Conn, start *lockstepv1.StartWatch)
 	return w
 }
 
-func (w *watcher) next() *lockstepv1.WatchFrame {
+func (w *rawWatcher) nextFrame() *lockstepv1.WatchFrame {
 	w.t.Helper()
 	f := new(lockstepv1.WatchFrame)
 	require.NoError(w.t, transport.ReadMessage(w.frames, f))
@@ -191,27 +191,27 @@ func (w *watcher) next() *lockstepv1.WatchFrame {
 }
 
 func TestWatchResumesAfterNodeRestart(t *testing.T) {
-	inCluster(t, nodestest.Config{Tune: func(cfg *nodes.Config) {
+	withCluster(t, nodestest.Config{Configure: func(cfg *nodes.Config) {
 		cfg.CommitTimeout = 5 * time.Millisecond
 	}}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		follower := c.Followers()[0]
-		network, _ := c.Client("watcher")
+		network, _ := c.NewClientHost("watcher")
 		after := &lockstepv1.Position{}
 		var seen []uint64
 		acquired := 0
 		for round := range 4 {
-			c.Await("the follower serves", func() bool { return c.Node(follower).Healthy() == nil })
-			w := newWatcher(t, c.Connect(network, follower), &lockstepv1.StartWatch{Watch: 1, Prefix: "/w", AfterPosition: after})
+			c.Await("the follower serves", func() bool { return c.Node(follower).CheckLiveness() == nil })
+			w := newRawWatcher(t, c.Connect(network, follower), &lockstepv1.StartWatch{Watch: 1, Prefix: "/w", AfterPosition: after})
 			for range 5 {
 				acquired++
 				grant := g.acquire(fmt.Sprintf("/w/%d", acquired))
 				g.acquire("/other/" + fmt.Sprint(acquired))
 				_ = grant
 			}
-			g.beat()
+			g.sendHeartbeat()
 			for len(seen) < acquired {
-				f := w.next()
+				f := w.nextFrame()
 				require.Nil(t, f.GetEnded(), "round %d: %v", round, f)
 				for _, e := range f.GetEvents().GetEvents() {
 					if e.GetKind() == lockstepv1.EventKind_EVENT_KIND_GRANTED {
@@ -223,7 +223,7 @@ func TestWatchResumesAfterNodeRestart(t *testing.T) {
 				}
 			}
 			c.Crash(follower)
-			c.Restart(follower)
+			c.StartNode(follower)
 		}
 		require.Len(t, seen, acquired)
 		for i, token := range seen {

@@ -21,36 +21,36 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 		"by age":    {Principal: "ann", IssuedBefore: 2000},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-				ops, _ := governed(t, c)
+			withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+				ops, _ := setUpACL(t, c)
 				follower := c.Followers()[0]
-				ann := func(serial string, issued int64) handled {
+				ann := func(serial string, issued int64) gatewayClient {
 					caller, err := c.Node(follower).Admit(transport.Peer{Principal: "ann", Serial: serial, Issued: time.Unix(issued, 0)})
 					require.NoError(t, err)
-					return handled{caller, t}
+					return gatewayClient{caller, t}
 				}
 				rules := func(version uint64) *lockstepv1.ClientFrame {
-					return aclFrame(ops, version, allow("ann", "/", authz.Admin), allow("ops", "/", authz.Admin))
+					return aclFrame(ops, version, allowRule("ann", "/", authz.Admin), allowRule("ops", "/", authz.Admin))
 				}
-				require.NotNil(t, ops.ops.Must(rules(1)).GetDone())
+				require.NotNil(t, ops.opsStream.MustCall(rules(1)).GetDone())
 				thief, reader, renewed := ann("ab", 1000), ann("ab", 1000), ann("cd", 3000)
-				session := thief.open()
+				session := thief.openSession()
 				sleep(c, time.Second) // let the last ReadIndex result become stale
-				c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+				c.Net().SetLatency(c.AwaitLeader(), follower, 50*time.Millisecond)
 				revocation := rules(2)
 				revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{revoked}
-				require.NotNil(t, ops.ops.Must(revocation).GetDone())
+				require.NotNil(t, ops.opsStream.MustCall(revocation).GetDone())
 
 				read := make(chan error, 1)
 				go func() { // the follower catches up for this read
-					_, err := serve.Handle(t.Context(), reader.Caller, listLocks(new(int64(200*time.Millisecond)), "/", "", 0))
+					_, err := serve.Handle(t.Context(), reader.Caller, listLocksFrame(new(int64(200*time.Millisecond)), "/", "", 0))
 					read <- err
 				}()
-				_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/x", 0))
-				assert.ErrorIs(t, err, serve.ErrEnded)
+				_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/x", 0))
+				assert.ErrorIs(t, err, serve.ErrCallerClosed)
 				assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
-				assert.ErrorIs(t, <-read, serve.ErrEnded)
-				renewed.open()
+				assert.ErrorIs(t, <-read, serve.ErrCallerClosed)
+				renewed.openSession()
 			})
 		})
 	}
@@ -58,27 +58,27 @@ func TestLaggingFollowerEnforcesRevocation(t *testing.T) {
 
 // The leader accepts the request while the revocation is still waiting to be proposed.
 func TestRequestQueuedBehindItsRevocationIsDropped(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		ops, _ := governed(t, c)
-		admit := func(principal string) handled {
-			caller, err := c.Node(c.Leader()).Admit(transport.Peer{Principal: principal, Serial: "ab", Issued: time.Unix(1000, 0)})
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, _ := setUpACL(t, c)
+		admit := func(principal string) gatewayClient {
+			caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: principal, Serial: "ab", Issued: time.Unix(1000, 0)})
 			require.NoError(t, err)
-			return handled{caller, t}
+			return gatewayClient{caller, t}
 		}
 		thief, other := admit("stranger"), admit("stranger")
-		session := thief.open()
+		session := thief.openSession()
 		for _, follower := range c.Followers() {
-			c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+			c.Net().SetLatency(c.AwaitLeader(), follower, 50*time.Millisecond)
 		}
-		revocation := aclFrame(ops, 1, allow("ops", "/", authz.Admin), allow("stranger", "/mine", authz.Acquire))
+		revocation := aclFrame(ops, 1, allowRule("ops", "/", authz.Admin), allowRule("stranger", "/mine", authz.Acquire))
 		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Principal: "stranger", IssuedBefore: 2000}}
 
 		var requests sync.WaitGroup
-		requests.Go(func() { other.open() }) // keeps an entry in flight
+		requests.Go(func() { other.openSession() }) // keeps an entry in flight
 		sleep(c, 5*time.Millisecond)
-		requests.Go(func() { assert.NotNil(t, ops.ops.Must(revocation).GetDone()) })
+		requests.Go(func() { assert.NotNil(t, ops.opsStream.MustCall(revocation).GetDone()) })
 		sleep(c, 20*time.Millisecond)
-		_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/mine", 0))
+		_, err := serve.Handle(t.Context(), thief.Caller, newAcquireFrame(session, 1, "/mine", 0))
 		requests.Wait()
 		assert.Error(t, err)
 		assert.NotNil(t, ops.acquire("/mine"), "the lock is still free")

@@ -25,12 +25,12 @@ import (
 const memberCheckInterval = 500 * time.Millisecond
 
 // Run starts Raft and serves until ctx is canceled. It then shuts down gracefully: leadership is transferred,
-// and in-flight requests either finish or fail with an unknown outcome. Canceling with ErrAborted skips these
+// and in-flight requests either finish or fail with an unknown outcome. Canceling with ErrSimulatedCrash skips these
 // steps. Run returns nil after a requested shutdown, and must be called only once.
 func (n *Node) Run(ctx context.Context) error {
-	defer n.end()
+	defer n.cancelLifetime()
 	// Listen first, so that no state is modified if the port is already in use.
-	listener, err := n.deps.Network.Listen(n.cfg.Listen)
+	listener, err := n.deps.Network.Listen(n.cfg.ListenAddress)
 	if err != nil {
 		return fmt.Errorf("nodes: failed to listen: %w", err)
 	}
@@ -40,89 +40,89 @@ func (n *Node) Run(ctx context.Context) error {
 		Acknowledged: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
 	})
 	if err == nil {
-		err = n.identify(raft)
+		err = n.openDiskIdentity(raft)
 	}
 	if err != nil {
 		listener.Close()
 		n.peers.Close()
 		return fmt.Errorf("nodes: %w", err)
 	}
-	n.server.Start(raft, n.identity.Load(), n.asker)
-	watcher := n.detectorOf(raft)
-	n.detector.Store(watcher)
+	n.server.Start(raft, n.identity.Load(), n.peerRPC)
+	failureDetector := n.newFailureDetector(raft)
+	n.failureDetector.Store(failureDetector)
 	n.raft.Store(raft) // from here on, Status uses the server
 
-	group, serving := errgroup.WithContext(n.lifetime)
+	group, serveCtx := errgroup.WithContext(n.lifetimeCtx)
 	group.Go(func() error {
 		defer n.listenerClosed.Store(true)
-		return n.peers.Serve(serving, listener)
+		return n.peers.Serve(serveCtx, listener)
 	})
-	group.Go(func() error { return n.confirmAddress(serving, raft) })
+	group.Go(func() error { return n.confirmAdvertisedAddress(serveCtx, raft) })
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
-	loops.Go(func() { watcher.Run(serving) })
-	loops.Go(func() { n.resignWhenSlow(serving, raft) })
-	loops.Go(func() { n.followMembers(serving, raft) })
-	loops.Go(func() { n.keepMembers(serving, raft) })
-	loops.Go(func() { n.compareReplicas(serving, raft) })
+	loops.Go(func() { n.leaderTracker.Run(serveCtx, n.wrapRaftIfRestored(raft)) })
+	loops.Go(func() { failureDetector.Run(serveCtx) })
+	loops.Go(func() { n.resignWhenSlow(serveCtx, raft) })
+	loops.Go(func() { n.syncPeerConnections(serveCtx, raft) })
+	loops.Go(func() { n.runMembershipLoop(serveCtx, raft) })
+	loops.Go(func() { n.runDigestComparisons(serveCtx, raft) })
 	n.startedAt = n.deps.Clocks.Mono.Now()
 	n.running.Store(true)
 	n.deps.Logger.Info("node started", "address", listener.Addr(), "term", raft.Term())
 	select {
 	case <-ctx.Done():
-	case <-serving.Done():
+	case <-serveCtx.Done():
 	}
 	n.running.Store(false)
 	return errors.Join(n.stop(ctx, raft), group.Wait())
 }
 
-// renewed wraps Raft on a restored node. Raft elects the node immediately because it is the only
+// restoredRaft wraps Raft on a restored node. Raft elects the node immediately because it is the only
 // voter, but it must not act as leader until enough members have replicated its data.
-type renewed struct {
+type restoredRaft struct {
 	*raftwire.Raft
-	identity *identity.Keeper
-	complete atomic.Bool
+	identity         *identity.Keeper
+	mayServeAsLeader atomic.Bool
 }
 
 // Leading implements leadership.Raft. It caches the result of Keeper.Complete, which can block on disk
 // I/O. It calls Complete even if another node was elected, because this node does not become ready
 // until that call succeeds.
-func (r *renewed) Leading() bool {
-	if !r.complete.Load() && r.hasLeader() && r.identity.Complete() {
-		r.complete.Store(true)
+func (r *restoredRaft) Leading() bool {
+	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.Complete() {
+		r.mayServeAsLeader.Store(true)
 	}
-	return r.complete.Load() && r.Raft.Leading()
+	return r.mayServeAsLeader.Load() && r.Raft.Leading()
 }
 
-func (r *renewed) hasLeader() bool {
+func (r *restoredRaft) hasLeader() bool {
 	leader, _ := r.Leader()
 	return leader != "" || r.Raft.Leading()
 }
 
-func (n *Node) electable(raft *raftwire.Raft) leadership.Raft {
-	if keeper := n.identity.Load(); !keeper.Complete() {
-		return &renewed{Raft: raft, identity: keeper}
+func (n *Node) wrapRaftIfRestored(raft *raftwire.Raft) leadership.Raft {
+	if identityMgr := n.identity.Load(); !identityMgr.Complete() {
+		return &restoredRaft{Raft: raft, identity: identityMgr}
 	}
 	return raft
 }
 
-// identify loads the disk identity and uses it to authorize peer connections.
-func (n *Node) identify(raft *raftwire.Raft) error {
-	keeper, err := identity.Open(identity.Config{
+// openDiskIdentity loads the disk identity and uses it to authorize peer connections.
+func (n *Node) openDiskIdentity(raft *raftwire.Raft) error {
+	identityMgr, err := identity.Open(identity.Config{
 		Node: n.cfg.Node, Address: n.cfg.Address, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch,
-		Members: n.cfg.Members,
+		Members: n.cfg.InitialMembers,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
 		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
-		CreatingCluster: n.creatingCluster,
+		CreatingCluster: n.notifyCreatingCluster,
 	})
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
-	n.identity.Store(keeper)
-	n.peers.Identify(keeper)
-	if err := n.checkNotCopy(); err != nil {
+	n.identity.Store(identityMgr)
+	n.peers.Identify(identityMgr)
+	if err := n.checkNotDiskCopy(); err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
 	return nil
@@ -131,77 +131,76 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 // stop shuts the node down, first transferring leadership unless it was aborted. A failed transfer is
 // only logged, because no data is lost.
 func (n *Node) stop(ctx context.Context, raft *raftwire.Raft) error {
-	stopping, cancel := n.timeout(n.cfg.StopTimeout)
+	stopCtx, cancel := n.newTimeoutContext(n.cfg.StopTimeout)
 	defer cancel()
-	atOnce := errors.Is(context.Cause(ctx), ErrAborted)
-	if !atOnce && raft.Leading() && len(raft.Voters()) > 1 {
-		handing, cancel := n.timeout(n.cfg.StopTimeout / 2)
-		if err := raft.Transfer(handing, "" /* any voter */); err != nil {
+	isAborted := errors.Is(context.Cause(ctx), ErrSimulatedCrash)
+	if !isAborted && raft.Leading() && len(raft.Voters()) > 1 {
+		transferCtx, cancel := n.newTimeoutContext(n.cfg.StopTimeout / 2)
+		if err := raft.Transfer(transferCtx, "" /* any voter */); err != nil {
 			n.deps.Logger.Warn("failed to transfer leadership before shutdown", "reason", err)
 		}
 		cancel()
 	}
 	// Close streams first, so that Raft does not block on unread replies and clients can fail over.
 	n.peers.Close()
-	n.end()
-	err := raft.Shutdown(stopping)
-	n.deps.Logger.Info("node stopped", "at_once", atOnce)
+	n.cancelLifetime()
+	err := raft.Shutdown(stopCtx)
+	n.deps.Logger.Info("node stopped", "at_once", isAborted)
 	if err != nil {
 		return fmt.Errorf("nodes: failed to stop: %w", err)
 	}
 	return nil
 }
 
-// timeout returns a context that expires after d on the node's clock.
-func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
+// newTimeoutContext returns a context that expires after d on the node's clock.
+func (n *Node) newTimeoutContext(d time.Duration) (context.Context, context.CancelFunc) {
 	return clocks.WithTimeout(context.Background(), n.deps.Clocks.Mono, d, context.DeadlineExceeded)
 }
 
-// followMembers keeps this node connected to the members of the latest configuration. Before the
-// first configuration exists, it uses Config.Members.
-func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
-	pace := poller{node: n, raft: raft, interval: memberCheckInterval, wake: raft.MembersSettled()}
+// syncPeerConnections keeps this node connected to the members of the latest configuration. Before the
+// first configuration exists, it uses Config.InitialMembers.
+func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
+	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembersSettled()}
 	var known map[string]string
-	var leftOut string
+	var lastReason string
 	for {
-		now := n.members(raft)
-		if !maps.Equal(now, known) {
-			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !isWildcard(n.cfg.Address) {
+		addresses := n.peerAddresses(raft)
+		if !maps.Equal(addresses, known) {
+			if stored := addresses[n.cfg.Node]; stored != "" && stored != n.cfg.Address && !isWildcardAddress(n.cfg.Address) {
 				n.deps.Logger.Warn("advertised address does not match the member list, which can block a restart; see docs/operate/nodes.md",
-					"expected", at, "advertised", n.cfg.Address)
+					"expected", stored, "advertised", n.cfg.Address)
 			}
-			if network, can := n.deps.Network.(transport.Prefetcher); can {
-				network.Prefetch(slices.Sorted(maps.Values(now)))
+			if network, ok := n.deps.Network.(transport.Prefetcher); ok {
+				network.Prefetch(slices.Sorted(maps.Values(addresses)))
 			}
-			known = now
+			known = addresses
 		}
 		if n.identity.Load().MayDialPeers() {
-			n.peers.SetMembers(now)
+			n.peers.SetMembers(addresses)
 		}
-		var why string
+		var reason string
 		if err := n.identity.Load().LeftOut(); err != nil {
-			why = err.Error()
+			reason = err.Error()
 		}
-		if why != "" && why != leftOut {
-			n.deps.Logger.Warn("this node is no longer a cluster member", "reason", why)
-			n.peers.DropClients(why) // otherwise their watches would hang forever
+		if reason != "" && reason != lastReason {
+			n.deps.Logger.Warn("this node is no longer a cluster member", "reason", reason)
+			n.peers.DropClients(reason) // otherwise their watches would hang forever
 		}
-		leftOut = why
-		if !pace.wait(ctx) {
+		lastReason = reason
+		if !pacer.waitForNextCheck(ctx) {
 			return
 		}
 	}
 }
 
-// isWildcard reports whether address refers to all interfaces.
-func isWildcard(address string) bool {
+func isWildcardAddress(address string) bool {
 	return strings.HasPrefix(address, "0.0.0.0:") || strings.HasPrefix(address, "[::]:") || strings.HasPrefix(address, ":")
 }
 
-func (n *Node) members(raft *raftwire.Raft) map[string]string {
+func (n *Node) peerAddresses(raft *raftwire.Raft) map[string]string {
 	members := raft.Members()
 	if len(members) == 0 {
-		return n.cfg.Members
+		return n.cfg.InitialMembers
 	}
 	addresses := make(map[string]string, len(members))
 	maps.Copy(addresses, n.identity.Load().Rivals())             // needed to detect a competing recovery

@@ -12,8 +12,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// over reports whether the session has ended in a running node's state.
-func over(c *nodestest.Cluster, id uint64) bool {
+// hasSessionEnded reports whether the session has ended in a running node's state.
+func hasSessionEnded(c *nodestest.Cluster, id uint64) bool {
 	for _, name := range c.Names() {
 		if c.Node(name) == nil {
 			continue
@@ -30,99 +30,99 @@ func over(c *nodestest.Cluster, id uint64) bool {
 	return false
 }
 
-// awaitOver waits for the session to end and returns the time elapsed since the given start time.
-func awaitOver(c *nodestest.Cluster, id uint64, since time.Time) time.Duration {
-	c.Await("the session's end", func() bool { return over(c, id) })
+// awaitSessionEnd waits for the session to end and returns the time elapsed since the given start time.
+func awaitSessionEnd(c *nodestest.Cluster, id uint64, since time.Time) time.Duration {
+	c.Await("the session's end", func() bool { return hasSessionEnded(c, id) })
 	return c.Clocks().Mono.Since(since)
 }
 
 func TestSessionExpiresAfterHeartbeatsStop(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
 		var last time.Time
 		for range 10 {
-			sleep(c, ttl/5)
+			sleep(c, sessionTTL/5)
 			last = c.Clocks().Mono.Now()
-			require.Equal(t, alive, g.beat())
+			require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		}
-		lived := awaitOver(c, g.session, last)
-		assert.GreaterOrEqual(t, lived, ttl)
-		assert.LessOrEqual(t, lived, ttl+time.Second)
-		other := newRawClient(t, c, "other", c.Leader())
+		lived := awaitSessionEnd(c, g.session, last)
+		assert.GreaterOrEqual(t, lived, sessionTTL)
+		assert.LessOrEqual(t, lived, sessionTTL+time.Second)
+		other := newRawClient(t, c, "other", c.AwaitLeader())
 		other.acquire("/a")
 	})
 }
 
 func TestLeaderChangeNeverEndsASessionEarly(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "g", leader)
 		g.acquire("/a")
 		sleep(c, 3*time.Second)
 		last := c.Clocks().Mono.Now()
-		require.Equal(t, alive, g.beat(), "recorded silence is undone first")
+		require.Equal(t, heartbeatAlive, g.sendHeartbeat(), "recorded silence is undone first")
 		c.Crash(leader)
-		c.Leader()
-		lived := awaitOver(c, g.session, last)
-		assert.GreaterOrEqual(t, lived, ttl)
-		assert.LessOrEqual(t, lived, 2*ttl, "a new leadership counts a TTL")
+		c.AwaitLeader()
+		lived := awaitSessionEnd(c, g.session, last)
+		assert.GreaterOrEqual(t, lived, sessionTTL)
+		assert.LessOrEqual(t, lived, 2*sessionTTL, "a new leadership counts a TTL")
 	})
 }
 
 // A session must expire even if every leader's term is shorter than the TTL, because the time without
 // heartbeats is accumulated in the log.
-func TestSilenceSurvivesFailover(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+func TestUnresponsiveTimeAccumulatesAcrossLeaders(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
 		since := c.Clocks().Mono.Now()
-		for !over(c, g.session) {
-			require.Less(t, c.Clocks().Mono.Since(since), 6*ttl, "it never dies")
-			leader := c.Leader()
-			sleep(c, ttl/4+500*time.Millisecond)
+		for !hasSessionEnded(c, g.session) {
+			require.Less(t, c.Clocks().Mono.Since(since), 6*sessionTTL, "it never dies")
+			leader := c.AwaitLeader()
+			sleep(c, sessionTTL/4+500*time.Millisecond)
 			c.Shutdown(leader)
-			c.Restart(leader)
+			c.StartNode(leader)
 		}
-		assert.GreaterOrEqual(t, c.Clocks().Mono.Since(since), ttl)
+		assert.GreaterOrEqual(t, c.Clocks().Mono.Since(since), sessionTTL)
 	})
 }
 
 // A leader without a quorum must not acknowledge heartbeats, because clients would assume that their
 // locks are still valid.
-func TestIsolatedLeaderAcknowledgesNothing(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		leader := c.Leader()
+func TestIsolatedLeaderDoesNotAckHeartbeats(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		leader := c.AwaitLeader()
 		g := newRawClient(t, c, "g", leader)
 		g.acquire("/a")
-		require.Equal(t, alive, g.beat())
+		require.Equal(t, heartbeatAlive, g.sendHeartbeat())
 		c.Isolate(leader)
-		assert.NotEqual(t, alive, g.beat())
-		f, err := g.ops.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
+		assert.NotEqual(t, heartbeatAlive, g.sendHeartbeat())
+		f, err := g.opsStream.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 			Session: g.session, Owner: 1, Path: "/a", Token: 1,
 		}}})
 		if err == nil {
 			assert.NotNil(t, f.GetProblem(), "%v", f)
 		}
 		c.Net().HealAll()
-		g.move(c.Leader())
-		c.Await("an acknowledged heartbeat", func() bool { return g.beat() == alive })
+		g.reconnectAndBind(c.AwaitLeader())
+		c.Await("an acknowledged heartbeat", func() bool { return g.sendHeartbeat() == heartbeatAlive })
 	})
 }
 
-func TestSilentSessionIsInJeopardyAndRecovers(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+func TestUnresponsiveSessionEntersJeopardyAndRecovers(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
-		sleep(c, ttl/2)
-		state := g.state().GetSessionState()
+		sleep(c, sessionTTL/2)
+		state := g.getSessionState().GetSessionState()
 		assert.Equal(t, lockstepv1.SessionStateKind_SESSION_STATE_KIND_JEOPARDY, state.GetSession().GetState())
-		require.Equal(t, alive, g.beat())
-		state = g.state().GetSessionState()
+		require.Equal(t, heartbeatAlive, g.sendHeartbeat())
+		state = g.getSessionState().GetSessionState()
 		assert.Equal(t, lockstepv1.SessionStateKind_SESSION_STATE_KIND_ALIVE, state.GetSession().GetState())
 		assert.Zero(t, state.GetSession().GetUnresponsiveNs())
 		var kinds []lockstepv1.EventKind
-		for _, pushed := range g.ops.Pushed() {
+		for _, pushed := range g.opsStream.TakePushedEvents() {
 			for _, e := range pushed.GetEvents() {
 				kinds = append(kinds, e.GetKind())
 			}
@@ -134,77 +134,77 @@ func TestSilentSessionIsInJeopardyAndRecovers(t *testing.T) {
 
 // A delayed bind request sent through another node can arrive after the client has reached the leader.
 // The client is notified and binds the session again.
-func TestSessionNotifiedOfLateBinding(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		holder, g := newRawClient(t, c, "holder", c.Leader()), newRawClient(t, c, "g", c.Leader())
+func TestLateBindInterruptsPreviousStream(t *testing.T) {
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		holder, g := newRawClient(t, c, "holder", c.AwaitLeader()), newRawClient(t, c, "g", c.AwaitLeader())
 		grant := holder.acquire("/a")
-		g.queue("/a")
+		g.acquireQueued("/a")
 		stray := *g
-		stray.move(c.Followers()[0])
+		stray.reconnectAndBind(c.Followers()[0])
 		stray.conn.Close("it is elsewhere")
-		<-stray.ops.Done()
+		<-stray.opsStream.Done()
 		sleep(c, time.Second)
-		pushed := g.ops.Pushed()
+		pushed := g.opsStream.TakePushedEvents()
 		require.Len(t, pushed, 1)
 		assert.True(t, pushed[0].GetInterrupted())
-		require.NotNil(t, g.ops.Must(g.binding()).GetSessionBound())
+		require.NotNil(t, g.opsStream.MustCall(g.bindFrame()).GetSessionBound())
 		holder.release(grant)
-		g.granted("/a")
+		g.awaitGrantEvent("/a")
 	})
 }
 
 // A follower becomes leader after relaying clients to the previous leader, which does not know that
 // it was deposed. These clients must bind their sessions again to receive events.
 func TestRelayedStreamClosesWhenNodeIsElected(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		before := c.Leader()
-		guests := map[string]*rawClient{}
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		before := c.AwaitLeader()
+		clients := map[string]*rawClient{}
 		for _, node := range c.Followers() {
-			guests[node] = newRawClient(t, c, "at "+node, node)
+			clients[node] = newRawClient(t, c, "at "+node, node)
 		}
 		c.Isolate(before)
 		var next string
 		c.Await("a follower leads", func() bool {
-			next = c.Leader()
+			next = c.AwaitLeader()
 			return next != "" && next != before
 		})
-		g := guests[next]
-		_, err := g.ops.Call(g.acquireFrame("/a", 0, 0))
-		require.ErrorIs(t, err, nodestest.ErrStreamEnded)
-		g.move(next)
+		g := clients[next]
+		_, err := g.opsStream.Call(g.acquireFrame("/a", 0, 0))
+		require.ErrorIs(t, err, nodestest.ErrStreamClosed)
+		g.reconnectAndBind(next)
 		g.acquire("/b")
 	})
 }
 
 func TestSessionRequiresSecret(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newRawClient(t, c, "g", c.Leader())
+	withCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newRawClient(t, c, "g", c.AwaitLeader())
 		g.acquire("/a")
 		for _, node := range c.Names() {
-			c.Await(node+" is ready", func() bool { return c.Node(node).Ready() == nil })
+			c.Await(node+" is ready", func() bool { return c.Node(node).CheckReadiness() == nil })
 			conn := c.Connect(g.network, node)
 			ops, beats := nodestest.NewCaller(t, conn), nodestest.NewHeartbeatCaller(t, conn)
 			for _, f := range []*lockstepv1.ClientFrame{g.acquireFrame("/b", 0, 0), {Body: &lockstepv1.ClientFrame_GetSession{
 				GetSession: &lockstepv1.GetSession{Session: g.session},
 			}}} {
-				assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, ops.Must(f).GetProblem().GetCode(), "unbound at %s", node)
+				assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, ops.MustCall(f).GetProblem().GetCode(), "unbound at %s", node)
 			}
-			reply, err := beats.Beat(g.session)
+			reply, err := beats.SendHeartbeats(g.session)
 			require.NoError(t, err)
 			if reply.GetProblem() != nil {
 				assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, reply.GetProblem().GetCode())
 			} else {
 				assert.Equal(t, lockstepv1.HeartbeatResult_STATE_NOT_BOUND, reply.GetHeartbeatReply().GetResults()[0].GetState())
 			}
-			bind := g.binding()
+			bind := g.bindFrame()
 			bind.GetBindSession().Secret = append([]byte("x"), g.secret...)
-			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, ops.Must(bind).GetRejection().GetReason(), "wrong secret at %s", node)
-			bind = g.binding()
+			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, ops.MustCall(bind).GetRejection().GetReason(), "wrong secret at %s", node)
+			bind = g.bindFrame()
 			bind.GetBindSession().Session = 99
-			assert.Equal(t, lockstepv1.Reason_REASON_SESSION_UNKNOWN, ops.Must(bind).GetRejection().GetReason())
-			network, _ := c.Client("thief")
+			assert.Equal(t, lockstepv1.Reason_REASON_SESSION_UNKNOWN, ops.MustCall(bind).GetRejection().GetReason())
+			network, _ := c.NewClientHost("thief")
 			thief := nodestest.NewCaller(t, c.Connect(network, node))
-			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, thief.Must(g.binding()).GetRejection().GetReason(),
+			assert.Equal(t, lockstepv1.Reason_REASON_WRONG_CREDENTIAL, thief.MustCall(g.bindFrame()).GetRejection().GetReason(),
 				"another principal at %s", node)
 		}
 	})

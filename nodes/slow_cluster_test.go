@@ -20,59 +20,58 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// slowStable is a stable store that takes two syncs per write, as bbolt does.
-type slowStable struct{ slowLog }
+// slowStableStore is a stable store that takes two syncs per write, as bbolt does.
+type slowStableStore struct{ slowLog }
 
-func (s slowStable) Set(key, value []byte) error {
-	pass(2 * time.Duration(s.takes.Load()))
+func (s slowStableStore) Set(key, value []byte) error {
+	sleepFor(2 * time.Duration(s.writeLatency.Load()))
 	return s.Store.Set(key, value)
 }
 
 // slowCluster has slow disks and distant nodes. Clients are near every node.
 type slowCluster struct {
 	*nodestest.Cluster
-	// roles lists the first leader, followed by the other nodes.
-	roles  []string
-	client transport.Network
-	leases atomic.Int64
-	// syncTimes holds each node's sync time in nanoseconds.
-	syncTimes map[string]*atomic.Int64
+	nodesLeaderFirst []string
+	clientNetwork    transport.Network
+	leaseCount       atomic.Int64
+	// syncLatencies holds each node's sync time in nanoseconds.
+	syncLatencies map[string]*atomic.Int64
 	// leaseData is attached to each lease, to make writes larger.
 	leaseData []byte
 }
 
-// inSlowCluster runs f on a cluster with one node for each sync time. The leader gets the first one.
-func inSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration, f func(*testing.T, *slowCluster)) {
+// withSlowCluster runs f on a cluster with one node for each sync time. The leader gets the first one.
+func withSlowCluster(t *testing.T, roundTrip time.Duration, syncs []time.Duration, f func(*testing.T, *slowCluster)) {
 	t.Helper()
-	takes := map[string]*atomic.Int64{}
-	cfg := nodestest.Config{Nodes: len(syncs), Stores: func(name string) raftwire.Stores {
-		takes[name] = new(atomic.Int64)
-		disk := slowLog{memstore.New(), takes[name]}
-		return raftwire.Stores{Log: disk, Stable: slowStable{disk}, Snapshots: disk.Store}
+	latencies := map[string]*atomic.Int64{}
+	cfg := nodestest.Config{Nodes: len(syncs), NewStores: func(name string) raftwire.Stores {
+		latencies[name] = new(atomic.Int64)
+		disk := slowLog{memstore.New(), latencies[name]}
+		return raftwire.Stores{Log: disk, Stable: slowStableStore{disk}, Snapshots: disk.Store}
 	}}
-	inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
-		c := &slowCluster{Cluster: cluster, syncTimes: takes}
-		c.Leader()
-		pass(3 * time.Second)
-		c.roles = append([]string{c.Leader()}, c.Followers()...)
-		eachLink(c.roles, c.roles, func(from, to string) {
+	withCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
+		c := &slowCluster{Cluster: cluster, syncLatencies: latencies}
+		c.AwaitLeader()
+		sleepFor(3 * time.Second)
+		c.nodesLeaderFirst = append([]string{c.AwaitLeader()}, c.Followers()...)
+		forEachLink(c.nodesLeaderFirst, c.nodesLeaderFirst, func(from, to string) {
 			c.Net().SetLatency(from, to, roundTrip/2)
 		})
-		c.client, _ = c.Client("someone")
-		for i, name := range c.roles {
-			takes[name].Store(int64(syncs[i]))
+		c.clientNetwork, _ = c.NewClientHost("someone")
+		for i, name := range c.nodesLeaderFirst {
+			latencies[name].Store(int64(syncs[i]))
 		}
 		f(t, c)
-		for _, d := range takes {
+		for _, d := range latencies {
 			d.Store(0)
 		}
-		pass(5 * time.Second) // let the writes finish
+		sleepFor(5 * time.Second) // let the writes finish
 	})
 }
 
 // acquireLease makes one attempt to commit a write.
 func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
-	path := fmt.Sprintf("/lease/%020d", c.leases.Add(1))
+	path := fmt.Sprintf("/lease/%020d", c.leaseCount.Add(1))
 	response, _ := caller.Call(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
 		AcquireLease: &lockstepv1.AcquireLease{
 			Secret: []byte(path), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Hour), Data: c.leaseData,
@@ -83,23 +82,23 @@ func (c *slowCluster) acquireLease(caller *nodestest.Caller) (isGranted bool) {
 
 func (c *slowCluster) connectTo(t *testing.T, node string) *nodestest.Caller {
 	t.Helper()
-	return nodestest.NewCaller(t, c.Connect(c.client, node))
+	return nodestest.NewCaller(t, c.Connect(c.clientNetwork, node))
 }
 
-// startCalls starts a call at every interval without waiting for the previous one. stop returns the latencies.
-func startCalls(interval time.Duration, call func()) (stop func() []time.Duration) {
+// startPeriodicCalls starts a call at every interval without waiting for the previous one. stop returns the latencies.
+func startPeriodicCalls(interval time.Duration, call func()) (stop func() []time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var calls sync.WaitGroup
 	var mu sync.Mutex
 	var latencies []time.Duration
 	calls.Go(func() {
-		for ; ctx.Err() == nil; pass(interval) {
+		for ; ctx.Err() == nil; sleepFor(interval) {
 			calls.Go(func() {
-				began := mono.Now()
+				began := monoClock.Now()
 				call()
 				mu.Lock()
 				defer mu.Unlock()
-				latencies = append(latencies, mono.Since(began))
+				latencies = append(latencies, monoClock.Since(began))
 			})
 		}
 	})
@@ -116,14 +115,14 @@ func TestRequestsTakeOneRoundTrip(t *testing.T) {
 			"write": func(t *testing.T, c *slowCluster, leader *nodestest.Caller) { assert.True(t, c.acquireLease(leader)) },
 			"read": func(t *testing.T, _ *slowCluster, leader *nodestest.Caller) {
 				read := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: &lockstepv1.GetLock{Path: "/a"}}}
-				assert.Nil(t, leader.Must(read).GetProblem())
+				assert.Nil(t, leader.MustCall(read).GetProblem())
 			},
 		} {
 			t.Run(fmt.Sprint(name, "/", roundTrip), func(t *testing.T) {
-				inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-					leader := c.connectTo(t, c.roles[0])
-					stop := startCalls(7*time.Millisecond, func() { call(t, c, leader) })
-					pass(time.Second)
+				withSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+					leader := c.connectTo(t, c.nodesLeaderFirst[0])
+					stop := startPeriodicCalls(7*time.Millisecond, func() { call(t, c, leader) })
+					sleepFor(time.Second)
 					assert.Less(t, slices.Max(stop()), roundTrip*11/10)
 				})
 			})
@@ -134,11 +133,11 @@ func TestRequestsTakeOneRoundTrip(t *testing.T) {
 // A command waits for the leader's current sync, but not behind another entry that is queued for the disk.
 func TestCommandsAreBatchedWhileTheLeaderSyncs(t *testing.T) {
 	const syncTime, roundTrip = 20 * time.Millisecond, 80 * time.Millisecond
-	inSlowCluster(t, roundTrip, []time.Duration{syncTime, 0, 0}, func(t *testing.T, c *slowCluster) {
-		leader := c.connectTo(t, c.roles[0])
+	withSlowCluster(t, roundTrip, []time.Duration{syncTime, 0, 0}, func(t *testing.T, c *slowCluster) {
+		leader := c.connectTo(t, c.nodesLeaderFirst[0])
 		require.True(t, c.acquireLease(leader))
-		stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
-		pass(time.Second)
+		stop := startPeriodicCalls(time.Millisecond, func() { c.acquireLease(leader) })
+		sleepFor(time.Second)
 		assert.Less(t, slices.Max(stop()), roundTrip+syncTime*3/2)
 	})
 }
@@ -146,8 +145,8 @@ func TestCommandsAreBatchedWhileTheLeaderSyncs(t *testing.T) {
 // If entries overlapped here, the clients would split into two groups that each wait for the other's sync.
 func TestEntriesDoNotOverlapIfTheDiskIsSlowerThanTheNetwork(t *testing.T) {
 	const syncTime, roundTrip, clients, writes = 20 * time.Millisecond, 4 * time.Millisecond, 8, 50
-	inSlowCluster(t, roundTrip, []time.Duration{syncTime, syncTime, syncTime}, func(t *testing.T, c *slowCluster) {
-		leader, began := c.connectTo(t, c.roles[0]), mono.Now()
+	withSlowCluster(t, roundTrip, []time.Duration{syncTime, syncTime, syncTime}, func(t *testing.T, c *slowCluster) {
+		leader, began := c.connectTo(t, c.nodesLeaderFirst[0]), monoClock.Now()
 		var writers sync.WaitGroup
 		for range clients {
 			writers.Go(func() {
@@ -155,30 +154,30 @@ func TestEntriesDoNotOverlapIfTheDiskIsSlowerThanTheNetwork(t *testing.T) {
 					assert.True(t, c.acquireLease(leader))
 				}
 			})
-			pass(5 * time.Millisecond)
+			sleepFor(5 * time.Millisecond)
 		}
 		writers.Wait()
-		assert.Less(t, mono.Since(began)/writes, syncTime*3/2)
+		assert.Less(t, monoClock.Since(began)/writes, syncTime*3/2)
 	})
 }
 
 // Freshness checks at a follower take a round trip to the leader, and another for its quorum check.
 func TestFreshnessChecksOverlap(t *testing.T) {
 	const roundTrip = 200 * time.Millisecond
-	inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-		stop := startCalls(7*time.Millisecond, func() { c.Node(c.roles[1]).Lag() })
-		pass(2 * time.Second)
+	withSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		stop := startPeriodicCalls(7*time.Millisecond, func() { c.Node(c.nodesLeaderFirst[1]).Lag() })
+		sleepFor(2 * time.Second)
 		assert.Less(t, slices.Max(stop()), 2*roundTrip*5/4)
 	})
 }
 
 func TestSlowClusterRecovers(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
-	killLeader := func(c *slowCluster) { c.Isolate(c.roles[0]) }
-	killFollower := func(c *slowCluster) { c.Isolate(c.roles[1]) }
+	killLeader := func(c *slowCluster) { c.Isolate(c.nodesLeaderFirst[0]) }
+	killFollower := func(c *slowCluster) { c.Isolate(c.nodesLeaderFirst[1]) }
 	pauseLeader := func(c *slowCluster) {
-		c.Net().Pause(c.roles[0])
-		mono.AfterFunc(2*s, func() { c.Net().Resume(c.roles[0]) })
+		c.Net().Pause(c.nodesLeaderFirst[0])
+		monoClock.AfterFunc(2*s, func() { c.Net().Resume(c.nodesLeaderFirst[0]) })
 	}
 	killTwo := func(c *slowCluster) {
 		killLeader(c)
@@ -208,18 +207,18 @@ func TestSlowClusterRecovers(t *testing.T) {
 	} {
 		for _, interval := range []time.Duration{5 * ms, time.Minute} {
 			t.Run(fmt.Sprintf("%s/write every %v", name, interval), func(t *testing.T) {
-				inSlowCluster(t, situation.roundTrip, situation.syncs, func(t *testing.T, c *slowCluster) {
-					term := c.Node(c.roles[0]).Status().GetTerm()
-					leader := c.connectTo(t, c.roles[0])
-					stop := startCalls(interval, func() { c.acquireLease(leader) })
-					pass(4 * s)
-					require.Equal(t, term, c.Node(c.Leader()).Status().GetTerm(), "election without a failure")
+				withSlowCluster(t, situation.roundTrip, situation.syncs, func(t *testing.T, c *slowCluster) {
+					term := c.Node(c.nodesLeaderFirst[0]).Status().GetTerm()
+					leader := c.connectTo(t, c.nodesLeaderFirst[0])
+					stop := startPeriodicCalls(interval, func() { c.acquireLease(leader) })
+					sleepFor(4 * s)
+					require.Equal(t, term, c.Node(c.AwaitLeader()).Status().GetTerm(), "election without a failure")
 					situation.fail(c)
-					began, survivor := mono.Now(), c.roles[len(c.roles)-1]
-					for !c.acquireLease(c.connectTo(t, survivor)) && mono.Since(began) < time.Minute {
-						pass(50 * ms)
+					began, survivor := monoClock.Now(), c.nodesLeaderFirst[len(c.nodesLeaderFirst)-1]
+					for !c.acquireLease(c.connectTo(t, survivor)) && monoClock.Since(began) < time.Minute {
+						sleepFor(50 * ms)
 					}
-					assert.LessOrEqual(t, mono.Since(began), situation.outage)
+					assert.LessOrEqual(t, monoClock.Since(began), situation.outage)
 					stop()
 				})
 			})
@@ -229,16 +228,16 @@ func TestSlowClusterRecovers(t *testing.T) {
 
 func TestDistantMemberIsPromotedUnderLoad(t *testing.T) {
 	const roundTrip = 300 * time.Millisecond
-	inSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-		c.Prepare(nodestest.Extra{Host: "n4"})
-		eachLink(c.Names(), c.Names(), func(from, to string) { c.Net().SetLatency(from, to, roundTrip/2) })
-		c.Restart("n4")
-		leader := c.connectTo(t, c.roles[0])
-		defer startCalls(20*time.Millisecond, func() { c.acquireLease(leader) })()
-		pass(3 * time.Second)
-		require.NoError(t, c.Node(c.roles[0]).Add(t.Context(), "n4", c.Address("n4")))
-		pass(10 * time.Second)
-		assert.True(t, slices.ContainsFunc(c.Node(c.roles[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.Voter }))
+	withSlowCluster(t, roundTrip, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
+		forEachLink(c.Names(), c.Names(), func(from, to string) { c.Net().SetLatency(from, to, roundTrip/2) })
+		c.StartNode("n4")
+		leader := c.connectTo(t, c.nodesLeaderFirst[0])
+		defer startPeriodicCalls(20*time.Millisecond, func() { c.acquireLease(leader) })()
+		sleepFor(3 * time.Second)
+		require.NoError(t, c.Node(c.nodesLeaderFirst[0]).AddVoter(t.Context(), "n4", c.Address("n4")))
+		sleepFor(10 * time.Second)
+		assert.True(t, slices.ContainsFunc(c.Node(c.nodesLeaderFirst[0]).Members(), func(s raftwire.Server) bool { return s.Node == "n4" && s.Voter }))
 	})
 }
 
@@ -246,20 +245,20 @@ func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
 	// A slower disk makes the leader put more commands into each entry.
 	for name, leaderSyncTime := range map[string]time.Duration{"small entries": 0, "large entries": 25 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-				leader, follower := c.connectTo(t, c.roles[0]), c.roles[2]
+			withSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+				leader, follower := c.connectTo(t, c.nodesLeaderFirst[0]), c.nodesLeaderFirst[2]
 				c.Isolate(follower)
 				c.leaseData = make([]byte, 900)
-				c.syncTimes[c.roles[0]].Store(int64(leaderSyncTime))
-				stop := startCalls(time.Millisecond, func() { c.acquireLease(leader) })
-				pass(time.Second)
+				c.syncLatencies[c.nodesLeaderFirst[0]].Store(int64(leaderSyncTime))
+				stop := startPeriodicCalls(time.Millisecond, func() { c.acquireLease(leader) })
+				sleepFor(time.Second)
 				stop()
-				c.syncTimes[c.roles[0]].Store(0)
-				pass(30 * time.Second) // the pipeline fails
+				c.syncLatencies[c.nodesLeaderFirst[0]].Store(0)
+				sleepFor(30 * time.Second) // the pipeline fails
 				c.Net().HealAll()
-				c.Net().SetLink(c.roles[0], follower, simnet.Quality{Bandwidth: 64 << 10})
-				lastIndex := c.Node(c.roles[0]).Stats().Raft.LastIndex
-				pass(time.Minute)
+				c.Net().SetLink(c.nodesLeaderFirst[0], follower, simnet.Quality{Bandwidth: 64 << 10})
+				lastIndex := c.Node(c.nodesLeaderFirst[0]).Stats().Raft.LastIndex
+				sleepFor(time.Minute)
 				assert.GreaterOrEqual(t, c.Node(follower).Stats().Raft.LastIndex, lastIndex)
 			})
 		})
@@ -267,27 +266,27 @@ func TestFollowerCatchesUpOverSlowLink(t *testing.T) {
 }
 
 func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
-	inSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
-		eachLink(c.roles, c.roles, func(from, to string) {
+	withSlowCluster(t, 0, make([]time.Duration, 3), func(t *testing.T, c *slowCluster) {
+		forEachLink(c.nodesLeaderFirst, c.nodesLeaderFirst, func(from, to string) {
 			c.Net().SetLink(from, to, simnet.Quality{Latency: 15 * time.Millisecond, Bandwidth: 768 << 10})
 		})
-		leader, term := c.connectTo(t, c.roles[0]), c.Node(c.roles[0]).Status().GetTerm()
+		leader, term := c.connectTo(t, c.nodesLeaderFirst[0]), c.Node(c.nodesLeaderFirst[0]).Status().GetTerm()
 		c.leaseData = make([]byte, 900)
-		began := mono.Now()
+		began := monoClock.Now()
 		var writers sync.WaitGroup
 		var grants atomic.Int64
 		for range 1500 {
 			writers.Go(func() {
-				for mono.Since(began) < 15*time.Second && c.acquireLease(leader) {
+				for monoClock.Since(began) < 15*time.Second && c.acquireLease(leader) {
 					grants.Add(1)
-					pass(time.Millisecond)
+					sleepFor(time.Millisecond)
 				}
 			})
-			pass(time.Millisecond / 2)
+			sleepFor(time.Millisecond / 2)
 		}
 		writers.Wait()
 		assert.Greater(t, grants.Load(), int64(5000), "the writers must keep the links busy")
-		assert.Equal(t, term, c.Node(c.Leader()).Status().GetTerm())
+		assert.Equal(t, term, c.Node(c.AwaitLeader()).Status().GetTerm())
 	})
 }
 
@@ -295,18 +294,18 @@ func TestLeaderStaysWhileWritesSaturateItsLinks(t *testing.T) {
 func TestFailedTransferAfterSlowVoteIsAbandoned(t *testing.T) {
 	for offset := time.Duration(0); offset < 200*time.Millisecond; offset += 20 * time.Millisecond {
 		t.Run(offset.String(), func(t *testing.T) {
-			inSlowCluster(t, time.Millisecond, []time.Duration{0, 0, 0, 0, time.Second}, func(t *testing.T, c *slowCluster) {
-				c.Isolate(c.roles[0])
-				c.Await("a new leader", func() bool { return c.Leading() != "" && c.Leading() != c.roles[0] })
-				leader := c.Leading()
+			withSlowCluster(t, time.Millisecond, []time.Duration{0, 0, 0, 0, time.Second}, func(t *testing.T, c *slowCluster) {
+				c.Isolate(c.nodesLeaderFirst[0])
+				c.Await("a new leader", func() bool { return c.CurrentLeader() != "" && c.CurrentLeader() != c.nodesLeaderFirst[0] })
+				leader := c.CurrentLeader()
 				c.Net().HealAll()
-				target := slices.DeleteFunc(slices.Clone(c.roles[1:4]), func(name string) bool { return name == leader })[0]
-				pass(400*time.Millisecond + offset)
-				c.syncTimes[target].Store(int64(25 * time.Millisecond))
-				mono.AfterFunc(20*time.Millisecond, func() { c.Isolate(target) }) // while it writes its own vote
-				began := mono.Now()
-				_ = c.Node(leader).HandOver(t.Context(), leader, target) // fails, unless the target is elected in time
-				assert.Less(t, mono.Since(began), 3*time.Second)
+				target := slices.DeleteFunc(slices.Clone(c.nodesLeaderFirst[1:4]), func(name string) bool { return name == leader })[0]
+				sleepFor(400*time.Millisecond + offset)
+				c.syncLatencies[target].Store(int64(25 * time.Millisecond))
+				monoClock.AfterFunc(20*time.Millisecond, func() { c.Isolate(target) }) // while it writes its own vote
+				began := monoClock.Now()
+				_ = c.Node(leader).TransferChecked(t.Context(), leader, target) // fails, unless the target is elected in time
+				assert.Less(t, monoClock.Since(began), 3*time.Second)
 			})
 		})
 	}

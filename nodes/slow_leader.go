@@ -12,57 +12,57 @@ import (
 
 // These constants keep leadership from flapping when all disks are slow.
 const (
-	// quickerBy is how many times faster the other voters' disks must be for the leader to step down.
-	quickerBy = 3
-	// slowFor is how long a node keeps reporting a slow write to its peers.
-	slowFor = 10 * time.Second
+	// minDiskSpeedupToResign is how many times faster the other voters' disks must be for the leader to step down.
+	minDiskSpeedupToResign = 3
+	// slowWriteReportWindow is how long a node keeps reporting a slow write to its peers.
+	slowWriteReportWindow = 10 * time.Second
 )
 
 // resignWhenSlow makes the leader step down if a write takes too long or its commits stay slow,
 // provided that the other voters have fast disks. It runs until ctx is canceled.
 func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
-	var again <-chan time.Time
+	var recheck <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-raft.Overdue():
-		case <-again:
+		case <-recheck:
 		case <-raft.SlowCommits():
 			if raft.Leading() {
 				// The followers of a slow leader are usually behind. Exclude only those that may need a snapshot.
 				minIndex := max(raft.CommitIndex(), n.cfg.TrailingLogs) - n.cfg.TrailingLogs
-				n.resignIfOutpaced(raft, n.cfg.HeartbeatTimeout, minIndex, func(log *slog.Logger) {
+				n.resignIfPeersAreFaster(raft, n.cfg.HeartbeatTimeout, minIndex, func(log *slog.Logger) {
 					log.Warn("stepping down as leader because commits are slow; check this node's network and CPU")
 				})
 			}
 			continue
 		}
-		again = nil
+		recheck = nil
 		if raft.IsOverdue() && raft.Leading() {
 			took := raft.WriteTime(0 /* no earlier outliers */)
-			n.resignIfOutpaced(raft, took, raft.CommitIndex(), func(log *slog.Logger) {
+			n.resignIfPeersAreFaster(raft, took, raft.CommitIndex(), func(log *slog.Logger) {
 				log.Warn("stepping down as leader because the local disk is slow", "write", took)
 			})
-			again = n.deps.Clocks.Mono.After(n.cfg.HeartbeatTimeout / 2)
+			recheck = n.deps.Clocks.Mono.After(n.cfg.HeartbeatTimeout / 2)
 		}
 	}
 }
 
-// resignIfOutpaced polls the other voters' write latency, and steps down if a majority of all voters
-// have stored minIndex and write at least quickerBy times faster than took. It then calls explain.
-func (n *Node) resignIfOutpaced(raft *raftwire.Raft, took time.Duration, minIndex uint64, explain func(*slog.Logger)) {
+// resignIfPeersAreFaster polls the other voters' write latency, and steps down if a majority of all voters
+// have stored minIndex and write at least minDiskSpeedupToResign times faster than took. It then calls explain.
+func (n *Node) resignIfPeersAreFaster(raft *raftwire.Raft, took time.Duration, minIndex uint64, explain func(*slog.Logger)) {
 	term, voters := raft.Term(), raft.Voters()
-	var quicker atomic.Int64
+	var fasterVoters atomic.Int64
 	for _, v := range voters {
 		if v.Node == n.cfg.Node {
 			continue
 		}
-		n.askForView(v.Node, func(view *lockstepv1.LeaderProbeReply) {
-			if view.GetTerm() != term || view.GetLastIndex() < minIndex || quickerBy*time.Duration(view.GetSlowWriteNs()) > took {
+		n.requestLeaderView(v.Node, func(view *lockstepv1.LeaderProbeReply) {
+			if view.GetTerm() != term || view.GetLastIndex() < minIndex || minDiskSpeedupToResign*time.Duration(view.GetSlowWriteNs()) > took {
 				return
 			}
-			count := int(quicker.Add(1))
+			count := int(fasterVoters.Add(1))
 			if count == len(voters)/2+1 && raft.Term() == term {
 				raft.Resign(term)
 				explain(n.deps.Logger.With("term", term))

@@ -14,8 +14,8 @@ import (
 	"lockstep/transport"
 )
 
-// largeValue is a value size that exceeds the size of a padded heartbeat.
-const largeValue = 3000
+// largeValueBytes is a value size that exceeds the size of a padded heartbeat.
+const largeValueBytes = 3000
 
 // stallingNetwork delays the large log entries that a node sends, but not its heartbeats.
 type stallingNetwork struct {
@@ -62,13 +62,13 @@ type stallingStream struct {
 }
 
 func (s stallingStream) Write(p []byte) (int, error) {
-	if len(p) >= largeValue {
-		pass(time.Duration(s.delay.Load()))
+	if len(p) >= largeValueBytes {
+		sleepFor(time.Duration(s.delay.Load()))
 	}
 	return s.Stream.Write(p)
 }
 
-func TestSlowCommits(t *testing.T) {
+func TestSlowCommitsReplaceLeaderWithBackoff(t *testing.T) {
 	const slow = 1500 * time.Millisecond
 	for name, tc := range map[string]struct {
 		leader, followers, disks   time.Duration
@@ -82,18 +82,18 @@ func TestSlowCommits(t *testing.T) {
 		"repeated elections back off": {leader: slow, followers: slow, duration: 5 * time.Minute, minElections: 2, maxElections: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg, disks := withSlowLogs()
+			cfg, disks := newSlowLogConfig()
 			stalls := map[string]*atomic.Int64{}
 			cfg.WrapNetwork = func(name string, network transport.Network) transport.Network {
 				stalls[name] = new(atomic.Int64)
 				return stallingNetwork{network, stalls[name]}
 			}
-			inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
-				c := &grayCluster{Cluster: cluster, disks: disks}
-				leader := c.Leader()
-				pass(2 * time.Second)
+			withCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
+				c := &grayFailureCluster{Cluster: cluster, diskLatencies: disks}
+				leader := c.AwaitLeader()
+				sleepFor(2 * time.Second)
 				term := c.Node(leader).Status().GetTerm()
-				cl := c.connect(t, c.Addresses()...)
+				cl := c.newClient(t, c.Addresses()...)
 				defer cl.Close()
 				grant, err := cl.Acquire(t.Context(), "/held")
 				require.NoError(t, err)
@@ -101,26 +101,26 @@ func TestSlowCommits(t *testing.T) {
 				var writer sync.WaitGroup
 				writer.Go(func() {
 					for running.Err() == nil {
-						_, _ = cl.SetValue(t.Context(), "/a", make([]byte, largeValue)) // times out while the leader is stuck
-						pass(100 * time.Millisecond)
+						_, _ = cl.SetValue(t.Context(), "/a", make([]byte, largeValueBytes)) // times out while the leader is stuck
+						sleepFor(100 * time.Millisecond)
 					}
 				})
-				pass(time.Second)
+				sleepFor(time.Second)
 
 				for _, s := range stalls {
 					s.Store(int64(tc.followers))
 				}
 				stalls[leader].Store(int64(tc.leader))
-				c.slowDisks(c.Names(), tc.disks)
-				pass(tc.duration)
+				c.setDiskLatency(c.Names(), tc.disks)
+				sleepFor(tc.duration)
 				for _, s := range stalls {
 					s.Store(0)
 				}
 				stop()
 				writer.Wait()
-				pass(tc.leader) // let stalled writes finish
+				sleepFor(tc.leader) // let stalled writes finish
 
-				elections := c.Node(c.Leader()).Status().GetTerm() - term
+				elections := c.Node(c.AwaitLeader()).Status().GetTerm() - term
 				assert.GreaterOrEqual(t, elections, tc.minElections)
 				assert.LessOrEqual(t, elections, tc.maxElections)
 				assert.NoError(t, grant.Context().Err())

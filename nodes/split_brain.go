@@ -9,15 +9,15 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-// SplitBrain returns the diverged replicas, copied disks and rival clusters that this node has detected.
-func (n *Node) SplitBrain() []splitbrain.Finding { return n.splitBrain.Findings() }
+// SplitBrainFindings returns the diverged replicas, copied disks and rival clusters that this node has detected.
+func (n *Node) SplitBrainFindings() []splitbrain.Finding { return n.splitBrain.Findings() }
 
-// compareReplicas periodically compares state digests with the other members until ctx is canceled. It
+// runDigestComparisons periodically compares state digests with the other members until ctx is canceled. It
 // runs on every member, so that operators can tell which replica is the outlier.
-func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
-	pace := poller{node: n}
+func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
+	pacer := loopPacer{node: n}
 	for {
-		pace.sleep(ctx, splitbrain.Interval, nil /* changed */)
+		pacer.sleep(ctx, splitbrain.Interval, nil /* changed */)
 		if ctx.Err() != nil {
 			return
 		}
@@ -25,11 +25,11 @@ func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
 		for _, m := range members {
 			disks[m.Node] = m.Disk
 		}
-		n.splitBrain.NextRound(n.digests(), disks)
+		n.splitBrain.NextRound(n.localDigests(), disks)
 		connected := n.peers.Stats().Connected
 		for _, m := range members {
 			if connected[m.Node] {
-				n.compareWith(m.Node)
+				n.compareDigestsWith(m.Node)
 			}
 		}
 		n.probeOldCluster(ctx)
@@ -38,19 +38,19 @@ func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
 
 // probeOldCluster reports a split brain if the cluster that this one was recovered from has a leader.
 func (n *Node) probeOldCluster(ctx context.Context) {
-	keeper := n.identity.Load()
-	addresses := keeper.OldClusterAddresses(n.deps.Clocks.Wall())
+	identityMgr := n.identity.Load()
+	addresses := identityMgr.OldClusterAddresses(n.deps.Clocks.Wall())
 	if len(addresses) == 0 {
 		return
 	}
-	for node, intro := range n.peers.IntroductionsAt(ctx, addresses) {
-		if intro.GetClusterId() != keeper.ClusterID() && !intro.GetQuorumUncertain() {
-			n.splitBrain.Rival(node, intro)
+	for node, handshake := range n.peers.IntroductionsAt(ctx, addresses) {
+		if handshake.GetClusterId() != identityMgr.ClusterID() && !handshake.GetQuorumUncertain() {
+			n.splitBrain.Rival(node, handshake)
 		}
 	}
 }
 
-func (n *Node) digests() *lockstepv1.Digests {
+func (n *Node) localDigests() *lockstepv1.Digests {
 	all := &lockstepv1.Digests{Format: engine.DigestFormat}
 	for _, d := range n.replica.Digests() {
 		all.Digests = append(all.Digests, &lockstepv1.Digest{Index: d.Index, Sum: d.Sum})
@@ -58,9 +58,9 @@ func (n *Node) digests() *lockstepv1.Digests {
 	return all
 }
 
-func (n *Node) compareWith(node string) {
+func (n *Node) compareDigestsWith(node string) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}}
-	n.asker.Ask(node, request, func(reply *lockstepv1.PeerReply) {
+	n.peerRPC.Ask(node, request, func(reply *lockstepv1.PeerReply) {
 		if reply != nil {
 			n.splitBrain.Responded(node, reply.GetCapabilities().GetDigests())
 		}

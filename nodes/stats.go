@@ -19,53 +19,53 @@ import (
 type Stats struct {
 	// Routes is nil unless the cluster belongs to a federation.
 	Routes *routes.Table
-	// Serving is set while this node is serving as leader.
-	Serving bool
-	// Index is the index of the last applied entry. Counts is the size of the state.
-	Index  uint64
-	Counts engine.Counts
-	// Clients and Relayed count direct and relayed client connections. Requests counts requests on
-	// direct connections.
-	Clients, Relayed int
-	Requests         uint64
-	// Bugs counts requests that failed with a panic.
-	Bugs uint64
+	// IsServingAsLeader is set while this node is serving as leader.
+	IsServingAsLeader bool
+	// AppliedIndex is the index of the last applied entry. EngineCounts is the size of the state.
+	AppliedIndex uint64
+	EngineCounts engine.Counts
+	// DirectClients and RelayedClients count client connections. RequestCount counts requests on direct
+	// connections.
+	DirectClients, RelayedClients int
+	RequestCount                  uint64
+	// PanicCount counts requests that failed with a panic.
+	PanicCount uint64
 	// FailedValidations counts Validate requests for grants that were no longer held.
 	FailedValidations uint64
-	// AuditLost counts the records that this node could not write to its audit log.
-	AuditLost uint64
-	Raft      raftwire.Stats
-	Peers     peers.Stats
-	Watches   watch.Stats
-	// SplitBrain lists any split-brain conditions that the node has detected.
-	SplitBrain []splitbrain.Finding
-	// Passwords lists the passwords that have an expiry time.
-	Passwords []PasswordExpiry
+	// AuditRecordsLost counts the records that this node could not write to its audit log.
+	AuditRecordsLost uint64
+	Raft             raftwire.Stats
+	Peers            peers.Stats
+	Watches          watch.Stats
+	// SplitBrainFindings lists any split-brain conditions that the node has detected.
+	SplitBrainFindings []splitbrain.Finding
+	// PasswordExpiries lists the passwords that have an expiry time.
+	PasswordExpiries []PasswordExpiry
 }
 
 // PasswordExpiry holds a password's public ID and expiry time.
 type PasswordExpiry struct {
-	ID string
-	At time.Time
+	ID        string
+	ExpiresAt time.Time
 }
 
 // Stats returns the node's counters. Raft's counters are missing before Run has opened Raft.
 func (n *Node) Stats() Stats {
 	stats := Stats{
-		Requests: n.server.Requests(), Bugs: n.server.Bugs(), FailedValidations: n.server.FailedValidations(),
-		AuditLost: n.server.AuditLost(), Peers: n.peers.Stats(), Watches: n.hub.Stats(), SplitBrain: n.SplitBrain(),
+		RequestCount: n.server.RequestCount(), PanicCount: n.server.PanicCount(), FailedValidations: n.server.FailedValidations(),
+		AuditRecordsLost: n.server.AuditRecordsLost(), Peers: n.peers.Stats(), Watches: n.watchHub.Stats(), SplitBrainFindings: n.SplitBrainFindings(),
 	}
 	stats.Routes = n.server.Routes()
-	stats.Clients, stats.Relayed = n.server.Connections()
-	n.replica.Read(func(e *engine.Engine) { stats.Index, stats.Counts = e.Index(), e.Counts() })
-	stats.Serving = n.tracker.Current() != nil
+	stats.DirectClients, stats.RelayedClients = n.server.ConnectionCounts()
+	n.replica.Read(func(e *engine.Engine) { stats.AppliedIndex, stats.EngineCounts = e.Index(), e.Counts() })
+	stats.IsServingAsLeader = n.leaderTracker.Current() != nil
 	if raft := n.raft.Load(); raft != nil {
 		stats.Raft = raft.Stats()
 	}
 	if list := n.server.ACL(); list != nil {
 		for _, p := range list.Passwords {
 			if p.Expires != 0 {
-				stats.Passwords = append(stats.Passwords, PasswordExpiry{p.ID, time.Unix(p.Expires, 0)})
+				stats.PasswordExpiries = append(stats.PasswordExpiries, PasswordExpiry{p.ID, time.Unix(p.Expires, 0)})
 			}
 		}
 	}
@@ -74,15 +74,15 @@ func (n *Node) Stats() Stats {
 
 // Lag asks the leader how far behind this node is. It returns within two seconds, and returns zero if
 // the node is not running.
-func (n *Node) Lag() serve.Lag {
+func (n *Node) Lag() serve.ReplicationLag {
 	if !n.isRunning() {
-		return serve.Lag{}
+		return serve.ReplicationLag{}
 	}
 	return n.server.Lag()
 }
 
-// Blocked returns the ages of current waits and the grants blocking them; see serve.Server.Blocked.
-func (n *Node) Blocked() serve.Blocked { return n.server.Blocked() }
+// BlockingAges returns the ages of current waits and the grants blocking them; see serve.Server.BlockingAges.
+func (n *Node) BlockingAges() serve.BlockingAges { return n.server.BlockingAges() }
 
 // WaitGraph returns the wait-for graph; see serve.Server.WaitGraph.
 func (n *Node) WaitGraph() *lockstepv1.WaitGraph { return n.server.WaitGraph() }

@@ -12,13 +12,13 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// closedLog is a log that can be closed, like the on-disk log.
-type closedLog struct {
+// closableLog is a log that can be closed, like the on-disk log.
+type closableLog struct {
 	*memstore.Store
 	closed *atomic.Bool
 }
 
-func (l closedLog) FirstIndex() (uint64, error) {
+func (l closableLog) FirstIndex() (uint64, error) {
 	if l.closed.Load() {
 		return 0, errors.New("closed")
 	}
@@ -28,16 +28,16 @@ func (l closedLog) FirstIndex() (uint64, error) {
 // A status request during shutdown must not be mistaken for a disk failure.
 func TestStatusAfterLogCloseDoesNotHalt(t *testing.T) {
 	closed := new(atomic.Bool)
-	cfg := nodestest.Config{Nodes: 1, Stores: func(string) raftwire.Stores {
+	cfg := nodestest.Config{Nodes: 1, NewStores: func(string) raftwire.Stores {
 		store := memstore.New()
-		return raftwire.Stores{Log: closedLog{store, closed}, Stable: store, Snapshots: store}
+		return raftwire.Stores{Log: closableLog{store, closed}, Stable: store, Snapshots: store}
 	}}
-	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
-		node := c.Node(c.Leader())
+	withCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		node := c.Node(c.AwaitLeader())
 		c.Shutdown("n1")
 		closed.Store(true)
 		assert.Equal(t, "n1", node.Status().GetNode())
-		assert.False(t, node.Stats().Serving)
-		assert.Error(t, node.Healthy())
+		assert.False(t, node.Stats().IsServingAsLeader)
+		assert.Error(t, node.CheckLiveness())
 	})
 }

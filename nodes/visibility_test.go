@@ -21,10 +21,10 @@ import (
 	"lockstep/transport"
 )
 
-// privateAudit is an audit log whose records contain operator-only fields.
-type privateAudit struct{ nodestest.Notes }
+// sensitiveAuditLog is an audit log whose records contain operator-only fields.
+type sensitiveAuditLog struct{ nodestest.MemoryAuditLog }
 
-func (*privateAudit) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
 	var text []byte
 	for i, r := range []audit.Record{
 		{Action: audit.Granted, Path: "/mine/1", Principal: "neighbor", Address: "private-address:1", Credential: "private-serial"},
@@ -43,14 +43,14 @@ func (*privateAudit) Search(ctx context.Context, q audit.Query) (audit.Found, er
 // Requests are generated from the protocol definition, so new types are covered automatically. Names
 // containing "hidden" require read permission, and names containing "private" require operator access.
 func TestNoRequestRevealsHiddenNames(t *testing.T) {
-	atLeaderAndFollower(t, nodestest.Config{Audit: new(privateAudit)}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		addHiddenNames(t, c)
+	runOnLeaderAndFollower(t, nodestest.Config{AuditLog: new(sensitiveAuditLog)}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		createHiddenState(t, c)
 		for principal, secret := range map[string]string{"tenant": "hidden-|private-", "auditor": "private-"} {
-			for name, responses := range sendEveryRequest(admit(t, c, node, principal)) {
+			for name, responses := range sendEveryRequest(newGatewayClient(t, c, node, principal)) {
 				assert.NotRegexp(t, secret, responses, "%s as %s", name, principal)
 			}
 		}
-		all := sendEveryRequest(admit(t, c, node, "ops"))
+		all := sendEveryRequest(newGatewayClient(t, c, node, "ops"))
 		for name, private := range map[protoreflect.Name]string{
 			"list_locks": "hidden-value", "list_waiters": "hidden-path", "list_orphans": "hidden-principal", "list_runs": "hidden-host",
 			"get_run": "hidden-host", "explain": "hidden-path", "get_wait_graph": "hidden-path", "list_deadlocks": "hidden-path",
@@ -62,52 +62,52 @@ func TestNoRequestRevealsHiddenNames(t *testing.T) {
 }
 
 func TestHistoryGapsDoNotConfirmAGuessedPrincipal(t *testing.T) {
-	inCluster(t, nodestest.Config{Audit: new(privateAudit)}, func(t *testing.T, c *nodestest.Cluster) {
-		addHiddenNames(t, c)
+	withCluster(t, nodestest.Config{AuditLog: new(sensitiveAuditLog)}, func(t *testing.T, c *nodestest.Cluster) {
+		createHiddenState(t, c)
 		for reader, difference := range map[string]int{"tenant": 0, "auditor": 1} {
-			caller := admit(t, c, c.Leader(), reader)
+			caller := newGatewayClient(t, c, c.AwaitLeader(), reader)
 			gaps := func(guess string) int {
-				return len(caller.must(historyFrame(&lockstepv1.ListHistory{Prefix: "/mine", Principal: guess})).GetHistory().GetGaps())
+				return len(caller.mustHandle(historyFrame(&lockstepv1.ListHistory{Prefix: "/mine", Principal: guess})).GetHistory().GetGaps())
 			}
 			assert.Equal(t, difference, gaps("hidden-principal")-gaps("other"), reader)
 		}
 	})
 }
 
-// addHiddenNames creates state that could leak hidden names to the tenant. The holder of a visible
+// createHiddenState creates state that could leak hidden names to the tenant. The holder of a visible
 // lock waits for a hidden lock, and has been in a deadlock involving that lock.
-func addHiddenNames(t *testing.T, c *nodestest.Cluster) {
+func createHiddenState(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
-	ops := newRawClient(t, c, "ops", c.Leader())
+	ops := newRawClient(t, c, "ops", c.AwaitLeader())
 	acl := aclFrame(ops, 0,
-		allow("ops", "/", authz.Admin), allow("auditor", "/", authz.Read), allow("tenant", "/mine", authz.Acquire),
-		allow("neighbor", "/", authz.Acquire), allow("hidden-principal", "/", authz.Acquire|authz.Value), allow("private-rule", "/", authz.Read),
+		allowRule("ops", "/", authz.Admin), allowRule("auditor", "/", authz.Read), allowRule("tenant", "/mine", authz.Acquire),
+		allowRule("neighbor", "/", authz.Acquire), allowRule("hidden-principal", "/", authz.Acquire|authz.Value), allowRule("private-rule", "/", authz.Read),
 	)
 	acl.GetSetAcl().GetAcl().Quotas = []*lockstepv1.Quota{{Principal: "*", Requests: 100_000}}
-	require.NotNil(t, ops.ops.Must(acl).GetDone())
-	caller, err := c.Node(c.Leader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", Serial: "private-serial"})
+	require.NotNil(t, ops.opsStream.MustCall(acl).GetDone())
+	caller, err := c.Node(c.AwaitLeader()).Admit(transport.Peer{Principal: "neighbor", Address: "private-address:1", Serial: "private-serial"})
 	require.NoError(t, err)
-	neighbor := handled{caller, t}
-	session := neighbor.open()
-	require.NotNil(t, neighbor.must(acquire(session, 1, "/mine/1", 0)).GetGranted())
+	neighbor := gatewayClient{caller, t}
+	session := neighbor.openSession()
+	require.NotNil(t, neighbor.mustHandle(newAcquireFrame(session, 1, "/mine/1", 0)).GetGranted())
 
-	hidden := newRawClient(t, c, "hidden-principal", c.Leader())
+	hidden := newRawClient(t, c, "hidden-principal", c.AwaitLeader())
 	token := hidden.acquire("/hidden-path").GetToken()
-	hidden.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
-		Header: hidden.header(), Path: "/hidden-path", Token: token, Data: []byte("hidden-value"),
+	hidden.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{
+		Header: hidden.nextHeader(), Path: "/hidden-path", Token: token, Data: []byte("hidden-value"),
 	}}})
-	hidden.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
-		Path: "/hidden-path", Id: "v1", Host: "hidden-host", Token: token, Nonce: string(leaked),
+	hidden.opsStream.MustCall(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_StartRun{StartRun: &lockstepv1.StartRun{
+		Path: "/hidden-path", Id: "v1", Host: "hidden-host", Token: token, Nonce: string(leakedLeaseSecret),
 	}}})
-	require.NotNil(t, neighbor.must(acquire(session, 2, "/hidden-path", -1)).GetQueued())
-	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK, hidden.ops.Must(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
-	newRawClient(t, c, "tenant", c.Leader()).queue("/mine/1")
+	require.NotNil(t, neighbor.mustHandle(newAcquireFrame(session, 2, "/hidden-path", -1)).GetQueued())
+	require.Equal(t, lockstepv1.Reason_REASON_DEADLOCK, hidden.opsStream.MustCall(hidden.acquireFrame("/mine/1", -1, 0)).GetRejection().GetReason())
+	newRawClient(t, c, "tenant", c.AwaitLeader()).acquireQueued("/mine/1")
 	sleep(c, time.Second/2)
 }
 
 // sendEveryRequest returns the text of the responses to each kind of request, for several paths and
 // with each option in turn.
-func sendEveryRequest(h handled) map[protoreflect.Name]string {
+func sendEveryRequest(h gatewayClient) map[protoreflect.Name]string {
 	all := map[protoreflect.Name]string{}
 	kinds := new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()
 	for i := range kinds.Len() {
@@ -115,9 +115,9 @@ func sendEveryRequest(h handled) map[protoreflect.Name]string {
 		for _, path := range []string{"", "/", "/mine/1", "/hidden-path"} {
 			for _, request := range requestVariants(kind, path) {
 				response, err := serve.Handle(h.t.Context(), h.Caller, request)
-				require.NotEqual(h.t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, codeOf(h.t, err))
+				require.NotEqual(h.t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, problemCodeOf(h.t, err))
 				text := fmt.Sprint(prototext.Format(response), err)
-				if forbidden(response) && path == "/hidden-path" { // the error echoes the requested path
+				if isForbidden(response) && path == "/hidden-path" { // the error echoes the requested path
 					text = strings.ReplaceAll(text, path, "")
 				}
 				all[kind.Name()] += text

@@ -5,41 +5,41 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// voters implements quorum.Voters on top of this node's Raft. It is only used by a leader, so Raft is
+// raftVoterClient implements quorum.Voters on top of this node's Raft. It is only used by a leader, so Raft is
 // always open.
-type voters struct{ node *Node }
+type raftVoterClient struct{ node *Node }
 
-var _ quorum.Voters = voters{}
+var _ quorum.Voters = raftVoterClient{}
 
 // Term implements quorum.Voters.
-func (e voters) Term() uint64 { return e.node.raft.Load().Term() }
+func (e raftVoterClient) Term() uint64 { return e.node.raft.Load().Term() }
 
 // CommitIndex implements quorum.Voters.
-func (e voters) CommitIndex() uint64 { return e.node.raft.Load().CommitIndex() }
+func (e raftVoterClient) CommitIndex() uint64 { return e.node.raft.Load().CommitIndex() }
 
 // Voters implements quorum.Voters.
-func (e voters) Voters() []string {
+func (e raftVoterClient) Voters() []string {
 	servers := e.node.raft.Load().Voters()
-	voters := make([]string, len(servers))
+	ids := make([]string, len(servers))
 	for i, s := range servers {
-		voters[i] = s.Node
+		ids[i] = s.Node
 	}
-	return voters
+	return ids
 }
 
 // Ask implements quorum.Voters. Replies are only delivered to the Leadership that sent the request,
 // because each Leadership restarts its nonce sequence.
-func (e voters) Ask(node string, term, nonce uint64) {
-	call := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
+func (e raftVoterClient) Ask(node string, term, nonce uint64) {
+	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
 		QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: term, Nonce: nonce},
 	}}
-	e.node.asker.Ask(node, call, func(reply *lockstepv1.PeerReply) {
+	e.node.peerRPC.Ask(node, request, func(reply *lockstepv1.PeerReply) {
 		response := reply.GetQuorumCheck()
 		if response == nil || response.GetNonce() != nonce {
 			return
 		}
-		if t := e.node.tracker.Current(); t != nil && t.Term() == term {
-			t.Responded(node, response.GetTerm(), nonce)
+		if current := e.node.leaderTracker.Current(); current != nil && current.Term() == term {
+			current.Responded(node, response.GetTerm(), nonce)
 		}
 	})
 }

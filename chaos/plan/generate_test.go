@@ -64,20 +64,20 @@ func TestRandomSettingsAreValid(t *testing.T) {
 	for seed := range uint64(500) {
 		s := Generate(seed, Limits{}).Settings
 		cfg := nodes.DefaultConfig()
-		cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Listen, cfg.Address = "n1", "c", 1, "n1:1", "n1:1"
+		cfg.Node, cfg.Cluster, cfg.Epoch, cfg.ListenAddress, cfg.Address = "n1", "c", 1, "n1:1", "n1:1"
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout()
 		cfg.CommitTimeout, cfg.WriteDeadline, cfg.StopTimeout = s.CommitTimeout, s.WriteDeadline, s.StopTimeout
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs)
-		cfg.Limits = engine.Limits{
+		cfg.EngineLimits = engine.Limits{
 			Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
 			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 			DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
 		}
-		cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
-		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
-		cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+		cfg.Proposer.Queue, cfg.Proposer.BatchCommands = s.ProposalQueue, s.BatchCommands
+		cfg.Proposer.BatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
+		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
 		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
-		cfg.Shares[fairshare.Connections] = int64(s.MaxConnections)
+		cfg.ShareLimits[fairshare.Connections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
@@ -100,9 +100,9 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
-		n.WriteDeadline, n.Batches.Queue, n.Batches.BatchCommands, n.Batches.BatchBytes, n.Batches.Linger,
-		n.Rounds.Linger, n.Rounds.RetryInterval, n.Rounds.Timeout,
-		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[fairshare.Connections]), n.StopTimeout,
+		n.WriteDeadline, n.Proposer.Queue, n.Proposer.BatchCommands, n.Proposer.BatchBytes, n.Proposer.Linger,
+		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
+		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.ShareLimits[fairshare.Connections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
@@ -111,7 +111,7 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	})
 	assert.Equal(t, []any{c.Connections, c.DialTimeout, c.RequestTimeout, c.ResponseTimeout, c.BackoffMin, c.BackoffMax},
 		[]any{s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout, s.BackoffMin, s.BackoffMax})
-	assert.Equal(t, n.Limits, engine.Limits{
+	assert.Equal(t, n.EngineLimits, engine.Limits{
 		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
 		LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 		DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),

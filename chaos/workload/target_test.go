@@ -40,7 +40,7 @@ func (t target) Wait(ctx context.Context, until time.Duration) error {
 	}
 }
 
-func (t target) Leader() string { return t.cluster.Leading() }
+func (t target) Leader() string { return t.cluster.CurrentLeader() }
 
 func (t target) Nodes() []fault.NodeState {
 	var all []fault.NodeState
@@ -108,7 +108,7 @@ func (t target) Crash(name string, _ fault.Unsynced) error {
 }
 
 func (t target) Start(node string) error {
-	t.cluster.Restart(node)
+	t.cluster.StartNode(node)
 	return nil
 }
 

@@ -192,10 +192,10 @@ func TestRandomWorkloads(t *testing.T) {
 				for i := range 3 {
 					w.pass(5 * time.Second)
 					if i < 2 && seed%2 == 1 {
-						leader := w.cluster.Leader()
+						leader := w.cluster.AwaitLeader()
 						w.cluster.Crash(leader)
 						w.pass(time.Second)
-						w.cluster.Restart(leader)
+						w.cluster.StartNode(leader)
 					}
 					w.revive()
 				}

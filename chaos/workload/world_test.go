@@ -70,11 +70,11 @@ func playWorld(t *testing.T, p plan.Plan, do func(w *world)) {
 			t: t, plan: p, now: now, record: record, guarded: resources{workload.NewGuarded(), record},
 			healed: make(chan struct{}), clocks: map[string]clocks.Clocks{}, processes: map[string]*running{},
 			cluster: nodestest.Start(t, nodestest.Config{
-				Nodes: p.Settings.Voters, Seed: p.Seed, Latency: p.Settings.Latency, Applied: record,
+				Nodes: p.Settings.Voters, Seed: p.Seed, Latency: p.Settings.Latency, ApplySink: record,
 			}),
 		}
 		defer w.cluster.Stop()
-		w.cluster.Leader()
+		w.cluster.AwaitLeader()
 		do(w)
 		w.haltAll()
 	})
@@ -88,7 +88,7 @@ func (w *world) start(name string) *running {
 	if before := w.processes[name]; before != nil {
 		r.network, r.host, r.number = before.network, before.host, before.number+1
 	} else {
-		r.network, r.host = w.cluster.Client("worker")
+		r.network, r.host = w.cluster.NewClientHost("worker")
 	}
 	if own, has := w.clocks[name]; has {
 		r.clocks = own

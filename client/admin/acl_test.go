@@ -17,7 +17,7 @@ func TestClientPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
-		c.Leader()
+		c.AwaitLeader()
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
 
@@ -69,7 +69,7 @@ func TestTeamManagesNamespaceACL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
-		c.Leader()
+		c.AwaitLeader()
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
 		now, err := admin.New(ops).Access(t.Context())

@@ -25,7 +25,7 @@ import (
 func TestBackupIsCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		leader := c.Leader()
+		leader := c.AwaitLeader()
 		cl, _ := c.Connect(t)
 		session := c.Session(t)
 		for i, lagging := range append([]string{""}, c.Followers()...) {
@@ -40,7 +40,7 @@ func TestBackupIsCurrent(t *testing.T) {
 			h, state, err := backup.Read(&file)
 			require.NoError(t, err)
 			assert.Equal(t, uint64(grant.Token()), h.LastToken, "round %d", i)
-			assert.Equal(t, nodestest.Name, h.Cluster)
+			assert.Equal(t, nodestest.DefaultClusterName, h.Cluster)
 			assert.NotEqual(t, lagging, h.Node)
 			if lagging == "" {
 				assert.NotEqual(t, leader, h.Node, "the leader has enough to do")
@@ -49,7 +49,7 @@ func TestBackupIsCurrent(t *testing.T) {
 			require.NoError(t, grant.Release(t.Context()))
 			if lagging != "" {
 				c.Net().HealAll()
-				c.Leader()
+				c.AwaitLeader()
 			}
 		}
 	})
@@ -91,8 +91,8 @@ func TestBackupWithoutQuorumOrSpaceFails(t *testing.T) {
 // A denied backup is not retried, even though one node is down and has not responded.
 func TestRejectedBackupIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := new(nodestest.Notes)
-		c := clienttest.Start(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) { cfg.Operators = []string{"ops"} }})
+		log := new(nodestest.MemoryAuditLog)
+		c := clienttest.Start(t, nodestest.Config{AuditLog: log, Configure: func(cfg *nodes.Config) { cfg.Operators = []string{"ops"} }})
 		cl, host := c.ConnectAs(t, "guest")
 		c.Crash(c.Followers()[0])
 		begun := c.Clocks().Mono.Now()
@@ -103,7 +103,7 @@ func TestRejectedBackupIsNotRetried(t *testing.T) {
 		assert.Equal(t, client.ReasonForbidden, rejected.Reason)
 		assert.Equal(t, "backup", rejected.Op)
 		assert.Less(t, c.Clocks().Mono.Since(begun), client.DefaultConfig().RequestTimeout)
-		records := log.Take(audit.Rejected)
+		records := log.TakeRecords(audit.Rejected)
 		require.Len(t, records, 1, "one attempt")
 		assert.Equal(t, host, records[0].Host)
 	})

@@ -29,7 +29,7 @@ func runOnEmptyNodes(t *testing.T, cfg nodestest.Config, test func(*testing.T, *
 // initCluster calls InitCluster from a new client that has every node as an endpoint.
 func initCluster(t *testing.T, c *nodestest.Cluster) error {
 	t.Helper()
-	network, _ := c.Client("alice")
+	network, _ := c.NewClientHost("alice")
 	deps := client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
 	cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
 	require.NoError(t, err)
@@ -47,15 +47,15 @@ func TestInitClusterNeedsEveryMember(t *testing.T) {
 		require.ErrorContains(t, err, "cannot reach")
 		c.Net().HealAll()
 		c.Clocks().Mono.Sleep(time.Minute)
-		require.Empty(t, c.Leading(), "a failed request must not take effect later")
+		require.Empty(t, c.CurrentLeader(), "a failed request must not take effect later")
 		require.NoError(t, initCluster(t, c))
-		c.Leader()
+		c.AwaitLeader()
 		require.ErrorIs(t, initCluster(t, c), client.ReasonClusterExists)
 	})
 }
 
 func TestInitClusterNeedsAnOperator(t *testing.T) {
-	cfg := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Operators = []string{"operator"} }}
+	cfg := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.Operators = []string{"operator"} }}
 	runOnEmptyNodes(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		require.ErrorIs(t, initCluster(t, c), client.ErrNotPermitted)
 	})
@@ -64,15 +64,15 @@ func TestInitClusterNeedsAnOperator(t *testing.T) {
 // The first node of a cluster that has grown lists only itself, so it cannot find the others.
 func TestInitClusterChecksUnlistedEndpoints(t *testing.T) {
 	runOnEmptyNodes(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
-		c.Prepare(nodestest.Extra{Host: "n2"})
-		c.Restart("n2")
+		c.PrepareNode(nodestest.NodeSpec{Host: "n2"})
+		c.StartNode("n2")
 		require.NoError(t, initCluster(t, c))
-		require.NoError(t, c.Node(c.Leader()).Add(t.Context(), "n2", c.Address("n2")))
+		require.NoError(t, c.Node(c.AwaitLeader()).AddVoter(t.Context(), "n2", c.Address("n2")))
 		c.Clocks().Mono.Sleep(10 * time.Second)
 		c.Crash("n1")
-		c.Exchange("n1", nil)
+		c.SwapDisk("n1", nil)
 		c.Isolate("n1")
-		c.Restart("n1")
+		c.StartNode("n1")
 		require.ErrorIs(t, initCluster(t, c), client.ReasonClusterExists)
 		c.Crash("n2")
 		require.ErrorIs(t, initCluster(t, c), client.ErrUnavailable)

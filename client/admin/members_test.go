@@ -19,7 +19,7 @@ import (
 func TestLostRemovalResponseDoesNotRemoveNewMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
-		name := c.Leader()
+		name := c.AwaitLeader()
 		leader := c.Node(name)
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
 		operator, host := c.Connect(t)
@@ -43,7 +43,7 @@ func TestLostRemovalResponseDoesNotRemoveNewMember(t *testing.T) {
 func TestConcurrentMembershipChangesSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		leader := c.Node(c.Leader())
+		leader := c.Node(c.AwaitLeader())
 		operator, _ := c.Connect(t)
 		// Let the client move to the leader first. A change that is in flight during the move has an
 		// unknown outcome, so the client must not resend it after a conflict.

@@ -21,9 +21,9 @@ import (
 
 func TestConcurrentPasswordChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, Tune: func(c *nodes.Config) { c.Operators = []string{"operator"} }})
+		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, Configure: func(c *nodes.Config) { c.Operators = []string{"operator"} }})
 		defer c.Stop()
-		node, ctx := c.Node(c.Leader()), t.Context()
+		node, ctx := c.Node(c.AwaitLeader()), t.Context()
 		ops, _ := c.Connect(t)
 		limits := admin.PasswordLimits{Networks: []netip.Prefix{netip.MustParsePrefix("10.1.2.3/8")}}
 		var all sync.WaitGroup
@@ -67,9 +67,9 @@ func TestConcurrentPasswordChanges(t *testing.T) {
 
 func TestPasswordImportIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, Tune: func(c *nodes.Config) { c.Operators = []string{"operator"} }})
+		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, Configure: func(c *nodes.Config) { c.Operators = []string{"operator"} }})
 		defer c.Stop()
-		node, ctx := c.Node(c.Leader()), t.Context()
+		node, ctx := c.Node(c.AwaitLeader()), t.Context()
 		ops, _ := c.Connect(t)
 		text, id := password.New()
 		first, err := admin.New(ops).ImportPassword(ctx, text, "ci", "builds", admin.PasswordLimits{})

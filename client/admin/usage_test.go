@@ -20,7 +20,7 @@ func TestListAndFreeLeftoverResources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		defer c.Stop()
-		c.Leader()
+		c.AwaitLeader()
 		clockwork.NewRealClock().Sleep(10 * time.Second) // wait for the rules to replicate
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")

@@ -141,14 +141,14 @@ func TestLeaveReturnsAfterRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
-		backup := c.Backup()
+		backup := c.CloneLeaderDisk()
 		for range 20 { // keep the restored log behind the position at which the barrier opens
 			_, err := cl.SetValue(t.Context(), "/other", []byte("x"))
 			require.NoError(t, err)
 		}
 		in, err := barrier.NewDouble("/steps", 1).Enter(t.Context(), cl, nil /* session */)
 		require.NoError(t, err)
-		c.Restore(backup)
+		c.RestoreFromDisk(backup)
 		<-c.Clocks().Mono.After(time.Minute)
 
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)

@@ -38,12 +38,12 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		tune := func(cfg *nodes.Config) { cfg.Watches.Events = 128 }
-		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Tune: tune}), t: t}
+		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: tune}), t: t}
 		b.near, b.session = b.Followers()[0], b.Session(t)
 		b.writer, _ = b.Connect(t)
-		network, host := b.Client("reader")
+		network, host := b.NewClientHost("reader")
 		b.Net().SetLatency(host, b.near, 0)
-		cfg := client.DefaultConfig(b.Address(b.Leader()))
+		cfg := client.DefaultConfig(b.Address(b.AwaitLeader()))
 		cfg.NearestReads = true
 		reader, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: b.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
@@ -92,7 +92,7 @@ func (b *fixture) allow(paths ...string) {
 
 func requests(c *clienttest.Cluster) (sum uint64) {
 	for _, node := range c.Names() {
-		sum += c.Node(node).Stats().Requests
+		sum += c.Node(node).Stats().RequestCount
 	}
 	return sum
 }
@@ -209,7 +209,7 @@ func TestLateResponseIsDiscarded(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		k := b.cache("/s")
 		require.NoError(t, k.Sync(t.Context()))
-		b.Net().SetLatency(b.Leader(), b.host, 250*time.Millisecond)
+		b.Net().SetLatency(b.AwaitLeader(), b.host, 250*time.Millisecond)
 		late := make(chan string, 1)
 		go func() { late <- b.value(k, "/s/a") }()
 		clock.Sleep(30 * time.Millisecond)

@@ -36,7 +36,7 @@ func (c *Cluster) Connect(tb testing.TB) (*client.Client, string) {
 // ConnectAs is like Connect, but authenticates as the given principal.
 func (c *Cluster) ConnectAs(tb testing.TB, principal string) (*client.Client, string) {
 	tb.Helper()
-	network, host := c.Client(principal)
+	network, host := c.NewClientHost(principal)
 	cl, err := client.New(context.Background(), client.DefaultConfig(c.Addresses()...), client.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clients.Add(1))),
 	})

@@ -26,7 +26,7 @@ type Federation struct {
 func StartFederation(tb testing.TB, cfg nodestest.Config, names ...string) *Federation {
 	tb.Helper()
 	f := &Federation{Clusters: map[string]*Cluster{}, cfg: cfg}
-	f.cfg.Beside = f.StartCluster(tb, names[0]).Cluster
+	f.cfg.ShareNetworkWith = f.StartCluster(tb, names[0]).Cluster
 	for _, name := range names[1:] {
 		f.StartCluster(tb, name)
 	}
@@ -45,11 +45,11 @@ func (f *Federation) StartCluster(tb testing.TB, name string) *Cluster {
 	cfg := f.cfg
 	cfg.Name = name
 	cfg.Seed += uint64(len(f.Clusters))
-	cfg.Tune = func(node *nodes.Config) {
-		node.Federation = nodestest.Name
+	cfg.Configure = func(node *nodes.Config) {
+		node.Federation = nodestest.DefaultClusterName
 		node.FirstToken = 0 // derive it from the clock
-		if f.cfg.Tune != nil {
-			f.cfg.Tune(node)
+		if f.cfg.Configure != nil {
+			f.cfg.Configure(node)
 		}
 	}
 	f.Clusters[name] = Start(tb, cfg)

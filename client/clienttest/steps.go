@@ -60,7 +60,7 @@ func EachStep(t *testing.T, test func(*testing.T, *Trial)) {
 
 func (r *Trial) start(t *testing.T) {
 	r.Cluster = Start(t, nodestest.Config{})
-	r.Leader()
+	r.AwaitLeader()
 	r.Holder, r.host = r.Connect(t)
 	r.Other, _ = r.Connect(t)
 	r.stopped, r.resumed = make(chan struct{}), make(chan struct{})
@@ -110,7 +110,7 @@ func (r *Trial) inject() {
 		close(r.stopped)
 		r.Net().Pause(r.host)
 	case KillLeader:
-		r.Crash(r.Leader())
+		r.Crash(r.AwaitLeader())
 	case LoseMessage:
 		for _, node := range r.Names() {
 			r.Net().ResetConnections(r.host, node)

@@ -75,8 +75,8 @@ func TestNonWaitingCallersAreCounted(t *testing.T) {
 		require.NoError(t, err)
 		several := c.Session(t).Locks([]client.LockRequest{{Path: "/free", Mode: client.ModeShared}, {Path: "/job", Mode: client.ModeShared}})
 		c.Sleep(time.Minute) // let clients switch to the leader first, so that retries are not counted
-		leader := c.Node(c.Leader())
-		assert.Zero(t, leader.Blocked())
+		leader := c.Node(c.AwaitLeader())
+		assert.Zero(t, leader.BlockingAges())
 		for range 10 {
 			_, err = several.TryAcquire(t.Context())
 			require.ErrorIs(t, err, client.ErrHeld)
@@ -91,14 +91,14 @@ func TestNonWaitingCallersAreCounted(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, graph.Roots, 1)
 		assert.Equal(t, x.Lock.Attempts, graph.Roots[0].Attempts)
-		blocked := leader.Blocked()
-		require.Len(t, blocked.Grants, 1)
-		assert.Equal(t, "/job", blocked.Grants[0].Path)
-		assert.InDelta(t, 30, blocked.Waits[0].Age.Seconds(), 2)
-		assert.InDelta(t, 90, blocked.Grants[0].Age.Seconds(), 2)
+		blocked := leader.BlockingAges()
+		require.Len(t, blocked.GrantAges, 1)
+		assert.Equal(t, "/job", blocked.GrantAges[0].Path)
+		assert.InDelta(t, 30, blocked.WaitAges[0].Age.Seconds(), 2)
+		assert.InDelta(t, 90, blocked.GrantAges[0].Age.Seconds(), 2)
 
 		c.Sleep(20 * time.Second)
-		assert.Zero(t, leader.Blocked(), "no more attempts are pending")
+		assert.Zero(t, leader.BlockingAges(), "no more attempts are pending")
 
 		_, err = several.TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)

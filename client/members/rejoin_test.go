@@ -83,10 +83,10 @@ func TestMemberSurvives(t *testing.T) {
 		}
 	})
 	withMember(t, "restore of an older grant", func(t *testing.T, f *fixture) {
-		backup := f.Backup()
+		backup := f.CloneLeaderDisk()
 		f.disconnect(time.Minute)
 		f.expect("a=old", nil)
-		f.Restore(backup)
+		f.RestoreFromDisk(backup)
 		f.Sleep(10 * time.Minute)
 		f.expect("a=old", nil)
 		require.True(t, f.me.Grant().Held())
@@ -132,11 +132,11 @@ func TestRejoinPublishesTheLatestData(t *testing.T) {
 		require.True(t, f.me.Grant().Held())
 	})
 	withMember(t, "write by another process before a restore", func(t *testing.T, f *fixture) {
-		backup := f.Backup()
+		backup := f.CloneLeaderDisk()
 		_, err := f.other.SetValue(t.Context(), group+"/a", []byte("new"), client.ForToken(f.me.Grant().Token()), client.UntilReleased())
 		require.NoError(t, err)
 		f.Sleep(time.Second)
-		f.Restore(backup)
+		f.RestoreFromDisk(backup)
 		f.Sleep(10 * time.Minute)
 		f.expect("a=new", nil)
 	}, members.WatchData())

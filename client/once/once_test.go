@@ -95,7 +95,7 @@ type fixture struct {
 func inCluster(t *testing.T, test func(*testing.T, fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
-		cluster.Leader()
+		cluster.AwaitLeader()
 		c, _ := cluster.Connect(t)
 		test(t, fixture{cluster, t, c})
 	})
@@ -185,7 +185,7 @@ func TestDurationSurvivesALeaderChange(t *testing.T) {
 	inCluster(t, func(t *testing.T, f fixture) {
 		_, err := once.Do(t.Context(), f.c, report, "1", func(context.Context, *client.Grant) error {
 			f.Sleep(time.Minute)
-			f.Crash(f.Leader())
+			f.Crash(f.AwaitLeader())
 			return nil
 		})
 		require.NoError(t, err)

@@ -62,7 +62,7 @@ func TestRepeatedRequestIsChargedOnce(t *testing.T) {
 func inCluster(t *testing.T, test func(*testing.T, *clienttest.Cluster, *client.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{})
-		cluster.Leader()
+		cluster.AwaitLeader()
 		c, _ := cluster.Connect(t)
 		cluster.Sleep(time.Second) // until the client has found the leader
 		test(t, cluster, c)

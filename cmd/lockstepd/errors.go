@@ -39,7 +39,7 @@ func codeOf(err error) exitcode.Code {
 		return exitcode.Config
 	case errors.Is(err, disk.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return exitcode.DiskFull
-	case errors.Is(err, disk.ErrDamaged), errors.Is(err, nodes.ErrOutdated), errors.Is(err, syscall.EIO):
+	case errors.Is(err, disk.ErrDamaged), errors.Is(err, nodes.ErrDiskDisabled), errors.Is(err, syscall.EIO):
 		return exitcode.Disk
 	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrBusy):
 		return exitcode.Busy

@@ -140,7 +140,7 @@ func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string,
 		return "", coded(exitcode.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
 	}
 	if response.StatusCode == http.StatusConflict {
-		return "", coded(exitcode.Failure, "health: %w", nodes.ErrFewVoters)
+		return "", coded(exitcode.Failure, "health: %w", nodes.ErrTooFewVoters)
 	}
 	if response.StatusCode == http.StatusLocked {
 		return "", coded(exitcode.Failure, "health: %w", nodeNeededError(text))
@@ -151,11 +151,11 @@ func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string,
 	return text, nil
 }
 
-// nodeNeededError is a nodes.ErrNeeded with the node's own message.
+// nodeNeededError is a nodes.ErrNeededForQuorum with the node's own message.
 type nodeNeededError string
 
 func (e nodeNeededError) Error() string { return string(e) }
-func (nodeNeededError) Unwrap() error   { return nodes.ErrNeeded }
+func (nodeNeededError) Unwrap() error   { return nodes.ErrNeededForQuorum }
 
 // local replaces a wildcard host in a listen address with localhost.
 func local(listen string) string {

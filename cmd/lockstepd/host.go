@@ -39,7 +39,7 @@ type hostMonitor struct {
 // hostCheck is the state of one periodic check.
 type hostCheck struct {
 	// began is the start time of the check in progress, or zero between checks. found holds the last
-	// result. If a check takes longer than nodes.StallTime, stalled is reported instead.
+	// result. If a check takes longer than nodes.DiskStallThreshold, stalled is reported instead.
 	began          time.Time
 	found, stalled health.Problems
 }
@@ -111,7 +111,7 @@ func (m *hostMonitor) problems() health.Problems {
 	defer m.mu.Unlock()
 	all := slices.Clone(m.permanent)
 	for _, c := range m.checks {
-		if !c.began.IsZero() && time.Since(c.began) > nodes.StallTime {
+		if !c.began.IsZero() && time.Since(c.began) > nodes.DiskStallThreshold {
 			all = append(all, c.stalled...)
 		} else {
 			all = append(all, c.found...)

@@ -35,7 +35,7 @@ func TestHangingCheckIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, resume := &hostMonitor{node: "n1"}, make(chan health.Problems)
 		m.watch(t.Context(), health.DiskStalled, "disk", func() health.Problems { return <-resume })
-		<-time.After(nodes.StallTime)
+		<-time.After(nodes.DiskStallThreshold)
 		assert.Empty(t, m.problems())
 		<-time.After(time.Second)
 		assert.True(t, m.problems().Has(health.DiskStalled))

@@ -153,7 +153,7 @@ func TestCodes(t *testing.T) {
 		{"foreign directory", disk.ErrForeign, exitcode.Config},
 		{"directory in use", disk.ErrLocked, exitcode.Busy},
 		{"damaged", disk.ErrDamaged, exitcode.Disk},
-		{"old copy", nodes.ErrOutdated, exitcode.Disk},
+		{"old copy", nodes.ErrDiskDisabled, exitcode.Disk},
 		{"too little space", disk.ErrNoSpace, exitcode.DiskFull},
 		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exitcode.DiskFull},
 		{"failing disk", &os.PathError{Op: "sync", Err: syscall.EIO}, exitcode.Disk},
@@ -191,7 +191,7 @@ func TestHaltCodes(t *testing.T) {
 		{"full, said otherwise", &raftwire.StoreError{Err: errors.New("segment is sealed")}, 1 << 20, exitcode.DiskFull},
 		{"failed sync", &raftwire.StoreError{Err: syscall.EIO}, 1 << 40, exitcode.Disk},
 		{"stalled", &raftwire.StoreError{Err: errors.New("a write has taken longer than 10s")}, 1 << 40, exitcode.Disk},
-		{"old copy", nodes.ErrOutdated, 1 << 40, exitcode.Disk},
+		{"old copy", nodes.ErrDiskDisabled, 1 << 40, exitcode.Disk},
 		{"watchdog", errors.New("the leadership-transfer flag sticks"), 1 << 40, exitcode.Halted},
 		{"words decide nothing", errors.New("the store on this disk: no space left on device"), 1 << 40, exitcode.Halted},
 	} {

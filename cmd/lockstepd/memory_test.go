@@ -16,7 +16,7 @@ func TestLimitsScaleWithMemory(t *testing.T) {
 	if !inSubprocess(t, "GOMEMLIMIT=1536MiB") {
 		return
 	}
-	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).Shares[fairshare.Connections])
+	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).ShareLimits[fairshare.Connections])
 	assert.Equal(t, fairshare.DefaultLimits(), sharesFor(math.MaxInt64))
 	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.Responses])
 	assert.EqualValues(t, 1, sharesFor(1)[fairshare.Searches])

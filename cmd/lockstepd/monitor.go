@@ -15,7 +15,7 @@ import (
 func monitor(s *nodeconfig.Loaded, d adminDeps, log *report.Log) *report.Reporter {
 	d.measured.Attach(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
-		Stats: d.node.Stats, Problems: d.node.Problems, Lag: d.node.Lag, Blocked: d.node.Blocked, Capacity: d.node.Capacity,
+		Stats: d.node.Stats, Problems: d.node.Problems, Lag: d.node.Lag, Blocked: d.node.BlockingAges, Capacity: d.node.Capacity,
 		DiskFree: d.directory.Free, Certificates: d.certificates, RejectedCertificates: d.gate.RejectedCertificates,
 	})
 	return report.New(report.Deps{

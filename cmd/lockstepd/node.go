@@ -124,13 +124,13 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	host.start(following, s, directory, files != nil, haltNode)
 	var reporter *report.Reporter
 	node, err := nodes.New(cfg, nodes.Deps{
-		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: tracing,
-		Applied: seen, Observer: measured, Audit: records, CreatingCluster: archiveAudit,
-		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
-		DiskFree:     directory.Free,
-		Report:       func(w io.Writer) error { return reporter.Write(w) },
-		HostProblems: func() health.Problems { return append(host.problems(), reloader.problems()...) },
-		Halt:         haltNode,
+		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, TracerProvider: tracing,
+		ApplySink: seen, Observer: measured, AuditLog: records, OnCreateCluster: archiveAudit,
+		Certificates:   func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
+		FreeDiskBytes:  directory.Free,
+		WriteBugReport: func(w io.Writer) error { return reporter.Write(w) },
+		HostProblems:   func() health.Problems { return append(host.problems(), reloader.problems()...) },
+		Halt:           haltNode,
 	})
 	if err != nil {
 		return &codedError{exitcode.Config, err}
@@ -138,15 +138,15 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	node.AddCapacitySource(network.Measure)
 	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
 	reporter = monitor(loaded, watched, recentLog)
-	tuneGC(func() bool { return following.Err() == nil && errors.Is(node.Healthy(), nodes.ErrStopping) })
+	tuneGC(func() bool { return following.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
 	if heap := heapLimit(); heap < maxHeap {
-		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.Shares[fairshare.Connections])
+		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.ShareLimits[fairshare.Connections])
 	}
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
 	gate.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.admin != nil {
-		adminConfig.Access.Revoked = node.Revoked
+		adminConfig.Access.Revoked = node.CheckRevoked
 		adminConfig.Track = gate.TrackTLS
 		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
 		go func() {
@@ -173,7 +173,7 @@ func configFor(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
 	cfg := nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
-		cfg.Members = nil // the log has the members
+		cfg.InitialMembers = nil // the log has the members
 	}
 	return cfg
 }
@@ -194,15 +194,15 @@ func scheduleOf(s *nodeconfig.Settings, node *nodes.Node, measured *metrics.Metr
 	return &backupfiles.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
 		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.Free,
-		Source: node.Backup, LastArrival: node.LastArrival, Logger: logger,
+		Source: node.Backup, LastArrival: node.HighestOwnedRouteNumber, Logger: logger,
 		Epoch: func() uint64 {
-			if node.Ready() != nil {
+			if node.CheckReadiness() != nil {
 				return 0
 			}
 			return node.Status().GetEpoch()
 		},
 		Report: func(state *lockstepv1.ScheduledBackups) {
-			node.ReportBackups(state)
+			node.SetBackupStatus(state)
 			measured.Backups(state)
 		},
 	}
@@ -215,16 +215,16 @@ func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg.Node = s.Node
 	cfg.Cluster = s.Cluster
 	cfg.Federation = s.Federation
-	cfg.AlertsIgnore = s.Alerts.Ignore
+	cfg.AlertIgnoredPaths = s.Alerts.Ignore
 	cfg.Version = version.Agent("lockstepd")
 	cfg.IsDevelopment = os.Getenv(dev.EnvNode) != ""
 	if !cfg.IsDevelopment {
 		cfg.MinUptimeForInit = peers.MaxRedialInterval
 	}
-	cfg.Shares = sharesFor(heapLimit())
-	cfg.Listen = s.Listen
+	cfg.ShareLimits = sharesFor(heapLimit())
+	cfg.ListenAddress = s.Listen
 	cfg.Address = s.AdvertiseAddress()
-	cfg.Members = s.Members
+	cfg.InitialMembers = s.Members
 	cfg.Operators = s.Operators
 	cfg.StopTimeout = s.Stop.Timeout
 	cfg.FirstToken = engine.Token(s.Form.FirstToken)

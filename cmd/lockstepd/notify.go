@@ -17,8 +17,8 @@ const notifyInterval = time.Second
 
 // reported is the node that notify reports on. *nodes.Node implements it.
 type reported interface {
-	Healthy() error
-	Ready() error
+	CheckLiveness() error
+	CheckReadiness() error
 }
 
 // notify reports the node's state to systemd through $NOTIFY_SOCKET until ctx is canceled. It signals
@@ -35,7 +35,7 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for last := ""; ; {
-		if node.Healthy() == nil {
+		if node.CheckLiveness() == nil {
 			state := daemon.SdNotifyWatchdog
 			if now := statusLine(node); now != last {
 				state += "\n" + daemon.SdNotifyReady + "\nSTATUS=" + now
@@ -56,7 +56,7 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 
 // statusLine returns the one-line status shown by `systemctl status`.
 func statusLine(node reported) string {
-	if err := node.Ready(); err != nil {
+	if err := node.CheckReadiness(); err != nil {
 		return "Running, but cannot serve clients: " + strings.TrimPrefix(err.Error(), "nodes: ")
 	}
 	return "Serving clients"

@@ -23,12 +23,12 @@ type fakeNode struct {
 	asked atomic.Int64
 }
 
-func (p *fakeNode) Healthy() error {
+func (p *fakeNode) CheckLiveness() error {
 	p.asked.Add(1)
 	return unless(p.healthy.Load(), "nodes: not running")
 }
 
-func (p *fakeNode) Ready() error {
+func (p *fakeNode) CheckReadiness() error {
 	if !p.healthy.Load() {
 		return errors.New("nodes: not running")
 	}

@@ -70,11 +70,11 @@ func awaitStop(timeout time.Duration, ask func(path string) error) (why string, 
 		switch {
 		case rejection == nil:
 			return "the cluster can maintain quorum without this node", nil
-		case errors.Is(rejection, nodes.ErrFewVoters):
-			return nodes.ErrFewVoters.Error(), nil
+		case errors.Is(rejection, nodes.ErrTooFewVoters):
+			return nodes.ErrTooFewVoters.Error(), nil
 		case time.Since(began) >= timeout:
 			return "", rejection
-		case errors.Is(rejection, nodes.ErrNeeded), ask("/readyz") == nil: // an unready node may still vote
+		case errors.Is(rejection, nodes.ErrNeededForQuorum), ask("/readyz") == nil: // an unready node may still vote
 			lastUseful = time.Now()
 		case time.Since(lastUseful) >= prestopUnready:
 			return "this node is not serving clients", nil

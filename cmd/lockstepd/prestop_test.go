@@ -25,12 +25,12 @@ func TestPrestopWaitConditions(t *testing.T) {
 		needed, unready, waits time.Duration
 	}{
 		{"a healthy cluster", nil, 0, 0, 0},
-		{"another node returns", nodes.ErrNoQuorum, time.Minute, 0, time.Minute},
-		{"another node stays down", nodes.ErrNoQuorum, always, 0, timeout},
-		{"an election", nodes.ErrNoQuorum, time.Minute, 3 * time.Second, time.Minute},
-		{"no quorum to lose", nodes.ErrNoQuorum, always, always, prestopUnready},
-		{"a needed voter with a full disk", nodes.ErrNeeded, time.Minute, always, time.Minute},
-		{"a single node", nodes.ErrFewVoters, always, 0, 0},
+		{"another node returns", nodes.ErrWouldLoseQuorum, time.Minute, 0, time.Minute},
+		{"another node stays down", nodes.ErrWouldLoseQuorum, always, 0, timeout},
+		{"an election", nodes.ErrWouldLoseQuorum, time.Minute, 3 * time.Second, time.Minute},
+		{"no quorum to lose", nodes.ErrWouldLoseQuorum, always, always, prestopUnready},
+		{"a needed voter with a full disk", nodes.ErrNeededForQuorum, time.Minute, always, time.Minute},
+		{"a single node", nodes.ErrTooFewVoters, always, 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -50,11 +50,11 @@ func TestPrestopWaitConditions(t *testing.T) {
 }
 
 func TestNeededNodeIsRecognizedByHTTPStatus(t *testing.T) {
-	for status, body := range map[int]string{http.StatusLocked: "reworded", http.StatusServiceUnavailable: nodes.ErrNeeded.Error()} {
+	for status, body := range map[int]string{http.StatusLocked: "reworded", http.StatusServiceUnavailable: nodes.ErrNeededForQuorum.Error()} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, body, status) }))
 		_, err := askAdmin(t.Context(), nodeconfig.Admin{Listen: server.Listener.Addr().String()}, "/may-stop")
 		server.Close()
-		assert.Equal(t, status == http.StatusLocked, errors.Is(err, nodes.ErrNeeded), status)
+		assert.Equal(t, status == http.StatusLocked, errors.Is(err, nodes.ErrNeededForQuorum), status)
 		assert.EqualError(t, err, "health: "+body)
 	}
 }

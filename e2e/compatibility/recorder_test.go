@@ -46,7 +46,7 @@ func startNode(t *testing.T) (network transport.Network, c *nodestest.Cluster) {
 	t.Helper()
 	c = nodestest.Start(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond})
 	time.Sleep(time.Minute)
-	network, _ = c.Client("operator")
+	network, _ = c.NewClientHost("operator")
 	return network, c
 }
 

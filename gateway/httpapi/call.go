@@ -60,7 +60,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // CODE_UNKNOWN_OUTCOME.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	f.TraceContext = traceContext(c.header)
-	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
+	retry := serve.RetryPolicy{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
 	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
 	// Force a reconnect so that a load balancer can pick another node.
 	if codeOf(err) == lockstepv1.Code_CODE_NO_LEADER || health.State(answer.GetCluster().GetHealth()) == health.Unknown {
@@ -72,18 +72,18 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 		return answer, err
 	case ctx.Err() != nil: // also an unknown outcome, but a timeout has its own status
 		return nil, context.Cause(ctx)
-	case f.GetAwaitLease() != nil && connect.CodeOf(doubt.Last) == connect.CodeUnauthenticated:
-		return nil, doubt.Last // the credentials were revoked; the engine withdraws the waiting lease once retries stop
+	case f.GetAwaitLease() != nil && connect.CodeOf(doubt.LastErr) == connect.CodeUnauthenticated:
+		return nil, doubt.LastErr // the credentials were revoked; the engine withdraws the waiting lease once retries stop
 	default:
 		return nil, problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
-			"the request may have taken effect: retry the same request on any node ("+doubt.Last.Error()+")")
+			"the request may have taken effect: retry the same request on any node ("+doubt.LastErr.Error()+")")
 	}
 }
 
 // attempt sends a frame once, replacing the caller first if it has been closed.
 func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	from := c.charged
-	if from.Ended() {
+	if from.IsClosed() {
 		var err error
 		from, err = c.conn.caller(c.peer)
 		if err != nil {
@@ -125,7 +125,7 @@ func (c *call) chargeQuota() error {
 		return nil
 	}
 	c.counted = true
-	return c.charged.Charge()
+	return c.charged.ChargeRequest()
 }
 
 // work waits until the principal is within its CPU share, runs task, and charges cost to the
@@ -136,7 +136,7 @@ func (c *call) work(cost time.Duration, task func()) error {
 		if err != nil {
 			return err
 		}
-		if from.Work(c, func() time.Duration { task(); return cost }) {
+		if from.RunThrottled(c, func() time.Duration { task(); return cost }) {
 			return nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestPingReturnsPayloadWithoutQuorum(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		a := b.user("a", b.Leader())
+		a := b.user("a", b.AwaitLeader())
 		for _, node := range b.Followers() {
 			b.Crash(node)
 		}
@@ -36,12 +36,12 @@ func TestMembershipChangeWithStaleVersionIsRejected(t *testing.T) {
 
 func TestGatewayRetryDoesNotRepeatMembershipChange(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		leader, relay := b.Node(b.Leader()), b.Followers()[0]
+		leader, relay := b.Node(b.AwaitLeader()), b.Followers()[0]
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
-		b.Net().SetLatency(b.Leader(), relay, 100*time.Millisecond)
+		b.Net().SetLatency(b.AwaitLeader(), relay, 100*time.Millisecond)
 		response := b.user("root", relay).begin("Cluster/ChangeMember", `{"change":"CHANGE_REMOVE","node":"n4"}`)
 		b.Await("the removal", func() bool { return len(leader.Members()) == 3 })
-		b.Net().CutConnections(b.Leader(), relay)
+		b.Net().CutConnections(b.AwaitLeader(), relay)
 		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
 		require.Contains(t, (<-response).body, "check ListMembers")
 		require.Len(t, leader.Members(), 4)

@@ -88,7 +88,7 @@ func (cc *clientConn) closeOrCharge(w http.ResponseWriter, r *http.Request) {
 func (cc *clientConn) inUse() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	return cc.payer != nil && !cc.payer.Ended()
+	return cc.payer != nil && !cc.payer.IsClosed()
 }
 
 // closeAfter closes the connection after the response. On HTTP/2 the first call is ignored, because
@@ -169,7 +169,7 @@ func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
 	if cc.closed {
 		return nil, net.ErrClosed
 	}
-	if c := cc.callers[peer]; c != nil && !c.Ended() {
+	if c := cc.callers[peer]; c != nil && !c.IsClosed() {
 		cc.payer = c
 		return c, nil
 	}

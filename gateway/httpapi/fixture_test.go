@@ -34,14 +34,14 @@ type fixture struct {
 	*nodestest.Cluster
 	t       *testing.T
 	servers map[string]*Server
-	meter   *nodestest.Meter
+	meter   *nodestest.CountingMeter
 }
 
 func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		meter := new(nodestest.Meter)
-		b := &fixture{nodestest.Start(t, nodestest.Config{Observer: meter.Of}), t, map[string]*Server{}, meter}
+		meter := new(nodestest.CountingMeter)
+		b := &fixture{nodestest.Start(t, nodestest.Config{NewObserver: meter.ObserverFor}), t, map[string]*Server{}, meter}
 		defer func() {
 			b.Stop()
 			for _, s := range b.servers {
@@ -52,7 +52,7 @@ func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 		for _, name := range b.Names() {
 			b.serve(name)
 		}
-		b.Leader()
+		b.AwaitLeader()
 		clock.Sleep(2 * time.Second)
 		f(t, b)
 	})
@@ -202,7 +202,7 @@ func (u user) open() (_ user, id string, header func(sequence int) string) {
 
 // allow makes "root" the operator, and lets "a" and "b" acquire locks and write values under /open.
 func (b *fixture) allow(quotas string) {
-	root, _, header := b.user("root", b.Leader()).open()
+	root, _, header := b.user("root", b.AwaitLeader()).open()
 	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","permissions":16},
 		{"principal":"a","path":"/open","permissions":6},{"principal":"b","path":"/open","permissions":6}]}}`, header(1), quotas)
 	clock.Sleep(time.Second)

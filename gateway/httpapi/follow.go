@@ -55,14 +55,14 @@ func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive ti
 
 var errIdle = errors.New("no new session events")
 
-// nextWithin is like Caller.Next but returns errIdle after limit. A zero limit disables the timeout.
+// nextWithin is like Caller.NextEvent but returns errIdle after limit. A zero limit disables the timeout.
 func nextWithin(ctx context.Context, from *serve.Caller, limit time.Duration) (*lockstepv1.NodeFrame, error) {
 	if limit == 0 {
-		return from.Next(ctx)
+		return from.NextEvent(ctx)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errIdle)
 	defer cancel()
-	return from.Next(ctx)
+	return from.NextEvent(ctx)
 }
 
 // indexOf returns the index of the log entry that produced a session frame.

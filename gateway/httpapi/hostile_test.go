@@ -112,13 +112,13 @@ func TestPrincipalWithoutPermissionsCausesNoLogEntry(t *testing.T) {
 		clock.Sleep(time.Minute)
 		foreign := rand.Text()
 		b.user("a", "n1").want("404 lease_unknown", "Lease/Release", bySecret, foreign) // this leaves a receipt
-		before := b.Node(b.Leader()).Stats().Raft.LastIndex
+		before := b.Node(b.AwaitLeader()).Stats().Raft.LastIndex
 		for _, method := range []string{"Acquire", "Extend", "Release"} {
 			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
 			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, foreign)
 		}
 		nobody.state("403 forbidden", "LOCK", "one")
-		require.Equal(t, before, b.Node(b.Leader()).Stats().Raft.LastIndex)
+		require.Equal(t, before, b.Node(b.AwaitLeader()).Stats().Raft.LastIndex)
 		nobody.want("200", "Lease/Release", bySecret, earlier)
 	})
 }
@@ -199,7 +199,7 @@ func TestResetRequestsDoNotPileUp(t *testing.T) {
 		require.NoError(t, err)
 		defer hog.Close()
 		reserved := 0
-		for hog.Reserve(requestOverhead) == nil {
+		for hog.ReserveMemory(requestOverhead) == nil {
 			reserved += requestOverhead
 		}
 		conn, out, request := openHTTP2(t, b, "a")
@@ -213,6 +213,6 @@ func TestResetRequestsDoNotPileUp(t *testing.T) {
 			require.Less(t, sent, 3000)
 		}
 		require.Greater(t, sent, 1000)
-		require.NoError(t, hog.Reserve(-reserved))
+		require.NoError(t, hog.ReserveMemory(-reserved))
 	})
 }

@@ -80,7 +80,7 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		Priority: m.GetPriority(), AdditionalLocks: m.GetAdditionalLocks(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
 	}
 	if m.GetSecret() == "" && key != nil { // proxies may log the key, so scope the secret to this principal
-		request.Secret = hex.AppendEncode([]byte(serve.ScopedPrefix), key)
+		request.Secret = hex.AppendEncode([]byte(serve.ScopedSecretPrefix), key)
 	}
 	if request.GetLabel() == "" { // setting a label hides the client's address from other principals
 		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
@@ -277,6 +277,6 @@ func retryableLimit(err error) error {
 		return err
 	}
 	return &serve.ProblemError{Problem: &lockstepv1.Problem{
-		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(serve.RetryInterval),
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(serve.MinRetryInterval),
 	}}
 }

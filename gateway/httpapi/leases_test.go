@@ -32,10 +32,10 @@ func TestLeaseSecretWorksOnEveryNode(t *testing.T) {
 		}
 		clock.Sleep(time.Hour)
 		for _, name := range b.Names() {
-			b.Restart(name)
+			b.StartNode(name)
 			b.serve(name)
 		}
-		b.Leader()
+		b.AwaitLeader()
 		other, secret := b.user("b", "n2"), lease.field("secret")
 		require.Equal(t, "2", other.want("409 held", "Lease/Acquire", `{"path":"/x"}`).field("details", 0, "debug", "holder", "token"))
 		require.Equal(t, "dg==", other.want("200", "Lock/ListLocks", `{"prefix":"/x"}`).field("lockList", "locks", 0, "value", "data"))
@@ -58,7 +58,7 @@ func TestOnlyTheAdopterKeepsALease(t *testing.T) {
 		adopted := u.want("200", "Lease/Adopt", `{"secret":%q,"adopter":%q,"ttlMs":60000}`, secret, first)
 		require.Equal(t, lease.field("token"), adopted.field("token"))
 		require.Equal(t, "58811", adopted.field("validForMs"))
-		b.crash(b.Leader())
+		b.crash(b.AwaitLeader())
 		clock.Sleep(10 * time.Second)
 		u.want("409 adopted", "Lease/Acquire", `{"path":"/x","secret":%q}`, secret)
 		u.want("409 adopted", "Lease/Extend", bySecret, secret)
@@ -91,11 +91,11 @@ func TestPollingKeepsQueuePosition(t *testing.T) {
 
 func TestGetLockRejectsHiddenLocks(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		root, _, header := b.user("root", b.Leader()).open()
+		root, _, header := b.user("root", b.AwaitLeader()).open()
 		root.want("200", "Lease/Acquire", `{"path":"/deploy/web/1","value":"v"}`)
 		root.want("200", "Cluster/SetACL", `{%s,"acl":{"rules":[{"principal":"root","path":"/","permissions":16},
 			{"principal":"a","path":"/deploy/web","permissions":1}]}}`, header(1))
-		a := b.user("a", b.Leader())
+		a := b.user("a", b.AwaitLeader())
 		a.want("200", "Lock/ListLocks", `{"prefix":"/deploy"}`)
 		a.want("403 forbidden", "Lock/GetLock", `{"path":"/deploy"}`)
 		require.NotContains(t, a.want("200", "Lock/GetLock", `{"path":"/deploy/web"}`).body, "/deploy/web/1")
@@ -167,7 +167,7 @@ func TestWaitSurvivesFailoverAndCountsTowardValidity(t *testing.T) {
 		waiter := u.begin("Lease/Acquire", `{"path":"/x","waitMs":-1,"ttlMs":5000}`)
 		next := u.begin("Lease/Acquire", forever, rand.Text())
 		clock.Sleep(20 * time.Second)
-		b.crash(b.Leader())
+		b.crash(b.AwaitLeader())
 		clock.Sleep(21 * time.Second)
 		u.want("200", "Lease/Release", bySecret, holder)
 		released, lease := clock.Now(), <-waiter
@@ -236,7 +236,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		t.Skip("not with -short: it takes ten thousand requests")
 	}
 	withFixture(t, func(t *testing.T, b *fixture) {
-		node := b.Leader()
+		node := b.AwaitLeader()
 		greedy, other := b.user("a", node).overHTTP2(), b.user("b", node)
 		greedy.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{StrictMaxConcurrentRequests: true} // as gRPC clients do
 		dedicated := greedy.want("200", "Lease/Acquire", `{"path":"/y"}`).field("secret")

@@ -12,7 +12,7 @@ import (
 
 // measure records metrics for a completed request. c is nil if the client was not admitted.
 func (s *Server) measure(w http.ResponseWriter, r *http.Request, c *call, arrived time.Time) {
-	meter := s.node.Meter()
+	meter := s.node.RequestMeter()
 	if meter == nil {
 		return
 	}
@@ -21,13 +21,13 @@ func (s *Server) measure(w http.ResponseWriter, r *http.Request, c *call, arrive
 		protocol = serve.ProtocolTerraform
 	}
 	if c == nil || c.lasts {
-		took = serve.Untimed
+		took = serve.NoLatency
 	}
 	outcome := outcomeOf(cmp.Or(w.Header().Get(headerReason), w.Header().Get(http.TrailerPrefix+headerReason)))
 	if outcome == serve.OutcomeFailed && r.Context().Err() != nil {
 		outcome = serve.OutcomeCancelled
 	}
-	meter.Request(protocol, outcome, took)
+	meter.RecordRequest(protocol, outcome, took)
 }
 
 // outcomeOf maps a Lockstep-Reason value to a metrics outcome.
@@ -51,7 +51,7 @@ func outcomeOf(reason string) serve.Outcome {
 // loginFailed logs and counts an authentication failure.
 func (cc *clientConn) loginFailed(why error) {
 	cc.Report(why)
-	if meter := cc.node.Meter(); meter != nil {
-		meter.LoginFailed(serve.ProtocolHTTP)
+	if meter := cc.node.RequestMeter(); meter != nil {
+		meter.RecordLoginFailure(serve.ProtocolHTTP)
 	}
 }

@@ -11,7 +11,7 @@ import (
 func TestRequestsCountOnceWithTheirOutcome(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.allow("")
-		b.meter.Take()
+		b.meter.TakeCounts()
 		node := b.Followers()[0]
 		a := b.user("a", node)
 		counts := func(r reply, keys ...string) {
@@ -21,7 +21,7 @@ func TestRequestsCountOnceWithTheirOutcome(t *testing.T) {
 			for _, key := range keys {
 				want[key]++
 			}
-			assert.Equal(t, want, b.meter.Take(), r.body)
+			assert.Equal(t, want, b.meter.TakeCounts(), r.body)
 		}
 		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http ok")
 		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http rejected")

@@ -54,8 +54,8 @@ type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
 	Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error
-	// Meter returns the metrics recorder, or nil if there is none.
-	Meter() serve.Meter
+	// RequestMeter returns the metrics recorder, or nil if there is none.
+	RequestMeter() serve.RequestMeter
 }
 
 // Conn is a connection that has completed the TLS handshake. It is implemented by *authn.GatewayConn.
@@ -206,7 +206,7 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 		err = c.chargeQuota()
 	}
 	if err == nil {
-		err = c.charged.Permit(c, to.request, r.ContentLength)
+		err = c.charged.PreAuthorize(c, to.request, r.ContentLength)
 	}
 	if err == nil {
 		err = c.reserve(int(size) + requestOverhead)
@@ -218,7 +218,7 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if err != nil {
 		return err
 	}
-	if err := c.charged.WaitToDecode(c, len(c.body)); err != nil {
+	if err := c.charged.ThrottleLargeRequest(c, len(c.body)); err != nil {
 		return err
 	}
 	return c.reserve(len(c.body) + requestOverhead)
@@ -226,7 +226,7 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 
 // reserve sets the number of bytes that the principal is charged for this request.
 func (c *call) reserve(bytes int) error {
-	err := c.charged.Reserve(bytes - c.reserved)
+	err := c.charged.ReserveMemory(bytes - c.reserved)
 	if err == nil {
 		c.reserved = bytes
 	}

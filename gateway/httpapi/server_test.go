@@ -142,7 +142,7 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, head, body string) {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			b.allow("")
-			victim, node := b.user("b", b.Leader()), b.Followers()[0]
+			victim, node := b.user("b", b.AwaitLeader()), b.Followers()[0]
 			secret := victim.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
 			conn := dial(b.servers[node], "a")
 			_ = conn.SetDeadline(clock.Now().Add(time.Second))

@@ -110,7 +110,7 @@ func TestFollowFreesQuotaOnRelayLoss(t *testing.T) {
 		u, _, _ := b.user("a", node).open()
 		stream := streamOf[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
 		next(t, stream)
-		b.Net().ResetConnections(b.Leader(), node)
+		b.Net().ResetConnections(b.AwaitLeader(), node)
 		require.False(t, stream.Receive())
 		require.NoError(t, stream.Close())
 		u.CloseIdleConnections()
@@ -124,7 +124,7 @@ func TestFollowFreesQuotaOnRelayLoss(t *testing.T) {
 func TestBusyPrincipalCanFollowItsSession(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.allow(`{"principal":"a","requests":1}`)
-		u, _, _ := b.user("a", b.Leader()).open()
+		u, _, _ := b.user("a", b.AwaitLeader()).open()
 		u.want("503 busy", "Cluster/GetStatus", "{}")
 		for _, admitted := range []bool{true, false} {
 			stream := streamOf[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
@@ -152,7 +152,7 @@ func TestSessionRequestsRequireSecret(t *testing.T) {
 		proxy.with(headerSession, session{uint64(number(lease.field("lease"))), lease.field("secret")}.String()).
 			want("404 session_unknown", "Session/GetSession", `{"session":%s}`, lease.field("lease"))
 
-		b.crash(b.Leader())
+		b.crash(b.AwaitLeader())
 		require.Equal(t, "1", u.want("200", "Lock/Acquire", exclusive, header(1)).field("granted", "grant", "holdCount"))
 	})
 }
@@ -196,7 +196,7 @@ func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
 // The first attempt ends the session, so the node's retry is rejected. That rejection must not suggest that the request had no effect.
 func TestRejectionAfterLostResponseIsUnknownOutcome(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		leader, node := b.Leader(), b.Followers()[0]
+		leader, node := b.AwaitLeader(), b.Followers()[0]
 		u, _, header := b.user("a", node).open()
 		u.want("200", "Session/GetSession", `{}`)
 		b.Net().PartitionOneWay(leader, node)

@@ -25,7 +25,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 	}
 	defer func() {
 		dedicated.Close()
-		if errors.Is(err, serve.ErrEnded) { // re-admit to find the cause, such as revoked credentials
+		if errors.Is(err, serve.ErrCallerClosed) { // re-admit to find the cause, such as revoked credentials
 			if again, revoked := c.conn.admit(c.peer); revoked != nil {
 				err = revoked
 			} else {
@@ -51,7 +51,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 	case *lockstepv1.BackupRequest:
 		abort := func() { c.out.setDeadline(c.conn.clock.Now()) }
 		if m.GetBugReport() {
-			err = dedicated.Report(send, abort)
+			err = dedicated.WriteBugReport(send, abort)
 		} else {
 			_, err = dedicated.Backup(send, abort)
 		}

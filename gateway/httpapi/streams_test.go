@@ -94,7 +94,7 @@ func TestReopenedStreamTakesOverTheWatchQuota(t *testing.T) {
 
 func TestResumedStreamIsCurrentAtItsFirstConfirmation(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u, set := b.user("a", b.Leader()), watchSet("/quiet", "/busy")
+		u, set := b.user("a", b.AwaitLeader()), watchSet("/quiet", "/busy")
 		old := u.watch(set)
 		for _, start := range set.GetWatches() {
 			start.AfterPosition = next(t, old).GetStarted().GetPosition()
@@ -140,7 +140,7 @@ func TestIdleWatchDiffersFromADeadOne(t *testing.T) {
 
 func TestResponseCompression(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		u := b.user("a", b.Leader()).with("Accept-Encoding", "deflate, gzip")
+		u := b.user("a", b.AwaitLeader()).with("Accept-Encoding", "deflate, gzip")
 		for i := range 100 {
 			require.Empty(t, u.want("200", "Lease/Acquire", `{"path":"/x/%d"}`, i).header.Get("Content-Encoding"))
 		}
@@ -155,7 +155,7 @@ func TestResponseCompression(t *testing.T) {
 			require.Contains(t, string(plain), word)
 			require.Less(t, 3*len(r.body), len(plain))
 		}
-		plain := b.user("a", b.Leader()).with("Accept-Encoding", "identity")
+		plain := b.user("a", b.AwaitLeader()).with("Accept-Encoding", "identity")
 		require.Contains(t, plain.want("200", "Lock/ListLocks", `{"prefix":"/x"}`).body, "/x/99")
 
 		via := connect.WithClientOptions(connect.WithGRPCWeb(), connect.WithSendGzip())

@@ -87,7 +87,7 @@ func statePath(address *url.URL) string {
 
 // lockState acquires the lock without waiting and without a TTL. It returns a *lockedError if someone else holds it.
 func (c *call) lockState(path string, info lockInfo) error {
-	secret := serve.ScopedPrefix + rand.Text()
+	secret := serve.ScopedSecretPrefix + rand.Text()
 	value, err := json.Marshal(stateLock{lockInfo: info, Secret: secret})
 	if err != nil {
 		return invalid("invalid Terraform lock info: %v", err)
@@ -155,7 +155,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	response, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
 	lock := response.GetExplanation().GetLock()
 	value := lock.GetValue()
-	if value.GetGrantToken() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
+	if value.GetGrantToken() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedSecretPrefix) {
 		holder.token, holder.Path = value.GetGrantToken(), cmp.Or(holder.Path, path)
 		return holder, nil
 	}

@@ -40,7 +40,7 @@ func (w *writer) Write(p []byte) (n int, err error) {
 	if w.multiplexed {
 		w.setDeadline(w.clock.Now().Add(writeTimeout))
 	}
-	if w.charged.Sending(len(p), func() { n, err = w.ResponseWriter.Write(p) }) != nil {
+	if w.charged.WithResponseMemory(len(p), func() { n, err = w.ResponseWriter.Write(p) }) != nil {
 		panic(http.ErrAbortHandler) // an empty body would look like a success, and this client would not read an error
 	}
 	return n, err

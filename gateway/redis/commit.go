@@ -84,7 +84,7 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		if n > 1 && round >= maxBatchRounds {
 			return n, errContended // pipeline splits the batch
 		}
-		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.RetryInterval {
+		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.MinRetryInterval {
 			return n, errContended
 		}
 		response, err := c.submit(len(calls) == 1, deadline)

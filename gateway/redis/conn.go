@@ -101,7 +101,7 @@ func (c *conn) serve() {
 
 // active reports whether the connection may execute another command.
 func (c *conn) active() bool {
-	return !c.closing && c.out.failed == nil && c.server.running.Err() == nil && (c.login == nil || !c.login.account.Ended())
+	return !c.closing && c.out.failed == nil && c.server.running.Err() == nil && (c.login == nil || !c.login.account.IsClosed())
 }
 
 // interrupt unblocks a pending read. It is safe to call from any goroutine.
@@ -117,7 +117,7 @@ func (c *conn) closeWith(why error) {
 }
 
 func (c *conn) close() {
-	c.measure(nil, serve.Untimed) // record errors that are not tied to a command
+	c.measure(nil, serve.NoLatency) // record errors that are not tied to a command
 	c.out.flush()
 	if c.closing && (len(c.in) > 0 || c.login == nil) {
 		c.drain()
@@ -182,7 +182,7 @@ func (c *conn) keepPartial(rest []byte) {
 
 // mayGrow reports whether the principal may send a command of this size. If not, it closes the connection.
 func (c *conn) mayGrow(size int) bool {
-	err := c.login.account.Permit(c.server.running, "", int64(size))
+	err := c.login.account.PreAuthorize(c.server.running, "", int64(size))
 	if rejection, rejected := errors.AsType[*serve.RejectionError](err); rejected {
 		c.closeWith(errRejected(rejection.Rejection))
 	} else if err != nil {

@@ -27,7 +27,7 @@ func TestCounterValuesAreUnique(t *testing.T) {
 // A range that contains a counter must not move, or the counter would restart at 1 in the new cluster.
 func TestCounterKeepsItsRangeBusy(t *testing.T) {
 	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ *fixture) {
-		c := a.dial("a", a.Leader())
+		c := a.dial("a", a.AwaitLeader())
 		require.Equal(t, ":1", c.do("INCR fence"))
 		a.drainFor(5 * time.Second)
 		require.Contains(t, c.do(queryMaster), "6379", "holders must find a node during a drain")

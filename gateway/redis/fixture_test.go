@@ -39,18 +39,18 @@ type fixture struct {
 	// changes counts the applied ChangeKeys commands, and bug holds any error logged by a Server.
 	changes atomic.Int64
 	bug     atomic.Value
-	meter   nodestest.Meter
+	meter   nodestest.CountingMeter
 }
 
 func newFixture(t testing.TB, cfg nodestest.Config) *fixture {
 	t.Helper()
 	b := &fixture{t: t, servers: map[string]*Server{}}
-	cfg.Applied, cfg.Observer = b, b.meter.Of
+	cfg.ApplySink, cfg.NewObserver = b, b.meter.ObserverFor
 	b.Cluster = nodestest.Start(t, cfg)
 	for _, name := range b.Names() {
 		b.serve(name, Config{})
 	}
-	b.Leader()
+	b.AwaitLeader()
 	return b
 }
 
@@ -83,7 +83,7 @@ func (b *fixture) close() {
 	assert.Nil(b.t, b.bug.Load())
 	for _, name := range b.Names() {
 		if node := b.Node(name); node != nil {
-			assert.Zero(b.t, node.Stats().Bugs)
+			assert.Zero(b.t, node.Stats().PanicCount)
 			for kind, usage := range node.Stats().Peers.Used {
 				assert.Zero(b.t, usage.Used, "%v at %s", kind, name)
 			}
@@ -148,7 +148,7 @@ func (b *fixture) dial(principal, node string) *client {
 // request sends a native protocol frame as "root".
 func (b *fixture) request(format string, args ...any) *lockstepv1.NodeFrame {
 	b.t.Helper()
-	caller, err := b.Node(b.Leader()).Admit(transport.Peer{Principal: "root"})
+	caller, err := b.Node(b.AwaitLeader()).Admit(transport.Peer{Principal: "root"})
 	require.NoError(b.t, err)
 	defer caller.Close()
 	send := func(text string) *lockstepv1.NodeFrame {

@@ -32,7 +32,7 @@ func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
 				waited := took(func() { assert.Regexp(t, "^-TRYAGAIN .*may have taken effect", other.do("SET sent v NX")) })
 				assert.InDelta(t, 2, waited.Seconds(), 0.3)
 			}()
-			b.Await("the node to miss its leader", func() bool { return b.Node(node).Ready() != nil })
+			b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })
 			var replies []string
 			require.InDelta(t, 2, took(func() { replies = c.pipeline(commands...) }).Seconds(), 0.3, commands[0])
 			for _, reply := range replies {
@@ -64,8 +64,8 @@ func (l *stallingLog) StoreLogs(entries []*raft.Log) error {
 func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 	disk := &stallingLog{Store: memstore.New()}
 	stores := func(string) raftwire.Stores { return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk} }
-	withCluster(t, nodestest.Config{Nodes: 1, Stores: stores}, func(t *testing.T, b *fixture) {
-		c := b.dial("a", b.Leader())
+	withCluster(t, nodestest.Config{Nodes: 1, NewStores: stores}, func(t *testing.T, b *fixture) {
+		c := b.dial("a", b.AwaitLeader())
 		disk.stall.Store(true)
 		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("SET k v"))
 		clock.Sleep(time.Second)
@@ -74,9 +74,9 @@ func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
 }
 
 func TestIdleClusterEvictsOldReceipts(t *testing.T) {
-	small := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Limits.Locks = 4 }}
+	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
-		c := b.dial("a", b.Leader())
+		c := b.dial("a", b.AwaitLeader())
 		for range 100 {
 			c.oneByOne("SET k v", "DEL k")
 		}
@@ -87,10 +87,10 @@ func TestIdleClusterEvictsOldReceipts(t *testing.T) {
 }
 
 func TestPollersEvictOldReceipts(t *testing.T) {
-	small := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Limits.Locks = 4 }}
+	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.EngineLimits.Locks = 4 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		const pause = 100 * time.Millisecond // stagger the receipts so that a single expiry never frees capacity for both keys
-		c := b.dial("a", b.Leader())
+		c := b.dial("a", b.AwaitLeader())
 		for range 100 {
 			c.do("SET k v")
 			clock.Sleep(pause)
@@ -109,19 +109,19 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 }
 
 func TestReplyOverLimitIsUnknownOutcome(t *testing.T) {
-	small := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[fairshare.Frames] = 16 << 20 }}
+	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Frames] = 16 << 20 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
-		c := b.dial("a", b.Leader())
+		c := b.dial("a", b.AwaitLeader())
 		c.oneByOne("MULTI", "SET k 4096*a")
 		c.oneByOne(slices.Repeat([]string{"MGET" + strings.Repeat(" k", 64)}, 70)...)
 		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("EXEC"))
-		require.Equal(t, ":1", b.dial("a", b.Leader()).do("EXISTS k"))
+		require.Equal(t, ":1", b.dial("a", b.AwaitLeader()).do("EXISTS k"))
 	})
 }
 
 func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		node := b.Leader()
+		node := b.AwaitLeader()
 		idle, elsewhere := b.dial("a", node), b.dial("a", b.Followers()[0])
 		b.Isolate(node)
 		require.InDelta(t, 4.5, took(func() { require.Equal(t, closed, idle.receive()) }).Seconds(), 1.5)
@@ -129,7 +129,7 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 		require.Equal(t, []string{"-" + errOutage.Error(), closed}, b.dial("a", node).oneByOne("PING", "PING"))
 		require.Equal(t, "+OK", elsewhere.do("SET k v"), "an election closes nothing")
 		b.Net().HealAll()
-		b.Await("the node to be ready", func() bool { return b.Node(node).Ready() == nil })
+		b.Await("the node to be ready", func() bool { return b.Node(node).CheckReadiness() == nil })
 		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
 	})
 }
@@ -144,7 +144,7 @@ func TestPipelineFreesWindowInOutage(t *testing.T) {
 		places := all.windows["a"].places
 		all.mu.Unlock()
 		b.Isolate(node)
-		b.Await("the node to miss its leader", func() bool { return b.Node(node).Ready() != nil })
+		b.Await("the node to miss its leader", func() bool { return b.Node(node).CheckReadiness() != nil })
 		clock.Sleep(outageAfter*readyInterval - 3*commandTimeout/4) // the outage begins while the pipeline waits for a leader
 		require.Contains(t, c.pipeline(numbered(longPipeline, "GET k#")...), "-"+errOutage.Error())
 		require.Empty(t, places)
@@ -174,9 +174,9 @@ func TestOverloadHasDefiniteOutcome(t *testing.T) {
 
 func TestPartitionedLeaderServesNoLocalReads(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		c := b.dial("a", b.Leader())
+		c := b.dial("a", b.AwaitLeader())
 		require.Equal(t, "+OK", c.do("SET k v"))
-		b.Isolate(b.Leader())
+		b.Isolate(b.AwaitLeader())
 		require.Regexp(t, "^-(LOADING|TRYAGAIN)", c.do("SET k w NX"))
 	})
 }
@@ -194,7 +194,7 @@ func TestCommandInFlightTakesEffectOnceWhenTheLeaderDies(t *testing.T) {
 	const count = "EVAL `return redis.call('getset', 'n', (redis.call('get', 'n') or 0) + 1)` 0"
 	for _, after := range []time.Duration{5, 15, 25, 35} {
 		withFixture(t, func(t *testing.T, b *fixture) {
-			leader, node := b.Leader(), b.Followers()[0]
+			leader, node := b.AwaitLeader(), b.Followers()[0]
 			counter, taker, giver := b.dial("a", node), b.dial("a", node), b.dial("a", node)
 			counter.oneByOne(count, "SET held v")
 			b.slowDown()
@@ -211,7 +211,7 @@ func TestCommandInFlightTakesEffectOnceWhenTheLeaderDies(t *testing.T) {
 
 func TestLateReplyOmitsNextHoldersToken(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		leader, node := b.Leader(), b.Followers()[0]
+		leader, node := b.AwaitLeader(), b.Followers()[0]
 		c := b.dial("a", node)
 		c.do("GET k")
 		b.Net().PartitionOneWay(leader, node)

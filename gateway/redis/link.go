@@ -87,13 +87,13 @@ func (all *links) leave(l *link) {
 func (l *link) open(node Node) (*serve.Caller, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.caller == nil || l.caller.Ended() {
+	if l.caller == nil || l.caller.IsClosed() {
 		next, err := node.Admit(l.peer)
 		if err != nil {
 			return nil, err
 		}
 		next.IgnoreEvents()
-		next.ShedAfter(responseTimeout / 2)
+		next.SetQueueTimeout(responseTimeout / 2)
 		l.caller = next
 	}
 	return l.caller, nil
@@ -121,7 +121,7 @@ func (r *requestSender) close() {
 // send calls serve.Handle. It returns context.Canceled if the request times out.
 func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	left := max(s.clocks.Mono.Until(deadline), responseTimeout)
-	if r.caller != nil && !r.caller.Ended() {
+	if r.caller != nil && !r.caller.IsClosed() {
 		r.timer.Reset(left)
 	} else {
 		r.close()
@@ -148,7 +148,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	if c.pipelineErr != nil {
 		return nil, c.pipelineErr
 	}
-	retry := serve.Retry{Clock: c.server.clocks.Mono, Deadline: deadline, AlsoOn: alsoRetried, ReadOnly: !changes}
+	retry := serve.RetryPolicy{Clock: c.server.clocks.Mono, Deadline: deadline, ExtraRetryCodes: alsoRetried, ReadOnly: !changes}
 	response, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
 		if inDoubt {
 			f.GetChangeKeys().IsRetry = true
@@ -161,11 +161,11 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	}
 	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
 	if inDoubt {
-		err = doubt.Last
+		err = doubt.LastErr
 	}
 	rejection, rejected := errors.AsType[*serve.RejectionError](err)
 	if !rejected { // the rest of the pipeline would fail in the same way
-		c.pipelineErr = c.notExecuted(err, retry.Retryable(err))
+		c.pipelineErr = c.notExecuted(err, retry.IsRetryable(err))
 	} else if rejection.Rejection.GetReason() == lockstepv1.Reason_REASON_MOVED {
 		c.pipelineErr = errRejected(rejection.Rejection)
 	}

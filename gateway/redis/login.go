@@ -30,7 +30,7 @@ type login struct {
 }
 
 func (l *login) reserve(bytes int) error {
-	if err := l.account.Reserve(bytes); err != nil {
+	if err := l.account.ReserveMemory(bytes); err != nil {
 		return errorf(classLimited, "TRYAGAIN %s", causeOf(err))
 	}
 	l.reserved += bytes
@@ -95,7 +95,7 @@ func (c *conn) authenticate(user, password string) error {
 	}
 	s := c.server
 	c.work += costPerLogin
-	retry := serve.Retry{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(commandTimeout), ReadOnly: true}
+	retry := serve.RetryPolicy{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(commandTimeout), ReadOnly: true}
 	_, err := retry.Do(s.running, func(bool) (*lockstepv1.NodeFrame, error) {
 		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
 		if err != nil {
@@ -115,8 +115,8 @@ func (c *conn) notAdmitted(rejected string, err error) error {
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
 		c.socket.Throttle(c.server.running, authn.CostReconnect) // libraries reconnect after a failed login
-		if meter := c.server.node.Meter(); meter != nil {
-			meter.LoginFailed(serve.ProtocolRedis)
+		if meter := c.server.node.RequestMeter(); meter != nil {
+			meter.RecordLoginFailure(serve.ProtocolRedis)
 		}
 		c.authFailures++
 		if c.authFailures >= maxAuthFailures {
@@ -145,7 +145,7 @@ func (c *conn) logIn(peer transport.Peer) error {
 	if c.login != nil {
 		next.reserved = c.login.reserved
 	}
-	if err := own.Reserve(next.reserved); err != nil {
+	if err := own.ReserveMemory(next.reserved); err != nil {
 		own.Close()
 		return err
 	}
@@ -164,7 +164,7 @@ func (c *conn) logOut() {
 		l.release()
 		l.sender.close()
 		c.server.links.leave(l.sender.link)
-		_ = l.account.Reserve(-l.reserved) // releasing never fails
+		_ = l.account.ReserveMemory(-l.reserved) // releasing never fails
 		l.account.Close()
 	}
 }

@@ -50,7 +50,7 @@ var labelsByClass = [...]errorLabels{
 	classUnsupported:       {"unsupported", serve.OutcomeInvalid},
 }
 
-// ErrorReasons returns the reasons that a Server passes to serve.Meter.RedisError.
+// ErrorReasons returns the reasons that a Server passes to serve.RequestMeter.RecordRedisError.
 func ErrorReasons() (reasons []string) {
 	for _, labels := range labelsByClass {
 		if labels.reason != "" {
@@ -84,17 +84,17 @@ type errorReply struct {
 func (c *conn) measure(calls []call, took time.Duration) {
 	errors := c.out.errors
 	c.out.replied, c.out.errors = 0, nil
-	meter := c.server.node.Meter()
+	meter := c.server.node.RequestMeter()
 	if meter == nil {
 		return
 	}
 	for range len(calls) - len(errors) {
-		meter.Request(serve.ProtocolRedis, serve.OutcomeOK, took)
+		meter.RecordRequest(serve.ProtocolRedis, serve.OutcomeOK, took)
 	}
 	for _, e := range errors {
-		meter.Request(serve.ProtocolRedis, e.outcome, took)
+		meter.RecordRequest(serve.ProtocolRedis, e.outcome, took)
 		if e.reason != "" {
-			meter.RedisError(e.reason)
+			meter.RecordRedisError(e.reason)
 			c.logError(e, calls)
 		}
 	}

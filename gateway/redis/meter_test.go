@@ -14,7 +14,7 @@ func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
 		node := b.Followers()[0]
 		counts := func(principal string, commands ...string) map[string]int {
 			b.dial(principal, node).pipeline(commands...)
-			return b.meter.Take()
+			return b.meter.TakeCounts()
 		}
 		type want = map[string]int
 		assert.Equal(t, want{"redis ok": 3}, counts("a", "HELLO 3", "SET k v", "GET k"))

@@ -33,7 +33,7 @@ func (b *fixture) drainFor(d time.Duration) {
 
 func TestHoldersWorkDuringDrain(t *testing.T) {
 	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ *fixture) {
-		require.Equal(t, "+OK", a.dial("a", a.Leader()).do("MSET k v l v m v"))
+		require.Equal(t, "+OK", a.dial("a", a.AwaitLeader()).do("MSET k v l v m v"))
 		a.drainFor(time.Minute)
 		c := a.dial("a", a.Followers()[0]) // this node has not cached the keys, so it assumes they are free
 		c.terse = true
@@ -51,7 +51,7 @@ func TestHoldersWorkDuringDrain(t *testing.T) {
 func TestAttemptWaitsForDrain(t *testing.T) {
 	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ *fixture) {
 		a.drainFor(3 * time.Second)
-		c, gone := a.dial("a", a.Leader()), a.dial("a", a.Leader())
+		c, gone := a.dial("a", a.AwaitLeader()), a.dial("a", a.AwaitLeader())
 		require.Regexp(t, "^-LOADING .* is moving", c.do("SET k v NX"))
 		gone.send(encode("SET l v NX"))
 		clock.Sleep(movePause / 2)
@@ -79,7 +79,7 @@ func TestPollersDoNotKeepADrainedKeyBusy(t *testing.T) {
 func TestOldClusterRedirectsAndHasNoKeys(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b *fixture) {
 		f.Move(t, "/redis", "b")
-		require.Equal(t, "+OK", b.dial("a", b.Leader()).do("SET k v NX"))
+		require.Equal(t, "+OK", b.dial("a", b.AwaitLeader()).do("SET k v NX"))
 		for _, command := range []string{
 			"SET k w NX", "SET k w XX", "GET k", "MGET k l", "EXISTS k", "TTL k", "TYPE k", "DEL k", "EXPIRE k 9", "WATCH k", "LOCKSTEP.TOKEN k",
 			"EVAL " + release + " 1 k v", "EVAL `redis.pcall('get', 'k') return 0` 0", "INCR k", "SCAN 0", "KEYS *", "DBSIZE",

@@ -26,7 +26,7 @@ func (s *Server) watchNode() {
 		case <-s.clocks.Mono.After(readyInterval):
 		}
 		failed++
-		if s.node.Ready() == nil {
+		if s.node.CheckReadiness() == nil {
 			failed = 0
 		}
 		s.outage.Store(failed >= outageAfter)
@@ -48,7 +48,7 @@ func (s *Server) endConnections() {
 // inOutage reports whether the connection must reject all remaining commands. The result is sticky,
 // because otherwise the connection could reject MULTI and then execute the rest of the transaction.
 func (c *conn) inOutage() bool {
-	if !c.rejecting && c.server.outage.Load() && c.server.node.Ready() != nil {
+	if !c.rejecting && c.server.outage.Load() && c.server.node.CheckReadiness() != nil {
 		c.rejecting = true
 	}
 	return c.rejecting

@@ -90,7 +90,7 @@ func FuzzConnection(f *testing.F) {
 		s.Serve(pipe{tape{unused, bytes.NewBuffer(in), out, 1 + int(piece)*int(piece)}, principal})
 		s.serving.Wait()
 		require.Nil(t, b.bug.Load())
-		require.Zero(t, node.Stats().Bugs)
+		require.Zero(t, node.Stats().PanicCount)
 		for replies := newClient(tape{in: out, piece: out.Len()}); out.Len()+replies.in.Buffered() > 0; {
 			reply := replies.receive()
 			require.True(t, reply[0] == '-' || reply == "+OK" || known && strings.Contains(`+:$*_"[{`, reply[:1]), reply)

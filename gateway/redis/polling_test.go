@@ -11,10 +11,10 @@ import (
 // inLine returns a client that holds a key and polling clients whose attempts to acquire it are
 // queued. The holder has just extended the key, which takes 20 ms.
 func (b *fixture) inLine(principals ...string) (holder *client, pollers []*client) {
-	holder = b.dial("a", b.Leader())
+	holder = b.dial("a", b.AwaitLeader())
 	require.Equal(b.t, "+OK", holder.do("SET k v NX"))
 	for i, principal := range principals {
-		pollers = append(pollers, b.dial(principal, b.Leader()))
+		pollers = append(pollers, b.dial(principal, b.AwaitLeader()))
 		require.Equal(b.t, "$-1", pollers[i].do("SET k w NX"))
 	}
 	b.slowDown()
@@ -71,7 +71,7 @@ func TestHolderCannotKeepPollersQueued(t *testing.T) {
 func TestPollerQueueEndsWithItsLeader(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		holder, pollers := b.inLine("a", "a")
-		b.Isolate(b.Leader())
+		b.Isolate(b.AwaitLeader())
 		for _, reply := range []string{holder.do("DEL k"), pollers[0].receive(), pollers[1].receive()} {
 			require.Regexp(t, "^-(TRYAGAIN|LOADING)", reply)
 		}

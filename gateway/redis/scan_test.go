@@ -89,7 +89,7 @@ func FuzzGlob(f *testing.F) {
 
 func TestScriptFindsTheFirstFreeKeyOfHundreds(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.dial("b", b.Leader()).pipeline(numbered(400, "SET slot# v EX 900")...)
+		b.dial("b", b.AwaitLeader()).pipeline(numbered(400, "SET slot# v EX 900")...)
 		b.allow("", "" /* change */) // the default quota does not allow a round trip for each key
 		c, slots := b.dial("a", b.Followers()[0]), strings.Join(numbered(512, "slot#"), " ")
 		const take = "`for i, k in ipairs(KEYS) do if redis.call('set', k, 'v', 'nx') then return {i, redis.call('lockstep.token', k)} end end`"

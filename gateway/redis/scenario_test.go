@@ -50,7 +50,7 @@ func (s scenario) client(t *testing.T, d *datadriven.TestData) *client {
 	principal, node := "a", s.Followers()[0]
 	d.MaybeScanArgs(t, "as", &principal)
 	if d.HasArg("at") {
-		node = s.Leader()
+		node = s.AwaitLeader()
 	}
 	if s.clients[principal+node] == nil {
 		s.clients[principal+node] = s.dial(principal, node)

@@ -20,7 +20,7 @@ func (c *conn) compile(text string) (*lua.Script, error) { return c.load(text, f
 // load compiles an uncached script and sends its source to the leader. If again is set, it sends the
 // source even if the script is cached, because the leader may have changed.
 func (c *conn) load(text string, again bool) (s *lua.Script, err error) {
-	s, found := c.server.scripts.Get(c.principal(), serve.ScriptName([]byte(text)))
+	s, found := c.server.scripts.Get(c.principal(), serve.ScriptSHA1([]byte(text)))
 	if !found {
 		s, err = c.compileAndCache([]byte(text))
 	}
@@ -43,7 +43,7 @@ func (c *conn) compileAndCache(text []byte) (s *lua.Script, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("ERR Error compiling script: %w", err)
 	}
-	c.server.scripts.Put(c.principal(), serve.ScriptName(text), s, len(text))
+	c.server.scripts.Put(c.principal(), serve.ScriptSHA1(text), s, len(text))
 	return s, nil
 }
 
@@ -53,7 +53,7 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 	if s, found := c.server.scripts.Get(c.principal(), name); found {
 		return s, nil
 	}
-	if len(name) != len(serve.ScriptName(nil)) || strings.Trim(name, "0123456789abcdef") != "" {
+	if len(name) != len(serve.ScriptSHA1(nil)) || strings.Trim(name, "0123456789abcdef") != "" {
 		return nil, errNoScript
 	}
 	text, err := c.shareScript(&lockstepv1.ShareScript{Sha1: name})
@@ -77,7 +77,7 @@ func (c *conn) script(args []string) (reply, error) {
 	switch {
 	case is(args[1], "load") && len(args) == 3:
 		_, err := c.load(args[2], true /* again */)
-		return bulk(serve.ScriptName([]byte(args[2]))), err
+		return bulk(serve.ScriptSHA1([]byte(args[2]))), err
 	case is(args[1], "exists") && len(args) > 2:
 		var known []reply
 		for _, name := range args[2:] {

@@ -60,7 +60,7 @@ func (c *conn) checkServing() error {
 		return err
 	}
 	// The error is specific to the principal, so other nodes would return it too.
-	if c.server.node.Ready() != nil {
+	if c.server.node.CheckReadiness() != nil {
 		return errOutage
 	}
 	return nil

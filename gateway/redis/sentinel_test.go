@@ -11,7 +11,7 @@ import (
 const queryMaster = "SENTINEL get-master-addr-by-name mymaster"
 
 func TestOnlyReadyNodeAdvertisesItself(t *testing.T) {
-	for _, victim := range []func(*fixture) string{(*fixture).Leader, func(b *fixture) string { return b.Followers()[0] }} {
+	for _, victim := range []func(*fixture) string{(*fixture).AwaitLeader, func(b *fixture) string { return b.Followers()[0] }} {
 		withFixture(t, func(t *testing.T, b *fixture) {
 			node := victim(b)
 			b.Isolate(node)
@@ -29,7 +29,7 @@ func TestOnlyReadyNodeAdvertisesItself(t *testing.T) {
 			}
 			require.Regexp(t, "^-LOADING", b.dial("a", node).do("SENTINEL masters"))
 			b.Net().HealAll()
-			b.Await("the node to be ready", func() bool { return b.Node(node).Ready() == nil })
+			b.Await("the node to be ready", func() bool { return b.Node(node).CheckReadiness() == nil })
 			require.Contains(t, b.dial("a", node).do(queryMaster), "6379")
 		})
 	}
@@ -47,10 +47,10 @@ func TestDiscoveryNeedsALoginButNeitherPermissionsNorQuota(t *testing.T) {
 
 func TestOnlyOwningClusterReportsMaster(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b *fixture) {
-		require.Regexp(t, "^-LOADING .* cluster a", b.dial("a", b.Leader()).do(queryMaster))
+		require.Regexp(t, "^-LOADING .* cluster a", b.dial("a", b.AwaitLeader()).do(queryMaster))
 		f.Move(t, "/redis", "b")
-		require.Regexp(t, "^-LOADING .* cluster b", a.dial("a", a.Leader()).do(queryMaster))
-		require.Contains(t, b.dial("a", b.Leader()).do(queryMaster), "6379")
+		require.Regexp(t, "^-LOADING .* cluster b", a.dial("a", a.AwaitLeader()).do(queryMaster))
+		require.Contains(t, b.dial("a", b.AwaitLeader()).do(queryMaster), "6379")
 	})
 }
 

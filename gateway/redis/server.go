@@ -26,9 +26,9 @@ const DefaultDatabases = 16
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
-	Ready() error
-	// Meter returns the metrics recorder. If it returns nil, command errors are neither counted nor logged.
-	Meter() serve.Meter
+	CheckReadiness() error
+	// RequestMeter returns the metrics recorder. If it returns nil, command errors are neither counted nor logged.
+	RequestMeter() serve.RequestMeter
 }
 
 // Conn is a client connection that has completed the TLS handshake, if any. It enforces write and
@@ -86,7 +86,7 @@ type Server struct {
 // New returns a Server. The caller must call Close.
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
-	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
+	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScriptCache[*lua.Script]()}
 	s.guesses.seed, s.links.byPeer = maphash.MakeSeed(), map[transport.Peer]*link{}
 	s.shortTasks = fairshare.NewFairSemaphore(1)
 	s.alive, s.abort = context.WithCancel(context.Background())

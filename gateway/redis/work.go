@@ -72,7 +72,7 @@ func (c *conn) payDebt() {
 // payWork charges CPU time to the principal, blocking while the principal is over its share.
 func (c *conn) payWork() {
 	c.out.flush() // do not delay the replies: a lock's TTL is already running
-	c.login.account.Work(c.server.running, func() time.Duration { return c.due(maxDebt) })
+	c.login.account.RunThrottled(c.server.running, func() time.Duration { return c.due(maxDebt) })
 }
 
 // reserveForCommand increases the current command's memory reservation to bytes. payDebt releases it.
@@ -107,7 +107,7 @@ func (c *conn) runHeavy(heavy func()) error {
 	ctx, cancel := context.WithCancel(c.server.alive)
 	defer cancel()
 	defer clock.AfterFunc(left, cancel).Stop()
-	if left <= 0 || !c.login.account.Work(ctx, func() time.Duration { onNewStack(heavy); return c.due(maxCredit) }) {
+	if left <= 0 || !c.login.account.RunThrottled(ctx, func() time.Duration { onNewStack(heavy); return c.due(maxCredit) }) {
 		return errBusy
 	}
 	return nil

@@ -32,7 +32,7 @@ func (b *fixture) exhaust(principal string) {
 	require.NoError(b.t, err)
 	defer caller.Close()
 	for range 3 {
-		caller.Work(b.t.Context(), func() time.Duration { return 100 * time.Millisecond })
+		caller.RunThrottled(b.t.Context(), func() time.Duration { return 100 * time.Millisecond })
 	}
 }
 

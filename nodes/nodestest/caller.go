@@ -15,8 +15,8 @@ import (
 	"lockstep/transport"
 )
 
-// ErrStreamEnded is returned by calls that were pending when the stream ended.
-var ErrStreamEnded = errors.New("nodestest: the stream has ended")
+// ErrStreamClosed is returned by calls that were pending when the stream ended.
+var ErrStreamClosed = errors.New("nodestest: the stream has ended")
 
 // Connect opens a client connection to a node.
 func (c *Cluster) Connect(network transport.Network, node string) transport.Conn {
@@ -46,16 +46,16 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.Purpose) (
 type Caller struct {
 	t      testing.TB
 	Stream transport.Stream
-	// writing serializes Send. A mutex would keep synctest time from advancing while a write is blocked
+	// writeLock serializes Send. A mutex would keep synctest time from advancing while a write is blocked
 	// on flow control.
-	writing chan struct{}
+	writeLock chan struct{}
 
-	mu     sync.Mutex
-	last   uint64
-	open   map[uint64]chan *lockstepv1.NodeFrame
-	pushed []*lockstepv1.SessionEvents
-	ended  bool
-	done   chan struct{}
+	mu            sync.Mutex
+	lastRequestID uint64
+	pendingByID   map[uint64]chan *lockstepv1.NodeFrame
+	pushedEvents  []*lockstepv1.SessionEvents
+	closed        bool
+	done          chan struct{}
 }
 
 // NewCaller opens an ops stream.
@@ -67,20 +67,20 @@ func NewCaller(tb testing.TB, conn transport.Conn) *Caller {
 func newCaller(tb testing.TB, conn transport.Conn, purpose transport.Purpose) *Caller {
 	tb.Helper()
 	stream, frames := OpenStream(tb, conn, purpose)
-	c := &Caller{t: tb, Stream: stream, open: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
-	c.writing = make(chan struct{}, 1)
+	c := &Caller{t: tb, Stream: stream, pendingByID: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
+	c.writeLock = make(chan struct{}, 1)
 	welcome := new(lockstepv1.Welcome)
 	require.NoError(tb, transport.ReadMessage(frames, welcome))
 	require.Nil(tb, welcome.GetProblem())
-	go c.read(frames)
+	go c.readLoop(frames)
 	return c
 }
 
 // Done returns a channel that is closed when the stream has ended.
 func (c *Caller) Done() <-chan struct{} { return c.done }
 
-func (c *Caller) read(frames *transport.FrameReader) {
-	defer c.end()
+func (c *Caller) readLoop(frames *transport.FrameReader) {
+	defer c.failPendingCalls()
 	for {
 		f := new(lockstepv1.NodeFrame)
 		if transport.ReadMessage(frames, f) != nil {
@@ -88,10 +88,10 @@ func (c *Caller) read(frames *transport.FrameReader) {
 		}
 		c.mu.Lock()
 		if f.GetId() == 0 && f.GetSessionEvents() != nil {
-			c.pushed = append(c.pushed, f.GetSessionEvents())
+			c.pushedEvents = append(c.pushedEvents, f.GetSessionEvents())
 		}
-		response := c.open[f.GetId()]
-		delete(c.open, f.GetId())
+		response := c.pendingByID[f.GetId()]
+		delete(c.pendingByID, f.GetId())
 		c.mu.Unlock()
 		if response != nil {
 			response <- f
@@ -99,32 +99,32 @@ func (c *Caller) read(frames *transport.FrameReader) {
 	}
 }
 
-func (c *Caller) end() {
+func (c *Caller) failPendingCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ended = true
-	for _, response := range c.open {
+	c.closed = true
+	for _, response := range c.pendingByID {
 		close(response)
 	}
-	clear(c.open)
+	clear(c.pendingByID)
 	close(c.done)
 }
 
 // Send sends a request and returns the channel on which the response will arrive. If the stream
 // ends first, the channel is closed without a response.
 func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFrame, error) {
-	c.writing <- struct{}{}
-	defer func() { <-c.writing }()
+	c.writeLock <- struct{}{}
+	defer func() { <-c.writeLock }()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended {
-		return nil, ErrStreamEnded
+	if c.closed {
+		return nil, ErrStreamClosed
 	}
-	c.last++
+	c.lastRequestID++
 	f := proto.CloneOf(body)
-	f.Id = c.last
+	f.Id = c.lastRequestID
 	response := make(chan *lockstepv1.NodeFrame, 1)
-	c.open[f.Id] = response
+	c.pendingByID[f.Id] = response
 	frame, err := transport.AppendMessage(nil, f)
 	if err != nil {
 		return nil, err
@@ -133,13 +133,13 @@ func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFram
 	_, err = c.Stream.Write(frame)
 	c.mu.Lock()
 	if err != nil {
-		delete(c.open, f.Id)
-		return nil, fmt.Errorf("%w: %w", ErrStreamEnded, err)
+		delete(c.pendingByID, f.Id)
+		return nil, fmt.Errorf("%w: %w", ErrStreamClosed, err)
 	}
 	return response, nil
 }
 
-// Call sends a request and waits for the response. It returns ErrStreamEnded if the stream ends
+// Call sends a request and waits for the response. It returns ErrStreamClosed if the stream ends
 // first.
 func (c *Caller) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	response, err := c.Send(body)
@@ -148,24 +148,24 @@ func (c *Caller) Call(body *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, erro
 	}
 	f, ok := <-response
 	if !ok {
-		return nil, ErrStreamEnded
+		return nil, ErrStreamClosed
 	}
 	return f, nil
 }
 
-// Must is like Call, but fails the test if the stream ends.
-func (c *Caller) Must(body *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+// MustCall is like Call, but fails the test if the stream ends.
+func (c *Caller) MustCall(body *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	c.t.Helper()
 	f, err := c.Call(body)
 	require.NoError(c.t, err)
 	return f
 }
 
-// Pushed returns and removes the events that the node has pushed so far.
-func (c *Caller) Pushed() []*lockstepv1.SessionEvents {
+// TakePushedEvents returns and removes the events that the node has pushed so far.
+func (c *Caller) TakePushedEvents() []*lockstepv1.SessionEvents {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	pushed := c.pushed
-	c.pushed = nil
+	pushed := c.pushedEvents
+	c.pushedEvents = nil
 	return pushed
 }

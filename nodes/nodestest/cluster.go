@@ -33,13 +33,12 @@ import (
 
 // Name and Epoch are the default name and epoch of a test cluster.
 const (
-	Name  = "test"
-	Epoch = 1
+	DefaultClusterName = "test"
+	DefaultEpoch       = 1
 )
 
 const (
-	// poll is how often a condition is checked.
-	poll = 5 * time.Millisecond
+	pollInterval = 5 * time.Millisecond
 	// awaitTimeout is how long to wait for a condition, on the cluster's clock.
 	awaitTimeout = time.Minute
 )
@@ -52,74 +51,71 @@ type Config struct {
 	Name string
 	// NodePrefix overrides the node name prefix, so that two clusters can have the same Name.
 	NodePrefix string
-	// Beside, if not nil, is another cluster to share the network and clocks with.
-	Beside *Cluster
-	// Tune, if not nil, changes the configuration of each node before each start.
-	Tune func(*nodes.Config)
+	// ShareNetworkWith, if not nil, is another cluster to share the network and clocks with.
+	ShareNetworkWith *Cluster
+	// Configure, if not nil, changes the configuration of each node before each start.
+	Configure func(*nodes.Config)
 	// Latency is the one-way latency of the network.
 	Latency time.Duration
 	// Transport, if set, makes all hosts use TLS and listen on QUIC and TCP, as in production. The
-	// default is TCP without TLS. It does not support Beside or Certify.
+	// default is TCP without TLS. It does not support ShareNetworkWith or RotateCertificate.
 	Transport transport.Name
 	// Seed seeds the nodes' random number generators.
 	Seed uint64
 	// SkipInit starts the nodes without creating the cluster.
 	SkipInit bool
-	// Halts allows nodes to halt without failing the test. Cluster.Halts returns the reasons.
-	Halts bool
+	// AllowHalts allows nodes to halt without failing the test. Cluster.HaltReasons returns the reasons.
+	AllowHalts bool
 	// HostProblems, if not nil, returns simulated host problems for a node.
 	HostProblems func(name string) health.Problems
-	// Stores returns a node's stores. If it is nil, each node gets new in-memory stores.
-	Stores func(name string) raftwire.Stores
+	// NewStores returns a node's stores. If it is nil, each node gets new in-memory stores.
+	NewStores func(name string) raftwire.Stores
 	// WrapNetwork, if not nil, replaces a node's network before each start.
 	WrapNetwork func(name string, network transport.Network) transport.Network
 	// Clocks is shared by all nodes and the network. It defaults to the system clocks.
 	Clocks clocks.Clocks
-	// Applied, if not nil, receives every entry that any of the nodes applies. The nodes call it
+	// ApplySink, if not nil, receives every entry that any of the nodes applies. The nodes call it
 	// concurrently.
-	Applied replica.Sink
-	// Observer, if not nil, returns the observer of a node.
-	Observer func(name string) nodes.Observer
-	// Audit, if not nil, is the audit log of all nodes. The nodes call it concurrently.
-	Audit audit.Log
-	// Tracing, if not nil, receives the spans of all nodes.
-	Tracing trace.TracerProvider
+	ApplySink replica.Sink
+	// NewObserver, if not nil, returns the observer of a node.
+	NewObserver func(name string) nodes.MetricsObserver
+	// AuditLog, if not nil, is the audit log of all nodes. The nodes call it concurrently.
+	AuditLog audit.Log
+	// TracerProvider, if not nil, receives the spans of all nodes.
+	TracerProvider trace.TracerProvider
 }
 
 // Cluster is a set of nodes and the network between them. Its methods must be called from the
 // test's goroutine.
 type Cluster struct {
-	t       testing.TB
-	cfg     Config
-	clocks  clocks.Clocks
-	net     *simnet.Net
-	rand    *rand.Rand
-	nodes   map[string]*member
-	hosts   int
-	secured secured
+	t               testing.TB
+	cfg             Config
+	clocks          clocks.Clocks
+	net             *simnet.Net
+	rand            *rand.Rand
+	nodes           map[string]*testNode
+	clientHostCount int
+	tlsNet          tlsNetworkState
 
-	mu    sync.Mutex
-	halts []string
+	mu          sync.Mutex
+	haltReasons []string
 }
 
-// member is a cluster node. Its host and disk persist across restarts.
-type member struct {
-	// name is the name of the host. id is the node ID that the process uses.
-	name, id string
-	// keepsAddress is Extra.KeepsAddress.
-	keepsAddress bool
-	// list names the hosts in the node's initial member list.
-	list  []string
-	host  *simnet.Host
-	store *memstore.Store
-	// certificate is nil until Certify is called.
+// testNode is a cluster node. Its host and disk persist across restarts.
+type testNode struct {
+	hostName, nodeID    string
+	usesOriginalAddress bool
+	initialMemberHosts  []string
+	host                *simnet.Host
+	store               *memstore.Store
+	// certificate is nil until RotateCertificate is called.
 	certificate atomic.Pointer[lockstepv1.Certificates]
 
 	// These fields belong to the current process. They are nil while the node is not running.
-	node    *nodes.Node
-	running context.Context
-	stop    context.CancelCauseFunc
-	done    chan error
+	node      *nodes.Node
+	runCtx    context.Context
+	cancelRun context.CancelCauseFunc
+	exitErrCh chan error
 }
 
 // Start starts a cluster. Inside testing/synctest, the test must call Stop before the bubble ends.
@@ -130,27 +126,27 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	network := simnet.DefaultConfig()
 	network.Latency = cfg.Latency
 	c := &Cluster{
-		t: tb, cfg: cfg, clocks: clocks.Steady(), nodes: make(map[string]*member),
+		t: tb, cfg: cfg, clocks: clocks.Steady(), nodes: make(map[string]*testNode),
 		rand: rand.New(rand.NewPCG(cfg.Seed, 0)),
 	}
 	if cfg.Clocks.Mono != nil {
 		c.clocks = cfg.Clocks
 	}
 	c.net = simnet.New(c.clocks, network)
-	if cfg.Beside != nil {
-		c.net, c.clocks = cfg.Beside.net, cfg.Beside.clocks
+	if cfg.ShareNetworkWith != nil {
+		c.net, c.clocks = cfg.ShareNetworkWith.net, cfg.ShareNetworkWith.clocks
 	}
 	if cfg.Transport != "" {
-		c.secure()
+		c.setUpTLSNetwork()
 	}
 	for i := range cfg.Nodes {
 		name := fmt.Sprintf("%s%d", cmp.Or(cfg.NodePrefix, cfg.Name, "n"), i+1)
-		c.nodes[name] = &member{name: name, id: name, host: c.addHost(name, simnet.AsNode(name)), store: memstore.New()}
+		c.nodes[name] = &testNode{hostName: name, nodeID: name, host: c.addHost(name, simnet.AsNode(name)), store: memstore.New()}
 	}
 	tb.Cleanup(c.Stop)
 	for _, name := range c.Names() {
-		c.nodes[name].list = c.Names()
-		c.Restart(name)
+		c.nodes[name].initialMemberHosts = c.Names()
+		c.StartNode(name)
 	}
 	if !cfg.SkipInit {
 		c.StartInit(c.Names()[0])
@@ -161,7 +157,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 // StartInit asks a node to create the cluster, like `lockstep init`. It retries in the background until
 // the node accepts or rejects the request, or its process stops.
 func (c *Cluster) StartInit(name string) {
-	node, running := c.nodes[name].node, c.nodes[name].running
+	node, running := c.nodes[name].node, c.nodes[name].runCtx
 	go func() {
 		for running.Err() == nil {
 			if problem := node.InitCluster(running); problem == nil || problem.GetCode() == lockstepv1.Code_CODE_MEMBERSHIP_REJECTED {
@@ -169,14 +165,14 @@ func (c *Cluster) StartInit(name string) {
 			}
 			select {
 			case <-running.Done():
-			case <-c.clocks.Mono.After(poll):
+			case <-c.clocks.Mono.After(pollInterval):
 			}
 		}
 	}()
 }
 
 // Name returns the name of the cluster.
-func (c *Cluster) Name() string { return cmp.Or(c.cfg.Name, Name) }
+func (c *Cluster) Name() string { return cmp.Or(c.cfg.Name, DefaultClusterName) }
 
 // Net returns the network, for injecting faults.
 func (c *Cluster) Net() *simnet.Net { return c.net }
@@ -189,7 +185,7 @@ func (c *Cluster) Names() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
 // Address returns the address on which a node listens.
 func (c *Cluster) Address(name string) string {
-	if host := c.secured.hosts[name]; host != nil {
+	if host := c.tlsNet.udpHosts[name]; host != nil {
 		return host.Address(1)
 	}
 	return name + ":1"
@@ -210,73 +206,73 @@ func (c *Cluster) Node(name string) *nodes.Node { return c.nodes[name].node }
 // Store returns a node's disk.
 func (c *Cluster) Store(name string) *memstore.Store { return c.nodes[name].store }
 
-// Client creates a host for a client with the given principal, and returns its network and host name.
-func (c *Cluster) Client(principal string) (network transport.Network, host string) {
-	c.hosts++
-	host = fmt.Sprintf("client-%s%d", cmp.Or(c.cfg.NodePrefix, c.cfg.Name), c.hosts)
-	who := simnet.AsClient(principal)
-	return c.network(c.addHost(host, who), who), host
+// NewClientHost creates a host for a client with the given principal, and returns its network and host name.
+func (c *Cluster) NewClientHost(principal string) (network transport.Network, host string) {
+	c.clientHostCount++
+	host = fmt.Sprintf("client-%s%d", cmp.Or(c.cfg.NodePrefix, c.cfg.Name), c.clientHostCount)
+	id := simnet.AsClient(principal)
+	return c.newHostNetwork(c.addHost(host, id), id), host
 }
 
-// Halts returns the reason for each node halt so far.
-func (c *Cluster) Halts() []string {
+// HaltReasons returns the reason for each node halt so far.
+func (c *Cluster) HaltReasons() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.halts)
+	return slices.Clone(c.haltReasons)
 }
 
-// Restart starts a stopped node from its existing disk.
-func (c *Cluster) Restart(name string) {
+// StartNode starts a stopped node from its existing disk.
+func (c *Cluster) StartNode(name string) {
 	c.t.Helper()
 	m := c.nodes[name]
 	require.Nil(c.t, m.node, "node %s is still running", name)
-	node, err := nodes.New(c.config(name), c.deps(m))
+	node, err := nodes.New(c.nodeConfig(name), c.nodeDeps(m))
 	require.NoError(c.t, err)
 	ctx, stop := context.WithCancelCause(context.Background())
 	m.node = node
-	m.running, m.stop = ctx, stop
-	m.done = make(chan error, 1)
-	go func() { m.done <- node.Run(ctx) }()
+	m.runCtx, m.cancelRun = ctx, stop
+	m.exitErrCh = make(chan error, 1)
+	go func() { m.exitErrCh <- node.Run(ctx) }()
 }
 
-// Extra describes a node added after Start.
-type Extra struct {
+// NodeSpec describes a node added after Start.
+type NodeSpec struct {
 	// Host is the host name. Node is the node ID, which defaults to Host.
 	Host, Node string
-	// KeepsAddress makes the node advertise the address of the host named Node, as an unedited clone does.
-	KeepsAddress bool
+	// UsesOriginalAddress makes the node advertise the address of the host named Node, as an unedited clone does.
+	UsesOriginalAddress bool
 	// Disk is the node's disk. nil means an empty one.
 	Disk *memstore.Store
-	// Members is the initial member list, including this node's host. If it is empty, the node waits to
+	// InitialMembers is the initial member list, including this node's host. If it is empty, the node waits to
 	// be added to a cluster.
-	Members []string
+	InitialMembers []string
 }
 
-// Has reports whether a node of this name exists, running or not.
-func (c *Cluster) Has(name string) bool { return c.nodes[name] != nil }
+// HasNode reports whether a node of this name exists, running or not.
+func (c *Cluster) HasNode(name string) bool { return c.nodes[name] != nil }
 
-// Prepare adds a node, or reconfigures one that is not running. Restart then starts it.
-func (c *Cluster) Prepare(e Extra) {
-	e.Node, e.Disk = cmp.Or(e.Node, e.Host), cmp.Or(e.Disk, memstore.New())
-	m := c.nodes[e.Host]
+// PrepareNode adds a node, or reconfigures one that is not running. StartNode then starts it.
+func (c *Cluster) PrepareNode(spec NodeSpec) {
+	spec.Node, spec.Disk = cmp.Or(spec.Node, spec.Host), cmp.Or(spec.Disk, memstore.New())
+	m := c.nodes[spec.Host]
 	if m == nil {
-		m = &member{name: e.Host, id: e.Node, host: c.addHost(e.Host, simnet.AsNode(e.Node))}
-		c.nodes[e.Host] = m
+		m = &testNode{hostName: spec.Host, nodeID: spec.Node, host: c.addHost(spec.Host, simnet.AsNode(spec.Node))}
+		c.nodes[spec.Host] = m
 	}
-	m.store, m.list, m.keepsAddress = e.Disk, e.Members, e.KeepsAddress
+	m.store, m.initialMemberHosts, m.usesOriginalAddress = spec.Disk, spec.InitialMembers, spec.UsesOriginalAddress
 }
 
-// Certify gives a node a new certificate, which it uses for new connections.
-func (c *Cluster) Certify(name, serial string) {
-	m, who := c.nodes[name], simnet.AsNode(name)
-	who.Serial, who.Issued = serial, c.clocks.Wall()
-	m.host.Become(who)
-	m.certificate.Store(&lockstepv1.Certificates{Serial: serial, IssuedS: who.Issued.Unix()})
+// RotateCertificate gives a node a new certificate, which it uses for new connections.
+func (c *Cluster) RotateCertificate(name, serial string) {
+	m, id := c.nodes[name], simnet.AsNode(name)
+	id.Serial, id.Issued = serial, c.clocks.Wall()
+	m.host.Become(id)
+	m.certificate.Store(&lockstepv1.Certificates{Serial: serial, IssuedS: id.Issued.Unix()})
 }
 
-// Exchange replaces the disk of a node that is not running, and returns the old one. A nil disk
+// SwapDisk replaces the disk of a node that is not running, and returns the old one. A nil disk
 // means an empty one.
-func (c *Cluster) Exchange(name string, disk *memstore.Store) *memstore.Store {
+func (c *Cluster) SwapDisk(name string, disk *memstore.Store) *memstore.Store {
 	c.t.Helper()
 	m := c.nodes[name]
 	require.Nil(c.t, m.node, "node %s is still running", name)
@@ -284,72 +280,72 @@ func (c *Cluster) Exchange(name string, disk *memstore.Store) *memstore.Store {
 	return disk
 }
 
-func (c *Cluster) config(name string) nodes.Config {
+func (c *Cluster) nodeConfig(name string) nodes.Config {
 	m := c.nodes[name]
 	cfg := nodes.DefaultConfig()
-	cfg.Node = m.id
+	cfg.Node = m.nodeID
 	cfg.Cluster = c.Name()
-	cfg.Epoch = Epoch
+	cfg.Epoch = DefaultEpoch
 	cfg.Version = "test"
-	cfg.Listen, cfg.Address = c.Address(name), c.Address(name)
-	cfg.Members = make(map[string]string)
-	for _, host := range m.list {
-		cfg.Members[c.nodes[host].id] = c.Address(host)
+	cfg.ListenAddress, cfg.Address = c.Address(name), c.Address(name)
+	cfg.InitialMembers = make(map[string]string)
+	for _, host := range m.initialMemberHosts {
+		cfg.InitialMembers[c.nodes[host].nodeID] = c.Address(host)
 	}
-	if m.keepsAddress {
-		cfg.Address = c.Address(m.id)
-		cfg.Members[m.id] = cfg.Address
+	if m.usesOriginalAddress {
+		cfg.Address = c.Address(m.nodeID)
+		cfg.InitialMembers[m.nodeID] = cfg.Address
 	}
-	if c.cfg.Tune != nil {
-		c.cfg.Tune(&cfg)
+	if c.cfg.Configure != nil {
+		c.cfg.Configure(&cfg)
 	}
 	return cfg
 }
 
-func (c *Cluster) deps(m *member) nodes.Deps {
-	stores := storesOf(m.store)
-	if c.cfg.Stores != nil {
-		stores = c.cfg.Stores(m.name)
+func (c *Cluster) nodeDeps(m *testNode) nodes.Deps {
+	stores := raftStoresOf(m.store)
+	if c.cfg.NewStores != nil {
+		stores = c.cfg.NewStores(m.hostName)
 	}
-	var observer nodes.Observer
-	if c.cfg.Observer != nil {
-		observer = c.cfg.Observer(m.name)
+	var observer nodes.MetricsObserver
+	if c.cfg.NewObserver != nil {
+		observer = c.cfg.NewObserver(m.hostName)
 	}
 	var hostProblems func() health.Problems
 	if c.cfg.HostProblems != nil {
-		hostProblems = func() health.Problems { return c.cfg.HostProblems(m.name) }
+		hostProblems = func() health.Problems { return c.cfg.HostProblems(m.hostName) }
 	}
-	network := c.network(m.host, simnet.AsNode(m.id))
+	network := c.newHostNetwork(m.host, simnet.AsNode(m.nodeID))
 	if c.cfg.WrapNetwork != nil {
-		network = c.cfg.WrapNetwork(m.name, network)
+		network = c.cfg.WrapNetwork(m.hostName, network)
 	}
 	return nodes.Deps{
-		Network: network,
-		Stores:  stores,
-		Clocks:  c.clocks,
-		Rand:    rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
-		Logger:  logger().With("node", m.name),
-		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Tracing: c.cfg.Tracing, Certificates: m.certificate.Load,
+		Network:   network,
+		Stores:    stores,
+		Clocks:    c.clocks,
+		Rand:      rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
+		Logger:    newLogger().With("node", m.hostName),
+		ApplySink: c.cfg.ApplySink, Observer: observer, AuditLog: c.cfg.AuditLog, TracerProvider: c.cfg.TracerProvider, Certificates: m.certificate.Load,
 		HostProblems: hostProblems,
-		Report: func(w io.Writer) error {
-			_, err := io.WriteString(w, m.name)
+		WriteBugReport: func(w io.Writer) error {
+			_, err := io.WriteString(w, m.hostName)
 			return err
 		},
-		Bug: func(what string) { c.t.Errorf("node %s panicked while handling a request: %s", m.name, what) },
+		OnPanic: func(what string) { c.t.Errorf("node %s panicked while handling a request: %s", m.hostName, what) },
 		Halt: func(reason error) {
 			c.mu.Lock()
-			c.halts = append(c.halts, m.name+": "+reason.Error())
+			c.haltReasons = append(c.haltReasons, m.hostName+": "+reason.Error())
 			c.mu.Unlock()
-			if !c.cfg.Halts {
-				c.t.Errorf("node %s halted: %s", m.name, reason)
+			if !c.cfg.AllowHalts {
+				c.t.Errorf("node %s halted: %s", m.hostName, reason)
 			}
 			runtime.Goexit()
 		},
 	}
 }
 
-// logger writes to standard error if NODES_TEST_LOG is set.
-func logger() *slog.Logger {
+// newLogger writes to standard error if NODES_TEST_LOG is set.
+func newLogger() *slog.Logger {
 	if os.Getenv("NODES_TEST_LOG") == "" {
 		return slog.New(slog.DiscardHandler)
 	}
@@ -361,38 +357,38 @@ func (c *Cluster) Crash(name string) {
 	c.t.Helper()
 	c.net.Crash(name)
 	if c.cfg.Transport != "" {
-		c.UDP().Crash(name)
+		c.UDPNet().Crash(name)
 	}
-	c.end(name, nodes.ErrAborted)
+	c.stopNode(name, nodes.ErrSimulatedCrash)
 }
 
 // Shutdown stops a node cleanly.
 func (c *Cluster) Shutdown(name string) {
 	c.t.Helper()
-	c.end(name, context.Canceled)
+	c.stopNode(name, context.Canceled)
 }
 
 // AwaitExit waits until a node stops by itself, and returns its error.
 func (c *Cluster) AwaitExit(name string) error {
 	c.t.Helper()
 	m := c.nodes[name]
-	c.Await(name+" to exit", func() bool { return len(m.done) > 0 })
-	m.stop(nil)
+	c.Await(name+" to exit", func() bool { return len(m.exitErrCh) > 0 })
+	m.cancelRun(nil)
 	m.node = nil
-	return <-m.done
+	return <-m.exitErrCh
 }
 
-func (c *Cluster) end(name string, cause error) {
+func (c *Cluster) stopNode(name string, cause error) {
 	c.t.Helper()
 	m := c.nodes[name]
 	if m.node == nil {
 		return
 	}
-	m.stop(cause)
-	if err := <-m.done; err != nil && len(c.Halts()) == 0 {
+	m.cancelRun(cause)
+	if err := <-m.exitErrCh; err != nil && len(c.HaltReasons()) == 0 {
 		c.t.Errorf("node %s: %v", name, err)
 	}
-	m.node, m.running, m.stop, m.done = nil, nil, nil, nil
+	m.node, m.runCtx, m.cancelRun, m.exitErrCh = nil, nil, nil, nil
 }
 
 // Stop stops all running nodes and closes the connections of all clients.
@@ -401,7 +397,7 @@ func (c *Cluster) Stop() {
 	for _, name := range c.Names() {
 		c.Crash(name)
 	}
-	for _, network := range c.secured.networks {
+	for _, network := range c.tlsNet.networks {
 		_ = network.Close() // the sockets are already gone
 	}
 }
@@ -415,19 +411,19 @@ func (c *Cluster) Isolate(name string) {
 	}
 }
 
-// Leader waits until a node is serving as the leader, and returns its name.
-func (c *Cluster) Leader() string {
+// AwaitLeader waits until a node is serving as the leader, and returns its name.
+func (c *Cluster) AwaitLeader() string {
 	c.t.Helper()
 	var leader string
 	c.Await("a leader", func() bool {
-		leader = c.Leading()
+		leader = c.CurrentLeader()
 		return leader != ""
 	})
 	return leader
 }
 
-// Leading returns the leader in the latest term, or "" if no node is leader.
-func (c *Cluster) Leading() string {
+// CurrentLeader returns the leader in the latest term, or "" if no node is leader.
+func (c *Cluster) CurrentLeader() string {
 	var leader string
 	var term uint64
 	for _, name := range c.Names() {
@@ -435,7 +431,7 @@ func (c *Cluster) Leading() string {
 		if node == nil {
 			continue
 		}
-		if stats := node.Stats(); stats.Serving && stats.Raft.Term > term {
+		if stats := node.Stats(); stats.IsServingAsLeader && stats.Raft.Term > term {
 			leader, term = name, stats.Raft.Term
 		}
 	}
@@ -444,16 +440,16 @@ func (c *Cluster) Leading() string {
 
 // Followers returns the running nodes except the leader.
 func (c *Cluster) Followers() []string {
-	leader := c.Leader()
+	leader := c.AwaitLeader()
 	return slices.DeleteFunc(c.Names(), func(name string) bool { return name == leader || c.Node(name) == nil })
 }
 
 // Await waits until a condition holds, on the cluster's clock.
 func (c *Cluster) Await(what string, condition func() bool) {
 	c.t.Helper()
-	give := c.clocks.Mono.Now().Add(awaitTimeout)
+	deadline := c.clocks.Mono.Now().Add(awaitTimeout)
 	for !condition() {
-		require.True(c.t, c.clocks.Mono.Now().Before(give), "timed out waiting for %s", what)
-		<-c.clocks.Mono.After(poll)
+		require.True(c.t, c.clocks.Mono.Now().Before(deadline), "timed out waiting for %s", what)
+		<-c.clocks.Mono.After(pollInterval)
 	}
 }

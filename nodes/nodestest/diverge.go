@@ -13,19 +13,19 @@ import (
 	"lockstep/nodes/snapshotfile"
 )
 
-// Diverge simulates memory corruption on a stopped node. It replays the log, converting each
+// CorruptReplica simulates memory corruption on a stopped node. It replays the log, converting each
 // occurrence of the given text to uppercase, and saves the result as a snapshot with valid checksums.
 // The node must have its complete log and no snapshot.
-func Diverge(tb testing.TB, stores raftwire.Stores, text string) {
+func CorruptReplica(tb testing.TB, stores raftwire.Stores, text string) {
 	tb.Helper()
-	r, err := replica.New(engine.DefaultConfig(Epoch), logger(), func(reason error) { tb.Fatal(reason) })
+	r, err := replica.New(engine.DefaultConfig(DefaultEpoch), newLogger(), func(reason error) { tb.Fatal(reason) })
 	require.NoError(tb, err)
-	machine := &misreader{Replica: r, text: []byte(text)}
+	machine := &corruptingMachine{Replica: r, textToCorrupt: []byte(text)}
 	end, err := raftwire.Replay(stores, machine)
 	require.NoError(tb, err)
-	require.True(tb, machine.misread, "the log does not contain %q", text)
+	require.True(tb, machine.hasCorrupted, "the log does not contain %q", text)
 	var members raft.Log
-	require.NoError(tb, stores.Log.GetLog(machine.configuration, &members))
+	require.NoError(tb, stores.Log.GetLog(machine.lastConfigIndex, &members))
 	sink, err := stores.Snapshots.Create(
 		raft.SnapshotVersionMax, end.Index, end.Term, raft.DecodeConfiguration(members.Data), members.Index, nil)
 	require.NoError(tb, err)
@@ -33,22 +33,21 @@ func Diverge(tb testing.TB, stores raftwire.Stores, text string) {
 	require.NoError(tb, sink.Close())
 }
 
-type misreader struct {
+type corruptingMachine struct {
 	*replica.Replica
-	text    []byte
-	misread bool
-	// configuration is the index of the last configuration entry.
-	configuration uint64
+	textToCorrupt   []byte
+	hasCorrupted    bool
+	lastConfigIndex uint64
 }
 
 // Apply implements raftwire.Machine.
-func (m *misreader) Apply(index, term uint64, data []byte) any {
-	m.misread = m.misread || bytes.Contains(data, m.text)
-	return m.Replica.Apply(index, term, bytes.ReplaceAll(data, m.text, bytes.ToUpper(m.text)))
+func (m *corruptingMachine) Apply(index, term uint64, data []byte) any {
+	m.hasCorrupted = m.hasCorrupted || bytes.Contains(data, m.textToCorrupt)
+	return m.Replica.Apply(index, term, bytes.ReplaceAll(data, m.textToCorrupt, bytes.ToUpper(m.textToCorrupt)))
 }
 
 // NoteConfiguration implements raftwire.Machine.
-func (m *misreader) NoteConfiguration(index uint64) {
-	m.configuration = index
+func (m *corruptingMachine) NoteConfiguration(index uint64) {
+	m.lastConfigIndex = index
 	m.Replica.NoteConfiguration(index)
 }

@@ -11,17 +11,17 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// Meter is an observer that counts requests. Several nodes may share one.
-type Meter struct {
+// CountingMeter is an observer that counts requests. Several nodes may share one.
+type CountingMeter struct {
 	mu     sync.Mutex
 	counts map[string]int
 }
 
-// Of returns m for every node. It can be used as Config.Observer.
-func (m *Meter) Of(string) nodes.Observer { return m }
+// ObserverFor returns m for every node. It can be used as Config.NewObserver.
+func (m *CountingMeter) ObserverFor(string) nodes.MetricsObserver { return m }
 
-// Take returns the counts since its last call, with keys such as "http ok", "http ok untimed", "http login" and "error forbidden".
-func (m *Meter) Take() map[string]int {
+// TakeCounts returns the counts since its last call, with keys such as "http ok", "http ok untimed", "http login" and "error forbidden".
+func (m *CountingMeter) TakeCounts() map[string]int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	counts := m.counts
@@ -29,7 +29,7 @@ func (m *Meter) Take() map[string]int {
 	return counts
 }
 
-func (m *Meter) count(key string) {
+func (m *CountingMeter) increment(key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.counts == nil {
@@ -38,29 +38,31 @@ func (m *Meter) count(key string) {
 	m.counts[key]++
 }
 
-// Request implements serve.Meter.
-func (m *Meter) Request(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
+// RecordRequest implements serve.RequestMeter.
+func (m *CountingMeter) RecordRequest(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
 	key := fmt.Sprint(protocol, outcome)
-	if took == serve.Untimed {
+	if took == serve.NoLatency {
 		key += " untimed"
 	}
-	m.count(key)
+	m.increment(key)
 }
 
-// LoginFailed implements serve.Meter.
-func (m *Meter) LoginFailed(protocol serve.Protocol) { m.count(protocol.String() + " login") }
+// RecordLoginFailure implements serve.RequestMeter.
+func (m *CountingMeter) RecordLoginFailure(protocol serve.Protocol) {
+	m.increment(protocol.String() + " login")
+}
 
-// RedisError implements serve.Meter.
-func (m *Meter) RedisError(reason string) { m.count("error " + reason) }
+// RecordRedisError implements serve.RequestMeter.
+func (m *CountingMeter) RecordRedisError(reason string) { m.increment("error " + reason) }
 
-// AttemptRejected implements serve.Meter.
-func (*Meter) AttemptRejected(string) {}
+// RecordFailedTryLock implements serve.RequestMeter.
+func (*CountingMeter) RecordFailedTryLock(string) {}
 
-// Led does nothing.
-func (*Meter) Led(*engine.Engine, *replica.Applied, engine.LogTime) {}
+// ObserveLeaderApply does nothing.
+func (*CountingMeter) ObserveLeaderApply(*engine.Engine, *replica.Applied, engine.LogTime) {}
 
 // Heartbeat does nothing.
-func (*Meter) Heartbeat(time.Duration) {}
+func (*CountingMeter) Heartbeat(time.Duration) {}
 
 // Expiry does nothing.
-func (*Meter) Expiry(time.Duration) {}
+func (*CountingMeter) Expiry(time.Duration) {}

@@ -14,49 +14,49 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
-// secured holds the TLS and UDP state used when Config.Transport is set.
-type secured struct {
+// tlsNetworkState holds the TLS and UDP state used when Config.Transport is set.
+type tlsNetworkState struct {
 	ca       certstest.CA
 	udp      *datagrams.Net
-	hosts    map[string]*datagrams.Host
+	udpHosts map[string]*datagrams.Host
 	networks []*quictcp.Network
 }
 
-// UDP returns the network that carries QUIC, for injecting faults. It requires Config.Transport.
-func (c *Cluster) UDP() *datagrams.Net { return c.secured.udp }
+// UDPNet returns the network that carries QUIC, for injecting faults. It requires Config.Transport.
+func (c *Cluster) UDPNet() *datagrams.Net { return c.tlsNet.udp }
 
-func (c *Cluster) secure() {
+func (c *Cluster) setUpTLSNetwork() {
 	cfg := datagrams.DefaultConfig()
 	cfg.Latency = c.cfg.Latency
-	c.secured = secured{
-		ca: certstest.New(c.t), udp: datagrams.New(simnet.Deps{Mono: c.clocks.Mono}, cfg), hosts: map[string]*datagrams.Host{},
+	c.tlsNet = tlsNetworkState{
+		ca: certstest.New(c.t), udp: datagrams.New(simnet.Deps{Mono: c.clocks.Mono}, cfg), udpHosts: map[string]*datagrams.Host{},
 	}
 }
 
-func (c *Cluster) addHost(name string, who simnet.Identity) *simnet.Host {
-	machine := simnet.Machine{Name: name, Who: who}
+func (c *Cluster) addHost(name string, id simnet.Identity) *simnet.Host {
+	machine := simnet.Machine{Name: name, Who: id}
 	if c.cfg.Transport != "" {
-		c.secured.hosts[name] = c.UDP().Host(name)
+		c.tlsNet.udpHosts[name] = c.UDPNet().Host(name)
 		machine.Address = netip.MustParseAddrPort(c.Address(name)).Addr().String()
 	}
 	return c.net.Add(machine)
 }
 
-// network returns the transport for a new process on the given host.
-func (c *Cluster) network(host *simnet.Host, who simnet.Identity) transport.Network {
+// newHostNetwork returns the transport for a new process on the given host.
+func (c *Cluster) newHostNetwork(host *simnet.Host, id simnet.Identity) transport.Network {
 	if c.cfg.Transport == "" {
 		return host
 	}
-	issue, name := c.secured.ca.Client, who.Principal
-	if who.Node != "" {
-		issue, name = c.secured.ca.Node, who.Node
+	issue, name := c.tlsNet.ca.Client, id.Principal
+	if id.Node != "" {
+		issue, name = c.tlsNet.ca.Node, id.Node
 	}
 	own := issue(c.t, name)
 	network, err := quictcp.New(quictcp.DefaultConfig(c.cfg.Transport), quictcp.Deps{
-		Auth: authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: logger()}),
-		UDP:  c.secured.hosts[host.Name()].Sockets, TCP: host.Sockets(),
+		Auth: authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: newLogger()}),
+		UDP:  c.tlsNet.udpHosts[host.Name()].Sockets, TCP: host.Sockets(),
 	})
 	require.NoError(c.t, err)
-	c.secured.networks = append(c.secured.networks, network)
+	c.tlsNet.networks = append(c.tlsNet.networks, network)
 	return network
 }

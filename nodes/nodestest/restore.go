@@ -10,40 +10,40 @@ import (
 	"lockstep/nodes/group/recovery"
 )
 
-// Backup returns a copy of the leader's disk, for Restore.
-func (c *Cluster) Backup() *memstore.Store { return c.Store(c.Leader()).Clone() }
+// CloneLeaderDisk returns a copy of the leader's disk, for RestoreFromDisk.
+func (c *Cluster) CloneLeaderDisk() *memstore.Store { return c.Store(c.AwaitLeader()).Clone() }
 
-// Restore crashes and wipes all nodes, then starts a new epoch from backup. If backup is nil, it
+// RestoreFromDisk crashes and wipes all nodes, then starts a new epoch from backup. If backup is nil, it
 // creates an empty cluster.
-func (c *Cluster) Restore(backup *memstore.Store) {
+func (c *Cluster) RestoreFromDisk(backup *memstore.Store) {
 	c.t.Helper()
 	members := map[string]string{}
 	for _, name := range c.Names() {
 		if c.Node(name) != nil {
 			c.Crash(name)
 		}
-		c.Exchange(name, nil)
+		c.SwapDisk(name, nil)
 		members[name] = c.Address(name)
 	}
 	<-c.clocks.Mono.After(2 * time.Second) // epoch numbers have one-second resolution
 	if backup != nil {
 		first := c.Names()[0]
-		state, _, err := recovery.Read(storesOf(backup), c.config(first).Limits, logger())
+		state, _, err := recovery.Read(raftStoresOf(backup), c.nodeConfig(first).EngineLimits, newLogger())
 		require.NoError(c.t, err)
 		state.Saved = c.clocks.Wall()
 		cfg := recovery.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.Saved, Rand: c.rand}
-		_, err = recovery.Begin(storesOf(c.Store(first)), state, cfg)
+		_, err = recovery.Begin(raftStoresOf(c.Store(first)), state, cfg)
 		require.NoError(c.t, err)
 	}
 	for _, name := range c.Names() {
-		c.Restart(name)
+		c.StartNode(name)
 	}
 	if backup == nil {
 		c.StartInit(c.Names()[0])
 	}
-	c.Leader()
+	c.AwaitLeader()
 }
 
-func storesOf(disk *memstore.Store) raftwire.Stores {
+func raftStoresOf(disk *memstore.Store) raftwire.Stores {
 	return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
 }

@@ -13,8 +13,8 @@ import (
 //
 //lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
 //lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- CheckVersion=-
-//lockstep:also Source=sourceOf(Link)
-//lockstep:copy fromAcquire(*lockstepv1.Acquire) *engine.Acquire Source=sourceOf(Link)
+//lockstep:also Source=sourceFromLink(Link)
+//lockstep:copy fromAcquire(*lockstepv1.Acquire) *engine.Acquire Source=sourceFromLink(Link)
 //lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
 //lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
 //lockstep:copy fromChangeKeys(*lockstepv1.ChangeKeys) *engine.ChangeKeys SecretHash=- Principal=-
@@ -24,7 +24,7 @@ import (
 //lockstep:copy fromACL(*lockstepv1.ACL) authz.ACL Passwords=-
 //lockstep:copy fromPassword(*lockstepv1.Password) authz.Password Hash=-
 //lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AckedThrough
-//lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=verbs(Permissions)
+//lockstep:copy fromAccessRule(*lockstepv1.AccessRule) authz.Rule Permissions=narrowPermissions(Permissions)
 
 func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) {
 	c.CheckVersion = m.IfVersion != nil
@@ -61,19 +61,21 @@ func finishFromPassword(p *authz.Password, m *lockstepv1.Password) {
 	}
 }
 
-// sourceOf builds a request's Source from its link. The caller of Command adds the trace context.
-func sourceOf(link string) *engine.Source {
+// sourceFromLink builds a request's Source from its link. The caller of Command adds the trace context.
+func sourceFromLink(link string) *engine.Source {
 	if link == "" {
 		return nil
 	}
 	return &engine.Source{Link: link}
 }
 
-// verbs converts a permission set, saturating so that out-of-range values remain invalid.
-func verbs(set uint32) authz.Permissions { return authz.Permissions(min(set, math.MaxUint8)) }
+// narrowPermissions converts a permission set, saturating so that out-of-range values remain invalid.
+func narrowPermissions(set uint32) authz.Permissions {
+	return authz.Permissions(min(set, math.MaxUint8))
+}
 
-// Small converts n to uint8. Out-of-range values map to 255 rather than wrapping to a valid value.
-func Small[N ~int32](n N) uint8 {
+// SaturateUint8 converts n to uint8. Out-of-range values map to 255 rather than wrapping to a valid value.
+func SaturateUint8[N ~int32](n N) uint8 {
 	if n < 0 || n > math.MaxUint8 {
 		return math.MaxUint8
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // The engine's enums must have the same numeric values as their protobuf counterparts.
-func TestEnumerationsAgree(t *testing.T) {
+func TestEngineEnumsMatchProtobuf(t *testing.T) {
 	assert.EqualValues(t, lockstepv1.Mode_MODE_INTENT_SHARED, engine.IntentShared)
 	assert.EqualValues(t, lockstepv1.Mode_MODE_INTENT_EXCLUSIVE, engine.IntentExclusive)
 	assert.EqualValues(t, lockstepv1.Mode_MODE_SHARED, engine.Shared)

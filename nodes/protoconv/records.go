@@ -13,7 +13,7 @@ import (
 // Fields marked "=-" below are set by the caller of Command, which also normalizes run IDs.
 //
 //lockstep:copy fromTakePermits(*lockstepv1.TakePermits) *engine.TakePermits Principal=- RequestHash=-
-//lockstep:copy fromRateLimit(*lockstepv1.RateLimit) engine.RateLimit Key=hashKey(Key)
+//lockstep:copy fromRateLimit(*lockstepv1.RateLimit) engine.RateLimit Key=hashLimiterKey(Key)
 //lockstep:copy fromResetLimiter(*lockstepv1.ResetLimiter) *engine.ResetLimiter Principal=- RequestHash=- Key=-
 //lockstep:copy fromStartRun(*lockstepv1.StartRun) *engine.StartRun Principal=- StartTime=- NonceHash=HashText(Nonce)
 //lockstep:copy fromFinishRun(*lockstepv1.FinishRun) *engine.FinishRun Principal=- NonceHash=HashText(Nonce)
@@ -23,11 +23,11 @@ import (
 //lockstep:copy Run(*engine.Run) *lockstepv1.Run
 
 func finishFromResetLimiter(c *engine.ResetLimiter, m *lockstepv1.ResetLimiter) {
-	c.Key = cmp.Or(m.GetKeyHash(), hashKey(m.GetKey()+string(m.GetBinaryKey())))
+	c.Key = cmp.Or(m.GetKeyHash(), hashLimiterKey(m.GetKey()+string(m.GetBinaryKey())))
 }
 
-// hashKey hashes a limiter key. The empty key stays empty, because the engine reserves capacity for it.
-func hashKey[T string | []byte](key T) string {
+// hashLimiterKey hashes a limiter key. The empty key stays empty, because the engine reserves capacity for it.
+func hashLimiterKey[T string | []byte](key T) string {
 	if len(key) == 0 {
 		return ""
 	}
@@ -44,9 +44,9 @@ func HashText[T string | []byte](text T) string {
 // the limits, so reusing an ID for a different request cannot bypass the limit. For a reset, pass a
 // single limit with only Path, Key and Period set.
 func RequestHash(principal, id string, limits ...engine.RateLimit) [32]byte {
-	data := appendText(appendText(make([]byte, 0, 256), principal), id)
+	data := appendLengthPrefixed(appendLengthPrefixed(make([]byte, 0, 256), principal), id)
 	for _, l := range limits {
-		data = appendText(appendText(data, l.Path), l.Key)
+		data = appendLengthPrefixed(appendLengthPrefixed(data, l.Path), l.Key)
 		for _, n := range [...]uint64{l.Rate, uint64(l.Period), l.Burst, l.Cost} {
 			data = binary.AppendUvarint(data, n)
 		}
@@ -54,6 +54,6 @@ func RequestHash(principal, id string, limits ...engine.RateLimit) [32]byte {
 	return sha256.Sum256(data)
 }
 
-func appendText(dst []byte, text string) []byte {
+func appendLengthPrefixed(dst []byte, text string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }

@@ -41,12 +41,11 @@ func finishToLeased(m *lockstepv1.Leased, r *engine.Leased) {
 func finishToRejection(m *lockstepv1.Rejection, r *engine.Rejected) {
 	m.Permission = r.Permission.String()
 	if len(r.Links) > 0 {
-		m.Detail += ": " + describeCycle(r.Links)
+		m.Detail += ": " + formatDeadlockCycle(r.Links)
 	}
 }
 
-// describeCycle describes a deadlock cycle.
-func describeCycle(links []engine.DeadlockLink) string {
+func formatDeadlockCycle(links []engine.DeadlockLink) string {
 	var b strings.Builder
 	for i := range links {
 		l, next := &links[i], &links[(i+1)%len(links)]

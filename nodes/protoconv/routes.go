@@ -15,8 +15,8 @@ import (
 //lockstep:copy fromInitRoutes(*lockstepv1.InitRoutes) *engine.InitRoutes Cluster=-
 //lockstep:copy fromActivateCluster(*lockstepv1.ActivateCluster) *engine.ActivateCluster Token=-
 
-// PartialRoutes returns the routing table if other clusters serve part of prefix, and nil otherwise.
-func PartialRoutes(view *engine.FilteredView, prefix string) *lockstepv1.RouteTable {
+// RoutesIfPartiallyServed returns the routing table if other clusters serve part of prefix, and nil otherwise.
+func RoutesIfPartiallyServed(view *engine.FilteredView, prefix string) *lockstepv1.RouteTable {
 	if prefix != routes.Root && view.ServesAll(prefix) {
 		return nil
 	}

@@ -71,7 +71,7 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 	out.LockDelay = time.Duration(in.GetLockDelayNs())
 	out.Data = string(in.GetData())
 	out.IfVersion = engine.Version(in.GetIfVersion())
-	out.Source = sourceOf(in.GetLink())
+	out.Source = sourceFromLink(in.GetLink())
 	finishFromAcquireLease(out, in)
 	return out
 }
@@ -99,7 +99,7 @@ func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.LockDelay = time.Duration(in.GetLockDelayNs())
 	out.Persistent = in.GetPersistent()
-	out.Source = sourceOf(in.GetLink())
+	out.Source = sourceFromLink(in.GetLink())
 	return out
 }
 
@@ -135,7 +135,7 @@ func fromKeyChange(in *lockstepv1.KeyChange) (out engine.KeyChange) {
 	out.ExpectedToken = engine.Token(in.GetExpectedToken())
 	out.ExpectedExpiry = engine.LogTime(in.GetExpectedExpiryNs())
 	out.ExpectedBlocked = in.GetExpectedBlocked()
-	out.Action = engine.KeyAction(Small(in.GetAction()))
+	out.Action = engine.KeyAction(SaturateUint8(in.GetAction()))
 	out.Data = string(in.GetData())
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.Forced = in.GetForced()
@@ -184,8 +184,8 @@ func fromSetRules(in *lockstepv1.SetRules) (out *engine.SetRules) {
 	out = new(engine.SetRules)
 	out.Request = fromHeader(in.GetHeader())
 	out.Path = in.GetPath()
-	out.Policy = engine.QueuePolicy(Small(in.GetPolicy()))
-	out.DeadlockScheme = engine.DeadlockScheme(Small(in.GetDeadlockScheme()))
+	out.Policy = engine.QueuePolicy(SaturateUint8(in.GetPolicy()))
+	out.DeadlockScheme = engine.DeadlockScheme(SaturateUint8(in.GetDeadlockScheme()))
 	out.AgingStep = time.Duration(in.GetAgingStepNs())
 	out.Seed = in.GetSeed()
 	finishFromSetRules(out, in)
@@ -279,7 +279,7 @@ func fromHeader(in *lockstepv1.RequestHeader) (out engine.Request) {
 func fromAccessRule(in *lockstepv1.AccessRule) (out authz.Rule) {
 	out.Principal = in.GetPrincipal()
 	out.Path = in.GetPath()
-	out.Permissions = verbs(in.GetPermissions())
+	out.Permissions = narrowPermissions(in.GetPermissions())
 	return out
 }
 
@@ -304,7 +304,7 @@ func fromTakePermits(in *lockstepv1.TakePermits) (out *engine.TakePermits) {
 // fromRateLimit converts *lockstepv1.RateLimit to engine.RateLimit.
 func fromRateLimit(in *lockstepv1.RateLimit) (out engine.RateLimit) {
 	out.Path = in.GetPath()
-	out.Key = hashKey(in.GetKey())
+	out.Key = hashLimiterKey(in.GetKey())
 	out.Rate = in.GetRate()
 	out.Period = time.Duration(in.GetPeriodNs())
 	out.Burst = in.GetBurst()
@@ -350,7 +350,7 @@ func fromFinishRun(in *lockstepv1.FinishRun) (out *engine.FinishRun) {
 	out.Path = in.GetPath()
 	out.ID = in.GetId()
 	out.NonceHash = HashText(in.GetNonce())
-	out.Outcome = engine.RunState(Small(in.GetOutcome()))
+	out.Outcome = engine.RunState(SaturateUint8(in.GetOutcome()))
 	return out
 }
 
@@ -563,7 +563,7 @@ func FromRange(in *lockstepv1.Range) (out routes.Range) {
 
 // RangeCursor converts *lockstepv1.GetRange to engine.RecordKey.
 func RangeCursor(in *lockstepv1.GetRange) (out engine.RecordKey) {
-	out.Kind = engine.RecordKind(Small(in.GetAfterKind()))
+	out.Kind = engine.RecordKind(SaturateUint8(in.GetAfterKind()))
 	out.Path = in.GetAfterPath()
 	out.ID = in.GetAfterId()
 	return out
@@ -1329,7 +1329,7 @@ func fromRun(in *lockstepv1.Run) (out *engine.Run) {
 	out = new(engine.Run)
 	out.Path = in.GetPath()
 	out.ID = in.GetId()
-	out.State = engine.RunState(Small(in.GetState()))
+	out.State = engine.RunState(SaturateUint8(in.GetState()))
 	out.Attempts = in.GetAttempts()
 	out.Token = engine.Token(in.GetToken())
 	out.Principal = in.GetPrincipal()
@@ -1346,7 +1346,7 @@ func fromCopiedValue(in *lockstepv1.CopiedValue) (out engine.CopiedValue) {
 	out.Data = string(in.GetData())
 	out.Version = engine.Version(in.GetVersion())
 	out.Principal = in.GetPrincipal()
-	out.Kind = engine.RecordKind(Small(in.GetKind()))
+	out.Kind = engine.RecordKind(SaturateUint8(in.GetKind()))
 	out.ID = in.GetId()
 	out.Bucket = fromBucket(in.GetBucket())
 	out.Run = fromRun(in.GetRun())

@@ -120,7 +120,7 @@ func OrphanedLimiter(id engine.LimiterID, principal string) *lockstepv1.Orphaned
 
 // OrphanCursor converts a pagination cursor.
 func OrphanCursor(l *lockstepv1.OrphanedResource) engine.OrphanedResource {
-	return engine.OrphanedResource{Path: l.GetPath(), Kind: engine.OrphanKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
+	return engine.OrphanedResource{Path: l.GetPath(), Kind: engine.OrphanKind(SaturateUint8(l.GetKind())), Token: engine.Token(l.GetToken())}
 }
 
 // ClockMark builds a mapping from a log time to the leader's wall clock time.

@@ -18,31 +18,30 @@ import (
 const (
 	// backupTimeout limits the duration of a backup. A backup pins an old version of the state in
 	// memory, so a slow client must not be able to keep it open.
-	backupTimeout = 10 * time.Minute
-	// backupFrame is the maximum amount of backup data per frame, in bytes.
-	backupFrame = 64 << 10
+	backupTimeout       = 10 * time.Minute
+	maxBackupFrameBytes = 64 << 10
 )
 
 // Backup writes a full backup to w while the node keeps serving. It does no access check, so client
 // requests must use Caller.Backup. The backup includes every write acknowledged before the call. w
 // should not block for long. Backup returns a *ProblemError if the node cannot confirm that it is up
 // to date or another backup is in progress.
-func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
+func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.writeBackup(w, nil) }
 
 // Backup is like Server.Backup, but requires the caller to be an operator and writes an audit record.
 // After ten minutes, or when the caller is closed, it calls abort once from another goroutine and
 // waits for it to return. Writes to w must fail after that, or if the client stops reading. If the
-// caller is already closed, the error wraps ErrEnded.
+// caller is already closed, the error wraps ErrCallerClosed.
 func (c *Caller) Backup(w io.Writer, abort func()) (h backup.Header, err error) {
-	err = c.download(abort, func() (err error) {
-		h, err = c.server.backup(w, &c.inbox.peer)
+	err = c.runDownload(abort, func() (err error) {
+		h, err = c.server.writeBackup(w, &c.gatewayInbox.peer)
 		return err
 	})
 	return h, err
 }
 
-// download runs send, and calls abort if that takes too long or the caller is closed.
-func (c *Caller) download(abort func(), send func() error) error {
+// runDownload runs send, and calls abort if that takes too long or the caller is closed.
+func (c *Caller) runDownload(abort func(), send func() error) error {
 	ctx, cancel := c.Context(context.Background())
 	defer cancel()
 	if ctx.Err() != nil {
@@ -64,10 +63,10 @@ func (c *Caller) download(abort func(), send func() error) error {
 
 // requireOperator checks that the client is an operator. If not, it audits the rejection and returns a
 // *ProblemError.
-func (s *Server) requireOperator(client *transport.Peer, because string) error {
-	err := s.Revoked(*client) // the revocation may be too recent for the client to have been disconnected
-	if !s.operators.Operator(client.Principal) {
-		err = fmt.Errorf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, because)
+func (s *Server) requireOperator(client *transport.Peer, reason string) error {
+	err := s.CheckRevoked(*client) // the revocation may be too recent for the client to have been disconnected
+	if !s.accessControl.IsOperator(client.Principal) {
+		err = fmt.Errorf("%q is not an operator of this cluster; operator access is required because %s", client.Principal, reason)
 	}
 	if s.Routes().Removed() {
 		err = errors.New(engine.ClusterRemovedDetail)
@@ -75,19 +74,19 @@ func (s *Server) requireOperator(client *transport.Peer, because string) error {
 	if err == nil {
 		return nil
 	}
-	s.note(audit.Record{
+	s.writeAuditRecord(audit.Record{
 		Action: audit.Rejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
 		Address: client.Address, Credential: client.Serial,
 	})
-	return notPermitted(err.Error())
+	return notPermittedError(err.Error())
 }
 
-// backup writes a backup. If client is not nil, its permissions are checked after catching up with the leader.
-func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, error) {
-	began := s.now()
-	proofErr := s.prove()
-	if since, _ := s.fresh.last(); since.mono.Before(began.mono) {
-		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.id.Node, proofErr))
+// writeBackup writes a backup. If client is not nil, its permissions are checked after catching up with the leader.
+func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header, error) {
+	began := s.readClocks()
+	syncErr := s.syncWithLeader()
+	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.Before(began.monoTime) {
+		stale := s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf("%s cannot confirm that its data is up to date: %v", s.identity.Node, syncErr))
 		return backup.Header{}, &ProblemError{stale}
 	}
 	if client != nil {
@@ -105,14 +104,14 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	}
 	defer func() { <-s.backupLock }()
 	if client != nil {
-		s.note(audit.Record{
+		s.writeAuditRecord(audit.Record{
 			Action: audit.BackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
 		})
 	}
 	view := s.replica.View()
 	h := backup.Header{
-		Cluster: s.id.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
-		Saved: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.id.Node, Version: s.id.Version,
+		Cluster: s.identity.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
+		Saved: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.identity.Node, Version: s.identity.Version,
 	}
 	for _, m := range s.cluster.Members() {
 		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
@@ -130,58 +129,57 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 		in.Stream.Reset()
 		return
 	}
-	to := &backupStream{out: deadlineWriter{in.Stream, s.clocks.Mono}}
-	err := s.sendFile(request, to, &in.Peer)
+	writer := &backupFrameWriter{out: deadlineWriter{in.Stream, s.clocks.Mono}}
+	err := s.sendBackupOrReport(request, writer, &in.Peer)
 	switch rejected := new(ProblemError); {
 	case errors.As(err, &rejected):
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: rejected.Problem}})
-	case err != nil, to.err != nil: // the client is gone, or reads too slowly
+		writer.sendFrame(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: rejected.Problem}})
+	case err != nil, writer.err != nil: // the client is gone, or reads too slowly
 		in.Stream.Reset()
 		return
 	default:
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Done{Done: true}})
+		writer.sendFrame(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Done{Done: true}})
 	}
-	if to.err != nil || in.Stream.CloseWrite() != nil {
+	if writer.err != nil || in.Stream.CloseWrite() != nil {
 		in.Stream.Reset()
 	}
 }
 
-func (s *Server) sendFile(request *lockstepv1.BackupRequest, to *backupStream, client *transport.Peer) error {
+func (s *Server) sendBackupOrReport(request *lockstepv1.BackupRequest, writer *backupFrameWriter, client *transport.Peer) error {
 	if request.GetBugReport() {
-		return s.sendReport(to, client)
+		return s.sendBugReport(writer, client)
 	}
-	h, err := s.backup(to, client)
-	if err == nil && to.err == nil {
-		s.logger.Info("sent a backup", "principal", client.Principal, "index", h.Index, "locks", h.Locks, "bytes", to.bytes)
+	h, err := s.writeBackup(writer, client)
+	if err == nil && writer.err == nil {
+		s.logger.Info("sent a backup", "principal", client.Principal, "index", h.Index, "locks", h.Locks, "bytes", writer.bytesWritten)
 	}
 	return err
 }
 
-// backupStream is an io.Writer that sends backup frames.
-type backupStream struct {
-	out   io.Writer
-	frame []byte
-	bytes int64
-	err   error
+type backupFrameWriter struct {
+	out          io.Writer
+	frameBuf     []byte
+	bytesWritten int64
+	err          error
 }
 
 // Write implements io.Writer.
-func (b *backupStream) Write(p []byte) (n int, err error) {
+func (b *backupFrameWriter) Write(p []byte) (n int, err error) {
 	for n < len(p) && b.err == nil {
-		part := p[n:min(len(p), n+backupFrame)]
-		b.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Data{Data: part}})
+		part := p[n:min(len(p), n+maxBackupFrameBytes)]
+		b.sendFrame(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Data{Data: part}})
 		n += len(part)
 	}
-	b.bytes += int64(n)
+	b.bytesWritten += int64(n)
 	return n, b.err
 }
 
-func (b *backupStream) send(f *lockstepv1.BackupFrame) {
-	b.frame, b.err = transport.AppendMessage(b.frame[:0], f)
+func (b *backupFrameWriter) sendFrame(f *lockstepv1.BackupFrame) {
+	b.frameBuf, b.err = transport.AppendMessage(b.frameBuf[:0], f)
 	if b.err == nil {
-		_, b.err = b.out.Write(b.frame)
+		_, b.err = b.out.Write(b.frameBuf)
 	}
 }
 
-// ReportBackups updates the scheduled backup section of the status. The caller must not modify state afterward.
-func (s *Server) ReportBackups(state *lockstepv1.ScheduledBackups) { s.backups.Store(state) }
+// SetBackupStatus updates the scheduled backup section of the status. The caller must not modify state afterward.
+func (s *Server) SetBackupStatus(state *lockstepv1.ScheduledBackups) { s.backupStatus.Store(state) }

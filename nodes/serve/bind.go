@@ -11,11 +11,11 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// minSecret and maxSecret are the length limits for a session secret, in bytes. Shorter secrets could
+// minSecretBytes and maxSessionSecretBytes are the length limits for a session secret, in bytes. Shorter secrets could
 // be guessed.
 const (
-	minSecret = 16
-	maxSecret = 64
+	minSecretBytes        = 16
+	maxSessionSecretBytes = 64
 )
 
 // hashSecret returns the hash of a secret. The log stores only the hash.
@@ -24,48 +24,48 @@ func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 // bindSession attaches a session to the connection. Success is reported immediately. Before rejecting,
 // the node confirms that it is still the leader and has applied all committed entries.
 func bindSession(q *request) {
-	if err := q.conn.account.Check(fairshare.Bindings); err != nil {
-		q.fail(exhausted(err))
+	if err := q.conn.usageAccount.Check(fairshare.Bindings); err != nil {
+		q.fail(exhaustedProblem(err))
 		return
 	}
-	if q.tryBind() == nil {
+	if q.tryBindSession() == nil {
 		return
 	}
 	q.runAsync(func() {
-		if err := q.confirmed(); err != nil {
+		if err := q.awaitReadIndex(); err != nil {
 			q.Failed(err)
 			return
 		}
-		if rejected := q.tryBind(); rejected != nil {
+		if rejected := q.tryBindSession(); rejected != nil {
 			testprobe.Reached(testprobe.ServeSessionWasGone)
 			q.reject(rejected)
 		}
 	})
 }
 
-// tryBind binds the session and replies, or returns a rejection.
-func (q *request) tryBind() (rejected *engine.Rejected) {
+// tryBindSession binds the session and replies, or returns a rejection.
+func (q *request) tryBindSession() (rejected *engine.Rejected) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, q.Principal())
-		rejected = q.mayBind(info, found, b)
+		rejected = q.checkMayBind(info, found, b)
 		if rejected != nil {
 			return
 		}
-		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(after(e.Index()))}
+		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(positionAfterEntry(e.Index()))}
 		response := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
-			q.conn.bind(e, q.leadership, info.ID)
+			q.conn.bindSession(e, q.leadership, info.ID)
 			q.reply(response)
 			return
 		}
-		q.bind(e, info.ID, response)
+		q.bindAndSubscribe(e, info.ID, response)
 	})
 	return rejected
 }
 
-func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
+func (q *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Rejected {
 	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:
@@ -88,21 +88,23 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 // which events will be delivered, which may be later than the entry that opened the session.
 func (q *request) bindAndReply(opened engine.Opened) {
 	q.server.replica.Locked(func(e *engine.Engine) {
-		opened.Position = after(e.Index())
-		q.bind(e, opened.Session, protoconv.Response(&opened))
+		opened.Position = positionAfterEntry(e.Index())
+		q.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
 	})
 }
 
-// bind attaches a session to the connection and sends the response ahead of any session events. The
+// bindAndSubscribe attaches a session to the connection and sends the response ahead of any session events. The
 // replica must be locked.
-func (q *request) bind(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
-	q.conn.bind(e, q.leadership, id)
+func (q *request) bindAndSubscribe(e *engine.Engine, id engine.SessionID, response *lockstepv1.NodeFrame) {
+	q.conn.bindSession(e, q.leadership, id)
 	if _, found := e.Session(id); found {
-		q.server.pushes.add(id, q.Caller)
+		q.server.pusher.subscribe(id, q.Caller)
 	}
 	response.Id = q.id
 	q.sendInOrder(response)
 }
 
-// after returns the position after all events of an entry.
-func after(index uint64) engine.Position { return engine.Position{Index: index, Ordinal: ^uint32(0)} }
+// positionAfterEntry returns the position after all events of an entry.
+func positionAfterEntry(index uint64) engine.Position {
+	return engine.Position{Index: index, Ordinal: ^uint32(0)}
+}

@@ -18,120 +18,121 @@ import (
 // gateways create them with Server.Admit.
 type Caller struct {
 	server *Server
-	conn   *conn
-	out    sink
-	// purpose is the stream type, either ops or heartbeats. The relay uses the same type.
-	purpose transport.Purpose
-	// inbox is the sink for callers created by Admit. It is nil for streams.
-	inbox *inbox
-	// metered is the stream's sink if request metrics are enabled, and nil otherwise.
-	metered *meteredSink
+	conn   *clientConn
+	sink   frameSink
+	// streamPurpose is the stream type, either ops or heartbeats. The relay uses the same type.
+	streamPurpose transport.Purpose
+	// gatewayInbox is the sink for callers created by Admit. It is nil for streams.
+	gatewayInbox *gatewayInbox
+	// meteredSink is the stream's sink if request metrics are enabled, and nil otherwise.
+	meteredSink *meteredSink
 	// The next four fields are only accessed by the goroutine that calls submit.
 	//
-	// relay is the stream to the leader. It is nil until needed.
-	relay *relay
-	// stopLeadershipWatch unregisters the callback set up by endWithLeadership. It is nil until this
+	// leaderRelay is nil until a request has to be relayed.
+	leaderRelay *leaderRelay
+	// stopLeadershipWatch unregisters the callback set up by disconnectOnStepDown. It is nil until this
 	// node has handled one of the caller's requests as leader.
 	stopLeadershipWatch func() bool
-	// pause is the duration of the next backOff. It is set when the client exceeds a limit.
-	pause time.Duration
-	// ignored counts consecutive over-limit requests from a relayed client.
-	ignored int
-	// reads is a semaphore for pending reads and heartbeat batches. responding is held while a large
-	// reply is prepared.
-	reads      chan struct{}
-	responding sync.Mutex
-	// pushed is the set of sessions whose events are sent to this caller. ended is set once the caller
-	// is closed. Both are guarded by pushes.mu.
-	pushed map[engine.SessionID]struct{}
-	ended  bool
-	order  order
+	// pendingPause is the duration of the next backOff. It is set when the client exceeds a limit.
+	pendingPause time.Duration
+	// overLimitStreak counts consecutive over-limit requests from a relayed client.
+	overLimitStreak int
+	// readSlots is a semaphore for pending reads and heartbeat batches. largeReplyMu is held while a
+	// large reply is prepared.
+	readSlots    chan struct{}
+	largeReplyMu sync.Mutex
+	// subscribedSessions holds the sessions whose events are sent to this caller. It and closed are
+	// guarded by sessionPusher.mu.
+	subscribedSessions map[engine.SessionID]struct{}
+	closed             bool
+	sequencer          responseSequencer
 }
 
-// sink receives a caller's responses and events, in order. No method blocks. All methods except end behave as in transport.FrameWriter.
-type sink interface {
+// frameSink receives a caller's responses and events, in order. No method blocks. All methods except
+// disconnect behave as in transport.FrameWriter.
+type frameSink interface {
 	TryEnqueueMessage(frame proto.Message) error
 	TryEnqueue(payload []byte) error
 	Pending() int
 	Err() error
-	// end closes the caller and discards pending frames. If why is errOverflow, a stream flushes them first.
-	end(why error)
+	// disconnect closes the caller and discards pending frames. If cause is errSendBufferFull, a stream
+	// flushes them first.
+	disconnect(cause error)
 }
 
-// newCaller returns a Caller for a connection obtained from conns.enter. Caller.leave releases both.
-func (s *Server) newCaller(c *conn, out sink) *Caller {
+// newCaller returns a Caller for a connection obtained from connRegistry.refConn. Caller.releaseResources releases both.
+func (s *Server) newCaller(c *clientConn, out frameSink) *Caller {
 	return &Caller{
-		server: s, conn: c, out: out, purpose: transport.PurposeOps, reads: make(chan struct{}, maxReads),
-		pushed: map[engine.SessionID]struct{}{}, order: order{inFlight: map[requestKey]*request{}, stateLock: make(chan struct{}, 1)},
+		server: s, conn: c, sink: out, streamPurpose: transport.PurposeOps, readSlots: make(chan struct{}, maxPendingReads),
+		subscribedSessions: map[engine.SessionID]struct{}{}, sequencer: responseSequencer{inFlightCommands: map[requestKey]*request{}, sessionStateLock: make(chan struct{}, 1)},
 	}
 }
 
-// leave releases the caller's resources. No requests may be submitted afterward.
-func (c *Caller) leave() {
-	c.server.pushes.remove(c)
+// releaseResources must be called last. No requests may be submitted afterward.
+func (c *Caller) releaseResources() {
+	c.server.pusher.unsubscribeCaller(c)
 	if c.stopLeadershipWatch != nil {
 		c.stopLeadershipWatch()
 	}
-	if c.relay != nil {
-		c.relay.close()
+	if c.leaderRelay != nil {
+		c.leaderRelay.close()
 	}
-	c.server.conns.leave(c.conn)
+	c.server.clientConns.unrefConn(c.conn)
 }
 
 // Principal returns the authenticated identity of the caller.
 func (c *Caller) Principal() string { return c.conn.key.principal }
 
-// operator reports whether the caller's principal is an operator.
-func (c *Caller) operator() bool { return c.server.operators.Operator(c.Principal()) }
+func (c *Caller) isOperator() bool { return c.server.accessControl.IsOperator(c.Principal()) }
 
-// backOff pauses a client that has exceeded a limit, so that it cannot keep the node busy by ignoring
+// pauseIfOverLimit pauses a client that has exceeded a limit, so that it cannot keep the node busy by ignoring
 // rejections. The pause scales with the number of the principal's paused streams, so opening more
 // streams does not help. Relayed streams are never paused, because their unread data would block the
-// connection between the nodes. They are closed after maxIgnored rejections instead.
-func (c *Caller) backOff(ctx context.Context) {
-	pause := c.pause
-	c.pause = 0
+// connection between the nodes. They are closed after maxOverLimitStreak rejections instead.
+func (c *Caller) pauseIfOverLimit(ctx context.Context) {
+	pause := c.pendingPause
+	c.pendingPause = 0
 	switch {
 	case pause == 0:
-		c.ignored = 0
+		c.overLimitStreak = 0
 		return
-	case c.conn.relay:
-		c.ignored++
-		if c.ignored == maxIgnored {
-			c.endOnError(errIgnoresRejections)
+	case c.conn.isRelayed:
+		c.overLimitStreak++
+		if c.overLimitStreak == maxOverLimitStreak {
+			c.disconnectOnSendError(errTooManyLimitViolations)
 		}
 		return
 	}
-	if c.inbox != nil {
-		ctx = c.inbox.ctx // canceling the request must not cut the pause short
+	if c.gatewayInbox != nil {
+		ctx = c.gatewayInbox.ctx // canceling the request must not cut the pause short
 	}
-	pausing := c.conn.account.Pause(1)
-	defer c.conn.account.Pause(-1)
-	c.server.sleep(ctx, min(pause*time.Duration(pausing), maxPause))
+	pausedStreams := c.conn.usageAccount.Pause(1)
+	defer c.conn.usageAccount.Pause(-1)
+	c.server.sleep(ctx, min(pause*time.Duration(pausedStreams), maxOverLimitPause))
 }
 
-func (c *Caller) problem(id uint64, p *lockstepv1.Problem) {
-	c.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Problem{Problem: p}})
+func (c *Caller) sendProblem(id uint64, p *lockstepv1.Problem) {
+	c.sendFrame(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Problem{Problem: p}})
 }
 
-// send queues a response or an event. It never blocks, because it is called from goroutines that serve all clients.
-func (c *Caller) send(f *lockstepv1.NodeFrame) {
-	if c.conn.slowReader(c.out) {
-		c.endOnError(errSlowReader)
+// sendFrame queues a response or an event. It never blocks, because it is called from goroutines that serve all clients.
+func (c *Caller) sendFrame(f *lockstepv1.NodeFrame) {
+	if c.conn.isSlowReader(c.sink) {
+		c.disconnectOnSendError(errSlowReader)
 		return
 	}
-	c.endOnError(c.out.TryEnqueueMessage(f))
+	c.disconnectOnSendError(c.sink.TryEnqueueMessage(f))
 }
 
-// endOnError disconnects the caller if a frame could not be queued, so that the client never silently
+// disconnectOnSendError disconnects the caller if a frame could not be queued, so that the client never silently
 // misses one.
-func (c *Caller) endOnError(err error) {
-	if err == nil || c.out.Err() != nil {
+func (c *Caller) disconnectOnSendError(err error) {
+	if err == nil || c.sink.Err() != nil {
 		return // nothing failed, or the caller has already ended
 	}
 	if errors.Is(err, transport.ErrFull) {
-		err = errOverflow
+		err = errSendBufferFull
 	}
 	c.server.logger.Warn("disconnected client", "principal", c.Principal(), "reason", err)
-	c.out.end(err)
+	c.sink.disconnect(err)
 }

@@ -15,13 +15,13 @@ func TestRequestQuotaIsFullAfterARejectedBurst(t *testing.T) {
 	start := time.Unix(1, 0)
 	percentAfter := func(d time.Duration) float64 {
 		r := capacity.Report{}
-		limiter.measure(r, start.Add(d))
+		limiter.measureCapacity(r, start.Add(d))
 		return r[capacity.RequestQuota].Percent()
 	}
-	require.Zero(t, limiter.take("a", quota, quota, 1, start))
-	require.True(t, limiter.exhausted("a", quota, start))
+	require.Zero(t, limiter.takeTokens("a", quota, quota, 1, start))
+	require.True(t, limiter.isNearlyExhausted("a", quota, start))
 	require.Less(t, percentAfter(0), 50.0, "nothing was rejected yet")
-	require.Positive(t, limiter.take("a", quota, 1, 1, start))
+	require.Positive(t, limiter.takeTokens("a", quota, 1, 1, start))
 	require.GreaterOrEqual(t, percentAfter(15*time.Second), 100.0)
 	require.Less(t, percentAfter(time.Minute), 50.0)
 }

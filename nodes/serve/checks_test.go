@@ -14,15 +14,15 @@ import (
 	"lockstep/engine"
 )
 
-// whole returns a valid request of each type with all string fields set.
-func whole() []*lockstepv1.ClientFrame {
+// fullyPopulatedRequests returns a valid request of each type with all string fields set.
+func fullyPopulatedRequests() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Sequence: 1}
-	secret, whatever := make([]byte, minSecret), int64(-1)
+	secret, whatever := make([]byte, minSecretBytes), int64(-1)
 	c := &lockstepv1.Consistency{MaxStalenessNs: &whatever}
 	root := &lockstepv1.Range{Prefix: "/"}
 	clusters := []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}, FormerAddresses: []string{"a:2"}}, {Name: "b"}}
 	const failed = lockstepv1.RunState_RUN_STATE_FAILED
-	random, now := string(secret), fixedWall().Format(time.RFC3339)
+	random, now := string(secret), fixedWallTime().Format(time.RFC3339)
 	return []*lockstepv1.ClientFrame{
 		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, AfterPath: "/a", AfterId: "i"}}},
 		{Body: &lockstepv1.ClientFrame_TakePermits{TakePermits: &lockstepv1.TakePermits{
@@ -143,8 +143,8 @@ func whole() []*lockstepv1.ClientFrame {
 	}
 }
 
-// elsewhere lists the string fields that are unused or validated outside parse and engine.ValidateCommand.
-var elsewhere = map[protoreflect.FullName]string{
+// fieldsCheckedElsewhere lists the string fields that are unused or validated outside parse and engine.ValidateCommand.
+var fieldsCheckedElsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":              "it belongs to an answer",
 	"lockstep.v1.ACL.read_info":              "it belongs to an answer",
 	"lockstep.v1.ACL.nodes":                  "it belongs to a response",
@@ -162,13 +162,13 @@ var elsewhere = map[protoreflect.FullName]string{
 // Handlers rely on every string having a length limit and every path being validated.
 func TestEveryTextAndPathIsChecked(t *testing.T) {
 	seen := map[protoreflect.FullName]bool{}
-	for _, f := range whole() {
-		require.NoError(t, wrong(f), "%v", f)
-		eachText(f.ProtoReflect(), func(field protoreflect.FieldDescriptor, old string, set func(string)) {
+	for _, f := range fullyPopulatedRequests() {
+		require.NoError(t, validateStateless(f), "%v", f)
+		forEachTextField(f.ProtoReflect(), func(field protoreflect.FieldDescriptor, old string, set func(string)) {
 			seen[field.FullName()] = true
 			bad := []string{strings.Repeat("/x", 4096)}
 			if field.FullName() == "lockstep.v1.ShareScript.text" {
-				bad[0] = strings.Repeat("x", MaxScript+1)
+				bad[0] = strings.Repeat("x", MaxScriptBytes+1)
 			}
 			name, part := field.Name(), field.FullName() == "lockstep.v1.LockSearch.path"
 			if name == "path" && !part || name == "prefix" || name == "after" || name == "after_path" || name == "namespace" {
@@ -176,19 +176,18 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 			}
 			for _, text := range bad {
 				set(text)
-				assert.Error(t, wrong(f), "%s is %.20q", field.FullName(), text)
+				assert.Error(t, validateStateless(f), "%s is %.20q", field.FullName(), text)
 			}
 			set(old)
 		})
 	}
-	for name := range texts(new(lockstepv1.ClientFrame).ProtoReflect().Descriptor(), map[protoreflect.FullName]bool{}) {
-		assert.True(t, seen[name] || elsewhere[name] != "", "%s: add it to whole, and check it in its row", name)
+	for name := range collectTextFields(new(lockstepv1.ClientFrame).ProtoReflect().Descriptor(), map[protoreflect.FullName]bool{}) {
+		assert.True(t, seen[name] || fieldsCheckedElsewhere[name] != "", "%s: add it to fullyPopulatedRequests, and check it in its spec", name)
 	}
 }
 
-// wrong returns the result of stateless validation.
-func wrong(f *lockstepv1.ClientFrame) error {
-	q, err := parsed(f, "someone")
+func validateStateless(f *lockstepv1.ClientFrame) error {
+	q, err := parseFrame(f, "someone")
 	if err == nil && q.command != nil {
 		if rejected := engine.ValidateCommand(q.command); rejected != nil {
 			return errors.New(rejected.Detail)
@@ -197,63 +196,63 @@ func wrong(f *lockstepv1.ClientFrame) error {
 	return err
 }
 
-func isText(field protoreflect.FieldDescriptor) bool {
+func isStringOrBytesField(field protoreflect.FieldDescriptor) bool {
 	return field.Kind() == protoreflect.StringKind || field.Kind() == protoreflect.BytesKind
 }
 
-// texts returns the names of all string fields in a message.
-func texts(m protoreflect.MessageDescriptor, all map[protoreflect.FullName]bool) map[protoreflect.FullName]bool {
+// collectTextFields returns the names of all string fields in a message.
+func collectTextFields(m protoreflect.MessageDescriptor, all map[protoreflect.FullName]bool) map[protoreflect.FullName]bool {
 	for i := range m.Fields().Len() {
 		switch field := m.Fields().Get(i); {
-		case elsewhere[field.FullName()] != "":
-		case isText(field):
+		case fieldsCheckedElsewhere[field.FullName()] != "":
+		case isStringOrBytesField(field):
 			all[field.FullName()] = true
 		case field.Message() != nil:
-			texts(field.Message(), all)
+			collectTextFields(field.Message(), all)
 		}
 	}
 	return all
 }
 
-// eachText calls f for each populated string field in a message.
-func eachText(m protoreflect.Message, f func(field protoreflect.FieldDescriptor, old string, set func(string))) {
+// forEachTextField calls f for each populated string field in a message.
+func forEachTextField(m protoreflect.Message, f func(field protoreflect.FieldDescriptor, old string, set func(string))) {
 	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case field.IsList() && field.Message() != nil:
 			for i := range v.List().Len() {
-				eachText(v.List().Get(i).Message(), f)
+				forEachTextField(v.List().Get(i).Message(), f)
 			}
 		case field.Message() != nil:
-			eachText(v.Message(), f)
+			forEachTextField(v.Message(), f)
 		case field.Kind() == protoreflect.BytesKind:
 			f(field, string(v.Bytes()), func(s string) { m.Set(field, protoreflect.ValueOfBytes([]byte(s))) })
-		case isText(field) && field.IsList():
+		case isStringOrBytesField(field) && field.IsList():
 			f(field, v.List().Get(0).String(), func(s string) { v.List().Set(0, protoreflect.ValueOfString(s)) })
-		case isText(field):
+		case isStringOrBytesField(field):
 			f(field, v.String(), func(s string) { m.Set(field, protoreflect.ValueOfString(s)) })
 		}
 		return true
 	})
 }
 
-func TestSecretsAreBounded(t *testing.T) {
+func TestSessionSecretLengthLimits(t *testing.T) {
 	frame := func(n int) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
 			Secret: make([]byte, n), TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second),
 		}}}
 	}
-	assert.Error(t, wrong(frame(minSecret-1)))
-	assert.NoError(t, wrong(frame(minSecret)))
-	assert.NoError(t, wrong(frame(maxSecret)))
-	assert.Error(t, wrong(frame(maxSecret+1)))
+	assert.Error(t, validateStateless(frame(minSecretBytes-1)))
+	assert.NoError(t, validateStateless(frame(minSecretBytes)))
+	assert.NoError(t, validateStateless(frame(maxSessionSecretBytes)))
+	assert.Error(t, validateStateless(frame(maxSessionSecretBytes+1)))
 }
 
 // Permissions are checked against the request's path, so an empty path would bypass the check.
-func TestEmptyPrefixIsTheRoot(t *testing.T) {
-	assert.Equal(t, "/", Path(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{}}}))
+func TestEmptyPrefixDefaultsToRootPath(t *testing.T) {
+	assert.Equal(t, "/", ParseReadPath(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{}}}))
 }
 
-func TestLeaseHolderSecretHint(t *testing.T) {
+func TestMissingLeaseSecretErrorHasHint(t *testing.T) {
 	release := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{}}}
-	assert.ErrorContains(t, checkLease(release), "send the one used to acquire the lease")
+	assert.ErrorContains(t, checkLeaseSecret(release), "send the one used to acquire the lease")
 }

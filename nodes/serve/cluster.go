@@ -15,38 +15,38 @@ import (
 )
 
 const (
-	// minStatusTimeout is the minimum timeout for fetching another node's status. Each half must
+	// minPeerStatusTimeout is the minimum timeout for fetching another node's status. Each half must
 	// cover a round trip between regions.
-	minStatusTimeout = 800 * time.Millisecond
+	minPeerStatusTimeout = 800 * time.Millisecond
 	// statusCacheTTL is how long a collected status is reused.
 	statusCacheTTL = 500 * time.Millisecond
 )
 
-// statusCache caches the cluster status, so that the load on other nodes does not grow with the number
+// clusterStatusCache caches the cluster status, so that the load on other nodes does not grow with the number
 // of clients.
-type statusCache struct {
+type clusterStatusCache struct {
 	mu sync.Mutex
-	// running is closed when the current refresh finishes. It is nil if no refresh is in progress.
-	running chan struct{}
-	// latest is the result of the last refresh, and ended is when that refresh finished.
-	latest *lockstepv1.Cluster
-	ended  time.Time
+	// refreshDoneCh is closed when the current refresh finishes. It is nil if no refresh is in progress.
+	refreshDoneCh chan struct{}
+	latest        *lockstepv1.Cluster
+	refreshedAt   time.Time
 }
 
-// statusTimeout returns the timeout for fetching another node's status. It allows one round trip for
+// peerStatusTimeout returns the timeout for fetching another node's status. It allows one round trip for
 // the request and another for that node's quorum check.
-func (s *Server) statusTimeout() time.Duration { return max(minStatusTimeout, s.heartbeatTimeout*2/3) }
+func (s *Server) peerStatusTimeout() time.Duration {
+	return max(minPeerStatusTimeout, s.heartbeatTimeout*2/3)
+}
 
-// collectStatus refreshes statusCache.latest if it is stale.
-func (s *Server) collectStatus() {
-	v := &s.statusCache
-	v.mu.Lock()
-	if v.running == nil && (v.latest == nil || s.clocks.Mono.Since(v.ended) >= statusCacheTTL) {
-		v.running = make(chan struct{})
+func (s *Server) refreshStatusIfStale() {
+	cache := &s.statusCache
+	cache.mu.Lock()
+	if cache.refreshDoneCh == nil && (cache.latest == nil || s.clocks.Mono.Since(cache.refreshedAt) >= statusCacheTTL) {
+		cache.refreshDoneCh = make(chan struct{})
 		go s.refreshStatusCache()
 	}
-	running := v.running
-	v.mu.Unlock()
+	running := cache.refreshDoneCh
+	cache.mu.Unlock()
 	if running != nil {
 		<-running
 	}
@@ -55,119 +55,119 @@ func (s *Server) collectStatus() {
 // ClusterStatus returns the status of all members, collected after the call began. The caller must not
 // modify it.
 func (s *Server) ClusterStatus() *lockstepv1.Cluster {
-	s.collectStatus() // this refresh may have started before the call
+	s.refreshStatusIfStale() // this refresh may have started before the call
 	s.clocks.Mono.Sleep(statusCacheTTL)
-	s.collectStatus()
+	s.refreshStatusIfStale()
 	s.statusCache.mu.Lock()
 	defer s.statusCache.mu.Unlock()
 	return s.statusCache.latest
 }
 
 func (s *Server) refreshStatusCache() {
-	c := s.askAll()
-	c.Leader = cmp.Or(diagnosis.Leader(c), silentLeader(c))
-	v := &s.statusCache
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.latest, v.ended = c, s.clocks.Mono.Now()
-	close(v.running)
-	v.running = nil
+	c := s.fetchMemberStatuses()
+	c.Leader = cmp.Or(diagnosis.Leader(c), findUnresponsiveLeader(c))
+	cache := &s.statusCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	cache.latest, cache.refreshedAt = c, s.clocks.Mono.Now()
+	close(cache.refreshDoneCh)
+	cache.refreshDoneCh = nil
 }
 
-// askAll fetches the status of all members, waiting up to statusTimeout.
-func (s *Server) askAll() *lockstepv1.Cluster {
-	late := make(chan struct{})
-	timer := s.clocks.Mono.AfterFunc(s.statusTimeout(), func() { close(late) })
+// fetchMemberStatuses fetches the status of all members, waiting up to peerStatusTimeout.
+func (s *Server) fetchMemberStatuses() *lockstepv1.Cluster {
+	timeoutCh := make(chan struct{})
+	timer := s.clocks.Mono.AfterFunc(s.peerStatusTimeout(), func() { close(timeoutCh) })
 	defer timer.Stop()
-	members := s.nodes()
-	if !slices.ContainsFunc(members, func(m *lockstepv1.Member) bool { return m.GetNode() == s.id.Node }) {
-		members = append(members, &lockstepv1.Member{Node: s.id.Node}) // it has not joined yet, or was removed
+	members := s.clusterMembers()
+	if !slices.ContainsFunc(members, func(m *lockstepv1.Member) bool { return m.GetNode() == s.identity.Node }) {
+		members = append(members, &lockstepv1.Member{Node: s.identity.Node}) // it has not joined yet, or was removed
 	}
-	c := &lockstepv1.Cluster{Name: s.id.Cluster, Node: s.id.Node}
-	var asking sync.WaitGroup
+	c := &lockstepv1.Cluster{Name: s.identity.Cluster, Node: s.identity.Node}
+	var wg sync.WaitGroup
 	for _, m := range members {
 		n := &lockstepv1.Cluster_Node{Member: m}
 		c.Nodes = append(c.Nodes, n)
-		asking.Go(func() {
-			status, err := s.statusOf(m.GetNode(), late)
+		wg.Go(func() {
+			status, err := s.fetchNodeStatus(m.GetNode(), timeoutCh)
 			if err != nil {
 				n.Problem = err.Error()
 			}
 			n.Status = status
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return c
 }
 
-// statusOf fetches one node's status, giving up when late is closed.
-func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Status, err error) {
-	if node == s.id.Node {
+// fetchNodeStatus gives up when timeoutCh is closed.
+func (s *Server) fetchNodeStatus(node string, timeoutCh <-chan struct{}) (st *lockstepv1.Status, err error) {
+	if node == s.identity.Node {
 		return s.ProbedStatus(), nil
 	}
 	response := make(chan *lockstepv1.Status, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Status{Status: &lockstepv1.GetStatus{}}}
-	s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetStatus() })
+	s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetStatus() })
 	select {
 	case st = <-response:
-	case <-late:
+	case <-timeoutCh:
 	}
 	if st != nil {
 		return st, nil
 	}
 	if err := s.peers.Rejection(node); err != nil {
-		return nil, fmt.Errorf("running, but not connected to %s: %w", s.id.Node, err)
+		return nil, fmt.Errorf("running, but not connected to %s: %w", s.identity.Node, err)
 	}
-	return nil, errors.New("no response to " + s.id.Node)
+	return nil, errors.New("no response to " + s.identity.Node)
 }
 
-// ProbedStatus implements peerrpc.Responder. It checks the quorum and the other voters for at most half of statusTimeout.
+// ProbedStatus implements peerrpc.Responder. It checks the quorum and the other voters for at most half of peerStatusTimeout.
 func (s *Server) ProbedStatus() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil
 	}
-	s.measure()
-	late := make(chan struct{})
-	timer := s.clocks.Mono.AfterFunc(s.statusTimeout()/2, func() { close(late) })
+	s.measureRoundTrips()
+	timeoutCh := make(chan struct{})
+	timer := s.clocks.Mono.AfterFunc(s.peerStatusTimeout()/2, func() { close(timeoutCh) })
 	defer timer.Stop()
-	proof := s.startProof()
-	unreachable := s.probeVoters(late)
+	round := s.startReadIndexRound()
+	unreachable := s.findUnreachableVoters(timeoutCh)
 	select {
-	case <-proof.done:
-	case <-late:
+	case <-round.done:
+	case <-timeoutCh:
 	}
 	st := s.Status()
 	st.UnreachableVoters = unreachable
 	return st
 }
 
-// silentLeader finds a leader that did not respond to this node but has a quorum according to another
+// findUnresponsiveLeader finds a leader that did not respond to this node but has a quorum according to another
 // node. It returns "" if there is none.
-func silentLeader(c *lockstepv1.Cluster) string {
+func findUnresponsiveLeader(c *lockstepv1.Cluster) string {
 	for _, n := range c.GetNodes() {
 		leader := n.GetStatus().GetLeader().GetNode()
-		silent := func(l *lockstepv1.Cluster_Node) bool {
+		isUnresponsiveLeader := func(l *lockstepv1.Cluster_Node) bool {
 			return l.GetMember().GetNode() == leader && l.GetStatus() == nil
 		}
-		if n.GetMember().GetNode() != c.GetNode() && n.GetStatus().GetQuorum() && slices.ContainsFunc(c.GetNodes(), silent) {
+		if n.GetMember().GetNode() != c.GetNode() && n.GetStatus().GetQuorum() && slices.ContainsFunc(c.GetNodes(), isUnresponsiveLeader) {
 			return leader
 		}
 	}
 	return ""
 }
 
-// getCluster replies with the cached cluster status. Problems are computed after filtering, so that
+// getClusterStatus replies with the cached cluster status. Problems are computed after filtering, so that
 // they do not leak hidden data.
-func getCluster(q *request) {
+func getClusterStatus(q *request) {
 	s := q.server
 	s.statusCache.mu.Lock()
 	c := proto.CloneOf(s.statusCache.latest)
 	s.statusCache.mu.Unlock()
 	// Hide the other nodes' counts if this node has not caught up since it started, because its ACL may be stale.
-	proved, _ := s.fresh.last()
+	syncedAt, _ := s.freshness.lastSync()
 	for _, n := range c.GetNodes() {
-		visible := q.visibility()
-		visible.totals = visible.totals && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
+		visible := q.newVisibilityFilter()
+		visible.canSeeTotals = visible.canSeeTotals && (!syncedAt.monoTime.IsZero() || n.GetMember().GetNode() == s.identity.Node)
 		if n.GetStatus() != nil {
 			visible.filterStatus(n.GetStatus())
 		}

@@ -15,217 +15,212 @@ import (
 
 // connKey identifies a client connection, either direct or relayed by another node.
 type connKey struct {
-	conn transport.Conn // nil for relayed and gateway clients
-	// For a relayed client, node is the relaying node and number is its ID for the connection. For a
-	// gateway client, only number is set.
-	node   string
-	number uint64
-	// principal ensures that clients with different principals never share a conn.
+	directConn transport.Conn // nil for relayed and gateway clients
+	// For a relayed client, connID was assigned by relayNode. For a gateway client, only connID is set.
+	relayNode string
+	connID    uint64
+	// principal ensures that clients with different principals never share a clientConn.
 	principal string
 }
 
-// conn holds the session bindings shared by all streams on a client connection. Session IDs are
+// clientConn holds the session bindings shared by all streams on a client connection. Session IDs are
 // guessable, so a connection must present a session's secret before using it.
 //
 // Only the leader verifies secrets and stores bindings, and they are discarded when it loses
 // leadership. A relaying node does not track them.
-type conn struct {
-	key    connKey
-	number uint64 // connection ID sent to the leader when relaying requests
-	relay  bool
-	// account tracks the principal's resource usage.
-	account *fairshare.Account
-	// client holds the client's address and certificate details.
-	client transport.Peer
+type clientConn struct {
+	key       connKey
+	localID   uint64 // connection ID sent to the leader when relaying requests
+	isRelayed bool
+	// usageAccount tracks the principal's resource usage.
+	usageAccount *fairshare.Account
+	// peer holds the client's address and certificate details.
+	peer transport.Peer
 
 	mu sync.Mutex
-	// leadership identifies the leader term for which the bindings are valid.
-	leadership *leadership.Leadership
-	bound      map[engine.SessionID]*binding
-	// pruneAt is the number of bindings that triggers the next sweep for closed sessions.
-	pruneAt  int
-	removed  bool
-	requests rate
-	uses     int // number of streams; guarded by conns.mu
+	// bindingLeadership identifies the leader term for which the bindings are valid.
+	bindingLeadership *leadership.Leadership
+	boundSessions     map[engine.SessionID]*sessionBinding
+	// pruneThreshold is the number of bindings that triggers the next sweep for closed sessions.
+	pruneThreshold int
+	removed        bool
+	requestRate    movingRate
+	streamCount    int // guarded by connRegistry.mu
 
-	// watched ensures that the cleanup callback for the connection is only registered once.
-	watched sync.Once
-	// known caches the principal's permissions and quota for the current ACL.
-	known atomic.Pointer[knownPermissions]
+	cleanupOnce sync.Once
+	accessCache atomic.Pointer[cachedAccess]
 }
 
-// minPruneSize is the minimum size at which a connection prunes its bound sessions.
-const minPruneSize = 1024
+const minBindingsToPrune = 1024
 
-// binding records that a client is allowed to use a session.
-type binding struct {
-	requests rate
+// sessionBinding records that a client is allowed to use a session.
+type sessionBinding struct {
+	requestRate movingRate
 }
 
-// bind records that the client has presented the session's secret. The binding is only valid during
+// bindSession records that the client has presented the session's secret. The binding is only valid during
 // the given leadership term.
-func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.SessionID) {
+func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadership, id engine.SessionID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.removed {
 		return // the connection has already closed
 	}
-	if c.leadership != t {
-		if c.leadership != nil && t.Term() < c.leadership.Term() {
+	if c.bindingLeadership != current {
+		if c.bindingLeadership != nil && current.Term() < c.bindingLeadership.Term() {
 			return // no longer the leader
 		}
-		c.account.Add(fairshare.Bindings, -int64(len(c.bound)))
-		c.leadership, c.bound = t, map[engine.SessionID]*binding{}
+		c.usageAccount.Add(fairshare.Bindings, -int64(len(c.boundSessions)))
+		c.bindingLeadership, c.boundSessions = current, map[engine.SessionID]*sessionBinding{}
 	}
-	if len(c.bound) >= max(c.pruneAt, minPruneSize) { // keep long-lived connections from accumulating closed sessions
-		before := len(c.bound)
-		maps.DeleteFunc(c.bound, func(id engine.SessionID, _ *binding) bool {
+	if len(c.boundSessions) >= max(c.pruneThreshold, minBindingsToPrune) { // keep long-lived connections from accumulating closed sessions
+		before := len(c.boundSessions)
+		maps.DeleteFunc(c.boundSessions, func(id engine.SessionID, _ *sessionBinding) bool {
 			_, found := e.Session(id)
 			return !found
 		})
-		c.account.Add(fairshare.Bindings, int64(len(c.bound)-before))
-		c.pruneAt = 2 * len(c.bound)
+		c.usageAccount.Add(fairshare.Bindings, int64(len(c.boundSessions)-before))
+		c.pruneThreshold = 2 * len(c.boundSessions)
 	}
-	if c.bound[id] == nil {
-		c.bound[id] = new(binding)
-		c.account.Add(fairshare.Bindings, 1)
+	if c.boundSessions[id] == nil {
+		c.boundSessions[id] = new(sessionBinding)
+		c.usageAccount.Add(fairshare.Bindings, 1)
 	}
 }
 
-// isBound reports whether the client has bound the session during the given leadership term.
-func (c *conn) isBound(t *leadership.Leadership, id engine.SessionID) bool {
+// isSessionBound reports whether the client has bound the session during the given leadership term.
+func (c *clientConn) isSessionBound(current *leadership.Leadership, id engine.SessionID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.bound[id] != nil && c.leadership == t
+	return c.boundSessions[id] != nil && c.bindingLeadership == current
 }
 
-// count counts a request for a bound session, or for the connection as a whole if id is 0.
-func (c *conn) count(id engine.SessionID, now time.Time) {
+// countRequest counts a request for a bound session, or for the connection as a whole if id is 0.
+func (c *clientConn) countRequest(id engine.SessionID, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b, bound := c.bound[id]; bound {
-		b.requests.add(singleEvent, now)
+	if b, bound := c.boundSessions[id]; bound {
+		b.requestRate.add(ratePerEvent, now)
 	} else if id == 0 {
-		c.requests.add(singleEvent, now)
+		c.requestRate.add(ratePerEvent, now)
 	}
 }
 
-// requestsFor returns a session's request rate per second.
-func (c *conn) requestsFor(id engine.SessionID, now time.Time) float64 {
+// sessionRequestRate returns a session's request rate per second.
+func (c *clientConn) sessionRequestRate(id engine.SessionID, now time.Time) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b := c.bound[id]; b != nil {
-		return b.requests.now(now)
+	if b := c.boundSessions[id]; b != nil {
+		return b.requestRate.valueAt(now)
 	}
 	return 0
 }
 
-// conns holds the client connections with open streams.
-type conns struct {
-	mu   sync.Mutex
-	open map[connKey]*conn
-	next uint64
-	// closed holds the decaying request rate of each principal's closed connections.
-	closed map[string]load
+// connRegistry holds the client connections with open streams.
+type connRegistry struct {
+	mu         sync.Mutex
+	openConns  map[connKey]*clientConn
+	lastConnID uint64
+	// closedConnLoads holds the decaying request rate of each principal's closed connections.
+	closedConnLoads map[string]principalLoad
 }
 
-// enter returns the conn that a stream belongs to, and creates it if necessary. The caller must
-// call leave.
-func (r *conns) enter(key connKey, client transport.Peer, account *fairshare.Account) *conn {
+// refConn returns the connection that a stream belongs to, and creates it if necessary. The caller must
+// call unrefConn.
+func (r *connRegistry) refConn(key connKey, client transport.Peer, account *fairshare.Account) *clientConn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := r.open[key]
+	c := r.openConns[key]
 	if c == nil {
-		r.next++
-		c = &conn{key: key, number: r.next, relay: key.node != "", client: client, account: account}
-		r.open[key] = c
+		r.lastConnID++
+		c = &clientConn{key: key, localID: r.lastConnID, isRelayed: key.relayNode != "", peer: client, usageAccount: account}
+		r.openConns[key] = c
 	}
-	c.uses++
+	c.streamCount++
 	return c
 }
 
-func (r *conns) leave(c *conn) {
+func (r *connRegistry) unrefConn(c *clientConn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c.uses--
+	c.streamCount--
 	// A direct connection keeps its bindings until it closes. Relayed and gateway connections are
 	// removed with their last stream or caller.
-	if c.uses == 0 && (c.key.conn == nil || c.key.conn.Context().Err() != nil) {
+	if c.streamCount == 0 && (c.key.directConn == nil || c.key.directConn.Context().Err() != nil) {
 		r.remove(c)
 	}
 }
 
-// forget removes a client connection that has closed.
-func (r *conns) forget(c *conn) {
+// removeIfUnused removes a client connection that has closed.
+func (r *connRegistry) removeIfUnused(c *clientConn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.uses == 0 {
+	if c.streamCount == 0 {
 		r.remove(c)
 	}
 }
 
 // remove unregisters a connection and releases its session bindings. It is idempotent.
-func (r *conns) remove(c *conn) {
-	delete(r.open, c.key)
+func (r *connRegistry) remove(c *clientConn) {
+	delete(r.openConns, c.key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.account.Add(fairshare.Bindings, -int64(len(c.bound)))
-	c.bound = nil
+	c.usageAccount.Add(fairshare.Bindings, -int64(len(c.boundSessions)))
+	c.boundSessions = nil
 	if !c.removed {
-		r.keepRate(c)
+		r.retainRequestRate(c)
 	}
 	c.removed = true
 }
 
-// keepRate adds a closed connection's request rate to the total for its principal. It also removes the
+// retainRequestRate adds a closed connection's request rate to the total for its principal. It also removes the
 // totals for idle principals.
-func (r *conns) keepRate(c *conn) {
-	at := c.requests.at
-	if c.requests.perSecond == 0 {
+func (r *connRegistry) retainRequestRate(c *clientConn) {
+	at := c.requestRate.updatedAt
+	if c.requestRate.perSecond == 0 {
 		return
 	}
-	maps.DeleteFunc(r.closed, func(_ string, of load) bool { return of.all.now(at) < singleEvent/10 })
-	if r.closed == nil {
-		r.closed = map[string]load{}
+	maps.DeleteFunc(r.closedConnLoads, func(_ string, l principalLoad) bool { return l.totalRate.valueAt(at) < ratePerEvent/10 })
+	if r.closedConnLoads == nil {
+		r.closedConnLoads = map[string]principalLoad{}
 	}
-	sum := r.closed[c.key.principal]
-	sum.add(c.requests.perSecond, c.client.Address, at)
-	r.closed[c.key.principal] = sum
+	sum := r.closedConnLoads[c.key.principal]
+	sum.add(c.requestRate.perSecond, c.peer.Address, at)
+	r.closedConnLoads[c.key.principal] = sum
 }
 
-func (r *conns) count() (direct, relayed int) {
+func (r *connRegistry) countConns() (direct, relayed int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, c := range r.open {
-		if c.relay {
+	for _, c := range r.openConns {
+		if c.isRelayed {
 			relayed++
 		}
 	}
-	return len(r.open) - relayed, relayed
+	return len(r.openConns) - relayed, relayed
 }
 
-// load returns the value for Welcome.load. It is sent to every client, so it is deliberately too
+// loadLevel returns the value for Welcome.load. It is sent to every client, so it is deliberately too
 // coarse to reveal other clients' activity.
-func (r *conns) load() uint32 {
+func (r *connRegistry) loadLevel() uint32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return uint32(bits.Len(uint(len(r.open) / 2)))
+	return uint32(bits.Len(uint(len(r.openConns) / 2)))
 }
 
-// requests returns the request rate of each principal.
-func (r *conns) requests(now time.Time) map[string]load {
+func (r *connRegistry) loadsByPrincipal(now time.Time) map[string]principalLoad {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sums := maps.Clone(r.closed)
+	sums := maps.Clone(r.closedConnLoads)
 	if sums == nil {
-		sums = map[string]load{}
+		sums = map[string]principalLoad{}
 	}
-	for _, c := range r.open {
+	for _, c := range r.openConns {
 		c.mu.Lock()
-		perSecond := c.requests.now(now)
+		perSecond := c.requestRate.valueAt(now)
 		c.mu.Unlock()
 		sum := sums[c.key.principal]
-		sum.add(perSecond, c.client.Address, now)
+		sum.add(perSecond, c.peer.Address, now)
 		sums[c.key.principal] = sum
 	}
 	return sums

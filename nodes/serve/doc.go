@@ -17,7 +17,7 @@
 //   - A caller is one client's sequence of requests; see Caller.
 //   - A leadership is this node's time as leader in one Raft term.
 //   - A quorum check confirms with a majority that this node is still the leader, as in Raft's ReadIndex.
-//   - A proof is a completed ReadIndex request. It bounds how stale this node's state can be.
+//   - A sync is a completed ReadIndex request. It bounds how stale this node's state can be.
 //   - A hold is the TTL of a grant. It is measured in log time, which pauses while there is no leader.
 //   - An ops stream carries a client's ordinary requests. Heartbeats have a separate stream, so that they are not delayed.
 package serve

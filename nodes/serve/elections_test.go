@@ -12,50 +12,50 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// electingRaft is a fake Raft whose leader can be changed by the test.
-type electingRaft struct {
+// fakeLeaderRaft is a fake Raft whose leader can be changed by the test.
+type fakeLeaderRaft struct {
 	Raft
 	leader string
-	// asked, if not nil, is called once after the leader has been looked up.
-	asked func()
+	// onLeaderLookup, if not nil, is called once after the leader has been looked up.
+	onLeaderLookup func()
 }
 
-func (e *electingRaft) Leader() (node, address string) {
-	leader, asked := e.leader, e.asked
-	e.asked = nil
-	if asked != nil {
-		asked()
+func (e *fakeLeaderRaft) Leader() (node, address string) {
+	leader, hook := e.leader, e.onLeaderLookup
+	e.onLeaderLookup = nil
+	if hook != nil {
+		hook()
 	}
 	return leader, ""
 }
 
-// member is a node that has joined its cluster.
-type member struct{ Cluster }
+// joinedClusterStub is a node that has joined its cluster.
+type joinedClusterStub struct{ ClusterInfo }
 
-func (member) NotReadyReason() error { return nil }
+func (joinedClusterStub) NotReadyReason() error { return nil }
 
 func TestRequestsWaitInEveryElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		steady := clocks.Steady()
-		raft := &electingRaft{}
+		raft := &fakeLeaderRaft{}
 		s := &Server{
-			id: Identity{Node: "n1"}, raft: raft, cluster: member{}, clocks: steady, changed: make(chan struct{}),
-			tracker: leadership.New("n1", leadership.Config{}, leadership.Deps{Clocks: steady, Logger: slog.New(slog.DiscardHandler)}),
+			identity: NodeIdentity{Node: "n1"}, raft: raft, cluster: joinedClusterStub{}, clocks: steady, leaderChangedCh: make(chan struct{}),
+			leaderTracker: leadership.New("n1", leadership.Config{}, leadership.Deps{Clocks: steady, Logger: slog.New(slog.DiscardHandler)}),
 		}
 		waits := func() time.Duration {
 			began := steady.Mono.Now()
-			assert.Nil(t, s.leading(t.Context()))
+			assert.Nil(t, s.awaitElection(t.Context()))
 			return steady.Mono.Since(began)
 		}
 		elect := func(leader string) {
 			raft.leader = leader
-			s.LeadershipChanged()
+			s.OnLeaderChange()
 		}
-		raft.asked = func() { elect("n2") }
+		raft.onLeaderLookup = func() { elect("n2") }
 		assert.Zero(t, waits(), "n2 was elected just after the request had found no leader")
 		steady.Mono.Sleep(time.Hour)
 		elect("")
-		assert.Equal(t, electionWait, waits(), "the next election has just begun")
+		assert.Equal(t, maxElectionWait, waits(), "the next election has just begun")
 		assert.Zero(t, waits(), "there has been no leader for long")
 	})
 }

@@ -22,40 +22,42 @@ func ProblemOf(err error) *lockstepv1.Problem {
 	return nil
 }
 
-// RejectionError is returned by Retry.Do if the cluster rejected a request. The request had no effect.
+// RejectionError is returned by RetryPolicy.Do if the cluster rejected a request. The request had no effect.
 type RejectionError struct{ Rejection *lockstepv1.Rejection }
 
 // Error implements error.
 func (e *RejectionError) Error() string { return e.Rejection.GetDetail() }
 
-// InDoubtError is returned by Retry.Do if a request may or may not have taken effect.
+// InDoubtError is returned by RetryPolicy.Do if a request may or may not have taken effect.
 type InDoubtError struct {
-	// Last is the error from the final attempt. It is deliberately not wrapped, because an earlier
+	// LastErr is the error from the final attempt. It is deliberately not wrapped, because an earlier
 	// attempt may have succeeded.
-	Last error
+	LastErr error
 }
 
 // Error implements error.
-func (e *InDoubtError) Error() string { return "the request may have taken effect: " + e.Last.Error() }
+func (e *InDoubtError) Error() string {
+	return "the request may have taken effect: " + e.LastErr.Error()
+}
 
 var (
-	// ErrEnded is returned by Handle and Next after the Caller is closed.
-	ErrEnded = errors.New("serve: connection closed")
+	// ErrCallerClosed is returned by Handle and NextEvent after the Caller is closed.
+	ErrCallerClosed = errors.New("serve: connection closed")
 
-	// errShed is returned by Handle if a request timed out before it could be submitted.
-	errShed = &ProblemError{&lockstepv1.Problem{
+	// errQueueTimeout is returned by Handle if a request timed out before it could be submitted.
+	errQueueTimeout = &ProblemError{&lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "the request timed out in the queue and was not executed; send fewer requests",
 	}}
 	// errSlowReader disconnects a client that sends requests faster than it reads responses.
 	errSlowReader = errors.New("client is reading responses too slowly")
-	// errIgnoresRejections disconnects a relayed client that keeps exceeding its limits.
-	errIgnoresRejections = errors.New("client repeatedly exceeded its limits without backing off")
-	errRelayEnded        = errors.New("lost connection to the leader")
-	errProofTooSlow      = errors.New("checking with the leader took longer than the staleness limit")
-	// errLeadershipOver fails reads and closes callers when this node loses leadership.
-	errLeadershipOver = errors.New("this node is no longer the leader")
+	// errTooManyLimitViolations disconnects a relayed client that keeps exceeding its limits.
+	errTooManyLimitViolations = errors.New("client repeatedly exceeded its limits without backing off")
+	errRelayClosed            = errors.New("lost connection to the leader")
+	errReadIndexTooSlow       = errors.New("checking with the leader took longer than the staleness limit")
+	// errLeadershipLost fails reads and closes callers when this node loses leadership.
+	errLeadershipLost = errors.New("this node is no longer the leader")
 )
 
-// errOverflow wraps errSlowReader. It means that the caller's send buffer is full, as opposed to the
+// errSendBufferFull wraps errSlowReader. It means that the caller's send buffer is full, as opposed to the
 // principal being over its memory limit. A single burst of responses can cause this.
-var errOverflow = fmt.Errorf("%w", errSlowReader)
+var errSendBufferFull = fmt.Errorf("%w", errSlowReader)

@@ -10,33 +10,32 @@ import (
 )
 
 const (
-	// defaultExplained is how many waiters are explained by default, and maxExplained the maximum.
-	defaultExplained = 10
-	maxExplained     = 100
+	defaultExplainedWaiters = 10
+	maxExplainedWaiters     = 100
 )
 
-func explain(q *request) {
+func explainLock(q *request) {
 	v, limit := q.view, int(q.frame.GetExplain().GetLimit())
 	if limit == 0 {
-		limit = defaultExplained
+		limit = defaultExplainedWaiters
 	}
-	lock, found := v.Lock(q.path)
+	lock, found := v.Lock(q.readPath)
 	if !found {
-		lock.Path = q.path
+		lock.Path = q.readPath
 	}
-	r, at := v.RulesOf(q.path)
-	out := &lockstepv1.Explanation{ReadInfo: v.info, Rules: protoconv.Rules(at, r), Lock: protoconv.Lock(&lock, v.now, v.IsLease)}
-	q.addDemand(out.GetLock())
+	r, rulesPath := v.RulesOf(q.readPath)
+	out := &lockstepv1.Explanation{ReadInfo: v.readInfo, Rules: protoconv.Rules(rulesPath, r), Lock: protoconv.Lock(&lock, v.logTime, v.IsLease)}
+	q.addContentionStats(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
 		if id != 0 && !slices.Contains(mentioned, id) {
 			mentioned = append(mentioned, id)
 		}
 	}
-	for _, h := range lock.Holders[:min(len(lock.Holders), maxExplained)] {
+	for _, h := range lock.Holders[:min(len(lock.Holders), maxExplainedWaiters)] {
 		mention(h.Session)
 	}
-	explained := v.Explain(q.path, min(limit, maxExplained))
+	explained := v.Explain(q.readPath, min(limit, maxExplainedWaiters))
 	for i := range explained {
 		x := &explained[i]
 		out.Waiters = append(out.Waiters, protoconv.Explained(x))
@@ -52,30 +51,30 @@ func explain(q *request) {
 	}
 	var neighbors engine.Neighbors
 	if q.frame.GetExplain().GetDescribe() {
-		neighbors = v.Neighbors(q.path, describe.MaxHolders-len(lock.Holders))
+		neighbors = v.Neighbors(q.readPath, describe.MaxHolders-len(lock.Holders))
 	}
 	for _, h := range neighbors.Holders {
 		mention(h.Session)
 	}
-	sessions, translate := v.SessionsByID(mentioned), q.describe()
+	sessions, toProto := v.SessionsByID(mentioned), q.newSessionConverter()
 	for i := range sessions {
-		out.Sessions = append(out.Sessions, translate(&sessions[i]))
+		out.Sessions = append(out.Sessions, toProto(&sessions[i]))
 	}
 	if q.frame.GetExplain().GetDescribe() {
-		out.Description = describe.Lock(q.facts(out, &lock, neighbors))
+		out.Description = describe.Lock(q.gatherLockFacts(out, &lock, neighbors))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
 }
 
-// facts gathers the input for describe.Lock.
-func (q *request) facts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.Facts {
-	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.operator()}
+// gatherLockFacts gathers the input for describe.Lock.
+func (q *request) gatherLockFacts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.Facts {
+	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
 		held.IsLease = q.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
-	permitted := q.mayAffectOthers()
+	permitted := q.maySendPrivileged()
 	facts.Details = func(path string, token engine.Token) engine.GrantDetails {
 		details := q.view.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted

@@ -16,17 +16,17 @@ import (
 // encodeCostPerByte estimates the CPU time to encode one byte of JSON.
 const encodeCostPerByte = 20 * time.Nanosecond
 
-// Permit lets a gateway reject a request before reading its body. name is the ClientFrame field name,
+// PreAuthorize lets a gateway reject a request before reading its body. name is the ClientFrame field name,
 // or "" if there is none, and bytes is the body length, or -1 if unknown. It returns a *RejectionError
 // if the principal is not allowed to send the request. If permissions cannot be checked, it returns a
 // *ProblemError or the context's cause. Handle repeats the check.
-func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64) error {
-	q := &request{Caller: c, ctx: ctx, row: table[name]}
-	if q.row == nil || q.row.who != operatorsOnly && q.row.who != anyPermission {
+func (c *Caller) PreAuthorize(ctx context.Context, name protoreflect.Name, bytes int64) error {
+	q := &request{Caller: c, ctx: ctx, spec: requestSpecs[name]}
+	if q.spec == nil || q.spec.access != accessOperatorOnly && q.spec.access != accessAnyPermission {
 		if bytes <= transport.OrdinaryFrame {
 			return nil
 		}
-		q.row = largeRequest
+		q.spec = largeRequestSpec
 	}
 	if q.checkAccess() == nil {
 		return nil
@@ -38,82 +38,82 @@ func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64
 	if rejected == nil {
 		return nil
 	}
-	q.noteIfForbidden(rejected)
+	q.auditIfForbidden(rejected)
 	return &RejectionError{protoconv.Response(rejected).GetRejection()}
 }
 
-// largeRequest is the access rule for large requests of any type. The principal must have at least one
+// largeRequestSpec is the access rule for large requests of any type. The principal must have at least one
 // permission.
-var largeRequest = &row{who: anyPermission}
+var largeRequestSpec = &requestSpec{access: accessAnyPermission}
 
-// Charge counts a request that never reaches Handle, such as a malformed one, toward the principal's
+// ChargeRequest counts a request that never reaches Handle, such as a malformed one, toward the principal's
 // quota. If the quota is exhausted, it backs off like Handle and returns a *ProblemError. It may be a
 // no-op once the caller is closed.
-func (c *Caller) Charge() error {
-	ctx := c.inbox.ctx
-	if !c.inbox.lockSubmit(ctx) {
+func (c *Caller) ChargeRequest() error {
+	ctx := c.gatewayInbox.ctx
+	if !c.gatewayInbox.lockSubmit(ctx) {
 		return nil
 	}
-	defer func() { <-c.inbox.submitLock }()
+	defer func() { <-c.gatewayInbox.submitLock }()
 	c.countRequest(c.server.clocks.Mono.Now())
-	q := &request{Caller: c, ctx: ctx, row: unknown}
-	problem := q.checkQuota()
+	q := &request{Caller: c, ctx: ctx, spec: unknownRequestSpec}
+	problem := q.chargeQuota()
 	if problem == nil {
 		return nil
 	}
-	c.pause = pauseAfterRejection
-	c.backOff(ctx)
+	c.pendingPause = rateLimitPause
+	c.pauseIfOverLimit(ctx)
 	return &ProblemError{problem}
 }
 
-// Reserve charges the principal for the memory used by incomplete requests. It returns a *ProblemError
+// ReserveMemory charges the principal for the memory used by incomplete requests. It returns a *ProblemError
 // if that would exceed the principal's share. A negative value releases memory and always succeeds,
 // even after the caller is closed.
-func (c *Caller) Reserve(bytes int) error {
+func (c *Caller) ReserveMemory(bytes int) error {
 	if bytes <= 0 {
-		c.conn.account.Add(fairshare.Frames, int64(bytes))
-	} else if err := c.conn.account.Take(fairshare.Frames, int64(bytes)); err != nil {
-		return &ProblemError{exhausted(err)}
+		c.conn.usageAccount.Add(fairshare.Frames, int64(bytes))
+	} else if err := c.conn.usageAccount.Take(fairshare.Frames, int64(bytes)); err != nil {
+		return &ProblemError{exhaustedProblem(err)}
 	}
 	return nil
 }
 
-// WaitToDecode applies the principal's rate limit for large requests. If ctx is canceled while
+// ThrottleLargeRequest applies the principal's rate limit for large requests. If ctx is canceled while
 // waiting, it returns the cause, and the caller must drop the request.
-func (c *Caller) WaitToDecode(ctx context.Context, bytes int) error {
-	c.server.sleep(ctx, c.chargeBytes(bytes))
+func (c *Caller) ThrottleLargeRequest(ctx context.Context, bytes int) error {
+	c.server.sleep(ctx, c.chargeRequestBytes(bytes))
 	return context.Cause(ctx)
 }
 
-// chargeBytes charges a large request to the principal's bandwidth limit, and returns how long the
+// chargeRequestBytes charges a large request to the principal's bandwidth limit, and returns how long the
 // request must wait.
-func (c *Caller) chargeBytes(bytes int) time.Duration {
+func (c *Caller) chargeRequestBytes(bytes int) time.Duration {
 	if bytes <= transport.OrdinaryFrame {
 		return 0
 	}
-	return c.conn.account.ChargeBytes(bytes, c.server.clocks.Mono.Now())
+	return c.conn.usageAccount.ChargeBytes(bytes, c.server.clocks.Mono.Now())
 }
 
 // ChargeOverhead charges the principal for input that is not part of a request, and returns how long
 // the gateway must wait before reading more. It works even after the caller is closed.
 func (c *Caller) ChargeOverhead(bytes int) time.Duration {
-	return c.conn.account.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
+	return c.conn.usageAccount.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
 }
 
 // ChargeEncoding charges the principal for the CPU time needed to encode a large response.
 func (c *Caller) ChargeEncoding(bytes int) {
 	if bytes > transport.OrdinaryFrame {
-		c.conn.account.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
+		c.conn.usageAccount.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 	}
 }
 
-// Sending charges the principal for a response buffer while send runs. If the principal has too much
+// WithResponseMemory charges the principal for a response buffer while send runs. If the principal has too much
 // unread data, it returns a *ProblemError without calling send.
-func (c *Caller) Sending(bytes int, send func()) error {
+func (c *Caller) WithResponseMemory(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
-	if account := c.conn.account; bytes > transport.OrdinaryFrame {
+	if account := c.conn.usageAccount; bytes > transport.OrdinaryFrame {
 		if err := account.Take(fairshare.Responses, int64(bytes)); err != nil {
-			return &ProblemError{exhausted(err)}
+			return &ProblemError{exhaustedProblem(err)}
 		}
 		defer account.Add(fairshare.Responses, -int64(bytes))
 	}
@@ -121,13 +121,13 @@ func (c *Caller) Sending(bytes int, send func()) error {
 	return nil
 }
 
-// Work runs a task outside of any request and charges the principal for the CPU time that the task returns. Each
-// principal, including operators, runs one task at a time and is delayed if it has used too much CPU time. Work
+// RunThrottled runs a task outside of any request and charges the principal for the CPU time that the task returns. Each
+// principal, including operators, runs one task at a time and is delayed if it has used too much CPU time. It
 // returns false if ctx is canceled or the caller is closed before the task starts.
-func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
+func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bool {
 	ctx, cancel := c.Context(ctx)
 	defer cancel()
-	account, clock := c.conn.account, c.server.clocks.Mono
+	account, clock := c.conn.usageAccount, c.server.clocks.Mono
 	select {
 	case account.Working <- struct{}{}:
 		defer func() { <-account.Working }()
@@ -143,13 +143,13 @@ func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
 	return true
 }
 
-// IgnoreEvents discards the caller's events, for gateways that never call Next. It must be called before the first request.
-func (c *Caller) IgnoreEvents() { c.inbox.dropEvents = true }
+// IgnoreEvents discards the caller's events, for gateways that never call NextEvent. It must be called before the first request.
+func (c *Caller) IgnoreEvents() { c.gatewayInbox.dropEvents = true }
 
-// ShedAfter makes Handle fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer
+// SetQueueTimeout makes Handle fail with CODE_RESOURCE_EXHAUSTED if a request has been queued for longer
 // than d. This keeps a gateway from submitting a request so close to its deadline that the outcome
 // would be unknown. It must be called before the first request.
-func (c *Caller) ShedAfter(d time.Duration) { c.inbox.shedAfter = d }
+func (c *Caller) SetQueueTimeout(d time.Duration) { c.gatewayInbox.queueTimeout = d }
 
-// Ended reports whether the caller is closed.
-func (c *Caller) Ended() bool { return c.inbox.ctx.Err() != nil }
+// IsClosed reports whether the caller is closed.
+func (c *Caller) IsClosed() bool { return c.gatewayInbox.ctx.Err() != nil }

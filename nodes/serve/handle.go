@@ -21,21 +21,21 @@ import (
 // Caller, rebind its sessions and retry any pending requests.
 func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	in := newInbox(peer)
-	account, leave, rejected := s.peers.Admit(in)
+	account, release, rejected := s.peers.Admit(in)
 	if rejected != nil {
 		return nil, &ProblemError{rejected}
 	}
-	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
-	c.inbox = in
-	in.onResize = unread(account)
+	c := s.newCaller(s.clientConns.refConn(connKey{connID: s.gatewayCallerCount.Add(1), principal: peer.Principal}, peer, account), in)
+	c.gatewayInbox = in
+	in.onQueueResize = newResponseBytesTracker(account)
 	context.AfterFunc(in.ctx, func() {
-		in.submitLock <- struct{}{} // never released: nothing may be submitted after leave
-		c.leave()
-		in.drop()
-		leave()
+		in.submitLock <- struct{}{} // never released: nothing may be submitted after releaseResources
+		c.releaseResources()
+		in.discardEvents()
+		release()
 	})
-	if id, presented := passwordOf(peer); presented {
-		go s.endWithPassword(in, id)
+	if id, usesPassword := passwordIDOf(peer); usesPassword {
+		go s.closeWhenPasswordInvalid(in, id)
 	}
 	return c, nil
 }
@@ -46,30 +46,30 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // request. The response must not be modified.
 //
 // Rejections and Queued are returned as responses, not errors. After Queued, the result of the wait
-// arrives as an event from Caller.Next.
+// arrives as an event from Caller.NextEvent.
 //
-// Handle fails with a *ProblemError, the context's cause, or an error wrapping ErrEnded. In the last
+// Handle fails with a *ProblemError, the context's cause, or an error wrapping ErrCallerClosed. In the last
 // two cases, and with CODE_UNKNOWN_OUTCOME, the request may have taken effect. It is safe to retry
-// with the same header on a caller that has bound the session; see Retry.
+// with the same header on a caller that has bound the session; see RetryPolicy.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	in := caller.inbox
+	in := caller.gatewayInbox
 	if ctx.Done() == nil { // ctx is never canceled, so no derived context is needed
 		ctx = in.ctx
-	} else if ctx.Value(callerKey{}) != caller {
+	} else if ctx.Value(callerContextKey{}) != caller {
 		var cancel context.CancelFunc
 		ctx, cancel = caller.Context(ctx)
 		defer cancel()
 	}
-	a := in.expect(request)
-	if err := caller.submitFromGateway(ctx, a.request); err != nil {
-		in.collect(a)
+	call := in.registerCall(request)
+	if err := caller.submitFromGateway(ctx, call.request); err != nil {
+		in.finishCall(call)
 		return nil, err
 	}
 	select {
-	case <-a.responded:
+	case <-call.respondedCh:
 	case <-ctx.Done():
 	}
-	switch response := in.collect(a); {
+	switch response := in.finishCall(call); {
 	case response != nil && response.GetProblem() == nil:
 		return response, nil
 	case ctx.Err() != nil && response.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
@@ -79,16 +79,16 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	}
 }
 
-type callerKey struct{}
+type callerContextKey struct{}
 
-// Context derives a context that is also canceled when the caller is closed, with a cause that wraps ErrEnded. The caller must be from
+// Context derives a context that is also canceled when the caller is closed, with a cause that wraps ErrCallerClosed. The caller must be from
 // Admit. Passing the context to Handle saves deriving one for each request.
 func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callerKey{}, c))
-	if err := c.inbox.Err(); err != nil { // AfterFunc is asynchronous, so a request could start before it runs
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callerContextKey{}, c))
+	if err := c.gatewayInbox.Err(); err != nil { // AfterFunc is asynchronous, so a request could start before it runs
 		cancel(err)
 	}
-	stop := context.AfterFunc(c.inbox.ctx, func() { cancel(c.inbox.Err()) })
+	stop := context.AfterFunc(c.gatewayInbox.ctx, func() { cancel(c.gatewayInbox.Err()) })
 	return ctx, func() {
 		stop()
 		cancel(nil)
@@ -100,40 +100,40 @@ func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFu
 func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := transport.AppendMessage(nil, f)
 	if err != nil {
-		return &ProblemError{invalid("invalid request: %v", err)}
+		return &ProblemError{invalidProblem("invalid request: %v", err)}
 	}
 	payload = payload[transport.FrameHeader:]
 	if len(payload) > peers.MaxClientFrame {
-		return &ProblemError{invalid("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrame)}
+		return &ProblemError{invalidProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrame)}
 	}
-	account := c.conn.account
+	account := c.conn.usageAccount
 	if err := account.Take(fairshare.Frames, int64(len(payload))); err != nil {
-		return &ProblemError{exhausted(err)}
+		return &ProblemError{exhaustedProblem(err)}
 	}
 	defer account.Add(fairshare.Frames, -int64(len(payload)))
-	if err := c.awaitTurn(ctx, len(payload)); err != nil {
+	if err := c.throttleAndLockSubmit(ctx, len(payload)); err != nil {
 		return err
 	}
-	defer func() { <-c.inbox.submitLock }()
-	if rowOf(f).consistency != inLog {
+	defer func() { <-c.gatewayInbox.submitLock }()
+	if requestSpecOf(f).execMode != execViaLog {
 		f = proto.CloneOf(f) // submit retains it, possibly after Handle has returned
 	}
 	c.submit(ctx, f, payload)
 	return nil
 }
 
-// awaitTurn applies the rate limit for a request of this size and acquires submitLock. The lock is not
+// throttleAndLockSubmit applies the rate limit for a request of this size and acquires submitLock. The lock is not
 // held on error.
-func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
-	in, clock := c.inbox, c.server.clocks.Mono
+func (c *Caller) throttleAndLockSubmit(ctx context.Context, bytes int) error {
+	in, clock := c.gatewayInbox, c.server.clocks.Mono
 	arrived := clock.Now()
-	wait := c.chargeBytes(bytes)
-	if in.shedAfter > 0 && wait > in.shedAfter/2 {
-		c.conn.account.ChargeBytes(-bytes, arrived) // refund, so that retries do not accumulate debt
-		return errShed
+	wait := c.chargeRequestBytes(bytes)
+	if in.queueTimeout > 0 && wait > in.queueTimeout/2 {
+		c.conn.usageAccount.ChargeBytes(-bytes, arrived) // refund, so that retries do not accumulate debt
+		return errQueueTimeout
 	}
 	if c.server.sleep(ctx, wait) && in.lockSubmit(ctx) {
-		late := in.shedAfter > 0 && clock.Since(arrived) > in.shedAfter
+		late := in.queueTimeout > 0 && clock.Since(arrived) > in.queueTimeout
 		if !late && ctx.Err() == nil && in.Err() == nil {
 			return nil
 		}
@@ -143,27 +143,27 @@ func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
 	case in.Err() != nil:
 		return in.Err()
 	case ctx.Err() != nil:
-		return fmt.Errorf("%w: %w", errShed, context.Cause(ctx))
+		return fmt.Errorf("%w: %w", errQueueTimeout, context.Cause(ctx))
 	}
-	return errShed
+	return errQueueTimeout
 }
 
-// Next waits for the next frame for any session most recently opened or bound by this caller. A frame holds
+// NextEvent waits for the next frame for any session most recently opened or bound by this caller. A frame holds
 // either events or the response to a request sent by another caller. Frames arrive in log order, and all events
-// that precede a response are available by the time Handle returns it. Next must not be called concurrently.
+// that precede a response are available by the time Handle returns it. It must not be called concurrently.
 //
-// Next fails with the context's cause or an error wrapping ErrEnded. Events may have been lost in that
+// NextEvent fails with the context's cause or an error wrapping ErrCallerClosed. Events may have been lost in that
 // case, so a new Caller must reload the state with GetSession. The same applies after a frame marked
 // Interrupted, which means that another caller has bound the session.
-func (c *Caller) Next(ctx context.Context) (*lockstepv1.NodeFrame, error) {
+func (c *Caller) NextEvent(ctx context.Context) (*lockstepv1.NodeFrame, error) {
 	for {
-		if events := c.inbox.take(); events != nil {
+		if events := c.gatewayInbox.popEvent(); events != nil {
 			return events, nil
 		}
 		select {
-		case <-c.inbox.arrived:
-		case <-c.inbox.ctx.Done():
-			return nil, c.inbox.Err()
+		case <-c.gatewayInbox.eventArrivedCh:
+		case <-c.gatewayInbox.ctx.Done():
+			return nil, c.gatewayInbox.Err()
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -172,4 +172,4 @@ func (c *Caller) Next(ctx context.Context) (*lockstepv1.NodeFrame, error) {
 
 // Close closes the caller without blocking and leaves its sessions open. It is idempotent and safe for
 // concurrent use.
-func (c *Caller) Close() { c.inbox.Close("closed by the gateway") }
+func (c *Caller) Close() { c.gatewayInbox.Close("closed by the gateway") }

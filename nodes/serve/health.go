@@ -14,59 +14,57 @@ import (
 const (
 	// auditLossWindow is how long the status keeps showing a warning after audit records were lost.
 	auditLossWindow = 24 * time.Hour
-	// measureTimeout limits how long a status request waits for other nodes when there is no leader.
-	measureTimeout = 3 * time.Second
+	// rttProbeTimeout limits how long a status request waits for other nodes when there is no leader.
+	rttProbeTimeout = 3 * time.Second
 )
 
-// measureInterval is the minimum interval between round-trip measurements.
-const measureInterval = time.Second
+const minRTTProbeInterval = time.Second
 
-// measurements caches the values that a node measures for its status.
-type measurements struct {
-	mu sync.Mutex
-	// measured is when the last measurement started. done is closed when it finishes.
-	measured time.Time
-	done     chan struct{}
-	// roundTrips holds the latest round-trip time to each reachable voter.
-	roundTrips map[string]time.Duration
-	// lost is the number of lost audit records at the last check, and lostAt is when that number last changed.
-	lost   uint64
-	lostAt time.Time
+// statusMeasurements caches the values that a node measures for its status.
+type statusMeasurements struct {
+	mu                sync.Mutex
+	rttProbeStartedAt time.Time
+	rttProbeDoneCh    chan struct{}
+	// rttByVoter holds the latest round-trip time to each reachable voter.
+	rttByVoter map[string]time.Duration
+	// auditRecordsLost is the count at the last check, and lastAuditLossAt is when it last changed.
+	auditRecordsLost uint64
+	lastAuditLossAt  time.Time
 }
 
-// measure measures the round-trip time to the other voters. The returned channel is closed once all
+// measureRoundTrips measures the round-trip time to the other voters. The returned channel is closed once all
 // have responded or failed.
-func (s *Server) measure() <-chan struct{} {
+func (s *Server) measureRoundTrips() <-chan struct{} {
 	h, now := &s.measurements, s.clocks.Mono.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.done != nil && now.Sub(h.measured) < measureInterval {
-		return h.done
+	if h.rttProbeDoneCh != nil && now.Sub(h.rttProbeStartedAt) < minRTTProbeInterval {
+		return h.rttProbeDoneCh
 	}
 	done := make(chan struct{})
-	h.measured, h.done = now, done
-	var open sync.WaitGroup
+	h.rttProbeStartedAt, h.rttProbeDoneCh = now, done
+	var pending sync.WaitGroup
 	for _, v := range s.raft.Voters() {
-		if v.Node == s.id.Node {
+		if v.Node == s.identity.Node {
 			continue
 		}
-		open.Add(1)
-		s.ask(v.Node, func(_ time.Duration, responded bool) { // warm up first, since this may have to open a stream
+		pending.Add(1)
+		s.pingNode(v.Node, func(_ time.Duration, responded bool) { // warm up first, since this may have to open a stream
 			if !responded {
-				h.note(v.Node, 0)
-				open.Done()
+				h.recordRoundTrip(v.Node, 0)
+				pending.Done()
 				return
 			}
-			s.ask(v.Node, func(took time.Duration, responded bool) {
+			s.pingNode(v.Node, func(took time.Duration, responded bool) {
 				if responded {
-					h.note(v.Node, took)
+					h.recordRoundTrip(v.Node, took)
 				}
-				open.Done()
+				pending.Done()
 			})
 		})
 	}
 	go func() {
-		open.Wait()
+		pending.Wait()
 		close(done)
 	}()
 	return done
@@ -74,17 +72,17 @@ func (s *Server) measure() <-chan struct{} {
 
 func (s *Server) otherVoters() (names []string) {
 	for _, v := range s.raft.Voters() {
-		if v.Node != s.id.Node {
+		if v.Node != s.identity.Node {
 			names = append(names, v.Node)
 		}
 	}
 	return names
 }
 
-// probeVoters returns the voters that do not respond before late is closed. An open connection is not
+// findUnreachableVoters returns the voters that do not respond before timeoutCh is closed. An open connection is not
 // enough, because it outlives a partition by several seconds. View requests are padded like votes, so
 // they also fail on a link that drops large packets.
-func (s *Server) probeVoters(late <-chan struct{}) (unreachable []string) {
+func (s *Server) findUnreachableVoters(timeoutCh <-chan struct{}) (unreachable []string) {
 	voters := s.otherVoters()
 	type result struct {
 		node      string
@@ -93,22 +91,21 @@ func (s *Server) probeVoters(late <-chan struct{}) (unreachable []string) {
 	results := make(chan result, len(voters))
 	for _, node := range voters {
 		request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}}
-		s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
+		s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
 	}
 	unreachable = slices.Clone(voters)
 	for range voters {
 		select {
 		case r := <-results:
 			unreachable = slices.DeleteFunc(unreachable, func(node string) bool { return r.responded && node == r.node })
-		case <-late:
+		case <-timeoutCh:
 			return unreachable
 		}
 	}
 	return unreachable
 }
 
-// await waits until done is closed, for at most timeout.
-func (s *Server) await(done <-chan struct{}, timeout time.Duration) {
+func (s *Server) waitWithTimeout(done <-chan struct{}, timeout time.Duration) {
 	timer := s.clocks.Mono.NewTimer(timeout)
 	defer timer.Stop()
 	select {
@@ -117,44 +114,44 @@ func (s *Server) await(done <-chan struct{}, timeout time.Duration) {
 	}
 }
 
-// ask pings a node and passes the round-trip time to the callback.
-func (s *Server) ask(node string, responded func(took time.Duration, ok bool)) {
+// pingNode pings a node and passes the round-trip time to the callback.
+func (s *Server) pingNode(node string, responded func(took time.Duration, ok bool)) {
 	begun := s.clocks.Mono.Now()
-	s.asker.Ask(node, &lockstepv1.PeerRequest{
+	s.peerRPC.Ask(node, &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
 	}, func(r *lockstepv1.PeerReply) {
 		responded(s.clocks.Mono.Since(begun), r != nil)
 	})
 }
 
-func (h *measurements) note(node string, took time.Duration) {
+func (h *statusMeasurements) recordRoundTrip(node string, took time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.roundTrips == nil {
-		h.roundTrips = map[string]time.Duration{}
+	if h.rttByVoter == nil {
+		h.rttByVoter = map[string]time.Duration{}
 	}
-	h.roundTrips[node] = took
+	h.rttByVoter[node] = took
 }
 
-// describeHealth adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.
-func (s *Server) describeHealth(st *lockstepv1.Status) {
+// addHealthToStatus adds problems, split brains, the free disk space, lost audit records and round-trip times to a status.
+func (s *Server) addHealthToStatus(st *lockstepv1.Status) {
 	for _, f := range s.splitBrain.Findings() {
 		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})
 	}
-	if s.diskFree != nil {
-		if free, err := s.diskFree(); err == nil {
+	if s.freeDiskBytes != nil {
+		if free, err := s.freeDiskBytes(); err == nil {
 			st.DiskFreeBytes = &free
 		}
 	}
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
 	st.AuditRecordsLost = s.recentAuditLoss()
-	st.Problems = s.problems().Proto()
+	st.Problems = s.healthProblems().Proto()
 	st.UnreachableVoters = slices.DeleteFunc(s.otherVoters(), s.peers.IsConnected)
 	h := &s.measurements
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range st.GetMembers() {
-		if d := h.roundTrips[m.GetNode()]; d > 0 {
+		if d := h.rttByVoter[m.GetNode()]; d > 0 {
 			st.PeerLatencies = append(st.PeerLatencies, &lockstepv1.PeerLatency{Node: m.GetNode(), RoundTripNs: int64(d)})
 		}
 	}
@@ -162,29 +159,29 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 
 // recentAuditLoss returns the number of lost audit records, or 0 if none was lost recently.
 func (s *Server) recentAuditLoss() uint64 {
-	lost, now := s.AuditLost(), s.clocks.Mono.Now()
+	lost, now := s.AuditRecordsLost(), s.clocks.Mono.Now()
 	h := &s.measurements
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if lost > h.lost {
-		h.lost, h.lostAt = lost, now
+	if lost > h.auditRecordsLost {
+		h.auditRecordsLost, h.lastAuditLossAt = lost, now
 	}
-	if now.Sub(h.lostAt) >= auditLossWindow {
+	if now.Sub(h.lastAuditLossAt) >= auditLossWindow {
 		return 0
 	}
 	return lost
 }
 
-// Problems returns the health problems detected by the server. It does not block.
-func (s *Server) Problems() (all health.Problems) {
-	node := s.id.Node
-	if entries, isLagging := s.lag.lagging(); isLagging {
+// HealthProblems returns the health problems detected by the server. It does not block.
+func (s *Server) HealthProblems() (all health.Problems) {
+	node := s.identity.Node
+	if entries, isLagging := s.lag.currentLag(); isLagging {
 		all = diagnosis.Lagging(node, entries)
 	}
 	if lost := s.recentAuditLoss(); lost > 0 {
 		all.Add(health.AuditFailing, node, fmt.Sprintf("%s dropped audit records (%d in total)", node, lost), "see its log for the cause")
 	}
-	if b := s.backups.Load(); b.GetProblem() != "" {
+	if b := s.backupStatus.Load(); b.GetProblem() != "" {
 		all.Add(health.BackupFailing, node, fmt.Sprintf("the last backup on %s failed: %s", node, b.GetProblem()),
 			"fix the cause; the node retries every minute")
 	}
@@ -194,10 +191,10 @@ func (s *Server) Problems() (all health.Problems) {
 	switch table := s.Routes(); {
 	case table == nil:
 	case table.Removed():
-		all.Add(health.ClusterRemoved, "", "cluster "+s.id.Cluster+" was removed from its federation and only redirects clients",
+		all.Add(health.ClusterRemoved, "", "cluster "+s.identity.Cluster+" was removed from its federation and only redirects clients",
 			"point its clients to another cluster, then stop its nodes")
 	case !table.Active:
-		all.Add(health.ClusterInactive, "", "cluster "+s.id.Cluster+" is inactive and is not serving any paths",
+		all.Add(health.ClusterInactive, "", "cluster "+s.identity.Cluster+" is inactive and is not serving any paths",
 			"if it is new, see `lockstep routes add --help`; if it was wiped, restored or recovered, see `lockstep routes activate --help`")
 	}
 	return all

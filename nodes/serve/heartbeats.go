@@ -13,36 +13,35 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// maxHeartbeats limits the number of heartbeats per request, because each result is much larger than
+// maxHeartbeatsPerRequest limits the number of heartbeats per request, because each result is much larger than
 // the heartbeat itself.
-const maxHeartbeats = 1024
+const maxHeartbeatsPerRequest = 1024
 
-// maxHeartbeatBatches is the number of pending requests at which the node stops reading from a heartbeat stream.
-const maxHeartbeatBatches = 64
+// maxPendingHeartbeatBatches is the number of pending requests at which the node stops reading from a heartbeat stream.
+const maxPendingHeartbeatBatches = 64
 
 // bytesPerHeartbeat is an upper bound on a heartbeat's encoded size. It is used to convert a frame's
 // length into quota usage, so that clients are also charged for padding.
 const bytesPerHeartbeat = 20
 
-// heartbeatBytes is the send buffer size for a heartbeat stream.
-const heartbeatBytes = 1 << 20
+const heartbeatSendBufferBytes = 1 << 20
 
 func checkHeartbeats(f *lockstepv1.ClientFrame) error {
-	if n := len(f.GetSendHeartbeats().GetHeartbeats()); n > maxHeartbeats {
-		return fmt.Errorf("too many heartbeats in one request: %d (max %d)", n, maxHeartbeats)
+	if n := len(f.GetSendHeartbeats().GetHeartbeats()); n > maxHeartbeatsPerRequest {
+		return fmt.Errorf("too many heartbeats in one request: %d (max %d)", n, maxHeartbeatsPerRequest)
 	}
 	return nil
 }
 
 // isPing reports whether the request only checks that this node is alive.
 func (q *request) isPing() bool {
-	return q.row.cost == heartbeatQuota && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
+	return q.spec.cost == costHeartbeat && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
-// heartbeats processes a batch of heartbeats and replies once all of them have a result.
-func heartbeats(q *request) {
+// handleHeartbeats processes a batch of heartbeats and replies once all of them have a result.
+func handleHeartbeats(q *request) {
 	if q.isPing() {
-		q.reply(heartbeatReply(&lockstepv1.HeartbeatReply{}))
+		q.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{}))
 		return
 	}
 	if !q.acquireReadSlot() {
@@ -51,25 +50,25 @@ func heartbeats(q *request) {
 	}
 	all := q.frame.GetSendHeartbeats().GetHeartbeats()
 	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
-	b := &heartbeatBatch{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), undecided: len(all)}
+	b := &heartbeatBatch{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), pendingCount: len(all)}
 	ids := make([]engine.SessionID, 0, len(all))
 	done := make([]leadership.HeartbeatDone, 0, len(all))
 	for i, h := range all {
 		id := engine.SessionID(h.GetSession())
 		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
 		b.results[i] = result
-		if !q.conn.isBound(q.leadership, id) {
+		if !q.conn.isSessionBound(q.leadership, id) {
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
-			b.finishOne(nil)
+			b.completeHeartbeat(nil)
 			continue
 		}
 		ids = append(ids, id)
-		done = append(done, func(state expiry.State, err error) { b.decided(result, state, err) })
+		done = append(done, func(state expiry.State, err error) { b.recordResult(result, state, err) })
 	}
 	q.leadership.Heartbeat(ids, done)
 }
 
-func heartbeatReply(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {
+func heartbeatReplyFrame(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
 }
 
@@ -78,27 +77,26 @@ type heartbeatBatch struct {
 	*request
 	results []*lockstepv1.HeartbeatResult
 
-	mu sync.Mutex
-	// undecided counts the pending heartbeats. err is the first error.
-	undecided int
-	err       error
+	mu           sync.Mutex
+	pendingCount int
+	firstErr     error
 }
 
-// decided fills in the result for one session. It reads the session's state now, after the
+// recordResult fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (b *heartbeatBatch) decided(result *lockstepv1.HeartbeatResult, state expiry.State, err error) {
+func (b *heartbeatBatch) recordResult(result *lockstepv1.HeartbeatResult, state expiry.State, err error) {
 	switch {
 	case err == nil && state == expiry.Fine:
-		b.describe(result)
+		b.fillSessionState(result)
 	case err == nil && state == expiry.Unknown:
 		result.State = lockstepv1.HeartbeatResult_STATE_GONE
 	default:
 		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
 	}
-	b.finishOne(err)
+	b.completeHeartbeat(err)
 }
 
-func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult) {
+func (b *heartbeatBatch) fillSessionState(result *lockstepv1.HeartbeatResult) {
 	b.server.replica.Read(func(e *engine.Engine) {
 		s, ok := e.Session(engine.SessionID(result.GetSession()))
 		if !ok || s.State == engine.SessionExpired {
@@ -111,18 +109,18 @@ func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult) {
 	})
 }
 
-func (b *heartbeatBatch) finishOne(err error) {
+func (b *heartbeatBatch) completeHeartbeat(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.err = cmp.Or(b.err, err)
-	b.undecided--
-	if b.undecided > 0 {
+	b.firstErr = cmp.Or(b.firstErr, err)
+	b.pendingCount--
+	if b.pendingCount > 0 {
 		return
 	}
-	if b.err != nil {
-		b.Failed(b.err)
+	if b.firstErr != nil {
+		b.Failed(b.firstErr)
 	} else {
-		b.reply(heartbeatReply(&lockstepv1.HeartbeatReply{Results: b.results, Direct: !b.conn.relay}))
+		b.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{Results: b.results, Direct: !b.conn.isRelayed}))
 	}
-	<-b.reads
+	<-b.readSlots
 }

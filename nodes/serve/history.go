@@ -18,158 +18,158 @@ import (
 	"lockstep/nodes/fairshare"
 )
 
-// historyTimeout is the time limit for searching other nodes' audit logs. Clients can request a shorter one.
-const historyTimeout = 4 * time.Second
+// historySearchTimeout is the time limit for searching other nodes' audit logs. Clients can request a shorter one.
+const historySearchTimeout = 4 * time.Second
 
-// note writes a node-local audit record.
-func (s *Server) note(r audit.Record) {
-	if s.audit != nil {
-		s.audit.Note(r)
+// writeAuditRecord writes a node-local audit record.
+func (s *Server) writeAuditRecord(r audit.Record) {
+	if s.auditLog != nil {
+		s.auditLog.Note(r)
 	}
 }
 
-// AuditLost returns how many records this node could not write to its audit log.
-func (s *Server) AuditLost() uint64 {
-	if s.audit == nil {
+// AuditRecordsLost returns how many records this node could not write to its audit log.
+func (s *Server) AuditRecordsLost() uint64 {
+	if s.auditLog == nil {
 		return 0
 	}
-	return s.audit.Lost()
+	return s.auditLog.Lost()
 }
 
-// noteIfForbidden audits rejections caused by wrong credentials or missing permissions.
-func (q *request) noteIfForbidden(rejected *engine.Rejected) {
+// auditIfForbidden audits rejections caused by wrong credentials or missing permissions.
+func (q *request) auditIfForbidden(rejected *engine.Rejected) {
 	if rejected.Reason != engine.ReasonWrongCredential && rejected.Reason != engine.ReasonForbidden {
 		return
 	}
 	path := rejected.Path
-	if c, is := q.command.(*engine.AcquireLease); is && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
+	if c, ok := q.command.(*engine.AcquireLease); ok && rejected.Cause == (engine.Cause{}) && lockpath.Validate(c.Path) == nil {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: rejected.Detail, RelayNode: q.conn.key.node,
-		Address: q.conn.client.Address, Credential: q.conn.client.Serial,
+		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.readPath), Reason: rejected.Detail, RelayNode: q.conn.key.relayNode,
+		Address: q.conn.peer.Address, Credential: q.conn.peer.Serial,
 	}
-	if !q.conn.relay {
-		r.Host = q.conn.client.Address
+	if !q.conn.isRelayed {
+		r.Host = q.conn.peer.Address
 	}
-	q.server.note(r)
+	q.server.writeAuditRecord(r)
 }
 
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
 func listHistory(q *request) {
-	if err := q.conn.account.Take(fairshare.Searches, 1); err != nil {
-		q.fail(exhausted(err))
+	if err := q.conn.usageAccount.Take(fairshare.Searches, 1); err != nil {
+		q.fail(exhaustedProblem(err))
 		return
 	}
-	defer q.conn.account.Add(fairshare.Searches, -1)
-	m, wait := proto.CloneOf(q.frame.GetListHistory()), historyTimeout
+	defer q.conn.usageAccount.Add(fairshare.Searches, -1)
+	m, wait := proto.CloneOf(q.frame.GetListHistory()), historySearchTimeout
 	if m.GetTimeoutNs() > 0 {
 		wait = min(wait, time.Duration(m.GetTimeoutNs()))
 	}
-	if !q.operator() { // each node searches for half of the wait, which must not exceed MaxChargedWork
+	if !q.isOperator() { // each node searches for half of the wait, which must not exceed MaxChargedWork
 		m.TimeoutNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedWork))
 	}
-	query, _ := audit.FromRequest(m) // already validated by checkHistory
-	q.searched = q.server.searchAll(q.ctx, m, query, wait, func(found *lockstepv1.History) {
-		q.visibility().filterHistory(found, &query)
+	query, _ := audit.FromRequest(m) // already validated by checkListHistory
+	q.auditSearchTime = q.server.searchAllAuditLogs(q.ctx, m, query, wait, func(found *lockstepv1.History) {
+		q.newVisibilityFilter().filterHistory(found, &query)
 		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
 	})
 }
 
-// checkACLKnown returns nil if this node can authorize requests. After a restart, the ACL may be
+// checkACLLoaded returns nil if this node can authorize requests. After a restart, the ACL may be
 // missing until a leader sends the commit index.
-func (s *Server) checkACLKnown() *lockstepv1.Problem {
+func (s *Server) checkACLLoaded() *lockstepv1.Problem {
 	s.RefreshLag()
-	if s.CaughtUp() || s.ACL() != nil {
+	if s.HasCaughtUp() || s.ACL() != nil {
 		return nil
 	}
-	return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot check permissions for the history "+
+	return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" cannot check permissions for the history "+
 		"because it has not reached a leader since it started; try another node, or read the audit log files directly")
 }
 
-// searchResult is one node's response.
-type searchResult struct {
-	node    string
-	found   audit.Found
-	problem string
-	work    time.Duration
+// auditSearchResult is one node's response.
+type auditSearchResult struct {
+	node       string
+	matches    audit.Found
+	problem    string
+	searchTime time.Duration
 }
 
-// searchAll searches the audit logs on all nodes and passes the merged results to the callback. If wait elapses
+// searchAllAuditLogs searches the audit logs on all nodes and passes the merged results to the callback. If wait elapses
 // first, it passes the results received so far. It blocks until every node has finished or timed out, even if
 // the client disconnects, so that abandoned searches cannot overload the other nodes. It returns the total
 // search time, excluding time spent waiting for the network or for unavailable nodes.
-func (s *Server) searchAll(
-	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, wait time.Duration, response func(*lockstepv1.History),
-) (work time.Duration) {
-	nodes := s.nodes()
-	responses := make(chan searchResult, len(nodes)+1)
-	asked := map[string]bool{s.id.Node: true}
+func (s *Server) searchAllAuditLogs(
+	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, wait time.Duration, onResult func(*lockstepv1.History),
+) (searchTime time.Duration) {
+	nodes := s.clusterMembers()
+	responses := make(chan auditSearchResult, len(nodes)+1)
+	requested := map[string]bool{s.identity.Node: true}
 	for _, member := range nodes {
 		node := member.GetNode()
-		if asked[node] {
+		if requested[node] {
 			continue
 		}
-		asked[node] = true
-		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			response := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetSearchTimeNs())}
-			response.found = audit.FromResponse(r.GetHistory())
-			if r.GetHistory() == nil && response.problem == "" {
-				response.problem = "no response"
+		requested[node] = true
+		s.peerRPC.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
+			onResult := auditSearchResult{node: node, problem: r.GetProblem().GetDetail(), searchTime: time.Duration(r.GetHistory().GetSearchTimeNs())}
+			onResult.matches = audit.FromResponse(r.GetHistory())
+			if r.GetHistory() == nil && onResult.problem == "" {
+				onResult.problem = "no response"
 			}
-			responses <- response
+			responses <- onResult
 		})
 	}
 	began := s.clocks.Mono.Now()
-	found, err := s.searchLocalLog(ctx, q)
-	own := searchResult{node: s.id.Node, found: found, work: s.clocks.Mono.Since(began)}
+	found, err := s.searchLocalAuditLog(ctx, q)
+	own := auditSearchResult{node: s.identity.Node, matches: found, searchTime: s.clocks.Mono.Since(began)}
 	if err != nil {
 		own.problem = err.Error()
 	}
 	responses <- own
 
-	early, last := s.clocks.Mono.NewTimer(wait), s.clocks.Mono.NewTimer(historyTimeout)
-	defer early.Stop()
-	defer last.Stop()
-	got := map[string]searchResult{}
+	replyTimer, giveUpTimer := s.clocks.Mono.NewTimer(wait), s.clocks.Mono.NewTimer(historySearchTimeout)
+	defer replyTimer.Stop()
+	defer giveUpTimer.Stop()
+	got := map[string]auditSearchResult{}
 	var respondOnce sync.Once
-	respond := func() { response(merged(nodes, got, own.node, q.Limit)) }
+	respond := func() { onResult(mergeAuditResults(nodes, got, own.node, q.Limit)) }
 	defer respondOnce.Do(respond)
-	for len(got) < len(asked) {
+	for len(got) < len(requested) {
 		select {
-		case a := <-responses:
-			got[a.node] = a
-			work += a.work
-		case <-early.Chan():
+		case result := <-responses:
+			got[result.node] = result
+			searchTime += result.searchTime
+		case <-replyTimer.Chan():
 			respondOnce.Do(respond)
-		case <-last.Chan():
-			return work
+		case <-giveUpTimer.Chan():
+			return searchTime
 		}
 	}
-	return work
+	return searchTime
 }
 
-// merged combines the responses in member order, so that the result is deterministic.
-func merged(members []*lockstepv1.Member, got map[string]searchResult, own string, limit int) *lockstepv1.History {
+// mergeAuditResults combines the responses in member order, so that the result is deterministic.
+func mergeAuditResults(members []*lockstepv1.Member, got map[string]auditSearchResult, localNode string, limit int) *lockstepv1.History {
 	var found []audit.Found
 	var sources []*lockstepv1.HistorySource
 	add := func(node string) {
-		a, responded := got[node]
+		result, responded := got[node]
 		if !responded {
-			a.problem = "no response before the timeout"
+			result.problem = "no response before the timeout"
 		}
-		if a.problem == "" {
-			found = append(found, a.found)
+		if result.problem == "" {
+			found = append(found, result.matches)
 		}
-		sources = append(sources, &lockstepv1.HistorySource{Node: node, Problem: a.problem})
+		sources = append(sources, &lockstepv1.HistorySource{Node: node, Problem: result.problem})
 	}
 	listed := false
 	for _, m := range members {
 		add(m.GetNode())
-		listed = listed || m.GetNode() == own
+		listed = listed || m.GetNode() == localNode
 	}
 	if !listed {
-		add(own)
+		add(localNode)
 	}
 	all := audit.Merge(found, limit)
 	response := audit.Respond(&all)
@@ -177,12 +177,11 @@ func merged(members []*lockstepv1.Member, got map[string]searchResult, own strin
 	return response
 }
 
-// searchLocalLog searches this node's own audit log.
-func (s *Server) searchLocalLog(ctx context.Context, q audit.Query) (audit.Found, error) {
-	if s.audit == nil {
+func (s *Server) searchLocalAuditLog(ctx context.Context, q audit.Query) (audit.Found, error) {
+	if s.auditLog == nil {
 		return audit.Found{}, errors.New("audit log is disabled (audit.size is 0B)")
 	}
-	found, err := s.audit.Search(ctx, q)
+	found, err := s.auditLog.Search(ctx, q)
 	if err != nil {
 		return audit.Found{}, fmt.Errorf("failed to read the audit log: %w", err)
 	}
@@ -194,18 +193,18 @@ func (s *Server) searchLocalLog(ctx context.Context, q audit.Query) (audit.Found
 func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
 	q, err := audit.FromRequest(m)
 	if err != nil {
-		done(nil, invalid("%v", err))
+		done(nil, invalidProblem("%v", err))
 		return
 	}
 	go func() {
 		defer func() {
-			if bug := recover(); bug != nil {
-				s.ReportPanic("", bug)
-				done(nil, invalid("internal error; see the server log"))
+			if panicValue := recover(); panicValue != nil {
+				s.ReportPanic("", panicValue)
+				done(nil, invalidProblem("internal error; see the server log"))
 			}
 		}()
 		began := s.clocks.Mono.Now()
-		found, err := s.searchLocalLog(ctx, q)
+		found, err := s.searchLocalAuditLog(ctx, q)
 		if err != nil {
 			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: err.Error()})
 			return
@@ -216,8 +215,8 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 	}()
 }
 
-// formatChange formats a membership change for the audit log.
-func formatChange(c *lockstepv1.ChangeMember) string {
+// formatMemberChange formats a membership change for the audit log.
+func formatMemberChange(c *lockstepv1.ChangeMember) string {
 	change := strings.ToLower(strings.TrimPrefix(c.GetChange().String(), "CHANGE_"))
 	if from := cmp.Or(c.GetReplacedNode(), c.GetExpectedLeader()); from != "" {
 		change += " " + from + " ->"

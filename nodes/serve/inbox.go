@@ -14,71 +14,70 @@ import (
 	"lockstep/transport"
 )
 
-// inbox is the sink for gateway callers. It delivers each response to the waiting Handle call and
-// queues events for Next.
-type inbox struct {
+// gatewayInbox is the sink for gateway callers. It delivers each response to the waiting Handle call and
+// queues events for NextEvent.
+type gatewayInbox struct {
 	peer transport.Peer
 	// ctx is canceled when the caller is closed.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// submitLock is held while a goroutine submits a request. It is a channel, not a mutex, so that waiting for it can be canceled.
-	submitLock chan struct{}
-	// arrived is signaled when an event is queued.
-	arrived chan struct{}
-	// onResize is called with the change in bytes whenever the event queue grows or shrinks.
-	onResize func(change int)
+	submitLock     chan struct{}
+	eventArrivedCh chan struct{}
+	// onQueueResize is called with the change in bytes whenever the event queue grows or shrinks.
+	onQueueResize func(change int)
 	// dropEvents is set by Caller.IgnoreEvents.
 	dropEvents bool
-	// shedAfter is how long a request can wait to be submitted before it is rejected. Zero means no limit.
-	shedAfter time.Duration
+	// queueTimeout is how long a request can wait to be submitted before it is rejected. Zero means no limit.
+	queueTimeout time.Duration
 
-	// mu guards the fields below. last is the last request ID, and bytes is the encoded size of events.
-	mu      sync.Mutex
-	last    uint64
-	waiting map[uint64]*pendingCall
-	events  []*lockstepv1.NodeFrame
-	bytes   int
+	// mu guards the fields below.
+	mu               sync.Mutex
+	lastRequestID    uint64
+	pendingByID      map[uint64]*pendingCall
+	events           []*lockstepv1.NodeFrame
+	queuedEventBytes int
 }
 
-// pendingCall is an in-flight Handle call. responded is signaled once response is set.
+// pendingCall is an in-flight Handle call. respondedCh is signaled once response is set.
 type pendingCall struct {
-	request   *lockstepv1.ClientFrame
-	response  *lockstepv1.NodeFrame
-	responded chan struct{}
+	request     *lockstepv1.ClientFrame
+	response    *lockstepv1.NodeFrame
+	respondedCh chan struct{}
 }
 
 var (
-	_ sink         = (*inbox)(nil)
-	_ peers.Client = (*inbox)(nil)
+	_ frameSink    = (*gatewayInbox)(nil)
+	_ peers.Client = (*gatewayInbox)(nil)
 )
 
-func newInbox(peer transport.Peer) *inbox {
-	in := &inbox{peer: peer, submitLock: make(chan struct{}, 1), arrived: make(chan struct{}, 1), waiting: map[uint64]*pendingCall{}}
+func newInbox(peer transport.Peer) *gatewayInbox {
+	in := &gatewayInbox{peer: peer, submitLock: make(chan struct{}, 1), eventArrivedCh: make(chan struct{}, 1), pendingByID: map[uint64]*pendingCall{}}
 	in.ctx, in.cancel = context.WithCancelCause(context.Background())
 	return in
 }
 
-// expect assigns an ID to a request, and registers it. The caller must call collect.
-func (in *inbox) expect(request *lockstepv1.ClientFrame) *pendingCall {
-	a := &pendingCall{responded: make(chan struct{}, 1)}
+// registerCall assigns an ID to a request. The caller must call finishCall.
+func (in *gatewayInbox) registerCall(request *lockstepv1.ClientFrame) *pendingCall {
+	call := &pendingCall{respondedCh: make(chan struct{}, 1)}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.last++
-	a.request = &lockstepv1.ClientFrame{Id: in.last, TraceContext: request.GetTraceContext(), Body: request.GetBody()}
-	in.waiting[in.last] = a
-	return a
+	in.lastRequestID++
+	call.request = &lockstepv1.ClientFrame{Id: in.lastRequestID, TraceContext: request.GetTraceContext(), Body: request.GetBody()}
+	in.pendingByID[in.lastRequestID] = call
+	return call
 }
 
-// collect unregisters a request and returns its response, or nil. Late responses are dropped.
-func (in *inbox) collect(a *pendingCall) *lockstepv1.NodeFrame {
+// finishCall unregisters a request and returns its response, or nil. Late responses are dropped.
+func (in *gatewayInbox) finishCall(call *pendingCall) *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	delete(in.waiting, a.request.GetId())
-	return a.response
+	delete(in.pendingByID, call.request.GetId())
+	return call.response
 }
 
 // lockSubmit acquires submitLock. It returns false if ctx is canceled first.
-func (in *inbox) lockSubmit(ctx context.Context) bool {
+func (in *gatewayInbox) lockSubmit(ctx context.Context) bool {
 	select {
 	case in.submitLock <- struct{}{}: // fast path: a single-case select is cheaper
 		return true
@@ -93,35 +92,35 @@ func (in *inbox) lockSubmit(ctx context.Context) bool {
 }
 
 // TryEnqueueMessage implements sink.
-func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
+func (in *gatewayInbox) TryEnqueueMessage(frame proto.Message) error {
 	f := frame.(*lockstepv1.NodeFrame)
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if err := in.Err(); err != nil {
 		return err
 	}
-	if a := in.waiting[f.GetId()]; a != nil && a.response == nil {
-		a.response = f
-		a.responded <- struct{}{}
+	if call := in.pendingByID[f.GetId()]; call != nil && call.response == nil {
+		call.response = f
+		call.respondedCh <- struct{}{}
 	}
-	inSequence := f.GetSessionEvents() != nil || f.GetSession() != 0
-	if f.GetId() != 0 || !inSequence || in.dropEvents {
+	isSessionFrame := f.GetSessionEvents() != nil || f.GetSession() != 0
+	if f.GetId() != 0 || !isSessionFrame || in.dropEvents {
 		return nil
 	}
-	if in.bytes >= maxUnsentBytes {
+	if in.queuedEventBytes >= maxUnsentBytes {
 		return transport.ErrFull
 	}
 	in.events = append(in.events, f)
-	in.grow(proto.Size(f))
+	in.adjustQueuedBytes(proto.Size(f))
 	select {
-	case in.arrived <- struct{}{}:
+	case in.eventArrivedCh <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // TryEnqueue implements sink.
-func (in *inbox) TryEnqueue(payload []byte) error {
+func (in *gatewayInbox) TryEnqueue(payload []byte) error {
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.DecodeMessage(payload, f); err != nil {
 		return err
@@ -129,8 +128,8 @@ func (in *inbox) TryEnqueue(payload []byte) error {
 	return in.TryEnqueueMessage(f)
 }
 
-// take removes and returns the oldest queued frame, or nil if there is none.
-func (in *inbox) take() *lockstepv1.NodeFrame {
+// popEvent removes and returns the oldest queued frame, or nil if there is none.
+func (in *gatewayInbox) popEvent() *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.events) == 0 || in.Err() != nil {
@@ -138,40 +137,42 @@ func (in *inbox) take() *lockstepv1.NodeFrame {
 	}
 	events := in.events[0]
 	in.events[0], in.events = nil, in.events[1:]
-	in.grow(-proto.Size(events))
+	in.adjustQueuedBytes(-proto.Size(events))
 	return events
 }
 
-// drop discards the queued events after the caller is closed.
-func (in *inbox) drop() {
+// discardEvents discards the queued events after the caller is closed.
+func (in *gatewayInbox) discardEvents() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.events = nil
-	in.grow(-in.bytes)
+	in.adjustQueuedBytes(-in.queuedEventBytes)
 }
 
-func (in *inbox) grow(bytes int) {
-	in.bytes += bytes
-	in.onResize(bytes)
+func (in *gatewayInbox) adjustQueuedBytes(bytes int) {
+	in.queuedEventBytes += bytes
+	in.onQueueResize(bytes)
 }
 
 // Pending implements sink.
-func (in *inbox) Pending() int {
+func (in *gatewayInbox) Pending() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.bytes
+	return in.queuedEventBytes
 }
 
 // Err implements sink.
-func (in *inbox) Err() error { return context.Cause(in.ctx) }
+func (in *gatewayInbox) Err() error { return context.Cause(in.ctx) }
 
-func (in *inbox) end(why error) { in.cancel(fmt.Errorf("%w: %w", ErrEnded, why)) }
+func (in *gatewayInbox) disconnect(cause error) {
+	in.cancel(fmt.Errorf("%w: %w", ErrCallerClosed, cause))
+}
 
 // Peer implements peers.Client.
-func (in *inbox) Peer() transport.Peer { return in.peer }
+func (in *gatewayInbox) Peer() transport.Peer { return in.peer }
 
 // Close implements peers.Client.
-func (in *inbox) Close(why string) error {
-	in.end(errors.New(why))
+func (in *gatewayInbox) Close(reason string) error {
+	in.disconnect(errors.New(reason))
 	return nil
 }

@@ -17,14 +17,14 @@ import (
 // two log entries for each holder, and a quorum check for each failed attempt. See gateway/redis/DESIGN.md.
 
 const (
-	// queueIdleTimeout is how long a queue is kept after its key last changed. maxQueueWait is the
+	// keyQueueIdleTimeout is how long a queue is kept after its key last changed. maxKeyQueueWait is the
 	// maximum time that an attempt spends in the queue.
-	queueIdleTimeout = 5 * time.Millisecond
-	maxQueueWait     = 50 * time.Millisecond
+	keyQueueIdleTimeout = 5 * time.Millisecond
+	maxKeyQueueWait     = 50 * time.Millisecond
 )
 
-// keyQueues holds a queue for each key that is being changed. mu guards all queues.
-type keyQueues struct {
+// keyQueueTable holds a queue for each key that is being changed. mu guards all queues.
+type keyQueueTable struct {
 	clock  clockwork.Clock
 	mu     sync.Mutex
 	byPath map[string]*keyQueue
@@ -32,129 +32,129 @@ type keyQueues struct {
 
 // keyQueue holds the attempts waiting for one key.
 type keyQueue struct {
-	// inFlight is the latest proposed change of the key, or nil once its outcome is known. Other changes wait on its done channel.
-	inFlight *keyChange
-	// attempts is in arrival order. The goroutine that removes an attempt must send exactly one value on
-	// its dequeued channel.
-	attempts []*keyChange
-	// idle removes the queue once the key has been unchanged for queueIdleTimeout. It is nil until the
+	// inFlightChange is the latest proposed change of the key, or nil once its outcome is known. Other changes wait on its doneCh.
+	inFlightChange *keyChangeRequest
+	// waitingAttempts is in arrival order. The goroutine that removes an attempt must send exactly one value on
+	// its dequeuedCh.
+	waitingAttempts []*keyChangeRequest
+	// idleTimer removes the queue once the key has been unchanged for keyQueueIdleTimeout. It is nil until the
 	// first attempt is queued.
-	idle clockwork.Timer
+	idleTimer clockwork.Timer
 }
 
-// begin registers a change and returns the queued attempts to propose immediately after it. If any of its keys
-// already has a change in flight, begin instead returns a channel that is closed when that change completes.
-func (qs *keyQueues) begin(c *keyChange) (successors []*keyChange, busy <-chan struct{}) {
-	if c.keys.IsRetry { // a retry has not been authorized yet, so it must not block others
+// beginChange registers a change and returns the queued attempts to propose immediately after it. If any of its keys
+// already has a change in flight, it instead returns a channel that is closed when that change completes.
+func (qs *keyQueueTable) beginChange(c *keyChangeRequest) (successors []*keyChangeRequest, busy <-chan struct{}) {
+	if c.keysCommand.IsRetry { // a retry has not been authorized yet, so it must not block others
 		return nil, nil
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	for i := range c.keys.Keys {
-		if queue := qs.byPath[c.keys.Keys[i].Path]; queue != nil && queue.inFlight != nil {
-			if queue.inFlight.done == nil {
-				queue.inFlight.done = make(chan struct{})
+	for i := range c.keysCommand.Keys {
+		if queue := qs.byPath[c.keysCommand.Keys[i].Path]; queue != nil && queue.inFlightChange != nil {
+			if queue.inFlightChange.doneCh == nil {
+				queue.inFlightChange.doneCh = make(chan struct{})
 			}
-			return nil, queue.inFlight.done
+			return nil, queue.inFlightChange.doneCh
 		}
 	}
-	for i := range c.keys.Keys {
-		switch k := &c.keys.Keys[i]; {
+	for i := range c.keysCommand.Keys {
+		switch k := &c.keysCommand.Keys[i]; {
 		case k.Action == 0:
 		case qs.byPath[k.Path] == nil:
-			qs.byPath[k.Path] = &keyQueue{inFlight: c}
+			qs.byPath[k.Path] = &keyQueue{inFlightChange: c}
 		default:
-			qs.byPath[k.Path].inFlight = c
-			successors = qs.byPath[k.Path].handOff(k, successors)
+			qs.byPath[k.Path].inFlightChange = c
+			successors = qs.byPath[k.Path].handOffIfReleased(k, successors)
 		}
 	}
 	return successors, nil
 }
 
-// end records the result of a change, and returns any queued attempts that the caller must now propose.
-func (qs *keyQueues) end(c *keyChange, result engine.Result) (successors []*keyChange) {
+// finishChange records the result of a change, and returns any queued attempts that the caller must now propose.
+func (qs *keyQueueTable) finishChange(c *keyChangeRequest, result engine.Result) (successors []*keyChangeRequest) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	response, _ := result.(*engine.Keys)
-	for i := range c.keys.Keys {
-		k := &c.keys.Keys[i]
+	for i := range c.keysCommand.Keys {
+		k := &c.keysCommand.Keys[i]
 		switch queue := qs.byPath[k.Path]; {
-		case queue == nil || queue.inFlight != c:
-		case queue.idle == nil || response == nil || !response.Changed || response.Keys[i].Blocked:
-			qs.drop(k.Path, queue)
+		case queue == nil || queue.inFlightChange != c:
+		case queue.idleTimer == nil || response == nil || !response.Changed || response.Keys[i].Blocked:
+			qs.removeQueue(k.Path, queue)
 		default:
-			queue.inFlight = nil
-			queue.idle.Reset(queueIdleTimeout)
-			successors = queue.handOff(k, successors)
+			queue.inFlightChange = nil
+			queue.idleTimer.Reset(keyQueueIdleTimeout)
+			successors = queue.handOffIfReleased(k, successors)
 		}
 	}
-	if c.done != nil {
-		close(c.done)
+	if c.doneCh != nil {
+		close(c.doneCh)
 	}
 	return successors
 }
 
-// handOff dequeues the first attempt and appends it to successors, if the change frees the key.
-func (queue *keyQueue) handOff(k *engine.KeyChange, successors []*keyChange) []*keyChange {
-	if k.Action != engine.KeyDelete || len(queue.attempts) == 0 {
+// handOffIfReleased dequeues the first attempt and appends it to successors, if the change frees the key.
+func (queue *keyQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyChangeRequest) []*keyChangeRequest {
+	if k.Action != engine.KeyDelete || len(queue.waitingAttempts) == 0 {
 		return successors
 	}
 	testprobe.Reached(testprobe.ServeHandedOffAKey)
-	queue.inFlight = queue.attempts[0]
-	queue.attempts[0] = nil
-	queue.attempts = queue.attempts[1:]
-	queue.inFlight.dequeued <- true
-	return append(successors, queue.inFlight)
+	queue.inFlightChange = queue.waitingAttempts[0]
+	queue.waitingAttempts[0] = nil
+	queue.waitingAttempts = queue.waitingAttempts[1:]
+	queue.inFlightChange.dequeuedCh <- true
+	return append(successors, queue.inFlightChange)
 }
 
-// drop removes a queue and wakes its waiting attempts, which are then handled like ordinary requests.
-func (qs *keyQueues) drop(path string, queue *keyQueue) {
-	for _, c := range queue.attempts {
-		c.dequeued <- false
+// removeQueue removes a queue and wakes its waiting attempts, which are then handled like ordinary requests.
+func (qs *keyQueueTable) removeQueue(path string, queue *keyQueue) {
+	for _, c := range queue.waitingAttempts {
+		c.dequeuedCh <- false
 	}
-	queue.attempts = nil
+	queue.waitingAttempts = nil
 	delete(qs.byPath, path)
 }
 
-// await blocks until an attempt leaves its queue, and reports whether it was proposed.
-func (qs *keyQueues) await(ctx context.Context, c *keyChange, queue *keyQueue) (proposed bool) {
-	timer := qs.clock.NewTimer(maxQueueWait)
+// awaitDequeue blocks until an attempt leaves its queue, and reports whether it was proposed.
+func (qs *keyQueueTable) awaitDequeue(ctx context.Context, c *keyChangeRequest, queue *keyQueue) (proposed bool) {
+	timer := qs.clock.NewTimer(maxKeyQueueWait)
 	defer timer.Stop()
 	select {
-	case proposed = <-c.dequeued:
+	case proposed = <-c.dequeuedCh:
 		return proposed
 	case <-timer.Chan():
 	case <-ctx.Done():
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if i := slices.Index(queue.attempts, c); i >= 0 {
-		queue.attempts = slices.Delete(queue.attempts, i, i+1)
-		c.dequeued <- false
+	if i := slices.Index(queue.waitingAttempts, c); i >= 0 {
+		queue.waitingAttempts = slices.Delete(queue.waitingAttempts, i, i+1)
+		c.dequeuedCh <- false
 	}
-	return <-c.dequeued
+	return <-c.dequeuedCh
 }
 
-// join queues an attempt and returns the queue, which the caller must pass to await. It returns nil if
+// enqueueAttempt queues an attempt and returns the queue, which the caller must pass to awaitDequeue. It returns nil if
 // the key has no queue.
-func (qs *keyQueues) join(c *keyChange) *keyQueue {
+func (qs *keyQueueTable) enqueueAttempt(c *keyChangeRequest) *keyQueue {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	path := c.keys.Keys[0].Path
+	path := c.keysCommand.Keys[0].Path
 	queue := qs.byPath[path]
 	if queue == nil {
 		return nil
 	}
-	if queue.idle == nil {
-		queue.idle = qs.clock.AfterFunc(queueIdleTimeout, func() {
+	if queue.idleTimer == nil {
+		queue.idleTimer = qs.clock.AfterFunc(keyQueueIdleTimeout, func() {
 			qs.mu.Lock()
 			defer qs.mu.Unlock()
-			if qs.byPath[path] == queue && queue.inFlight == nil {
-				qs.drop(path, queue)
+			if qs.byPath[path] == queue && queue.inFlightChange == nil {
+				qs.removeQueue(path, queue)
 			}
 		})
 	}
-	c.dequeued = make(chan bool, 1)
-	queue.attempts = append(queue.attempts, c)
+	c.dequeuedCh = make(chan bool, 1)
+	queue.waitingAttempts = append(queue.waitingAttempts, c)
 	return queue
 }

@@ -11,34 +11,34 @@ import (
 	"lockstep/engine"
 )
 
-func TestKeyQueueLastsWhileItsKeyChanges(t *testing.T) {
+func TestKeyQueueIsKeptUntilKeyIsIdle(t *testing.T) {
 	for name, c := range map[string]struct {
 		decided  bool
 		canceled bool
 		wait     time.Duration
 		queues   int
 	}{
-		"the change stays in flight": {wait: maxQueueWait, queues: 1},
-		"no further change follows":  {decided: true, wait: queueIdleTimeout},
+		"the change stays in flight": {wait: maxKeyQueueWait, queues: 1},
+		"no further change follows":  {decided: true, wait: keyQueueIdleTimeout},
 		"the request is canceled":    {canceled: true, queues: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				qs, began := keyQueues{clock: mono, byPath: map[string]*keyQueue{}}, mono.Now()
+				qs, began := keyQueueTable{clock: monoClock, byPath: map[string]*keyQueue{}}, monoClock.Now()
 				put := &engine.ChangeKeys{Keys: []engine.KeyChange{{Path: "/k", Action: engine.KeyPut}}}
-				winner, poller := &keyChange{keys: put}, &keyChange{keys: put}
-				qs.begin(winner)
-				queue := qs.join(poller)
+				winner, poller := &keyChangeRequest{keysCommand: put}, &keyChangeRequest{keysCommand: put}
+				qs.beginChange(winner)
+				queue := qs.enqueueAttempt(poller)
 				if c.decided {
-					qs.end(winner, &engine.Keys{Changed: true, Keys: make([]engine.KeyState, 1)})
+					qs.finishChange(winner, &engine.Keys{Changed: true, Keys: make([]engine.KeyState, 1)})
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if c.canceled {
 					cancel()
 				}
-				assert.False(t, qs.await(ctx, poller, queue))
-				assert.Equal(t, c.wait, mono.Since(began))
+				assert.False(t, qs.awaitDequeue(ctx, poller, queue))
+				assert.Equal(t, c.wait, monoClock.Since(began))
 				synctest.Wait()
 				assert.Len(t, qs.byPath, c.queues)
 			})

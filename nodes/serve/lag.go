@@ -9,139 +9,139 @@ import (
 )
 
 const (
-	// applyResolution is the precision of applyTimes. It bounds the number of samples.
-	applyResolution = 100 * time.Millisecond
-	// lagInterval is the pause between a lagging node's checks with the leader.
-	lagInterval = 500 * time.Millisecond
-	// lagWait is how long RefreshLag waits for the leader. It is well below the usual probe timeout of 1 s.
-	lagWait = 250 * time.Millisecond
+	// applyTimeResolution is the precision of applyTimes. It bounds the number of samples.
+	applyTimeResolution = 100 * time.Millisecond
+	// lagPollInterval is the pause between a lagging node's checks with the leader.
+	lagPollInterval = 500 * time.Millisecond
+	// lagRefreshTimeout is how long RefreshLag waits for the leader. It is well below the usual probe timeout of 1 s.
+	lagRefreshTimeout = 250 * time.Millisecond
 )
 
-// Lag describes how far a node is behind the leader.
-type Lag struct {
+// ReplicationLag describes how far a node is behind the leader.
+type ReplicationLag struct {
 	// Entries is the number of committed entries not yet applied. It does not grow while the node is partitioned.
 	Entries uint64
-	// Time is how long ago the node last confirmed that it was up to date. If it never has, Time is its uptime.
-	Time time.Duration
+	// SinceUpToDate is how long ago the node last confirmed that it was up to date. If it never has, this is its uptime.
+	SinceUpToDate time.Duration
 }
 
 // Lag asks the leader how far this node is behind. It returns within two seconds.
-func (s *Server) Lag() Lag {
-	_ = s.prove()
-	return s.knownLag()
+func (s *Server) Lag() ReplicationLag {
+	_ = s.syncWithLeader()
+	return s.lastKnownLag()
 }
 
-// knownLag returns the lag as of the last ReadIndex. Raft's commit index is not enough, because a
+// lastKnownLag returns the lag as of the last ReadIndex. Raft's commit index is not enough, because a
 // follower caps it at the last entry received.
-func (s *Server) knownLag() Lag {
-	since, _ := s.fresh.last()
-	committed := max(s.lag.leaderCommit(), s.raft.CommitIndex())
-	lag := Lag{Entries: committed - min(committed, s.replica.Index()), Time: s.clocks.Boot() - time.Duration(s.started)}
-	if !since.mono.IsZero() {
-		lag.Time = s.since(since)
+func (s *Server) lastKnownLag() ReplicationLag {
+	syncedAt, _ := s.freshness.lastSync()
+	committed := max(s.lag.highestLeaderCommit(), s.raft.CommitIndex())
+	lag := ReplicationLag{Entries: committed - min(committed, s.replica.Index()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
+	if !syncedAt.monoTime.IsZero() {
+		lag.SinceUpToDate = s.elapsedSince(syncedAt)
 	}
 	return lag
 }
 
-func (s *Server) describeLag(st *lockstepv1.Status) {
-	lag := s.knownLag()
+func (s *Server) addLagToStatus(st *lockstepv1.Status) {
+	lag := s.lastKnownLag()
 	st.LagEntries = lag.Entries
 	if !st.GetQuorum() {
-		st.LagTimeNs = int64(lag.Time)
+		st.LagTimeNs = int64(lag.SinceUpToDate)
 	}
 }
 
-// applyTimes remembers when this node applied its recent entries. The leader's record lets a single
+// applyTimeHistory remembers when this node applied its recent entries. The leader's record lets a single
 // request determine whether a follower is lagging, even if the log has long idle periods.
-type applyTimes struct {
+type applyTimeHistory struct {
 	mu sync.Mutex
-	// recent holds the samples of the last diagnosis.MaxLag, oldest first. overdue is the index of the
-	// last sample before those.
-	recent  []applySample
-	overdue uint64
+	// recentSamples covers the last diagnosis.MaxLag, oldest first. lastOverdueIndex is the index of
+	// the last sample before those.
+	recentSamples    []applySample
+	lastOverdueIndex uint64
 }
 
-// applySample records that an index was applied no later than at.
+// applySample records that an index was applied no later than appliedBy.
 type applySample struct {
-	index uint64
-	at    time.Time
+	index     uint64
+	appliedBy time.Time
 }
 
-func (a *applyTimes) recordIndex(index uint64, now time.Time) {
+func (a *applyTimeHistory) recordIndex(index uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if last := len(a.recent) - 1; last >= 0 && now.Before(a.recent[last].at) {
-		a.recent[last].index = index
+	if last := len(a.recentSamples) - 1; last >= 0 && now.Before(a.recentSamples[last].appliedBy) {
+		a.recentSamples[last].index = index
 		return
 	}
 	a.pruneSamples(now)
-	a.recent = append(a.recent, applySample{index, now.Add(applyResolution)})
+	a.recentSamples = append(a.recentSamples, applySample{index, now.Add(applyTimeResolution)})
 }
 
-// overdueIndex returns the last index that was applied at least diagnosis.MaxLag ago, or 0.
-func (a *applyTimes) overdueIndex(now time.Time) uint64 {
+// lagThresholdIndex returns the last index that was applied at least diagnosis.MaxLag ago, or 0.
+func (a *applyTimeHistory) lagThresholdIndex(now time.Time) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pruneSamples(now)
-	return a.overdue
+	return a.lastOverdueIndex
 }
 
-func (a *applyTimes) pruneSamples(now time.Time) {
-	for len(a.recent) > 0 && now.Sub(a.recent[0].at) >= diagnosis.MaxLag {
-		a.overdue, a.recent = a.recent[0].index, a.recent[1:]
+func (a *applyTimeHistory) pruneSamples(now time.Time) {
+	for len(a.recentSamples) > 0 && now.Sub(a.recentSamples[0].appliedBy) >= diagnosis.MaxLag {
+		a.lastOverdueIndex, a.recentSamples = a.recentSamples[0].index, a.recentSamples[1:]
 	}
 }
 
 // lagState holds what the leader's read indexes have shown about this node.
 type lagState struct {
 	mu sync.Mutex
-	// committed is the highest read index that a leader has reported, whether this node has reached it or not.
-	committed uint64
-	// overdueAt is when the node was last found below the leader's overdue index, and entries is how far
+	// leaderCommitIndex is the highest read index that a leader has reported, whether this node has reached it or not.
+	leaderCommitIndex uint64
+	// lastLaggingAt is when the node was last found below the leader's overdue index, and entriesBehind is how far
 	// behind it was. Both are only valid while isLagging is set.
-	isLagging bool
-	overdueAt time.Time
-	entries   uint64
+	isLagging     bool
+	lastLaggingAt time.Time
+	entriesBehind uint64
 	// isPolling is set while pollLag is running.
 	isPolling bool
 }
 
-// noteReadIndex compares the applied index with the leader's. A node stops lagging once it has stayed
+// recordReadIndex compares the applied index with the leader's. A node stops lagging once it has stayed
 // within the limit for diagnosis.MaxLag, so that it does not flap near the limit.
-func (l *lagState) noteReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
+func (l *lagState) recordReadIndex(leader *lockstepv1.ReadIndexReply, applied uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.committed = max(l.committed, leader.GetIndex(), leader.GetLagThresholdIndex())
+	l.leaderCommitIndex = max(l.leaderCommitIndex, leader.GetIndex(), leader.GetLagThresholdIndex())
 	if applied < leader.GetLagThresholdIndex() {
-		l.isLagging, l.overdueAt, l.entries = true, now, l.committed-applied
-	} else if now.Sub(l.overdueAt) >= diagnosis.MaxLag {
+		l.isLagging, l.lastLaggingAt, l.entriesBehind = true, now, l.leaderCommitIndex-applied
+	} else if now.Sub(l.lastLaggingAt) >= diagnosis.MaxLag {
 		l.isLagging = false
 	}
 }
 
-// noteCaughtUp records that the node reached a read index promptly, so it is nowhere near the limit.
-func (l *lagState) noteCaughtUp() {
+// recordCaughtUp records that the node reached a read index promptly, so it is nowhere near the limit.
+func (l *lagState) recordCaughtUp() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isLagging = false
 }
 
-func (l *lagState) leaderCommit() uint64 {
+func (l *lagState) highestLeaderCommit() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.committed
+	return l.leaderCommitIndex
 }
 
-// lagging reports whether the node is lagging, and by how many entries.
-func (l *lagState) lagging() (entries uint64, isLagging bool) {
+// currentLag reports whether the node is lagging, and by how many entries.
+func (l *lagState) currentLag() (entries uint64, isLagging bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.entries, l.isLagging
+	return l.entriesBehind, l.isLagging
 }
 
-// checkLag processes a read index from the leader.
-func (s *Server) checkLag(leader *lockstepv1.ReadIndexReply) {
-	s.lag.noteReadIndex(leader, s.replica.Index(), s.clocks.Mono.Now())
+// updateLag processes a read index from the leader.
+func (s *Server) updateLag(leader *lockstepv1.ReadIndexReply) {
+	s.lag.recordReadIndex(leader, s.replica.Index(), s.clocks.Mono.Now())
 	s.lag.mu.Lock()
 	defer s.lag.mu.Unlock()
 	if s.lag.isLagging && !s.lag.isPolling {
@@ -154,13 +154,13 @@ func (s *Server) checkLag(leader *lockstepv1.ReadIndexReply) {
 // cause when probes are rare.
 func (s *Server) pollLag() {
 	for isLagging := true; isLagging; {
-		s.await(s.stopped, lagInterval)
+		s.waitWithTimeout(s.stopCh, lagPollInterval)
 		select {
-		case <-s.stopped:
+		case <-s.stopCh:
 			return
 		default:
 		}
-		_ = s.prove()
+		_ = s.syncWithLeader()
 		s.lag.mu.Lock()
 		isLagging = s.lag.isLagging
 		s.lag.isPolling = isLagging
@@ -168,21 +168,21 @@ func (s *Server) pollLag() {
 	}
 }
 
-// CaughtUp reports whether this node has been up to date at some point since it started.
-func (s *Server) CaughtUp() bool {
-	since, _ := s.fresh.last()
-	return !since.mono.IsZero()
+// HasCaughtUp reports whether this node has been up to date at some point since it started.
+func (s *Server) HasCaughtUp() bool {
+	syncedAt, _ := s.freshness.lastSync()
+	return !syncedAt.monoTime.IsZero()
 }
 
 // RefreshLag requests the leader's read index, unless the node was recently up to date or is known to be
 // lagging. It waits for up to 250 ms, or two seconds if the node has not caught up since it started.
 func (s *Server) RefreshLag() {
-	since, _ := s.fresh.last()
-	_, isLagging := s.lag.lagging()
+	syncedAt, _ := s.freshness.lastSync()
+	_, isLagging := s.lag.currentLag()
 	switch {
-	case since.mono.IsZero():
-		_ = s.prove()
-	case s.counted && !isLagging && s.since(since) > diagnosis.MaxLag:
-		s.await(s.startProof().done, lagWait)
+	case syncedAt.monoTime.IsZero():
+		_ = s.syncWithLeader()
+	case s.includeStatusCounts && !isLagging && s.elapsedSince(syncedAt) > diagnosis.MaxLag:
+		s.waitWithTimeout(s.startReadIndexRound().done, lagRefreshTimeout)
 	}
 }

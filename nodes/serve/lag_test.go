@@ -15,47 +15,47 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// committingRaft is a fake Raft with a configurable commit index.
-type committingRaft struct {
+// fakeCommitRaft is a fake Raft with a configurable commit index.
+type fakeCommitRaft struct {
 	Raft
-	index uint64
+	commitIndex uint64
 }
 
-func (c committingRaft) CommitIndex() uint64 { return c.index }
+func (c fakeCommitRaft) CommitIndex() uint64 { return c.commitIndex }
 
 func TestLagUsesHighestKnownCommit(t *testing.T) {
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
-	s := &Server{raft: committingRaft{index: 5}, replica: r, clocks: clocks.Steady()}
-	s.checkLag(&lockstepv1.ReadIndexReply{Index: 3})
-	require.EqualValues(t, 5, s.knownLag().Entries, "entries have arrived since the last proof")
-	s.checkLag(&lockstepv1.ReadIndexReply{Index: 8})
-	require.EqualValues(t, 8, s.knownLag().Entries)
+	s := &Server{raft: fakeCommitRaft{commitIndex: 5}, replica: r, clocks: clocks.Steady()}
+	s.updateLag(&lockstepv1.ReadIndexReply{Index: 3})
+	require.EqualValues(t, 5, s.lastKnownLag().Entries, "entries have arrived since the last ReadIndex")
+	s.updateLag(&lockstepv1.ReadIndexReply{Index: 8})
+	require.EqualValues(t, 8, s.lastKnownLag().Entries)
 }
 
-func TestOverdueIndexTrailsByMaxLag(t *testing.T) {
-	var times applyTimes
+func TestLagThresholdIndexTrailsByMaxLag(t *testing.T) {
+	var times applyTimeHistory
 	start := time.Unix(1, 0)
 	at := func(index uint64) time.Time { return start.Add(time.Duration(index) * time.Millisecond) }
 	for index := range uint64(10_000) {
 		times.recordIndex(index, at(index))
 	}
-	assert.EqualValues(t, 6999, times.overdueIndex(at(10_000)))
-	assert.LessOrEqual(t, len(times.recent), int(diagnosis.MaxLag/applyResolution))
+	assert.EqualValues(t, 6999, times.lagThresholdIndex(at(10_000)))
+	assert.LessOrEqual(t, len(times.recentSamples), int(diagnosis.MaxLag/applyTimeResolution))
 
 	later := start.Add(time.Hour)
 	times.recordIndex(10_000, later)
-	assert.EqualValues(t, 9999, times.overdueIndex(later.Add(diagnosis.MaxLag-1)), "an idle period does not age the next entry")
-	assert.EqualValues(t, 10_000, times.overdueIndex(later.Add(diagnosis.MaxLag+applyResolution)))
+	assert.EqualValues(t, 9999, times.lagThresholdIndex(later.Add(diagnosis.MaxLag-1)), "an idle period does not age the next entry")
+	assert.EqualValues(t, 10_000, times.lagThresholdIndex(later.Add(diagnosis.MaxLag+applyTimeResolution)))
 }
 
 func TestLaggingDoesNotFlapNearTheLimit(t *testing.T) {
 	var state lagState
 	start := time.Unix(1, 0)
 	isLagging := func(applied uint64, after time.Duration) bool {
-		state.noteReadIndex(&lockstepv1.ReadIndexReply{Index: 9, LagThresholdIndex: 7}, applied, start.Add(after))
-		_, is := state.lagging()
-		return is
+		state.recordReadIndex(&lockstepv1.ReadIndexReply{Index: 9, LagThresholdIndex: 7}, applied, start.Add(after))
+		_, ok := state.currentLag()
+		return ok
 	}
 	assert.False(t, isLagging(7, 0))
 	assert.True(t, isLagging(6, 0))

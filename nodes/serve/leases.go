@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// maxLeaseSecret is the maximum length of a lease secret in bytes. It is larger than maxSecret because
+	// maxLeaseSecretBytes is the maximum length of a lease secret in bytes. It is larger than maxSessionSecretBytes because
 	// lease secrets are often text.
-	maxLeaseSecret = 256
-	// awaitTimeout is the maximum wait for AwaitLease. It is well below engine.ClaimTimeout, so that a
+	maxLeaseSecretBytes = 256
+	// awaitLeaseTimeout is the maximum wait for AwaitLease. It is well below engine.ClaimTimeout, so that a
 	// client has time to fail over.
-	awaitTimeout = 4 * time.Second
-	// maxAwaits limits the number of concurrent AwaitLease requests per lease. A client only needs one,
+	awaitLeaseTimeout = 4 * time.Second
+	// maxWaitersPerLease limits the number of concurrent AwaitLease requests per lease. A client only needs one,
 	// but each reconnect can leave an abandoned request behind.
-	maxAwaits = 4
+	maxWaitersPerLease = 4
 )
 
 // leaseSecret extracts the secret from a lease request.
@@ -42,100 +42,100 @@ func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	}
 }
 
-// ScopedPrefix is the prefix of lease secrets that are valid only for the principal that uses them. They need not be confidential.
-const ScopedPrefix = "own:"
+// ScopedSecretPrefix is the prefix of lease secrets that are valid only for the principal that uses them. They need not be confidential.
+const ScopedSecretPrefix = "own:"
 
-// leaseHash returns the hash that identifies the request's lease in the engine. Scoped and unscoped
-// secrets cannot collide, because any secret that starts with ScopedPrefix is treated as scoped.
-func (q *request) leaseHash() [32]byte {
+// leaseSecretHash returns the hash that identifies the request's lease in the engine. Scoped and unscoped
+// secrets cannot collide, because any secret that starts with ScopedSecretPrefix is treated as scoped.
+func (q *request) leaseSecretHash() [32]byte {
 	secret := leaseSecret(q.frame)
-	if bytes.HasPrefix(secret, []byte(ScopedPrefix)) {
-		secret = fmt.Appendf(nil, "%s%q%s", ScopedPrefix, q.Principal(), secret)
+	if bytes.HasPrefix(secret, []byte(ScopedSecretPrefix)) {
+		secret = fmt.Appendf(nil, "%s%q%s", ScopedSecretPrefix, q.Principal(), secret)
 	}
 	return hashSecret(secret)
 }
 
-func checkLease(f *lockstepv1.ClientFrame) error {
+func checkLeaseSecret(f *lockstepv1.ClientFrame) error {
 	n := len(leaseSecret(f))
 	if n == 0 && f.GetAcquireLease() == nil {
 		return errors.New("no secret was provided: send the one used to acquire the lease")
 	}
-	if n < minSecret || n > maxLeaseSecret {
-		return fmt.Errorf("invalid lease secret length %d: must be %d to %d random bytes", n, minSecret, maxLeaseSecret)
+	if n < minSecretBytes || n > maxLeaseSecretBytes {
+		return fmt.Errorf("invalid lease secret length %d: must be %d to %d random bytes", n, minSecretBytes, maxLeaseSecretBytes)
 	}
 	return nil
 }
 
-// awaits tracks AwaitLease requests, which long-poll until a lease leaves the queue. The responses are
+// leaseWaiters tracks AwaitLease requests, which long-poll until a lease leaves the queue. The responses are
 // only hints, so it is safe to lose one.
-type awaits struct {
-	mu sync.Mutex
-	of map[engine.SessionID][]await
+type leaseWaiters struct {
+	mu      sync.Mutex
+	byLease map[engine.SessionID][]leaseWaiter
 }
 
-type await struct {
+type leaseWaiter struct {
 	*request
-	timer clockwork.Timer
+	timeoutTimer clockwork.Timer
 }
 
-// awaitLease replies when the lease leaves the queue, or after awaitTimeout.
+// awaitLease replies when the lease leaves the queue, or after awaitLeaseTimeout.
 func awaitLease(q *request) {
-	hash := q.leaseHash()
+	hash := q.leaseSecretHash()
 	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
 	q.server.replica.Read(func(e *engine.Engine) {
-		if id, waits := e.FindWaitingLease(hash); !waits {
+		if id, isWaiting := e.FindWaitingLease(hash); !isWaiting {
 			q.reply(protoconv.Response(&engine.Done{}))
-		} else if err := q.server.awaits.add(id, q); err != nil {
-			q.fail(exhausted(err))
+		} else if err := q.server.leaseWaiters.add(id, q); err != nil {
+			q.fail(exhaustedProblem(err))
 		}
 	})
 }
 
 // add registers a waiting request. The replica must be locked.
-func (a *awaits) add(id engine.SessionID, q *request) error {
+func (a *leaseWaiters) add(id engine.SessionID, q *request) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.of[id]) == maxAwaits {
-		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxAwaits)
+	if len(a.byLease[id]) == maxWaitersPerLease {
+		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxWaitersPerLease)
 	}
-	if err := q.conn.account.Take(fairshare.Reads, 1); err != nil {
+	if err := q.conn.usageAccount.Take(fairshare.Reads, 1); err != nil {
 		return err
 	}
-	if a.of == nil {
-		a.of = map[engine.SessionID][]await{}
+	if a.byLease == nil {
+		a.byLease = map[engine.SessionID][]leaseWaiter{}
 	}
-	a.of[id] = append(a.of[id], await{q, q.server.clocks.Mono.AfterFunc(awaitTimeout, func() {
+	a.byLease[id] = append(a.byLease[id], leaseWaiter{q, q.server.clocks.Mono.AfterFunc(awaitLeaseTimeout, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.respond(id, q)
+		a.wakeWaiters(id, q)
 	})})
 	return nil
 }
 
-func (a *awaits) applied(events []engine.Event) {
+func (a *leaseWaiters) wakeOnEvents(events []engine.Event) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for i := 0; i < len(events) && len(a.of) > 0; i++ {
+	for i := 0; i < len(events) && len(a.byLease) > 0; i++ {
 		if ev := &events[i]; ev.Kind == engine.EventGranted || ev.Kind == engine.EventWaitEnded {
-			a.respond(ev.Session, nil)
+			a.wakeWaiters(ev.Session, nil)
 		}
 	}
 }
 
-// respond replies to the given AwaitLease request, or to all requests waiting for the lease if it is nil.
-func (a *awaits) respond(id engine.SessionID, only *request) {
-	rest := slices.DeleteFunc(a.of[id], func(w await) bool {
+// wakeWaiters replies to the given AwaitLease request, or to all requests waiting for the lease if it is nil.
+func (a *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
+	rest := slices.DeleteFunc(a.byLease[id], func(w leaseWaiter) bool {
 		if only != nil && w.request != only {
 			return false
 		}
-		w.timer.Stop()
-		w.conn.account.Add(fairshare.Reads, -1)
+		w.timeoutTimer.Stop()
+		w.conn.usageAccount.Add(fairshare.Reads, -1)
 		w.reply(protoconv.Response(&engine.Done{}))
 		return true
 	})
 	if len(rest) == 0 {
-		delete(a.of, id)
+		delete(a.byLease, id)
 	} else {
-		a.of[id] = rest
+		a.byLease[id] = rest
 	}
 }

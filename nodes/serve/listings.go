@@ -12,71 +12,71 @@ import (
 )
 
 const (
-	// DefaultPage is the default page size for list requests.
-	DefaultPage = 1000
-	// MaxPage is the maximum number of items in a page.
-	MaxPage = 10_000
-	// pageBytes is the approximate size limit for a page. It keeps a large response from delaying other requests.
-	pageBytes = 64 << 10
-	// recordBytes is the approximate size of a lock, holder or waiter on the wire, without paths
+	// DefaultPageSize is the default page size for list requests.
+	DefaultPageSize = 1000
+	// MaxPageSize is the maximum number of items in a page.
+	MaxPageSize = 10_000
+	// maxPageBytes is the approximate size limit for a page. It keeps a large response from delaying other requests.
+	maxPageBytes = 64 << 10
+	// approxRecordBytes is the approximate size of a lock, holder or waiter on the wire, without paths
 	// and labels.
-	recordBytes = 96
+	approxRecordBytes = 96
 )
 
-// view is a snapshot of the state, restricted to what a principal may read. List requests read from a
+// readView is a snapshot of the state, restricted to what a principal may read. List requests read from a
 // view so that they do not block the engine.
-type view struct {
+type readView struct {
 	*engine.FilteredView
-	now  engine.LogTime
-	info *lockstepv1.ReadInfo
+	logTime  engine.LogTime
+	readInfo *lockstepv1.ReadInfo
 }
 
-// newView returns a view for a read request. The engine's time only advances with writes, so the view takes the
+// newReadView returns a view for a read request. The engine's time only advances with writes, so the view takes the
 // current time from the leader's clock. Otherwise recent grants on an idle cluster would show an age of zero.
-func (q *request) newView() *view {
+func (q *request) newReadView() *readView {
 	filtered, clocks := q.server.replica.View().FilterFor(q.Principal()), q.server.replica.Clocks()
-	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
-		Node: q.server.id.Node, Position: protoconv.Position(after(filtered.Index())),
-		Linearizable: q.leadership != nil, StalenessNs: int64(q.age), Routes: protoconv.PartialRoutes(filtered, cmp.Or(q.path, "/")),
+	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{
+		Node: q.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
+		Linearizable: q.leadership != nil, StalenessNs: int64(q.actualStaleness), Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(q.readPath, "/")),
 	}}
 	if q.leadership != nil {
-		v.now = max(v.now, q.leadership.Now())
-	} else if !clocks.At(v.now).IsZero() { // use the wall clock, because log time may be paused
-		clocks.Note(v.now, q.server.clocks.Wall())
-		v.now++
+		v.logTime = max(v.logTime, q.leadership.Now())
+	} else if !clocks.At(v.logTime).IsZero() { // use the wall clock, because log time may be paused
+		clocks.Note(v.logTime, q.server.clocks.Wall())
+		v.logTime++
 	}
-	v.info.NowNs = uint64(v.now)
+	v.readInfo.NowNs = uint64(v.logTime)
 	for _, m := range clocks.Marks() {
-		v.info.ClockMarks = append(v.info.ClockMarks, protoconv.ClockMark(m.From, m.At))
+		v.readInfo.ClockMarks = append(v.readInfo.ClockMarks, protoconv.ClockMark(m.From, m.At))
 	}
 	return v
 }
 
-// page tracks how many more items and bytes fit in a paginated response.
-type page struct{ items, bytes int }
+// pageBudget tracks how many more items and bytes fit in a paginated response.
+type pageBudget struct{ itemsLeft, bytesLeft int }
 
-func newPage(limit uint32) page {
+func newPageBudget(limit uint32) pageBudget {
 	if limit == 0 {
-		limit = DefaultPage
+		limit = DefaultPageSize
 	}
-	return page{items: int(min(limit, MaxPage)), bytes: pageBytes}
+	return pageBudget{itemsLeft: int(min(limit, MaxPageSize)), bytesLeft: maxPageBytes}
 }
 
-// reserve reports whether the page has space for an item with the given number of records and
+// tryReserve reports whether the page has space for an item with the given number of records and
 // additional bytes, and reserves that space. The first item always fits.
-func (p *page) reserve(records, bytes int) bool {
-	if p.items <= 0 || p.bytes <= 0 {
+func (p *pageBudget) tryReserve(records, bytes int) bool {
+	if p.itemsLeft <= 0 || p.bytesLeft <= 0 {
 		return false
 	}
-	p.items--
-	p.bytes -= records*recordBytes + bytes
+	p.itemsLeft--
+	p.bytesLeft -= records*approxRecordBytes + bytes
 	return true
 }
 
 func getLock(q *request) {
-	out := &lockstepv1.LockInfo{ReadInfo: q.view.info}
-	if l, found := q.view.Lock(q.path); found {
-		out.Lock = protoconv.Lock(&l, q.view.now, q.view.IsLease)
+	out := &lockstepv1.LockInfo{ReadInfo: q.view.readInfo}
+	if l, found := q.view.Lock(q.readPath); found {
+		out.Lock = protoconv.Lock(&l, q.view.logTime, q.view.IsLease)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockInfo{LockInfo: out}})
 }
@@ -86,9 +86,9 @@ func listLocks(q *request) {
 		searchLocks(q)
 		return
 	}
-	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.view.info}
-	page := newPage(m.GetLimit())
-	for l := range q.view.Locks(q.path, m.GetAfterPath()) {
+	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{ReadInfo: q.view.readInfo}
+	page := newPageBudget(m.GetLimit())
+	for l := range q.view.Locks(q.readPath, m.GetAfterPath()) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
 		for i := range l.Holders {
@@ -97,24 +97,24 @@ func listLocks(q *request) {
 		if l.Value != nil {
 			bytes += len(l.Value.Data)
 		}
-		if !page.reserve(records, bytes) {
+		if !page.tryReserve(records, bytes) {
 			out.More = true
 			break
 		}
-		out.Locks = append(out.Locks, protoconv.Lock(&l, q.view.now, q.view.IsLease))
+		out.Locks = append(out.Locks, protoconv.Lock(&l, q.view.logTime, q.view.IsLease))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
 
-// describe returns a function that converts a session to its protobuf form. On the leader, the
+// newSessionConverter returns a function that converts a session to its protobuf form. On the leader, the
 // function also adds heartbeat and connection details.
-func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
-	s := q.searcher()
+func (q *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
+	s := q.newSearcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
 		out.NearExpiry = s.Ending(info)
 		if info.IsLease { // leases have no heartbeats or connection
-			out.RemainingNs = remaining(q.view.LeaseExpiry(info.ID), q.view.now)
+			out.RemainingNs = remainingTTLNs(q.view.LeaseExpiry(info.ID), q.view.logTime)
 			return out
 		}
 		out.HeartbeatAgeNs = int64(s.Leader.Heard(info.ID))
@@ -125,15 +125,15 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 
 func checkListSessions(f *lockstepv1.ClientFrame) error {
 	m := f.GetListSessions()
-	if only := m.GetSessionIds(); len(only) > DefaultPage || !slices.IsSorted(only) {
-		return fmt.Errorf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
+	if only := m.GetSessionIds(); len(only) > DefaultPageSize || !slices.IsSorted(only) {
+		return fmt.Errorf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPageSize)
 	}
 	return checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfterSession() != 0)
 }
 
 // sessions yields the sessions and leases whose IDs follow the given cursor. If a list of IDs is
 // given, all other sessions are skipped.
-func (v *view) sessions(only []uint64, after uint64) iter.Seq[engine.SessionInfo] {
+func (v *readView) sessions(only []uint64, after uint64) iter.Seq[engine.SessionInfo] {
 	if len(only) == 0 {
 		return v.Sessions(engine.SessionID(after))
 	}
@@ -151,13 +151,13 @@ func listSessions(q *request) {
 		searchSessions(q)
 		return
 	}
-	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.view.info}
-	page, describe := newPage(m.GetLimit()), q.describe()
+	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{ReadInfo: q.view.readInfo}
+	page, describe := newPageBudget(m.GetLimit()), q.newSessionConverter()
 	for s := range q.view.sessions(m.GetSessionIds(), m.GetAfterSession()) {
 		if s.IsLease && m.GetWithoutLeases() {
 			continue
 		}
-		if !page.reserve(1, len(s.Principal)+len(s.Label)+len(s.Host)+len(s.ClientKind)) {
+		if !page.tryReserve(1, len(s.Principal)+len(s.Label)+len(s.Host)+len(s.ClientKind)) {
 			out.More = true
 			break
 		}
@@ -168,14 +168,14 @@ func listSessions(q *request) {
 }
 
 func listWaiters(q *request) {
-	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.view.info}
-	page := newPage(m.GetLimit())
-	for w := range q.view.Waiters(q.path, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
+	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{ReadInfo: q.view.readInfo}
+	page := newPageBudget(m.GetLimit())
+	for w := range q.view.Waiters(q.readPath, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
 		bytes := len(w.Path)
 		for i := range w.AdditionalLocks {
 			bytes += len(w.AdditionalLocks[i].Path)
 		}
-		if !page.reserve(1+len(w.AdditionalLocks), bytes) {
+		if !page.tryReserve(1+len(w.AdditionalLocks), bytes) {
 			out.More = true
 			break
 		}
@@ -184,12 +184,12 @@ func listWaiters(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
 }
 
-// listLeftovers lists the records that have outlived their sessions.
-func listLeftovers(q *request) {
-	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.view.info}
-	page := newPage(m.GetLimit())
-	for l := range q.leftovers(m.GetPrincipal(), m.GetAfterOrphan()) {
-		if !page.reserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
+// listOrphans lists the records that have outlived their sessions.
+func listOrphans(q *request) {
+	m, out := q.frame.GetListOrphans(), &lockstepv1.OrphanList{ReadInfo: q.view.readInfo}
+	page := newPageBudget(m.GetLimit())
+	for l := range q.orphansAfter(m.GetPrincipal(), m.GetAfterOrphan()) {
+		if !page.tryReserve(1, len(l.GetPath())+len(l.GetPrincipal())+len(l.GetKeyHash())) {
 			out.More = true
 			break
 		}
@@ -198,20 +198,21 @@ func listLeftovers(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_OrphanList{OrphanList: out}})
 }
 
-// leftovers yields the leftovers and then the rate limiters that follow a cursor. An empty principal matches all.
-func (q *request) leftovers(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
+// orphansAfter yields the orphaned records and then the rate limiters that follow a cursor. An empty
+// principal matches all.
+func (q *request) orphansAfter(principal string, after *lockstepv1.OrphanedResource) iter.Seq[*lockstepv1.OrphanedResource] {
 	matches := func(creator string) bool { return principal == "" || creator == principal }
 	return func(yield func(*lockstepv1.OrphanedResource) bool) {
 		lastLimiter := engine.LimiterID{Path: after.GetPath(), Key: after.GetKeyHash(), PeriodMs: after.GetPeriodMs()}
 		if after.GetKind() != lockstepv1.OrphanedResource_KIND_LIMITER {
 			lastLimiter = engine.LimiterID{}
-			for l, creator := range q.view.Orphans(q.path, protoconv.OrphanCursor(after)) {
+			for l, creator := range q.view.Orphans(q.readPath, protoconv.OrphanCursor(after)) {
 				if matches(creator) && !yield(protoconv.OrphanedResource(l, creator)) {
 					return
 				}
 			}
 		}
-		for id, creator := range q.view.Limiters(q.path, lastLimiter) {
+		for id, creator := range q.view.Limiters(q.readPath, lastLimiter) {
 			if matches(creator) && !yield(protoconv.OrphanedLimiter(id, creator)) {
 				return
 			}
@@ -221,10 +222,10 @@ func (q *request) leftovers(principal string, after *lockstepv1.OrphanedResource
 
 // listRules lists the rules that apply to a path, or all rules if no path is given. The result is always small.
 func listRules(q *request) {
-	out := &lockstepv1.RuleList{ReadInfo: q.view.info}
-	if q.path != "" {
-		r, at := q.view.RulesOf(q.path)
-		out.Rules = append(out.Rules, protoconv.Rules(at, r))
+	out := &lockstepv1.RuleList{ReadInfo: q.view.readInfo}
+	if q.readPath != "" {
+		r, rulesPath := q.view.RulesOf(q.readPath)
+		out.Rules = append(out.Rules, protoconv.Rules(rulesPath, r))
 	} else {
 		for path, r := range q.view.AllRules() {
 			out.Rules = append(out.Rules, protoconv.Rules(path, r))
@@ -234,19 +235,19 @@ func listRules(q *request) {
 }
 
 func listDeadlocks(q *request) {
-	out := &lockstepv1.DeadlockList{ReadInfo: q.view.info}
-	broken := q.view.Deadlocks()
-	for i := range broken {
-		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&broken[i]))
+	out := &lockstepv1.DeadlockList{ReadInfo: q.view.readInfo}
+	deadlocks := q.view.Deadlocks()
+	for i := range deadlocks {
+		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&deadlocks[i]))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_DeadlockList{DeadlockList: out}})
 }
 
 func getACL(q *request) {
 	list, version := q.view.ACL()
-	out := protoconv.ACL(q.visibility().filterACL(list), version)
-	out.Principal, out.Operator = q.Principal(), q.operator()
-	out.ReadInfo = q.view.info
+	out := protoconv.ACL(q.newVisibilityFilter().filterACL(list), version)
+	out.Principal, out.Operator = q.Principal(), q.isOperator()
+	out.ReadInfo = q.view.readInfo
 	if q.frame.GetGetAcl().GetWithHashes() {
 		for _, p := range out.GetPasswords() {
 			hash := list.FindPassword(p.GetId()).Hash
@@ -256,6 +257,6 @@ func getACL(q *request) {
 	if find := q.frame.GetGetAcl().GetFindCredentials(); find != nil && out.GetOperator() {
 		out.Nodes = q.server.collectCredentials(find)
 	}
-	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
+	out.Usage = q.server.usageByPrincipal(out.GetPrincipal(), out.GetOperator())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
 }

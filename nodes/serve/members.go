@@ -13,15 +13,15 @@ import (
 func changeMember(q *request) {
 	q.runAsync(func() {
 		change := q.frame.GetChangeMember()
-		made, err := q.server.members.ChangeMember(change)
-		if made { // false for retries and rejected requests
-			what := formatChange(change)
+		changed, err := q.server.membership.ChangeMember(change)
+		if changed { // false for retries and rejected requests
+			what := formatMemberChange(change)
 			if errors.Is(err, raftwire.ErrUnknownOutcome) {
 				what += ", which may not have taken effect"
 			}
-			q.server.note(audit.Record{
-				Address: q.conn.client.Address, Credential: q.conn.client.Serial, Host: change.GetHost(),
-				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.node,
+			q.server.writeAuditRecord(audit.Record{
+				Address: q.conn.peer.Address, Credential: q.conn.peer.Serial, Host: change.GetHost(),
+				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.relayNode,
 			})
 		}
 		if err != nil {
@@ -30,8 +30,8 @@ func changeMember(q *request) {
 		}
 		q.server.logger.Info("applied membership change",
 			"change", change.GetChange(), "peer", change.GetNode(), "principal", q.Principal())
-		if err := q.confirmed(); err != nil {
-			q.fail(q.server.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		if err := q.awaitReadIndex(); err != nil {
+			q.fail(q.server.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 				"could not confirm the membership change, so it may have taken effect; run `lockstep members` to check"))
 			return
 		}
@@ -40,37 +40,37 @@ func changeMember(q *request) {
 }
 
 func initCluster(q *request) {
-	if problem := q.server.members.InitCluster(q.ctx); problem != nil {
+	if problem := q.server.membership.InitCluster(q.ctx); problem != nil {
 		q.fail(problem)
 		return
 	}
-	q.server.logger.Info("accepted request to create the cluster", "principal", q.Principal(), "address", q.conn.client.Address)
+	q.server.logger.Info("accepted request to create the cluster", "principal", q.Principal(), "address", q.conn.peer.Address)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{}}})
 }
 
 func listMembers(q *request) {
-	list := q.server.members.ListMembers()
-	if !q.operator() {
+	list := q.server.membership.ListMembers()
+	if !q.isOperator() {
 		for _, m := range list.GetMembers() {
 			if m.GetDiskId() != "" {
-				m.DiskId = hiddenDisk
+				m.DiskId = redactedDiskID
 			}
 		}
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_MemberList{MemberList: list}})
 }
 
-// hiddenDisk is shown to non-operators in place of a disk ID, because nodes use those IDs to identify
+// redactedDiskID is shown to non-operators in place of a disk ID, because nodes use those IDs to identify
 // each other.
-const hiddenDisk = "hidden"
+const redactedDiskID = "hidden"
 
 // membershipProblem translates the error of a failed membership change.
 func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, raftwire.ErrNotLeader):
-		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
+		return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	case errors.Is(err, raftwire.ErrUnknownOutcome):
-		return s.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, err.Error())
+		return s.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, err.Error())
 	case errors.Is(err, raftwire.ErrMembersChanged):
 		return &lockstepv1.Problem{
 			Code:   lockstepv1.Code_CODE_MEMBERSHIP_CHANGED,

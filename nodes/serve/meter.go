@@ -2,38 +2,38 @@ package serve
 
 import "time"
 
-// Meter records request metrics on the node that the client is connected to. Its methods must return
+// RequestMeter records request metrics on the node that the client is connected to. Its methods must return
 // quickly and be safe for concurrent use.
-type Meter interface {
-	// Request records a completed request. took is its latency, or Untimed.
-	Request(protocol Protocol, outcome Outcome, took time.Duration)
-	// LoginFailed counts credentials that a gateway has rejected.
-	LoginFailed(protocol Protocol)
-	// RedisError counts a Redis error reply. reason comes from a fixed set.
-	RedisError(reason string)
-	// AttemptRejected counts a failed try-lock. Unlike the other methods, it is called on the leader.
-	AttemptRejected(path string)
+type RequestMeter interface {
+	// RecordRequest records a completed request. took is its latency, or NoLatency.
+	RecordRequest(protocol Protocol, outcome Outcome, took time.Duration)
+	// RecordLoginFailure counts credentials that a gateway has rejected.
+	RecordLoginFailure(protocol Protocol)
+	// RecordRedisError counts a Redis error reply. reason comes from a fixed set.
+	RecordRedisError(reason string)
+	// RecordFailedTryLock counts a failed try-lock. Unlike the other methods, it is called on the leader.
+	RecordFailedTryLock(path string)
 }
 
-// Untimed is passed as the latency for requests that block by design, such as lock waits, and for
+// NoLatency is passed as the latency for requests that block by design, such as lock waits, and for
 // requests that got no response.
-const Untimed time.Duration = -1
+const NoLatency time.Duration = -1
 
 // Protocol identifies the API that a request used.
 type Protocol uint8
 
-// Supported protocols. ProtocolHTTP includes gRPC, and Protocols is the total count.
+// Supported protocols. ProtocolHTTP includes gRPC, and NumProtocols is the total count.
 const (
 	ProtocolNative Protocol = iota
 	ProtocolHTTP
 	ProtocolTerraform
 	ProtocolRedis
-	Protocols
+	NumProtocols
 )
 
 // String returns the protocol's name in lower case.
 func (p Protocol) String() string {
-	return [Protocols]string{"native", "http", "terraform", "redis"}[p]
+	return [NumProtocols]string{"native", "http", "terraform", "redis"}[p]
 }
 
 // Outcome classifies the result of a request.
@@ -54,11 +54,11 @@ const (
 	OutcomeFailed
 	// OutcomeCancelled means that the client disconnected before the response.
 	OutcomeCancelled
-	// Outcomes is the number of outcomes.
-	Outcomes
+	// NumOutcomes is the number of outcomes.
+	NumOutcomes
 )
 
 // String returns the outcome's name in lower case.
 func (o Outcome) String() string {
-	return [Outcomes]string{"ok", "rejected", "invalid", "denied", "limited", "failed", "cancelled"}[o]
+	return [NumOutcomes]string{"ok", "rejected", "invalid", "denied", "limited", "failed", "cancelled"}[o]
 }

@@ -12,98 +12,98 @@ import (
 )
 
 const (
-	// maxMetered is the maximum number of in-flight requests measured per stream. Any others are not counted.
-	maxMetered = 4096
-	// smallMetered is the largest map size that an idle stream keeps allocated.
-	smallMetered = 64
+	// maxMeteredRequests is the maximum number of in-flight requests measured per stream. Any others are not counted.
+	maxMeteredRequests = 4096
+	// maxIdleMeterMapSize is the largest map size that an idle stream keeps allocated.
+	maxIdleMeterMapSize = 64
 )
 
 // NodeFrame field numbers.
-const fieldID, fieldProblem, fieldRejection = 1, 2, 3
+const idFieldNumber, problemFieldNumber, rejectionFieldNumber = 1, 2, 3
 
 // meteredSink measures latency by matching local and relayed responses to their requests.
 type meteredSink struct {
-	sink
+	frameSink
 	server *Server
 
 	mu sync.Mutex
-	// arrived maps in-flight request IDs to arrival times. grown is set if the map has had more than
-	// smallMetered entries, and should be freed once it is empty.
-	arrived map[uint64]time.Time
-	grown   bool
+	// mapHasGrown is set if arrivalTimesByID has had more than maxIdleMeterMapSize entries, and should
+	// be freed once it is empty.
+	arrivalTimesByID map[uint64]time.Time
+	mapHasGrown      bool
 }
 
-// begin notes the arrival of a request. m may be nil.
-func (m *meteredSink) begin(f *lockstepv1.ClientFrame, now time.Time) {
+// recordArrival does nothing if m is nil.
+func (m *meteredSink) recordArrival(f *lockstepv1.ClientFrame, now time.Time) {
 	if m == nil || f.GetId() == 0 || f.GetAwaitLease() != nil { // AwaitLease is only a long poll
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.arrived == nil {
-		m.arrived = map[uint64]time.Time{}
+	if m.arrivalTimesByID == nil {
+		m.arrivalTimesByID = map[uint64]time.Time{}
 	}
-	if len(m.arrived) < maxMetered {
-		m.arrived[f.GetId()] = now
+	if len(m.arrivalTimesByID) < maxMeteredRequests {
+		m.arrivalTimesByID[f.GetId()] = now
 	}
-	m.grown = m.grown || len(m.arrived) > smallMetered
+	m.mapHasGrown = m.mapHasGrown || len(m.arrivalTimesByID) > maxIdleMeterMapSize
 }
 
-func (m *meteredSink) responded(id uint64, outcome Outcome) {
+func (m *meteredSink) recordResponse(id uint64, outcome Outcome) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	arrived, found := m.arrived[id]
+	arrived, found := m.arrivalTimesByID[id]
 	if !found {
 		return
 	}
-	delete(m.arrived, id)
-	if m.grown && len(m.arrived) == 0 {
-		m.arrived, m.grown = nil, false
+	delete(m.arrivalTimesByID, id)
+	if m.mapHasGrown && len(m.arrivalTimesByID) == 0 {
+		m.arrivalTimesByID, m.mapHasGrown = nil, false
 	}
-	m.server.meter.Request(ProtocolNative, outcome, m.server.clocks.Mono.Since(arrived))
+	m.server.meter.RecordRequest(ProtocolNative, outcome, m.server.clocks.Mono.Since(arrived))
 }
 
-// abandon counts the requests that will get no response. m may be nil.
-func (m *meteredSink) abandon(outcome Outcome) {
+// recordAbandoned counts the requests that will get no response. m may be nil.
+func (m *meteredSink) recordAbandoned(outcome Outcome) {
 	if m == nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for range len(m.arrived) {
-		m.server.meter.Request(ProtocolNative, outcome, Untimed)
+	for range len(m.arrivalTimesByID) {
+		m.server.meter.RecordRequest(ProtocolNative, outcome, NoLatency)
 	}
-	m.arrived = nil
+	m.arrivalTimesByID = nil
 }
 
 func (m *meteredSink) TryEnqueueMessage(frame proto.Message) error {
-	if f, is := frame.(*lockstepv1.NodeFrame); is {
-		m.responded(f.GetId(), outcomeOf(f))
+	if f, ok := frame.(*lockstepv1.NodeFrame); ok {
+		m.recordResponse(f.GetId(), outcomeOf(f))
 	}
-	return m.sink.TryEnqueueMessage(frame)
+	return m.frameSink.TryEnqueueMessage(frame)
 }
 
 func (m *meteredSink) TryEnqueue(payload []byte) error {
-	m.responded(peekResponse(payload))
-	return m.sink.TryEnqueue(payload)
+	m.recordResponse(peekIDAndOutcome(payload))
+	return m.frameSink.TryEnqueue(payload)
 }
 
-func (m *meteredSink) end(why error) {
-	m.abandon(OutcomeFailed)
-	m.sink.end(why)
+func (m *meteredSink) disconnect(cause error) {
+	m.recordAbandoned(OutcomeFailed)
+	m.frameSink.disconnect(cause)
 }
 
-// peekResponse returns the ID and the outcome of an encoded NodeFrame. It decodes only problems and rejections.
-func peekResponse(payload []byte) (id uint64, outcome Outcome) {
+// peekIDAndOutcome returns the ID and the outcome of an encoded NodeFrame. It decodes only problems and rejections.
+func peekIDAndOutcome(payload []byte) (id uint64, outcome Outcome) {
 	for rest := payload; len(rest) > 0; {
 		field, kind, length := protowire.ConsumeField(rest)
 		switch {
 		case length < 0:
 			return id, OutcomeFailed
-		case field == fieldID && kind == protowire.VarintType:
+		case field == idFieldNumber && kind == protowire.VarintType:
 			_, _, tag := protowire.ConsumeTag(rest)
 			id, _ = protowire.ConsumeVarint(rest[tag:])
-		case field == fieldProblem, field == fieldRejection:
+		case field == problemFieldNumber, field == rejectionFieldNumber:
 			f := new(lockstepv1.NodeFrame)
 			if proto.Unmarshal(payload, f) != nil {
 				return id, OutcomeFailed
@@ -118,15 +118,15 @@ func peekResponse(payload []byte) (id uint64, outcome Outcome) {
 func outcomeOf(f *lockstepv1.NodeFrame) Outcome {
 	switch {
 	case f.GetProblem() != nil:
-		return cmp.Or(problemOutcomes[f.GetProblem().GetCode()], OutcomeFailed)
+		return cmp.Or(outcomesByProblemCode[f.GetProblem().GetCode()], OutcomeFailed)
 	case f.GetRejection() != nil:
-		return cmp.Or(rejectionOutcomes[f.GetRejection().GetReason()], OutcomeRejected)
+		return cmp.Or(outcomesByRejectionReason[f.GetRejection().GetReason()], OutcomeRejected)
 	default:
 		return OutcomeOK
 	}
 }
 
-var problemOutcomes = map[lockstepv1.Code]Outcome{
+var outcomesByProblemCode = map[lockstepv1.Code]Outcome{
 	lockstepv1.Code_CODE_INVALID:             OutcomeInvalid,
 	lockstepv1.Code_CODE_NOT_PERMITTED:       OutcomeDenied,
 	lockstepv1.Code_CODE_NOT_BOUND:           OutcomeDenied,
@@ -135,7 +135,7 @@ var problemOutcomes = map[lockstepv1.Code]Outcome{
 	lockstepv1.Code_CODE_MEMBERSHIP_REJECTED: OutcomeRejected,
 }
 
-var rejectionOutcomes = map[lockstepv1.Reason]Outcome{
+var outcomesByRejectionReason = map[lockstepv1.Reason]Outcome{
 	lockstepv1.Reason_REASON_INVALID:            OutcomeInvalid,
 	lockstepv1.Reason_REASON_FORBIDDEN:          OutcomeDenied,
 	lockstepv1.Reason_REASON_WRONG_CREDENTIAL:   OutcomeDenied,

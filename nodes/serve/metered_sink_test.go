@@ -19,7 +19,7 @@ func FuzzPeekResponseAgreesWithDecoding(f *testing.F) {
 		f.Add(payload)
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		id, outcome := peekResponse(payload)
+		id, outcome := peekIDAndOutcome(payload)
 		if frame := new(lockstepv1.NodeFrame); proto.Unmarshal(payload, frame) == nil {
 			require.Equal(t, frame.GetId(), id)
 			require.Equal(t, outcomeOf(frame), outcome)

@@ -15,9 +15,9 @@ import (
 	"lockstep/transport"
 )
 
-// overflowTimeout is how long a client has to read the queued responses after its send buffer
+// overflowDrainTimeout is how long a client has to read the queued responses after its send buffer
 // overflows. Even if it only reads some of them, it has fewer requests to retry.
-const overflowTimeout = 5 * time.Second
+const overflowDrainTimeout = 5 * time.Second
 
 // streamSink is a sink that writes frames to a transport stream.
 type streamSink struct {
@@ -26,19 +26,19 @@ type streamSink struct {
 	clock  clockwork.Clock
 	// ctx is canceled when the node stops reading the stream.
 	ctx context.Context
-	// drained is nil until the stream overflows. It is closed when drain finishes.
-	drained atomic.Pointer[chan struct{}]
+	// drainDoneCh is nil until the stream overflows. It is closed when drain finishes.
+	drainDoneCh atomic.Pointer[chan struct{}]
 }
 
-func (o *streamSink) end(why error) {
-	if errors.Is(why, errOverflow) {
+func (o *streamSink) disconnect(cause error) {
+	if errors.Is(cause, errSendBufferFull) {
 		o.Shutdown()
-		if done := make(chan struct{}); o.drained.CompareAndSwap(nil, &done) {
+		if done := make(chan struct{}); o.drainDoneCh.CompareAndSwap(nil, &done) {
 			go o.drain(done)
 		}
 		return
 	}
-	o.Fail(why)
+	o.Fail(cause)
 	o.stream.Reset()
 }
 
@@ -46,53 +46,52 @@ func (o *streamSink) end(why error) {
 // retry all of its requests and overflow the next stream too.
 func (o *streamSink) drain(done chan<- struct{}) {
 	defer close(done)
-	ctx, cancel := clockwork.WithTimeout(o.ctx, o.clock, overflowTimeout)
+	ctx, cancel := clockwork.WithTimeout(o.ctx, o.clock, overflowDrainTimeout)
 	defer cancel()
 	if o.Close(ctx) == nil && o.stream.CloseWrite() == nil {
 		<-ctx.Done() // a reset would discard data in flight
 	}
-	o.end(errSlowReader)
+	o.disconnect(errSlowReader)
 }
 
 // serveStream creates a Caller for an ops or heartbeat stream, and passes the stream's requests to it.
 func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
-	bytes, reads := maxUnsentBytes, maxReads
+	bytes, reads := maxUnsentBytes, maxPendingReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
-		bytes, reads = heartbeatBytes, maxHeartbeatBatches
+		bytes, reads = heartbeatSendBufferBytes, maxPendingHeartbeatBatches
 	}
-	conn := s.enter(ctx, in)
-	ctx, gone := context.WithCancel(ctx)
-	writer := in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, unread(in.Account))
+	conn := s.refConnForStream(ctx, in)
+	ctx, cancel := context.WithCancel(ctx)
+	writer := in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.Account))
 	out := &streamSink{FrameWriter: writer, stream: in.Stream, clock: s.clocks.Mono, ctx: ctx}
 	c := s.newCaller(conn, out)
-	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
-	if s.meter != nil && !c.conn.relay && c.purpose == transport.PurposeOps {
-		c.metered = &meteredSink{sink: out, server: s}
-		c.out = c.metered
+	c.streamPurpose, c.readSlots = in.Stream.Purpose(), make(chan struct{}, reads)
+	if s.meter != nil && !c.conn.isRelayed && c.streamPurpose == transport.PurposeOps {
+		c.meteredSink = &meteredSink{frameSink: out, server: s}
+		c.sink = c.meteredSink
 	}
 	in.Next = func() bool {
 		var err error
-		switch drained := out.drained.Load(); {
+		switch drained := out.drainDoneCh.Load(); {
 		case drained == nil:
-			err = c.handleNext(ctx, in.Frames)
-		case conn.relay: // unread data would block the connection between the nodes
+			err = c.readAndSubmit(ctx, in.Frames)
+		case conn.isRelayed: // unread data would block the connection between the nodes
 			_, err = in.Frames.Read()
 		default: // there is no space for more responses
 			<-*drained
 			err = errSlowReader
 		}
 		if err != nil {
-			c.metered.abandon(OutcomeCancelled)
-			c.leave()
-			out.finish(ctx, err)
-			gone() // drops this stream's commands that are still queued
+			c.meteredSink.recordAbandoned(OutcomeCancelled)
+			c.releaseResources()
+			out.closeAfterReadError(ctx, err)
+			cancel() // drops this stream's commands that are still queued
 		}
 		return err == nil
 	}
 }
 
-// finish closes a stream after a read error.
-func (o *streamSink) finish(ctx context.Context, err error) {
+func (o *streamSink) closeAfterReadError(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*fairshare.FullError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
@@ -101,32 +100,32 @@ func (o *streamSink) finish(ctx context.Context, err error) {
 		_ = o.stream.CloseWrite()
 		return
 	}
-	o.end(err)
+	o.disconnect(err)
 }
 
-// enter returns the client connection that a stream belongs to.
-func (s *Server) enter(ctx context.Context, in *peers.Inbound) *conn {
+// refConnForStream returns the client connection that a stream belongs to.
+func (s *Server) refConnForStream(ctx context.Context, in *peers.Inbound) *clientConn {
 	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
 		client := transport.Peer{
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
 			Serial: h.GetRelayedSerial(), Issued: time.Unix(h.GetRelayedIssuedS(), 0),
 		}
-		return s.conns.enter(connKey{node: h.GetFromNode(), number: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
+		return s.clientConns.refConn(connKey{relayNode: h.GetFromNode(), connID: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
 	}
-	c := s.conns.enter(connKey{conn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.Account)
-	c.watched.Do(func() { context.AfterFunc(ctx, func() { s.conns.forget(c) }) })
+	c := s.clientConns.refConn(connKey{directConn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.Account)
+	c.cleanupOnce.Do(func() { context.AfterFunc(ctx, func() { s.clientConns.removeIfUnused(c) }) })
 	return c
 }
 
-func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) error {
+func (c *Caller) readAndSubmit(ctx context.Context, frames *transport.FrameReader) error {
 	payload, err := frames.Read()
 	if errors.Is(err, transport.ErrFrameTooLarge) {
-		c.problem(0, invalid("a frame is too large: %v", err))
+		c.sendProblem(0, invalidProblem("a frame is too large: %v", err))
 	}
-	if full, is := errors.AsType[*fairshare.FullError](err); is {
-		c.problem(0, exhausted(full))
-		c.pause = pauseWithoutMemory
-		c.backOff(ctx)
+	if full, ok := errors.AsType[*fairshare.FullError](err); ok {
+		c.sendProblem(0, exhaustedProblem(full))
+		c.pendingPause = memoryLimitPause
+		c.pauseIfOverLimit(ctx)
 	}
 	if err != nil {
 		return err
@@ -136,7 +135,7 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 	}
 	request := new(lockstepv1.ClientFrame)
 	if err := transport.DecodeRequest(payload, request); err != nil {
-		c.problem(0, invalid("invalid request: %v", err))
+		c.sendProblem(0, invalidProblem("invalid request: %v", err))
 		return err
 	}
 	c.submit(ctx, request, payload)

@@ -11,17 +11,18 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// order ensures that session responses and events are sent to a caller in log order.
-type order struct {
+// responseSequencer ensures that session responses and events are sent to a caller in log order.
+type responseSequencer struct {
 	mu sync.Mutex
-	// inFlight holds the commands that have been proposed but not yet applied.
-	inFlight map[requestKey]*request
-	// buffering is set from the moment a session's state is captured until it is sent. buffered holds the frames that must follow it.
-	buffering bool
-	buffered  []*lockstepv1.NodeFrame
-	// stateLock limits a caller to building one session state at a time, because that memory is not
+	// inFlightCommands holds the commands that have been proposed but not yet applied.
+	inFlightCommands map[requestKey]*request
+	// isBuffering is set from the moment a session's state is captured until it is sent. bufferedFrames
+	// holds the frames that must follow it.
+	isBuffering    bool
+	bufferedFrames []*lockstepv1.NodeFrame
+	// sessionStateLock limits a caller to building one session state at a time, because that memory is not
 	// charged to the principal.
-	stateLock chan struct{}
+	sessionStateLock chan struct{}
 }
 
 // requestKey identifies a session request across retries.
@@ -30,45 +31,45 @@ type requestKey struct {
 	sequence uint64
 }
 
-func keyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Sequence} }
+func requestKeyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Sequence} }
 
 // sendInOrder sends a frame, or buffers it if a session state has to be sent first.
 func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {
-	c.order.mu.Lock()
-	defer c.order.mu.Unlock()
-	if c.order.buffering {
-		c.order.buffered = append(c.order.buffered, f)
+	c.sequencer.mu.Lock()
+	defer c.sequencer.mu.Unlock()
+	if c.sequencer.isBuffering {
+		c.sequencer.bufferedFrames = append(c.sequencer.bufferedFrames, f)
 		return
 	}
-	c.send(f)
+	c.sendFrame(f)
 }
 
-// startBuffering buffers later frames while a session's state is prepared and sent. The goroutine must hold stateLock, and must call
+// startBuffering buffers later frames while a session's state is prepared and sent. The goroutine must hold sessionStateLock, and must call
 // flushBuffered without blocking on anything else.
 func (c *Caller) startBuffering() {
-	c.order.mu.Lock()
-	defer c.order.mu.Unlock()
-	c.order.buffering = true
+	c.sequencer.mu.Lock()
+	defer c.sequencer.mu.Unlock()
+	c.sequencer.isBuffering = true
 }
 
-// flushTimeout is how long to wait for buffer space after a large session state has filled the sink.
-const flushTimeout = 100 * time.Millisecond
+// flushSpaceTimeout is how long to wait for buffer space after a large session state has filled the sink.
+const flushSpaceTimeout = 100 * time.Millisecond
 
 // flushBuffered sends the buffered frames. It waits for space first, because otherwise the client
 // would be dropped as a slow reader on every reconnect.
 func (c *Caller) flushBuffered(ctx context.Context) {
-	c.awaitSpace(ctx, flushTimeout)
-	c.order.mu.Lock()
-	defer c.order.mu.Unlock()
-	for _, f := range c.order.buffered {
-		c.send(f)
+	c.awaitSendBufferSpace(ctx, flushSpaceTimeout)
+	c.sequencer.mu.Lock()
+	defer c.sequencer.mu.Unlock()
+	for _, f := range c.sequencer.bufferedFrames {
+		c.sendFrame(f)
 	}
-	c.order.buffering, c.order.buffered = false, nil
+	c.sequencer.isBuffering, c.sequencer.bufferedFrames = false, nil
 }
 
-// awaitSpace returns when the sink would accept a frame, or after timeout.
-func (c *Caller) awaitSpace(ctx context.Context, timeout time.Duration) {
-	for waited := time.Duration(0); waited < timeout && c.out.Pending() >= maxUnsentBytes; {
+// awaitSendBufferSpace returns when the sink would accept a frame, or after timeout.
+func (c *Caller) awaitSendBufferSpace(ctx context.Context, timeout time.Duration) {
+	for waited := time.Duration(0); waited < timeout && c.sink.Pending() >= maxUnsentBytes; {
 		pause := time.Millisecond + waited/8
 		if !c.server.sleep(ctx, pause) {
 			return
@@ -77,49 +78,49 @@ func (c *Caller) awaitSpace(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// expect registers the request so that its ID can be attached to the response, which is pushed in log order.
-func (q *request) expect() {
+// registerInFlight registers the request so that its ID can be attached to the response, which is pushed in log order.
+func (q *request) registerInFlight() {
 	header := engine.RequestOf(q.command)
 	if header == nil {
 		return
 	}
-	q.order.mu.Lock()
-	defer q.order.mu.Unlock()
-	if key := keyOf(header); q.order.inFlight[key] == nil {
-		q.order.inFlight[key], q.expected = q, true
+	q.sequencer.mu.Lock()
+	defer q.sequencer.mu.Unlock()
+	if key := requestKeyOf(header); q.sequencer.inFlightCommands[key] == nil {
+		q.sequencer.inFlightCommands[key], q.isSequenced = q, true
 	}
 }
 
 // claimReply reports whether the caller must send the reply. It returns false if the response was
 // already pushed in log order.
 func (q *request) claimReply() bool {
-	if !q.expected {
+	if !q.isSequenced {
 		return true
 	}
-	return q.take(keyOf(engine.RequestOf(q.command)), q) != nil
+	return q.removeInFlight(requestKeyOf(engine.RequestOf(q.command)), q) != nil
 }
 
-// take removes and returns the in-flight request for key, or nil if there is none. If a specific
-// request is passed, take ignores any other request with the same key.
-func (c *Caller) take(key requestKey, only *request) *request {
-	c.order.mu.Lock()
-	defer c.order.mu.Unlock()
-	q := c.order.inFlight[key]
+// removeInFlight removes and returns the in-flight request for key, or nil if there is none. If a specific
+// request is passed, it ignores any other request with the same key.
+func (c *Caller) removeInFlight(key requestKey, only *request) *request {
+	c.sequencer.mu.Lock()
+	defer c.sequencer.mu.Unlock()
+	q := c.sequencer.inFlightCommands[key]
 	if q == nil || only != nil && q != only {
 		return nil
 	}
-	delete(c.order.inFlight, key)
+	delete(c.sequencer.inFlightCommands, key)
 	return q
 }
 
-// respond sends a result for a session bound to this caller. The request may have been sent on an
+// pushResponse sends a result for a session bound to this caller. The request may have been sent on an
 // earlier connection.
-func (c *Caller) respond(header *engine.Request, result engine.Result) {
+func (c *Caller) pushResponse(header *engine.Request, result engine.Result) {
 	f := c.responseFrame(header.Session, header.Sequence, result)
-	if q := c.take(keyOf(header), nil); q != nil {
+	if q := c.removeInFlight(requestKeyOf(header), nil); q != nil {
 		f.Id = q.id
-		if rejected, is := result.(*engine.Rejected); is {
-			q.noteIfForbidden(rejected)
+		if rejected, ok := result.(*engine.Rejected); ok {
+			q.auditIfForbidden(rejected)
 		}
 	} else {
 		testprobe.Reached(testprobe.ServeAnsweredUnasked)
@@ -130,7 +131,7 @@ func (c *Caller) respond(header *engine.Request, result engine.Result) {
 // responseFrame builds a redacted frame for a result, leaving the ID unset.
 func (c *Caller) responseFrame(session engine.SessionID, sequence uint64, result engine.Result) *lockstepv1.NodeFrame {
 	var f *lockstepv1.NodeFrame
-	if rejected, is := result.(*engine.Rejected); is {
+	if rejected, ok := result.(*engine.Rejected); ok {
 		f = c.rejectionFrame(rejected)
 	} else {
 		f = protoconv.Response(result)

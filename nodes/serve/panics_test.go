@@ -18,14 +18,14 @@ import (
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{
-		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: fairshare.NewFairSemaphore(1), operators: allOperators{},
+		identity: NodeIdentity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{},
 	}
 	server.clocks.Mono = clockwork.NewFakeClock()
 	var reported []string
-	server.bug = func(what string) { reported = append(reported, what) }
-	account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
-	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
-	defer c.out.end(io.ErrClosedPipe)
+	server.onPanic = func(what string) { reported = append(reported, what) }
+	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+	c := server.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+	defer c.sink.disconnect(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
 	rejected := func(id uint64) {
 		t.Helper()
@@ -34,15 +34,15 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Equal(t, id, response.GetId())
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, response.GetProblem().GetCode())
 		assert.Contains(t, response.GetProblem().GetDetail(), "internal error on n1")
-		assert.Equal(t, id, server.Bugs())
+		assert.Equal(t, id, server.PanicCount())
 		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
-	buggy := &row{check: func(*lockstepv1.ClientFrame) error { panic("a bug") }, response: func(*request) { panic("a bug") }}
-	q := &request{Caller: c, id: 1, row: buggy}
-	q.respondWithError(q.precheck())
+	buggy := &requestSpec{check: func(*lockstepv1.ClientFrame) error { panic("a bug") }, handler: func(*request) { panic("a bug") }}
+	q := &request{Caller: c, id: 1, spec: buggy}
+	q.respondWithError(q.parseAndChargeQuota())
 	rejected(1)
 	for id := uint64(2); id < 4; id++ {
-		(&request{Caller: c, ctx: t.Context(), id: id, row: buggy}).respondLarge(0)
+		(&request{Caller: c, ctx: t.Context(), id: id, spec: buggy}).respondToLargeRead(0)
 		rejected(id)
 	}
 }

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// byPassword is the Serial prefix for peers that authenticated with a password. It cannot collide
+	// passwordSerialPrefix is the Serial prefix for peers that authenticated with a password. It cannot collide
 	// with a certificate serial.
-	byPassword = "password:"
-	// proofPause is the minimum interval between ReadIndex rounds triggered by failed logins.
-	proofPause = 50 * time.Millisecond
-	// expiryCheckInterval is how often password expiry is rechecked, in case the wall clock jumps.
-	expiryCheckInterval = time.Minute
+	passwordSerialPrefix = "password:"
+	// minLoginSyncInterval is the minimum interval between ReadIndex rounds triggered by failed logins.
+	minLoginSyncInterval = 50 * time.Millisecond
+	// passwordRecheckInterval is how often password expiry is rechecked, in case the wall clock jumps.
+	passwordRecheckInterval = time.Minute
 
-	wrongPassword = "the password is wrong, revoked, or belongs to another user; ask an operator for a new one (`lockstep passwords issue`)"
-	// unchecked is the error message used when the node cannot check passwords. It omits node names
+	wrongPasswordMessage = "the password is wrong, revoked, or belongs to another user; ask an operator for a new one (`lockstep passwords issue`)"
+	// cannotCheckPasswordMessage is the error message used when the node cannot check passwords. It omits node names
 	// because it is sent to unauthenticated clients.
-	unchecked = "this node cannot check passwords and permissions because it cannot reach a leader: the cluster has no quorum, is electing " +
+	cannotCheckPasswordMessage = "this node cannot check passwords and permissions because it cannot reach a leader: the cluster has no quorum, is electing " +
 		"a leader, or is unreachable from this node; try again or use another node; with a client certificate, `lockstep status` and " +
 		"`lockstep ui` show which nodes are down"
 )
@@ -35,108 +35,106 @@ const (
 func (s *Server) Authenticate(ctx context.Context, user, text, address string) (transport.Peer, error) {
 	id, ok := password.ID(text)
 	if !ok {
-		return transport.Peer{}, notPermitted(wrongPassword)
+		return transport.Peer{}, notPermittedError(wrongPasswordMessage)
 	}
-	presented := credentials{user: user, id: id, address: address, hash: password.Hash(text)}
+	attempt := loginAttempt{user: user, passwordID: id, address: address, passwordHash: password.Hash(text)}
 	// Until the node has caught up once, its ACL may come from an old snapshot and include revoked passwords.
-	if since, _ := s.fresh.last(); !since.mono.IsZero() {
-		if peer, err := s.verifyPassword(presented); err == nil {
+	if syncedAt, _ := s.freshness.lastSync(); !syncedAt.monoTime.IsZero() {
+		if peer, err := s.verifyPassword(attempt); err == nil {
 			return peer, nil
 		}
 	}
 	if err := s.refreshACL(ctx); err != nil {
 		return transport.Peer{}, err
 	}
-	return s.verifyPassword(presented)
+	return s.verifyPassword(attempt)
 }
 
-// credentials describes a login attempt.
-type credentials struct {
-	user, id, address string
-	hash              [32]byte
+type loginAttempt struct {
+	user, passwordID, address string
+	passwordHash              [32]byte
 }
 
 // verifyPassword checks credentials against the local ACL. Its error only mentions expiry or address
 // restrictions if the password is correct.
-func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
+func (s *Server) verifyPassword(attempt loginAttempt) (transport.Peer, error) {
 	list := s.ACL()
-	p := list.FindPassword(presented.id)
+	p := list.FindPassword(attempt.passwordID)
 	if p == nil {
 		p = new(authz.Password) // no password has this hash
 	}
-	if subtle.ConstantTimeCompare(p.Hash[:], presented.hash[:]) != 1 || presented.user != "" && presented.user != p.Principal {
-		return transport.Peer{}, notPermitted(wrongPassword)
+	if subtle.ConstantTimeCompare(p.Hash[:], attempt.passwordHash[:]) != 1 || attempt.user != "" && attempt.user != p.Principal {
+		return transport.Peer{}, notPermittedError(wrongPasswordMessage)
 	}
 	peer := transport.Peer{
-		Principal: p.Principal, Address: presented.address, Transport: transport.TCP, Serial: byPassword + p.ID, Issued: time.Unix(p.Issued, 0),
+		Principal: p.Principal, Address: attempt.address, Transport: transport.TCP, Serial: passwordSerialPrefix + p.ID, Issued: time.Unix(p.Issued, 0),
 	}
-	if err := s.unusable(list, p.ID, peer); err != nil {
-		return transport.Peer{}, notPermitted(err.Error())
+	if err := s.checkPasswordUsable(list, p.ID, peer); err != nil {
+		return transport.Peer{}, notPermittedError(err.Error())
 	}
 	return peer, nil
 }
 
-func notPermitted(why string) error {
-	return &ProblemError{protoconv.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
+func notPermittedError(detail string) error {
+	return &ProblemError{protoconv.NewProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", detail)}
 }
 
 // refreshACL waits until this node has applied every change acknowledged before the call. Concurrent
 // callers share a ReadIndex round, so unauthenticated clients cannot overload the leader.
 func (s *Server) refreshACL(ctx context.Context) error {
 	began := s.clocks.Mono.Now()
-	if since, _ := s.fresh.last(); began.Sub(since.mono) < proofPause {
-		s.sleep(ctx, proofPause-began.Sub(since.mono))
+	if syncedAt, _ := s.freshness.lastSync(); began.Sub(syncedAt.monoTime) < minLoginSyncInterval {
+		s.sleep(ctx, minLoginSyncInterval-began.Sub(syncedAt.monoTime))
 	}
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if since, _ := s.fresh.last(); since.mono.After(began) {
+	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.After(began) {
 		return nil
 	}
-	_ = s.prove()
-	if since, _ := s.fresh.last(); since.mono.Before(began) {
-		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause), Detail: unchecked}}
+	_ = s.syncWithLeader()
+	if syncedAt, _ := s.freshness.lastSync(); syncedAt.monoTime.Before(began) {
+		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(minLoginSyncInterval), Detail: cannotCheckPasswordMessage}}
 	}
 	return nil
 }
 
-// passwordOf returns the ID of the password that a peer authenticated with, if any.
-func passwordOf(peer transport.Peer) (id string, presented bool) {
-	return strings.CutPrefix(peer.Serial, byPassword)
+// passwordIDOf returns the ID of the password that a peer authenticated with, if any.
+func passwordIDOf(peer transport.Peer) (id string, usesPassword bool) {
+	return strings.CutPrefix(peer.Serial, passwordSerialPrefix)
 }
 
-// unusable returns an error if a peer cannot use its password.
-func (s *Server) unusable(list *authz.ACL, id string, peer transport.Peer) error {
-	var why string
+func (s *Server) checkPasswordUsable(list *authz.ACL, id string, peer transport.Peer) error {
+	var reason string
 	switch p := list.FindPassword(id); {
 	case p == nil || p.Principal != peer.Principal:
-		why = "is revoked"
+		reason = "is revoked"
 	case p.Expired(s.clocks.Wall().Unix()):
-		why = "expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
+		reason = "expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
 	case !p.UsableFrom(peer.Address):
-		why = "is not allowed from " + peer.Address
+		reason = "is not allowed from " + peer.Address
 	default:
 		return nil
 	}
-	return fmt.Errorf("password %s for %q %s; ask an operator for a new one", id, peer.Principal, why)
+	return fmt.Errorf("password %s for %q %s; ask an operator for a new one", id, peer.Principal, reason)
 }
 
-// endWithPassword closes a caller as soon as its password becomes invalid. It blocks until the caller is closed.
-func (s *Server) endWithPassword(in *inbox, id string) {
+// closeWhenPasswordInvalid closes a caller as soon as its password becomes invalid. It blocks until the caller is closed.
+func (s *Server) closeWhenPasswordInvalid(in *gatewayInbox, id string) {
 	for in.ctx.Err() == nil {
-		known := s.acl.Load()
-		if err := s.unusable(&known.ACL, id, in.peer); err != nil {
-			in.end(err)
+		acl := s.acl.Load()
+		if err := s.checkPasswordUsable(&acl.ACL, id, in.peer); err != nil {
+			in.disconnect(err)
 			return
 		}
-		wait := expiryCheckInterval
-		if expires := known.FindPassword(id).Expires; expires != 0 {
+		wait := passwordRecheckInterval
+		if expires := acl.FindPassword(id).Expires; expires != 0 {
 			wait = min(wait, time.Unix(expires, 0).Sub(s.clocks.Wall()))
 		}
 		timer := s.clocks.Mono.NewTimer(wait)
 		select {
 		case <-timer.Chan():
-		case <-known.replaced:
+		case <-acl.replacedCh:
 		case <-in.ctx.Done():
 		}
 		timer.Stop()

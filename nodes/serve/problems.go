@@ -11,47 +11,47 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// retryWhenFull is the retry delay sent with RESOURCE_EXHAUSTED.
-const retryWhenFull = 100 * time.Millisecond
+// exhaustedRetryDelay is the retry delay sent with RESOURCE_EXHAUSTED.
+const exhaustedRetryDelay = 100 * time.Millisecond
 
-// problem converts an internal error to a client-facing Problem.
-func (s *Server) problem(err error) *lockstepv1.Problem {
+// problemFromError converts an internal error to a client-facing Problem.
+func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, propose.ErrUnknown):
-		return s.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		return s.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 			"the leader changed while the request was in flight, so it may or may not take effect; retry with the same sequence number")
 	case errors.Is(err, propose.ErrFull), errors.Is(err, quorum.ErrFull):
 		return &lockstepv1.Problem{
-			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(retryWhenFull),
-			Detail: fmt.Sprintf("node %s has too many requests waiting; try again later", s.id.Node),
+			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(exhaustedRetryDelay),
+			Detail: fmt.Sprintf("node %s has too many requests waiting; try again later", s.identity.Node),
 		}
 	case errors.Is(err, quorum.ErrNoQuorum):
 		return &lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_NO_QUORUM,
 			Detail: fmt.Sprintf("no quorum: leader %s cannot reach a majority of the %d voters; start the nodes that are down",
-				s.id.Node, len(s.raft.Voters())),
+				s.identity.Node, len(s.raft.Voters())),
 		}
 	case errors.Is(err, propose.ErrOver), errors.Is(err, quorum.ErrOver), errors.Is(err, leadership.ErrOver):
-		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "this node is no longer the leader; try the new leader")
+		return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, "this node is no longer the leader; try the new leader")
 	default:
-		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
+		return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
 }
 
-// exhausted returns the problem for a principal that has reached a limit.
-func exhausted(err error) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(retryWhenFull), Detail: err.Error()}
+// exhaustedProblem returns the problem for a principal that has reached a limit.
+func exhaustedProblem(err error) *lockstepv1.Problem {
+	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(exhaustedRetryDelay), Detail: err.Error()}
 }
 
-func (s *Server) noLeader(code lockstepv1.Code, detail string) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: code, Detail: detail, Leader: s.leader()}
+func (s *Server) problemWithLeader(code lockstepv1.Code, detail string) *lockstepv1.Problem {
+	return &lockstepv1.Problem{Code: code, Detail: detail, Leader: s.currentLeader()}
 }
 
-func invalid(format string, args ...any) *lockstepv1.Problem {
+func invalidProblem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_INVALID, Detail: fmt.Sprintf(format, args...)}
 }
 
-func notBound(id uint64) *lockstepv1.Problem {
+func notBoundProblem(id uint64) *lockstepv1.Problem {
 	return &lockstepv1.Problem{
 		Code:   lockstepv1.Code_CODE_NOT_BOUND,
 		Detail: fmt.Sprintf("session %d is not bound on this connection: bind it with its secret first", id),

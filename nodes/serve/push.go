@@ -11,84 +11,84 @@ import (
 	"lockstep/nodes/protoconv"
 )
 
-// pushes delivers each session's events and responses, in log order, to the caller that most recently
+// sessionPusher delivers each session's events and responses, in log order, to the caller that most recently
 // bound it. Clients rely on this order; see docs/internals/protocol.md.
-type pushes struct {
-	mu        sync.Mutex
-	receivers map[engine.SessionID]*receiver
-	// pending lists the receivers that have had events in the current entry.
-	pending []*receiver
+type sessionPusher struct {
+	mu          sync.Mutex
+	subscribers map[engine.SessionID]*sessionSubscriber
+	// pendingFlush lists the subscribers that have had events in the current entry.
+	pendingFlush []*sessionSubscriber
 }
 
-// receiver is the destination for a session's events.
-type receiver struct {
+// sessionSubscriber is the destination for a session's events.
+type sessionSubscriber struct {
 	*Caller
-	// events holds the unsent events from the current entry, or nil.
-	events *lockstepv1.SessionEvents
+	// unsentEvents is nil if the current entry has had no events for the session.
+	unsentEvents *lockstepv1.SessionEvents
 }
 
-// add makes c the receiver for a session. The replica must be locked.
-func (p *pushes) add(id engine.SessionID, c *Caller) {
+// subscribe makes c the subscriber for a session. The replica must be locked.
+func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.ended {
+	if c.closed {
 		return // the caller was closed before the session was bound
 	}
-	if before := p.receivers[id]; before != nil && before.Caller != c {
+	if previous := p.subscribers[id]; previous != nil && previous.Caller != c {
 		// Usually the client has abandoned the old caller, but this may also be a late request from an earlier connection.
 		testprobe.Reached(testprobe.ServeMovedASession)
-		before.interrupt(id)
+		previous.sendInterrupted(id)
 	}
-	p.forget(id)
-	p.receivers[id] = &receiver{Caller: c}
-	c.pushed[id] = struct{}{}
-	c.conn.account.Add(fairshare.Bindings, 1)
+	p.unsubscribeSession(id)
+	p.subscribers[id] = &sessionSubscriber{Caller: c}
+	c.subscribedSessions[id] = struct{}{}
+	c.conn.usageAccount.Add(fairshare.Bindings, 1)
 }
 
-// conn returns the connection that most recently bound a session, or nil.
-func (p *pushes) conn(id engine.SessionID) *conn {
+// subscriberConn returns the connection that most recently bound a session, or nil.
+func (p *sessionPusher) subscriberConn(id engine.SessionID) *clientConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if r := p.receivers[id]; r != nil {
+	if r := p.subscribers[id]; r != nil {
 		return r.conn
 	}
 	return nil
 }
 
-func (p *pushes) remove(c *Caller) {
+func (p *sessionPusher) unsubscribeCaller(c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.ended = true
-	for id := range c.pushed {
-		p.forget(id)
+	c.closed = true
+	for id := range c.subscribedSessions {
+		p.unsubscribeSession(id)
 	}
 }
 
-// interruptAll notifies every receiver that it has missed events, and unregisters it. It is called
+// interruptAll notifies every subscriber that it has missed events, and unregisters it. It is called
 // when the node restores a snapshot.
-func (p *pushes) interruptAll() {
+func (p *sessionPusher) interruptAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, r := range p.receivers {
-		r.interrupt(id)
-		p.forget(id)
+	for id, r := range p.subscribers {
+		r.sendInterrupted(id)
+		p.unsubscribeSession(id)
 	}
 }
 
-func (p *pushes) forget(id engine.SessionID) {
-	if r := p.receivers[id]; r != nil {
-		delete(p.receivers, id)
-		delete(r.pushed, id)
-		r.conn.account.Add(fairshare.Bindings, -1)
+func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
+	if r := p.subscribers[id]; r != nil {
+		delete(p.subscribers, id)
+		delete(r.subscribedSessions, id)
+		r.conn.usageAccount.Add(fairshare.Bindings, -1)
 	}
 }
 
-// applied sends an entry's events and responses to the bound sessions. Each response is sent after its
+// pushEntry sends an entry's events and responses to the bound sessions. Each response is sent after its
 // own command's events and before the next command's.
-func (p *pushes) applied(a *replica.Applied) {
+func (p *sessionPusher) pushEntry(a *replica.Applied) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.receivers) == 0 {
+	if len(p.subscribers) == 0 {
 		return
 	}
 	events := a.Outcome.Events
@@ -100,53 +100,53 @@ func (p *pushes) applied(a *replica.Applied) {
 		for ; len(events) > 0 && events[0].Command <= number; events = events[1:] {
 			// If a wait starts and ends in the same command, the response already includes the outcome.
 			if ev := &events[0]; ev.Command != number || ev.Session != header.Session || ev.Sequence != header.Sequence {
-				p.collect(ev)
+				p.bufferEvent(ev)
 			}
 		}
-		if r := p.receivers[header.Session]; r != nil {
+		if r := p.subscribers[header.Session]; r != nil {
 			r.flush()
-			r.respond(header, a.Outcome.Results[i])
+			r.pushResponse(header, a.Outcome.Results[i])
 		}
 	}
 	for i := range events {
-		p.collect(&events[i])
+		p.bufferEvent(&events[i])
 	}
-	for _, r := range p.pending {
+	for _, r := range p.pendingFlush {
 		r.flush()
 	}
-	clear(p.pending)
-	p.pending = p.pending[:0]
+	clear(p.pendingFlush)
+	p.pendingFlush = p.pendingFlush[:0]
 }
 
-// collect adds an event to the next frame of its session.
-func (p *pushes) collect(ev *engine.Event) {
+// bufferEvent adds an event to the next frame of its session.
+func (p *sessionPusher) bufferEvent(ev *engine.Event) {
 	if !needsPush(ev) {
 		return
 	}
-	r := p.receivers[ev.Session]
+	r := p.subscribers[ev.Session]
 	if r == nil {
 		return
 	}
-	if r.events == nil {
-		r.events = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
-		p.pending = append(p.pending, r)
+	if r.unsentEvents == nil {
+		r.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
+		p.pendingFlush = append(p.pendingFlush, r)
 	}
-	r.events.Events = append(r.events.Events, protoconv.Event(ev))
+	r.unsentEvents.Events = append(r.unsentEvents.Events, protoconv.Event(ev))
 	if ev.Kind == engine.EventSessionDeleted {
-		p.forget(ev.Session)
+		p.unsubscribeSession(ev.Session)
 	}
 }
 
-func (r *receiver) flush() {
-	if r.events != nil {
-		r.sendInOrder(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: r.events}})
-		r.events = nil
+func (r *sessionSubscriber) flush() {
+	if r.unsentEvents != nil {
+		r.sendInOrder(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: r.unsentEvents}})
+		r.unsentEvents = nil
 	}
 }
 
-// interrupt notifies the client that this stream will receive no more events for the session.
-func (r *receiver) interrupt(id engine.SessionID) {
-	r.events = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
+// sendInterrupted notifies the client that this stream will receive no more events for the session.
+func (r *sessionSubscriber) sendInterrupted(id engine.SessionID) {
+	r.unsentEvents = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
 	r.flush()
 }
 

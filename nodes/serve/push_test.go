@@ -20,51 +20,51 @@ import (
 	"lockstep/transport"
 )
 
-// tape is a sink that records a description of each frame.
-type tape struct {
-	sink
+// recordingSink is a sink that records a description of each frame.
+type recordingSink struct {
+	frameSink
 	frames []string
 }
 
-func (o *tape) TryEnqueueMessage(m proto.Message) error {
+func (o *recordingSink) TryEnqueueMessage(m proto.Message) error {
 	f := m.(*lockstepv1.NodeFrame)
-	says := fmt.Sprintf("answer to %d with ID %d", f.GetSequence(), f.GetId())
+	description := fmt.Sprintf("answer to %d with ID %d", f.GetSequence(), f.GetId())
 	switch events := f.GetSessionEvents(); {
 	case f.GetSessionState() != nil:
-		says = "state"
+		description = "state"
 	case events.GetInterrupted():
-		says = "interrupted"
+		description = "interrupted"
 	case events != nil:
-		says = "events"
+		description = "events"
 		for _, e := range events.GetEvents() {
-			says += fmt.Sprint(" ", e.GetPosition().GetOrdinal())
+			description += fmt.Sprint(" ", e.GetPosition().GetOrdinal())
 		}
 	}
-	o.frames = append(o.frames, says)
+	o.frames = append(o.frames, description)
 	return nil
 }
 
-func (o *tape) Pending() int { return 0 }
+func (o *recordingSink) Pending() int { return 0 }
 
-// pushing is a minimal server for testing pushes. Its callers bind session 1.
-type pushing struct {
+// pushFixture is a minimal server for testing pushes. Its callers bind session 1.
+type pushFixture struct {
 	*Server
-	shares *fairshare.Table
+	usage *fairshare.Table
 }
 
-func newPushing() pushing {
-	return pushing{&Server{pushes: pushes{receivers: map[engine.SessionID]*receiver{}}}, fairshare.New(fairshare.DefaultLimits(), nobody)}
+func newPushFixture() pushFixture {
+	return pushFixture{&Server{pusher: sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}}, fairshare.New(fairshare.DefaultLimits(), neverOperator)}
 }
 
-func (p pushing) bind() (*Caller, *tape) {
-	out := new(tape)
-	c := p.newCaller(&conn{account: p.shares.Enter("p")}, out)
-	p.pushes.add(1, c)
+func (p pushFixture) newSubscribedCaller() (*Caller, *recordingSink) {
+	out := new(recordingSink)
+	c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, out)
+	p.pusher.subscribe(1, c)
 	return c, out
 }
 
-// entry applies an entry in which all commands succeed and all events belong to session 1.
-func (p pushing) entry(commands []engine.Command, events ...engine.Event) {
+// applyEntry applies an entry in which all commands succeed and all events belong to session 1.
+func (p pushFixture) applyEntry(commands []engine.Command, events ...engine.Event) {
 	a := new(replica.Applied)
 	a.Entry.Commands, a.Outcome.Events = commands, events
 	for range commands {
@@ -73,112 +73,112 @@ func (p pushing) entry(commands []engine.Command, events ...engine.Event) {
 	for i := range events {
 		events[i].Session, events[i].Position.Ordinal = 1, uint32(i+1)
 	}
-	p.pushes.applied(a)
+	p.pusher.pushEntry(a)
 }
 
-func numbered(session engine.SessionID, sequence uint64) engine.Command {
+func newAcquireCommand(session engine.SessionID, sequence uint64) engine.Command {
 	return &engine.Acquire{Request: engine.Request{Session: session, Sequence: sequence}}
 }
 
-func (c *Caller) sends(id uint64, command engine.Command) *request {
+func (c *Caller) newInFlightRequest(id uint64, command engine.Command) *request {
 	q := &request{Caller: c, id: id, command: command}
-	q.expect()
+	q.registerInFlight()
 	return q
 }
 
-func brokenBy(command uint32) engine.Event {
+func newGrantBrokenEvent(command uint32) engine.Event {
 	return engine.Event{Kind: engine.EventGrantEnded, Reason: engine.EndBroken, Command: command}
 }
 
 func TestResponsesAndEventsInLogOrder(t *testing.T) {
-	p := newPushing()
-	c, out := p.bind()
-	first, second := c.sends(11, numbered(1, 1)), c.sends(12, numbered(1, 2))
-	p.entry([]engine.Command{first.command, numbered(2, 1), second.command, &engine.ExpireSession{}},
-		brokenBy(0), brokenBy(1), brokenBy(2),
-		engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndDeadlock, Command: 3, Sequence: 2}, brokenBy(4))
+	p := newPushFixture()
+	c, out := p.newSubscribedCaller()
+	first, second := c.newInFlightRequest(11, newAcquireCommand(1, 1)), c.newInFlightRequest(12, newAcquireCommand(1, 2))
+	p.applyEntry([]engine.Command{first.command, newAcquireCommand(2, 1), second.command, &engine.ExpireSession{}},
+		newGrantBrokenEvent(0), newGrantBrokenEvent(1), newGrantBrokenEvent(2),
+		engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndDeadlock, Command: 3, Sequence: 2}, newGrantBrokenEvent(4))
 	first.Decided(&engine.Done{})
-	second.Failed(errLeadershipOver)
+	second.Failed(errLeadershipLost)
 	assert.Equal(t, []string{"events 1 2", "answer to 1 with ID 11", "events 3", "answer to 2 with ID 12", "events 5"}, out.frames)
-	assert.Empty(t, c.order.inFlight)
+	assert.Empty(t, c.sequencer.inFlightCommands)
 }
 
-func TestResponseFollowsSession(t *testing.T) {
-	p := newPushing()
-	old, oldOut := p.bind()
-	late := old.sends(11, numbered(1, 1))
-	_, out := p.bind()
-	p.entry([]engine.Command{late.command})
+func TestResponseGoesToLatestSubscriber(t *testing.T) {
+	p := newPushFixture()
+	old, oldOut := p.newSubscribedCaller()
+	late := old.newInFlightRequest(11, newAcquireCommand(1, 1))
+	_, out := p.newSubscribedCaller()
+	p.applyEntry([]engine.Command{late.command})
 	late.Decided(&engine.Done{})
 	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
 	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
-	assert.Empty(t, old.order.inFlight)
+	assert.Empty(t, old.sequencer.inFlightCommands)
 }
 
-func TestStreamNotifiedOfGap(t *testing.T) {
-	p := newPushing()
-	c, first := p.bind()
-	p.pushes.add(1, c)
+func TestStreamIsNotifiedOfMissedEvents(t *testing.T) {
+	p := newPushFixture()
+	c, first := p.newSubscribedCaller()
+	p.pusher.subscribe(1, c)
 	assert.Empty(t, first.frames, "the same stream binds again")
-	_, second := p.bind()
-	assert.EqualValues(t, 1, p.shares.Usage(fairshare.Bindings).Used)
-	p.entry(nil, brokenBy(0))
-	p.pushes.interruptAll()
-	p.entry(nil, brokenBy(0))
+	_, second := p.newSubscribedCaller()
+	assert.EqualValues(t, 1, p.usage.Usage(fairshare.Bindings).Used)
+	p.applyEntry(nil, newGrantBrokenEvent(0))
+	p.pusher.interruptAll()
+	p.applyEntry(nil, newGrantBrokenEvent(0))
 	assert.Equal(t, []string{"interrupted"}, first.frames)
 	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
-	assert.Zero(t, p.shares.Usage(fairshare.Bindings).Used)
+	assert.Zero(t, p.usage.Usage(fairshare.Bindings).Used)
 }
 
-func TestStateIsSentInOrder(t *testing.T) {
-	p := newPushing()
-	c, out := p.bind()
+func TestSessionStateIsSentBeforeBufferedFrames(t *testing.T) {
+	p := newPushFixture()
+	c, out := p.newSubscribedCaller()
 	c.startBuffering()
-	p.entry(nil, brokenBy(0))
-	p.entry([]engine.Command{numbered(1, 1)})
+	p.applyEntry(nil, newGrantBrokenEvent(0))
+	p.applyEntry([]engine.Command{newAcquireCommand(1, 1)})
 	assert.Empty(t, out.frames)
-	c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
+	c.sendFrame(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
 	c.flushBuffered(t.Context())
-	p.entry(nil, brokenBy(0))
+	p.applyEntry(nil, newGrantBrokenEvent(0))
 	assert.Equal(t, []string{"state", "events 1", "answer to 1 with ID 0", "events 1"}, out.frames)
 }
 
 // A session state can exceed the send buffer. The frames after it must not cause a disconnect.
-func TestEventsFollowAStateThatFillsTheOutlet(t *testing.T) {
+func TestEventsAfterOversizedSessionStateDoNotDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPushing()
+		p := newPushFixture()
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
-		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
-		defer c.out.end(io.ErrClosedPipe)
+		c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+		defer c.sink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
-		p.pushes.add(1, c)
-		p.entry(nil, brokenBy(0))
+		p.pusher.subscribe(1, c)
+		p.applyEntry(nil, newGrantBrokenEvent(0))
 		synctest.Wait() // the writer is busy with this event
 		c.startBuffering()
-		p.entry(nil, brokenBy(0))
-		require.NoError(t, c.out.TryEnqueue(make([]byte, maxUnsentBytes)))
-		p.clocks.Mono.AfterFunc(flushTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
+		p.applyEntry(nil, newGrantBrokenEvent(0))
+		require.NoError(t, c.sink.TryEnqueue(make([]byte, maxUnsentBytes)))
+		p.clocks.Mono.AfterFunc(flushSpaceTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
 		c.flushBuffered(t.Context())
-		require.NoError(t, c.out.Err())
+		require.NoError(t, c.sink.Err())
 	})
 }
 
 // A client can fetch session states whose combined size exceeds the send buffer, even over a slow link.
-func TestStatesWaitForSpace(t *testing.T) {
+func TestSessionStatesWaitForSendBufferSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPushing()
+		p := newPushFixture()
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
-		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
-		defer c.out.end(io.ErrClosedPipe)
+		c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+		defer c.sink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
 		p.clocks.Mono.AfterFunc(time.Second, func() { _, _ = io.Copy(io.Discard, in) })
 		var errs []error
-		state := &row{response: func(*request) { errs = append(errs, c.out.TryEnqueue(make([]byte, maxUnsentBytes))) }}
+		state := &requestSpec{handler: func(*request) { errs = append(errs, c.sink.TryEnqueue(make([]byte, maxUnsentBytes))) }}
 		for range 3 {
-			q := &request{Caller: c, ctx: t.Context(), row: state}
-			q.respondWithState(bySession, 0)
+			q := &request{Caller: c, ctx: t.Context(), spec: state}
+			q.respondWithSessionState(costSessionState, 0)
 		}
 		require.Equal(t, []error{nil, nil, nil}, errs)
 	})

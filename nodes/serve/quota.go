@@ -25,44 +25,44 @@ type quotaLimiter struct {
 type quotaBucket struct {
 	ratelimit.TokenBucket
 	limit ratelimit.Limit
-	// charged is the recent rate at which tokens were removed.
-	charged rate
-	// fullUntil is the time until which the quota is reported as exhausted after a rejection.
-	fullUntil time.Time
+	// chargeRate is the recent rate at which tokens were removed.
+	chargeRate movingRate
+	// reportExhaustedUntil is the time until which the quota is reported as exhausted after a rejection.
+	reportExhaustedUntil time.Time
 }
 
 const (
-	// requestsPerSecond is the default quota once the cluster has access rules. It does not apply to operators. Without it, a client
+	// defaultRequestsPerSecond is the default quota once the cluster has access rules. It does not apply to operators. Without it, a client
 	// with few permissions could slow down all others.
-	requestsPerSecond = 1000
-	// Every bytesPerRequest bytes in a frame are charged as one extra request.
-	bytesPerRequest = 1024
-	// bindingsPerSecond is the minimum quota for session bindings. Clients must rebind all sessions
+	defaultRequestsPerSecond = 1000
+	// Every bytesPerQuotaToken bytes in a frame are charged as one extra request.
+	bytesPerQuotaToken = 1024
+	// minBindingsPerSecond is the minimum quota for session bindings. Clients must rebind all sessions
 	// after a leader change, and throttling them could cause sessions to expire.
-	bindingsPerSecond = 10_000
-	// heartbeatsPerSecond is the minimum quota for heartbeats. Each one needs a quorum check and a
+	minBindingsPerSecond = 10_000
+	// minHeartbeatsPerSecond is the minimum quota for heartbeats. Each one needs a quorum check and a
 	// session lookup. This is enough for 40,000 sessions at the default TTL.
-	heartbeatsPerSecond = 20_000
+	minHeartbeatsPerSecond = 20_000
 	// Bindings and heartbeats use separate buckets, keyed by these prefixes plus the principal.
-	bindingsPrefix, heartbeatsPrefix = "\x00", "\x01"
+	bindingBucketPrefix, heartbeatBucketPrefix = "\x00", "\x01"
 )
 
-// reportRejectionFor is how long a rejection shows in the capacity report. Bursts are rejected even
+// rejectionReportWindow is how long a rejection shows in the capacity report. Bursts are rejected even
 // if the average rate is far below the quota.
-const reportRejectionFor = 30 * time.Second
+const rejectionReportWindow = 30 * time.Second
 
-// pruneBucketsAt is the number of buckets at which idle ones are dropped.
-const pruneBucketsAt = 1024
+// bucketPruneThreshold is the number of buckets at which idle ones are dropped.
+const bucketPruneThreshold = 1024
 
-// take removes the given number of tokens from a principal's bucket, which may leave a negative
+// takeTokens removes the given number of tokens from a principal's bucket, which may leave a negative
 // balance. If the balance is already below minTokens, it removes nothing and returns how long to wait.
-func (m *quotaLimiter) take(principal string, quota uint32, weight int, minTokens float64, now time.Time) (wait time.Duration) {
+func (m *quotaLimiter) takeTokens(principal string, quota uint32, weight int, minTokens float64, now time.Time) (wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	limit := ratelimit.Limit{PerSecond: float64(quota), Burst: float64(quota)}
 	b := m.buckets[principal]
 	if b == nil {
-		m.dropIdle(now)
+		m.pruneIdleBuckets(now)
 		b = &quotaBucket{limit: limit}
 		m.buckets[principal] = b
 	}
@@ -70,64 +70,64 @@ func (m *quotaLimiter) take(principal string, quota uint32, weight int, minToken
 	b.limit = limit
 	if left < minTokens {
 		if weight > 0 {
-			b.fullUntil = now.Add(reportRejectionFor)
+			b.reportExhaustedUntil = now.Add(rejectionReportWindow)
 		}
 		return limit.TimeFor(minTokens - left)
 	}
 	b.Take(limit, float64(weight), now)
-	b.charged.add(float64(weight)*singleEvent, now)
+	b.chargeRate.add(float64(weight)*ratePerEvent, now)
 	return 0
 }
 
-// measure reports the highest recent request rate relative to its quota. The token count would not
+// measureCapacity reports the highest recent request rate relative to its quota. The token count would not
 // provide an early warning, because a bucket stays full until the rate exceeds the quota.
-func (m *quotaLimiter) measure(r capacity.Report, now time.Time) {
+func (m *quotaLimiter) measureCapacity(r capacity.Report, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, b := range m.buckets {
-		perSecond := int64(math.Round(b.charged.now(now)))
-		if now.Before(b.fullUntil) {
+		perSecond := int64(math.Round(b.chargeRate.valueAt(now)))
+		if now.Before(b.reportExhaustedUntil) {
 			perSecond = max(perSecond, int64(b.limit.PerSecond))
 		}
 		if perSecond > 0 {
-			principal := strings.TrimLeft(name, bindingsPrefix+heartbeatsPrefix)
+			principal := strings.TrimLeft(name, bindingBucketPrefix+heartbeatBucketPrefix)
 			r.Observe(capacity.RequestQuota, capacity.Principal(principal, perSecond), int64(b.limit.PerSecond))
 		}
 	}
 }
 
-// exhausted reports whether less than a tenth of a principal's quota is left. The quota must not be 0.
-func (m *quotaLimiter) exhausted(principal string, quota uint32, now time.Time) bool {
-	return m.take(principal, quota, 0, float64(quota)/10, now) > 0
+// isNearlyExhausted reports whether less than a tenth of a principal's quota is left. The quota must not be 0.
+func (m *quotaLimiter) isNearlyExhausted(principal string, quota uint32, now time.Time) bool {
+	return m.takeTokens(principal, quota, 0, float64(quota)/10, now) > 0
 }
 
-// dropIdle deletes full buckets once the map has pruneBucketsAt entries. This is safe because a new
+// pruneIdleBuckets deletes full buckets once the map has bucketPruneThreshold entries. This is safe because a new
 // bucket starts out full.
-func (m *quotaLimiter) dropIdle(now time.Time) {
+func (m *quotaLimiter) pruneIdleBuckets(now time.Time) {
 	if m.buckets == nil {
 		m.buckets = map[string]*quotaBucket{}
 	}
-	if len(m.buckets) >= pruneBucketsAt {
+	if len(m.buckets) >= bucketPruneThreshold {
 		maps.DeleteFunc(m.buckets, func(_ string, b *quotaBucket) bool { return b.Full(b.limit, now) })
 	}
 }
 
-// chargeWork charges a principal's quota for completed work, such as deadlock detection. It stops
+// chargeExtraWork charges a principal's quota for completed work, such as deadlock detection. It stops
 // charging once the quota is overdrawn by about one second's worth, so that replaying old log entries
 // cannot lock a principal out.
-func (s *Server) chargeWork(principal string, weight int) {
+func (s *Server) chargeExtraWork(principal string, weight int) {
 	if list := s.ACL(); list != nil {
-		if quota := quotaOf(list, principal).Requests; quota > 0 {
-			s.limiter.take(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
+		if quota := effectiveQuota(list, principal).Requests; quota > 0 {
+			s.quotaLimiter.takeTokens(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
 		}
 	}
 }
 
-// checkQuota charges the request to the principal's quota and returns a problem if it is exhausted.
+// chargeQuota charges the request to the principal's quota and returns a problem if it is exhausted.
 // Heartbeats are delayed instead of rejected.
-func (q *request) checkQuota() *lockstepv1.Problem {
-	quota := q.conn.lookUp(q.server).quota.Requests
-	if quota == 0 || q.row.cost == heartbeatQuota && q.conn.relay {
+func (q *request) chargeQuota() *lockstepv1.Problem {
+	quota := q.conn.currentAccess(q.server).quota.Requests
+	if quota == 0 || q.spec.cost == costHeartbeat && q.conn.isRelayed {
 		return nil
 	}
 	minTokens, weight := 1.0, 1
@@ -136,43 +136,43 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 	if q.command != nil {
 		weight = engine.CommandWeight(q.command)
 	}
-	switch q.row.cost {
-	case bindingQuota:
-		bucket, quota = bindingsPrefix+principal, max(quota, bindingsPerSecond)
-	case heartbeatQuota:
-		bucket, quota = heartbeatsPrefix+principal, max(quota, heartbeatsPerSecond)
-		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.length/bytesPerHeartbeat)
-	case releasing:
+	switch q.spec.cost {
+	case costBinding:
+		bucket, quota = bindingBucketPrefix+principal, max(quota, minBindingsPerSecond)
+	case costHeartbeat:
+		bucket, quota = heartbeatBucketPrefix+principal, max(quota, minHeartbeatsPerSecond)
+		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.frameBytes/bytesPerHeartbeat)
+	case costMayOverdraw:
 		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
-	case byKeys:
+	case costKeyChange:
 		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.HasChanges() && !c.HasPuts() {
 			minTokens = 1 - float64(quota)
 		}
-	case bySession:
+	case costSessionState:
 		minTokens = 1 - float64(quota)
-	case ordinary, large, bySearchTime:
+	case costNormal, costLargeRead, costAuditSearch:
 	}
-	weight = max(weight, 1+q.length/bytesPerRequest) // includes fields that the command discards
-	wait := q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
-	for q.row.cost == heartbeatQuota && wait > 0 && q.server.sleep(q.ctx, wait) {
-		wait = q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
+	weight = max(weight, 1+q.frameBytes/bytesPerQuotaToken) // includes fields that the command discards
+	wait := q.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
+	for q.spec.cost == costHeartbeat && wait > 0 && q.server.sleep(q.ctx, wait) {
+		wait = q.server.quotaLimiter.takeTokens(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
 	}
-	return overQuota(principal, quota, wait)
+	return overQuotaProblem(principal, quota, wait)
 }
 
-// chargeRequest is like checkQuota, but for requests on watch streams, which have no Caller.
-func (s *Server) chargeRequest(principal string) *lockstepv1.Problem {
-	s.requests.Add(1)
+// chargeWatchRequest is like chargeQuota, but for requests on watch streams, which have no Caller.
+func (s *Server) chargeWatchRequest(principal string) *lockstepv1.Problem {
+	s.requestCount.Add(1)
 	if list := s.ACL(); list != nil {
-		if quota := quotaOf(list, principal).Requests; quota > 0 {
-			return overQuota(principal, quota, s.limiter.take(principal, quota, 1, 1, s.clocks.Mono.Now()))
+		if quota := effectiveQuota(list, principal).Requests; quota > 0 {
+			return overQuotaProblem(principal, quota, s.quotaLimiter.takeTokens(principal, quota, 1, 1, s.clocks.Mono.Now()))
 		}
 	}
 	return nil
 }
 
-// overQuota returns a quota-exceeded problem, or nil if wait is 0.
-func overQuota(principal string, quota uint32, wait time.Duration) *lockstepv1.Problem {
+// overQuotaProblem returns a quota-exceeded problem, or nil if wait is 0.
+func overQuotaProblem(principal string, quota uint32, wait time.Duration) *lockstepv1.Problem {
 	if wait == 0 {
 		return nil
 	}

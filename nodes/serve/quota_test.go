@@ -15,30 +15,30 @@ import (
 	"lockstep/transport/clocks"
 )
 
-func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
+func TestQuotaDebtCanExceedBucketSize(t *testing.T) {
 	var m quotaLimiter
 	now := time.Unix(1000, 0)
-	assert.Zero(t, m.take("p", 10, 59, 1, now))
-	assert.Equal(t, 5*time.Second, m.take("p", 10, 1, 1, now))
+	assert.Zero(t, m.takeTokens("p", 10, 59, 1, now))
+	assert.Equal(t, 5*time.Second, m.takeTokens("p", 10, 1, 1, now))
 	now = now.Add(3 * time.Second)
-	for i := range 2 * pruneBucketsAt {
-		m.take(strconv.Itoa(i), 10, 0, 1, now)
+	for i := range 2 * bucketPruneThreshold {
+		m.takeTokens(strconv.Itoa(i), 10, 0, 1, now)
 	}
-	assert.LessOrEqual(t, len(m.buckets), pruneBucketsAt, "full buckets are dropped")
-	assert.Equal(t, 2*time.Second, m.take("p", 10, 1, 1, now), "a debt is not")
-	assert.Equal(t, 200*time.Millisecond, m.take("p", 100, 1, 1, now), "a new quota applies at once")
+	assert.LessOrEqual(t, len(m.buckets), bucketPruneThreshold, "full buckets are dropped")
+	assert.Equal(t, 2*time.Second, m.takeTokens("p", 10, 1, 1, now), "a debt is not")
+	assert.Equal(t, 200*time.Millisecond, m.takeTokens("p", 100, 1, 1, now), "a new quota applies at once")
 }
 
 func TestGatewayRejectionsUseQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, in := &Server{clocks: clocks.Steady(), operators: noOperator{}}, newInbox(transport.Peer{Principal: "p"})
-		s.acl.Store(&knownACL{ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
-		c := s.newCaller(&conn{key: connKey{principal: "p"}, account: fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")}, in)
-		c.inbox = in
+		s, in := &Server{clocks: clocks.Steady(), accessControl: nobodyIsOperator{}}, newInbox(transport.Peer{Principal: "p"})
+		s.acl.Store(&cachedACL{ACL: authz.ACL{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
+		c := s.newCaller(&clientConn{key: connKey{principal: "p"}, usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")}, in)
+		c.gatewayInbox = in
 		for range 10 {
-			assert.NoError(t, c.Charge())
+			assert.NoError(t, c.ChargeRequest())
 		}
-		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, ProblemOf(c.Charge()).GetCode())
-		assert.EqualValues(t, 11, s.Requests())
+		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, ProblemOf(c.ChargeRequest()).GetCode())
+		assert.EqualValues(t, 11, s.RequestCount())
 	})
 }

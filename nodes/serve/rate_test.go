@@ -9,29 +9,29 @@ import (
 )
 
 func TestRateTracksLoad(t *testing.T) {
-	var r rate
+	var r movingRate
 	now := time.Unix(1000, 0)
-	assert.Zero(t, r.now(now))
+	assert.Zero(t, r.valueAt(now))
 	for range 6000 { // 50 a second for two minutes
 		now = now.Add(20 * time.Millisecond)
-		r.add(singleEvent, now)
+		r.add(ratePerEvent, now)
 	}
-	assert.InDelta(t, 50, r.now(now), 1)
-	assert.Less(t, r.now(now.Add(time.Minute)), 0.2)
+	assert.InDelta(t, 50, r.valueAt(now), 1)
+	assert.Less(t, r.valueAt(now.Add(time.Minute)), 0.2)
 }
 
 // A host is identified as the busiest even if it uses many short connections.
-func TestBusiestMachine(t *testing.T) {
+func TestBusiestHostIsIdentified(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for busy, want := range map[int]string{3: "10.0.0.9", 0: ""} {
-		var n load
+		var n principalLoad
 		for i := range 900 {
 			now = now.Add(10 * time.Millisecond)
-			n.add(singleEvent, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
+			n.add(ratePerEvent, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
 			for range busy {
-				n.add(singleEvent, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
+				n.add(ratePerEvent, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
 			}
 		}
-		assert.Equal(t, want, n.busiest(now))
+		assert.Equal(t, want, n.busiestHost(now))
 	}
 }

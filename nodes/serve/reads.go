@@ -18,23 +18,23 @@ func (q *request) runAsync(work func()) {
 		q.Failed(propose.ErrFull)
 		return
 	}
-	account := q.conn.account
+	account := q.conn.usageAccount
 	err := account.Check(fairshare.Reads)
 	if err == nil {
-		err = account.Take(fairshare.Frames, int64(q.length))
+		err = account.Take(fairshare.Frames, int64(q.frameBytes))
 	}
 	if err != nil {
-		<-q.reads
-		q.fail(exhausted(err))
-		q.pause = pauseAfterRejection
+		<-q.readSlots
+		q.fail(exhaustedProblem(err))
+		q.pendingPause = rateLimitPause
 		return
 	}
 	account.Add(fairshare.Reads, 1)
 	go func() {
 		defer func() {
-			account.Add(fairshare.Frames, -int64(q.length))
+			account.Add(fairshare.Frames, -int64(q.frameBytes))
 			account.Add(fairshare.Reads, -1)
-			<-q.reads
+			<-q.readSlots
 		}()
 		work()
 	}()
@@ -44,24 +44,24 @@ func (q *request) runAsync(work func()) {
 // relayed stream, because its unread data would block the connection between the nodes.
 func (q *request) acquireReadSlot() bool {
 	select {
-	case q.reads <- struct{}{}:
+	case q.readSlots <- struct{}{}:
 		return true
 	default:
 	}
-	if q.conn.relay {
+	if q.conn.isRelayed {
 		return false
 	}
 	select {
-	case q.reads <- struct{}{}:
+	case q.readSlots <- struct{}{}:
 		return true
 	case <-q.ctx.Done():
 		return false
 	}
 }
 
-// confirmed blocks until a linearizable read is safe. It waits for a new quorum check, and then for
+// awaitReadIndex blocks until a linearizable read is safe. It waits for a new quorum check, and then for
 // the engine to apply all entries committed before it.
-func (q *request) confirmed() error {
+func (q *request) awaitReadIndex() error {
 	done := make(chan error, 1)
 	q.leadership.Confirm(true, func(readIndex uint64, err error) {
 		if err != nil {
@@ -78,106 +78,106 @@ func (q *request) confirmed() error {
 	}
 }
 
-// read serves a read request. It first waits until the principal is within its CPU limit and the local
+// serveRead serves a read request. It first waits until the principal is within its CPU limit and the local
 // state meets the requested consistency level.
-func (q *request) read() {
-	class := q.cost()
-	var counted time.Duration
-	if class == large || class == bySearchTime {
+func (q *request) serveRead() {
+	class := q.effectiveCost()
+	var prepaid time.Duration
+	if class == costLargeRead || class == costAuditSearch {
 		var ok bool
-		counted, ok = q.waitForShare()
+		prepaid, ok = q.reserveCPUTime()
 		if !ok {
 			return
 		}
 	}
-	switch problem := q.awaitFresh(); {
+	switch problem := q.awaitConsistency(); {
 	case problem != nil:
-		q.refund(counted)
+		q.refundCPUTime(prepaid)
 		q.fail(problem)
 	case isSearch(q.frame):
-		q.respondToSearch(counted)
-	case q.row.cost == bySession:
-		q.respondWithState(class, counted)
-	case class == large:
-		q.respondLarge(counted)
-	case class == bySearchTime:
-		if q.awaitNoDebt() {
+		q.respondToSearch(prepaid)
+	case q.spec.cost == costSessionState:
+		q.respondWithSessionState(class, prepaid)
+	case class == costLargeRead:
+		q.respondToLargeRead(prepaid)
+	case class == costAuditSearch:
+		if q.awaitCPUDebtPaid() {
 			q.respondToRead()
 		}
-		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
+		q.conn.usageAccount.SettleWork(q.auditSearchTime, prepaid, q.server.clocks.Mono.Now())
 	default:
 		q.respondToRead()
 	}
 }
 
-// respondWithState sends a session's state once the send buffer has space. A reconnecting client
+// respondWithSessionState sends a session's state once the send buffer has space. A reconnecting client
 // requests the state of all its sessions, which may not fit in the buffer together. The wait happens
-// before acquiring Server.largeSlots, so that it does not block other clients.
-func (q *request) respondWithState(class cost, counted time.Duration) {
-	q.order.stateLock <- struct{}{}
-	defer func() { <-q.order.stateLock }()
-	if q.inbox == nil {
-		q.awaitSpace(q.ctx, writeTimeout)
+// before acquiring Server.largeReplySlots, so that it does not block other clients.
+func (q *request) respondWithSessionState(class costClass, prepaid time.Duration) {
+	q.sequencer.sessionStateLock <- struct{}{}
+	defer func() { <-q.sequencer.sessionStateLock }()
+	if q.gatewayInbox == nil {
+		q.awaitSendBufferSpace(q.ctx, writeTimeout)
 	}
-	if class == large {
-		q.respondLarge(counted)
+	if class == costLargeRead {
+		q.respondToLargeRead(prepaid)
 	} else {
 		q.respondToRead()
 	}
 }
 
-func (q *request) cost() cost {
-	if q.row.cost == bySession && sessionSize(q.server.replica.View(), q.session) > largeSession {
-		return large
+func (q *request) effectiveCost() costClass {
+	if q.spec.cost == costSessionState && countSessionRecords(q.server.replica.View(), q.sessionID) > largeSessionThreshold {
+		return costLargeRead
 	}
-	return q.row.cost
+	return q.spec.cost
 }
 
-// sessionSize counts a session's grants and waiters, plus the additional grants in its cached responses.
-func sessionSize(view *engine.View, session engine.SessionID) int {
+// countSessionRecords counts a session's grants and waiters, plus the additional grants in its cached responses.
+func countSessionRecords(view *engine.View, session engine.SessionID) int {
 	info, _ := view.Session(session)
-	rows := int(info.Grants + info.Waiters)
+	count := int(info.Grants + info.Waiters)
 	for _, result := range view.SessionResponses(session) {
 		switch r := result.(type) {
 		case *engine.Granted:
-			rows += len(r.AdditionalGrants)
+			count += len(r.AdditionalGrants)
 		case *engine.Cancelled:
-			rows += len(r.AdditionalGrants)
+			count += len(r.AdditionalGrants)
 		}
 	}
-	return rows
+	return count
 }
 
-// awaitFresh waits until this node's state meets the read's consistency level.
-func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
+// awaitConsistency waits until this node's state meets the read's consistency level.
+func (q *request) awaitConsistency() (problem *lockstepv1.Problem) {
 	s := q.server
 	switch {
-	case q.stale != nil:
-		q.age, problem = s.ageWithin(q.ctx, time.Duration(*q.stale))
+	case q.maxStalenessNs != nil:
+		q.actualStaleness, problem = s.ensureMaxStaleness(q.ctx, time.Duration(*q.maxStalenessNs))
 		return problem
-	case q.row.consistency == quorumProbed:
+	case q.spec.execMode == execAfterQuorumProbe:
 		s.probeQuorum()
 		return nil
-	case q.row.consistency == statusCollected:
-		s.collectStatus()
+	case q.spec.execMode == execAfterStatusRefresh:
+		s.refreshStatusIfStale()
 		return nil
-	case q.row.consistency == permissionsKnown:
-		return s.checkACLKnown()
-	case q.row.consistency == byAnyNode:
+	case q.spec.execMode == execAfterACLLoad:
+		return s.checkACLLoaded()
+	case q.spec.execMode == execOnAnyNode:
 		return nil
 	}
-	return q.linearizable()
+	return q.awaitLinearizable()
 }
 
-// linearizable waits until a linearizable read is safe. It returns a problem if this node cannot
+// awaitLinearizable waits until a linearizable read is safe. It returns a problem if this node cannot
 // confirm that it is still the leader.
-func (q *request) linearizable() *lockstepv1.Problem {
-	err := q.confirmed()
+func (q *request) awaitLinearizable() *lockstepv1.Problem {
+	err := q.awaitReadIndex()
 	if err == nil && !q.leadership.Valid() {
-		err = errLeadershipOver // remaining TTLs can only be computed from the current leader's clock
+		err = errLeadershipLost // remaining TTLs can only be computed from the current leader's clock
 	}
 	if err != nil {
-		return q.server.problem(err)
+		return q.server.problemFromError(err)
 	}
 	return nil
 }
@@ -185,13 +185,13 @@ func (q *request) linearizable() *lockstepv1.Problem {
 // respondToRead authorizes a read and serves it from the current state.
 func (q *request) respondToRead() {
 	defer q.recoverPanic()
-	if q.group != nil {
-		q.server.searchGroups.seal(q.group)
+	if q.searchGroup != nil {
+		q.server.searchGroups.closeToJoiners(q.searchGroup)
 	}
-	if q.row.consistency == asRequested {
-		q.view = q.newView()
+	if q.spec.execMode == execAllowStale {
+		q.view = q.newReadView()
 	}
-	if q.endIfRevoked() { // the node may have applied a revocation while the read was waiting
+	if q.disconnectIfRevoked() { // the node may have applied a revocation while the read was waiting
 		return
 	}
 	if rejected := q.checkReadAccess(); rejected != nil {
@@ -202,46 +202,46 @@ func (q *request) respondToRead() {
 		q.reject(rejected)
 		return
 	}
-	if q.shared != nil {
-		q.reply(&lockstepv1.NodeFrame{Body: q.shared.GetBody()})
+	if q.sharedResponse != nil {
+		q.reply(&lockstepv1.NodeFrame{Body: q.sharedResponse.GetBody()})
 		return
 	}
-	q.row.response(q)
+	q.spec.handler(q)
 }
 
-// remaining returns a grant's remaining TTL in nanoseconds of log time. It returns 0 if there is no
+// remainingTTLNs returns a grant's remaining TTL in nanoseconds of log time. It returns 0 if there is no
 // TTL, and 1 if the grant has expired but has not been removed yet.
-func remaining(until, now engine.LogTime) int64 {
+func remainingTTLNs(until, now engine.LogTime) int64 {
 	if until == 0 {
 		return 0
 	}
 	return max(int64(until-now), 1)
 }
 
-// sessionState replies with a session's state. A session can hold 100,000 locks, so the response is
+// getSessionState replies with a session's state. A session can hold 100,000 locks, so the response is
 // built from a view without blocking the apply loop. Later events are buffered until it has been sent.
-func sessionState(q *request) {
+func getSessionState(q *request) {
 	var view *engine.View
 	q.server.replica.Locked(func(e *engine.Engine) {
 		view = e.View()
 		q.startBuffering()
 	})
 	defer q.flushBuffered(q.ctx)
-	q.reply(q.stateIn(view))
+	q.reply(q.sessionStateFrame(view))
 }
 
-// stateIn builds a response containing the session's state in view, or a rejection.
-func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
-	now, session := q.leadership.Now(), q.session
+// sessionStateFrame builds a response containing the session's state in view, or a rejection.
+func (q *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
+	now, session := q.leadership.Now(), q.sessionID
 	info, found := view.Session(session)
 	if !found {
 		return protoconv.Response(&engine.Rejected{
 			Reason: engine.ReasonSessionUnknown, Detail: "the session has expired or been closed; open a new one",
 		})
 	}
-	state := &lockstepv1.SessionState{Session: protoconv.Session(&info), Position: protoconv.Position(after(view.Index()))}
+	state := &lockstepv1.SessionState{Session: protoconv.Session(&info), Position: protoconv.Position(positionAfterEntry(view.Index()))}
 	for _, g := range view.SessionGrants(session) {
-		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: protoconv.Grant(&g), HoldRemainingNs: remaining(g.ExpiresAt, now)})
+		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: protoconv.Grant(&g), HoldRemainingNs: remainingTTLNs(g.ExpiresAt, now)})
 	}
 	for _, w := range view.SessionWaiters(session) {
 		state.Waiters = append(state.Waiters, protoconv.Waiter(&w))
@@ -255,17 +255,17 @@ func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}}
 }
 
-func validate(q *request) {
+func validateGrant(q *request) {
 	v, response := q.frame.GetValidate(), &lockstepv1.Validated{}
 	q.server.replica.Read(func(e *engine.Engine) {
 		now := q.leadership.Now()
-		response.Position = protoconv.Position(after(e.Index()))
-		g, ok := e.FindGrant(q.path, q.session, engine.OwnerID(v.GetOwner()))
+		response.Position = protoconv.Position(positionAfterEntry(e.Index()))
+		g, ok := e.FindGrant(q.readPath, q.sessionID, engine.OwnerID(v.GetOwner()))
 		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have seen a conversion yet
 			return
 		}
 		response.Held, response.Grant = true, protoconv.Grant(&g)
-		response.HoldRemainingNs = remaining(g.ExpiresAt, now)
+		response.HoldRemainingNs = remainingTTLNs(g.ExpiresAt, now)
 	})
 	if !response.GetHeld() && !v.GetForHoldTime() {
 		q.server.failedValidations.Add(1)

@@ -14,125 +14,124 @@ import (
 	"lockstep/transport"
 )
 
-// relayTimeout is the time limit for opening a stream to the leader.
-const relayTimeout = 750 * time.Millisecond
+// relayOpenTimeout is the time limit for opening a stream to the leader.
+const relayOpenTimeout = 750 * time.Millisecond
 
-// relayBytes is the send buffer limit for a relay.
-const relayBytes = 8 << 20
+const relaySendBufferBytes = 8 << 20
 
-// unsent returns a callback that charges buffered relay bytes to an account.
-func unsent(a *fairshare.Account) func(change int) {
+// newRelayBytesTracker returns a callback that charges buffered relay bytes to an account.
+func newRelayBytesTracker(a *fairshare.Account) func(change int) {
 	return func(change int) { a.Add(fairshare.Frames, int64(change)) }
 }
 
-// relay forwards a client's stream to the leader. If either side closes, the client reconnects and
+// leaderRelay forwards a client's stream to the leader. If either side closes, the client reconnects and
 // retries its pending requests.
-type relay struct {
-	// node is the relay's target, which was the leader when the relay was opened.
-	node   string
-	out    *peers.Outbound
-	writer *transport.FrameWriter
+type leaderRelay struct {
+	// targetNode was the leader when the relay was opened.
+	targetNode string
+	outbound   *peers.Outbound
+	writer     *transport.FrameWriter
 }
 
 // openRelay opens a stream to the leader on behalf of a client.
-func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpose) (*relay, *lockstepv1.Problem) {
+func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport.Purpose) (*leaderRelay, *lockstepv1.Problem) {
 	node, _ := s.raft.Leader()
 	switch node {
 	case "":
 		if err := s.cluster.NotReadyReason(); err != nil {
-			return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+err.Error())
+			return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+err.Error())
 		}
-		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
-			"no leader: "+s.id.Node+" has not heard from a leader; if this persists, check that a majority of the nodes are running")
-	case s.id.Node:
-		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.id.Node+" was elected and is becoming leader; try again"))
-		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
+		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER,
+			"no leader: "+s.identity.Node+" has not heard from a leader; if this persists, check that a majority of the nodes are running")
+	case s.identity.Node:
+		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.identity.Node+" was elected and is becoming leader; try again"))
+		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
-	if err := c.account.Take(fairshare.Relays, 1); err != nil {
-		return nil, exhausted(err)
+	if err := c.usageAccount.Take(fairshare.Relays, 1); err != nil {
+		return nil, exhaustedProblem(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	ctx, cancel := context.WithTimeout(ctx, relayOpenTimeout)
 	defer cancel()
 	out, err := s.peers.Open(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
-		RelayedPrincipal: c.key.principal, RelayedConnection: c.number, RelayedAddress: c.client.Address,
-		RelayedSerial: c.client.Serial, RelayedIssuedS: c.client.Issued.Unix(),
+		RelayedPrincipal: c.key.principal, RelayedConnection: c.localID, RelayedAddress: c.peer.Address,
+		RelayedSerial: c.peer.Serial, RelayedIssuedS: c.peer.Issued.Unix(),
 	})
 	if err != nil {
-		c.account.Add(fairshare.Relays, -1)
-		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot reach the leader "+node+": "+err.Error())
+		c.usageAccount.Add(fairshare.Relays, -1)
+		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" cannot reach the leader "+node+": "+err.Error())
 	}
-	return &relay{node: node, out: out, writer: transport.NewCountedWriter(out.Stream, relayBytes, unsent(c.account))}, nil
+	return &leaderRelay{targetNode: node, outbound: out, writer: transport.NewCountedWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount))}, nil
 }
 
-// leaderMoved reports whether the leader is no longer the relay's target. The target cannot be relied
+// isRelayStale reports whether the leader is no longer the relay's target. The target cannot be relied
 // on to close the stream, because it may never have served as leader.
-func (s *Server) leaderMoved(r *relay) bool {
+func (s *Server) isRelayStale(r *leaderRelay) bool {
 	node, _ := s.raft.Leader()
-	return r != nil && node != "" && node != r.node
+	return r != nil && node != "" && node != r.targetNode
 }
 
-func (r *relay) close() {
-	r.writer.Fail(errRelayEnded)
-	r.out.Stream.Reset()
+func (r *leaderRelay) close() {
+	r.writer.Fail(errRelayClosed)
+	r.outbound.Stream.Reset()
 }
 
-// forward relays a frame to the leader, which holds the session bindings. On first use, it opens the
-// relay and starts copyResponses. Any error is a *ProblemError.
-func (c *Caller) forward(ctx context.Context, payload []byte) error {
+// relayToLeader sends a frame to the leader, which holds the session bindings. On first use, it opens
+// the relay and starts relayResponses. Any error is a *ProblemError.
+func (c *Caller) relayToLeader(ctx context.Context, payload []byte) error {
 	s := c.server
-	if c.conn.relay {
-		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" is not the leader")}
+	if c.conn.isRelayed {
+		return &ProblemError{s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" is not the leader")}
 	}
-	if s.leaderMoved(c.relay) {
-		c.relay.close() // also ends the client's stream; the client reconnects
+	if s.isRelayStale(c.leaderRelay) {
+		c.leaderRelay.close() // also ends the client's stream; the client reconnects
 		return nil
 	}
-	if c.relay == nil {
-		opened, problem := s.openRelay(ctx, c.conn, c.purpose)
+	if c.leaderRelay == nil {
+		opened, problem := s.openRelay(ctx, c.conn, c.streamPurpose)
 		if problem != nil {
 			return &ProblemError{problem}
 		}
-		c.relay = opened
-		s.track(opened)
+		c.leaderRelay = opened
+		s.registerRelay(opened)
 		go func() {
-			c.copyResponses(opened)
-			s.untrack(opened)
-			c.conn.account.Add(fairshare.Relays, -1)
+			c.relayResponses(opened)
+			s.unregisterRelay(opened)
+			c.conn.usageAccount.Add(fairshare.Relays, -1)
 		}()
 	}
-	if c.conn.account.Full(fairshare.Frames) && c.relay.writer.Pending() > slowReaderBytes {
-		c.relay.close() // the client is sending faster than the leader can read
+	if c.conn.usageAccount.Full(fairshare.Frames) && c.leaderRelay.writer.Pending() > slowReaderBacklogBytes {
+		c.leaderRelay.close() // the client is sending faster than the leader can read
 		return nil
 	}
-	if err := c.relay.writer.TryEnqueue(payload); err != nil {
-		c.relay.close() // pending requests on the relay have an unknown outcome
+	if err := c.leaderRelay.writer.TryEnqueue(payload); err != nil {
+		c.leaderRelay.close() // pending requests on the relay have an unknown outcome
 	}
 	return nil
 }
 
-// copyResponses forwards the leader's frames to the client. The frames are only decoded for gateway clients.
-func (c *Caller) copyResponses(r *relay) {
+// relayResponses forwards the leader's frames to the client. The frames are only decoded for gateway clients.
+func (c *Caller) relayResponses(r *leaderRelay) {
 	defer func() {
 		// Bindings do not carry over to a new leader, so force the client to reconnect and rebind its sessions.
 		testprobe.Reached(testprobe.ServeRelayEnded)
-		if c.out.Err() == nil {
-			c.out.end(errRelayEnded)
+		if c.sink.Err() == nil {
+			c.sink.disconnect(errRelayClosed)
 		}
 	}()
 	for {
-		payload, err := r.out.Read()
-		if errors.Is(err, io.EOF) && c.inbox == nil { // the leader has drained the stream
-			c.endOnError(errOverflow)
+		payload, err := r.outbound.Read()
+		if errors.Is(err, io.EOF) && c.gatewayInbox == nil { // the leader has drained the stream
+			c.disconnectOnSendError(errSendBufferFull)
 		}
 		if err != nil {
 			return
 		}
-		if c.conn.slowReader(c.out) {
-			c.endOnError(errSlowReader)
+		if c.conn.isSlowReader(c.sink) {
+			c.disconnectOnSendError(errSlowReader)
 			return
 		}
-		if err := c.out.TryEnqueue(payload); err != nil {
-			c.endOnError(err)
+		if err := c.sink.TryEnqueue(payload); err != nil {
+			c.disconnectOnSendError(err)
 			return
 		}
 	}

@@ -21,131 +21,132 @@ type request struct {
 	// ctx is canceled when the caller no longer needs the response.
 	ctx context.Context
 	id  uint64
-	row *row
-	// frame is the request, and length is its encoded size. frame is cleared once a command is
-	// authorized, because its memory is no longer charged to the principal.
-	frame  *lockstepv1.ClientFrame
-	length int
+	// spec is the entry in requestSpecs for this type of request. It defines who may send the request,
+	// which node serves it, and what it costs.
+	spec *requestSpec
+	// frame is the decoded request. It is cleared once a command is authorized, because its memory is
+	// no longer charged to the principal.
+	frame      *lockstepv1.ClientFrame
+	frameBytes int
 	// command is nil for requests that do not go through the log.
 	command engine.Command
-	// session is the request's session. It is set for ownSession requests and for commands with a header.
-	session engine.SessionID
-	// path is the path being read, if any.
-	path string
-	// stale is the allowed staleness in nanoseconds. -1 means unlimited, and nil requires a linearizable read.
-	stale *int64
-	// age is an upper bound on the actual staleness, or -1 if unknown. It is only set for stale reads.
-	age time.Duration
+	// sessionID is only set for requests that need a bound session.
+	sessionID engine.SessionID
+	readPath  string
+	// maxStalenessNs is -1 for unlimited staleness, and nil for a linearizable read.
+	maxStalenessNs *int64
+	// actualStaleness is an upper bound, or -1 if unknown. It is only set for stale reads.
+	actualStaleness time.Duration
 	// leadership is set if this node is handling the request as leader.
 	leadership *leadership.Leadership
-	// view is the state snapshot to read from. It is only set if the request's consistency level is asRequested.
-	view *view
-	// searched is the total time that all nodes spent searching their audit logs for this request.
-	searched time.Duration
-	// turn tracks the time spent building a large reply. It is nil for other requests.
-	turn *turn
-	// These fields deduplicate identical searches. group is set on the request that runs the search, and
-	// shared holds the response for the requests that reuse it.
-	group  *searchGroup
-	shared *lockstepv1.NodeFrame
-	// expected is set if the request was registered in order.inFlight, so that its response can be sent
-	// in log order with the session's events.
-	expected bool
-	// polls is copied from ChangeKeys.IsPolling, which is not part of the replicated command.
-	polls bool
-	// attempted records which keys have KeyChange.IsAcquireAttempt set. That flag is not part of the replicated
-	// command either.
-	attempted keyBits
-	// span is only set for traced commands.
-	span *spans.Request
+	// view is the state snapshot to read from. It is only set for execAllowStale requests.
+	view *readView
+	// auditSearchTime is the total time that all nodes spent searching their audit logs for this request.
+	auditSearchTime time.Duration
+	// timeSlice tracks the time spent building a large reply. It is nil for other requests.
+	timeSlice *timeSlice
+	// These fields deduplicate identical searches. searchGroup is set on the request that runs the
+	// search, and sharedResponse is set on the requests that reuse its result.
+	searchGroup    *searchGroup
+	sharedResponse *lockstepv1.NodeFrame
+	// isSequenced is set if the request is registered with the caller's sequencer, which sends its
+	// response in log order with the session's events.
+	isSequenced bool
+	// isPolling and attemptedKeys hold the flags of a ChangeKeys request that are not part of the
+	// replicated command.
+	isPolling     bool
+	attemptedKeys keyBitmap
+	// traceSpan is only set for traced commands.
+	traceSpan *spans.Request
 }
 
-// submit is the entry point for requests from both streams and Handle. It returns once the request has completed
-// or been queued, and the response is delivered to the caller's sink. payload is the encoding of f. submit
-// retains f unless it is a command, and never retains payload. It must not be called concurrently.
-func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
-	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
+// submit is the entry point for requests from both streams and gateways. It returns once the request
+// has completed or been queued, and the response is delivered to the caller's sink. payload is the
+// encoding of frame. submit retains frame unless it is a command, and never retains payload. It must
+// not be called concurrently.
+func (c *Caller) submit(ctx context.Context, frame *lockstepv1.ClientFrame, payload []byte) {
+	q := &request{Caller: c, ctx: ctx, id: frame.GetId(), spec: requestSpecOf(frame), frame: frame, frameBytes: len(payload)}
 	now := c.server.clocks.Mono.Now()
-	if q.row.cost != heartbeatQuota {
+	if q.spec.cost != costHeartbeat {
 		c.countRequest(now)
-		c.metered.begin(f, now)
+		c.meteredSink.recordArrival(frame, now)
 	}
 	if err := q.dispatch(payload, now); err != nil {
 		q.respondWithError(err)
 	}
-	c.backOff(ctx) // waits if the client has exceeded a limit
+	c.pauseIfOverLimit(ctx) // waits if the client has exceeded a limit
 }
 
-// dispatch checks the request, then either forwards it to the leader or starts it on this node. If it
+// dispatch checks the request, then either relays it to the leader or starts it on this node. If it
 // returns an error, the request was not executed and no response has been sent.
-func (q *request) dispatch(payload []byte, arrived time.Time) error {
-	if err := q.precheck(); err != nil {
+func (q *request) dispatch(payload []byte, arrivedAt time.Time) error {
+	if err := q.parseAndChargeQuota(); err != nil {
 		return err
 	}
 	if q.needsLeader() {
 		q.leadership = q.awaitLeadership()
-		servedAsLeader := q.stopLeadershipWatch != nil
+		wasServedAsLeader := q.stopLeadershipWatch != nil
 		switch {
-		case q.leadership == nil && servedAsLeader:
+		case q.leadership == nil && wasServedAsLeader:
 			// This caller has received events from this node, which must not be mixed with another leader's.
-			return &ProblemError{q.server.problem(leadership.ErrOver)}
+			return &ProblemError{q.server.problemFromError(leadership.ErrOver)}
 		case q.leadership == nil:
-			return q.forward(q.ctx, payload) // the leader responds, unless forwarding fails
-		case q.relay != nil:
-			q.relay.close() // also closes this caller, whose sessions were bound on the previous leader
+			return q.relayToLeader(q.ctx, payload) // the leader responds, unless relaying fails
+		case q.leaderRelay != nil:
+			q.leaderRelay.close() // also closes this caller, whose sessions were bound on the previous leader
 			return nil
 		}
-		q.endWithLeadership(q.leadership) // disconnects the caller when this node stops leading
-		q.startSpan()
+		q.disconnectOnStepDown(q.leadership) // disconnects the caller when this node stops leading
+		q.startTraceSpan()
 	}
 	if err := q.checkRevoked(); err != nil {
 		return err
 	}
-	if err := q.authorize(arrived); err != nil {
+	if err := q.authorize(arrivedAt); err != nil {
 		return err
 	}
-	q.start()
+	q.startHandler()
 	return nil
 }
 
 // rejectedError carries a rejection from dispatch to respondWithError.
-type rejectedError struct{ rejected *engine.Rejected }
+type rejectedError struct{ rejection *engine.Rejected }
 
-func (e rejectedError) Error() string { return e.rejected.Detail }
+func (e rejectedError) Error() string { return e.rejection.Detail }
 
 // respondWithError reports an error from dispatch to the client.
 func (q *request) respondWithError(err error) {
 	defer q.recoverPanic()
 	if e, ok := errors.AsType[rejectedError](err); ok {
-		q.reject(e.rejected)
+		q.reject(e.rejection)
 	} else if problem := ProblemOf(err); problem != nil {
 		q.fail(problem)
 	} else {
 		// The credentials are revoked. Disconnect instead of rejecting the request, because an earlier
 		// attempt may have succeeded and the client can retry with a new certificate.
-		q.out.end(err)
+		q.sink.disconnect(err)
 	}
 }
 
 // countRequest adds a request to the statistics.
 func (c *Caller) countRequest(now time.Time) {
-	c.conn.count(0, now)
-	if !c.conn.relay {
-		c.server.requests.Add(1)
+	c.conn.countRequest(0 /* no session */, now)
+	if !c.conn.isRelayed {
+		c.server.requestCount.Add(1)
 	}
 }
 
-// precheck charges the request to the quota, and returns an error if it exceeds the quota or is
-// malformed. It runs on the node that receives the request, and again on the leader.
-func (q *request) precheck() (err error) {
-	defer q.recoverAsError(&err)
-	malformed := q.parse()
-	if problem := q.checkQuota(); problem != nil { // invalid requests count, too
-		q.pause = pauseAfterRejection
+// parseAndChargeQuota returns an error if the request exceeds the quota or is malformed. It runs on the
+// node that receives the request, and again on the leader.
+func (q *request) parseAndChargeQuota() (err error) {
+	defer q.recoverPanicAsError(&err)
+	parseErr := q.parse()
+	if problem := q.chargeQuota(); problem != nil { // invalid requests count, too
+		q.pendingPause = rateLimitPause
 		return &ProblemError{problem}
 	}
-	if malformed != nil {
-		return &ProblemError{invalid("%v", malformed)}
+	if parseErr != nil {
+		return &ProblemError{invalidProblem("%v", parseErr)}
 	}
 	return nil
 }
@@ -155,94 +156,94 @@ func (q *request) parse() (err error) {
 	switch {
 	case q.id == 0:
 		return errors.New("invalid request id 0: reserved for server pushes")
-	case q.purpose == transport.PurposeHeartbeat && q.row.cost != heartbeatQuota:
+	case q.streamPurpose == transport.PurposeHeartbeat && q.spec.cost != costHeartbeat:
 		return errors.New("a heartbeat stream accepts only heartbeats; send other requests on an ops stream")
 	}
 	if len(q.frame.GetTraceContext()) > engine.TraceContextBytes {
 		q.frame.TraceContext = nil // drop it rather than fail the request or keep it in memory
 	}
-	if q.row.consistency == inLog {
-		q.command, err = q.translate()
+	if q.spec.execMode == execViaLog {
+		q.command, err = q.toEngineCommand()
 		if header := engine.RequestOf(q.command); header != nil {
-			q.session = header.Session
+			q.sessionID = header.Session
 		}
-	} else if q.row.who == ownSession {
-		id := bodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
-		q.session, err = engine.SessionID(id), checkSession(id)
+	} else if q.spec.access == accessBoundSession {
+		sessionID := requestBodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
+		q.sessionID, err = engine.SessionID(sessionID), checkSessionID(sessionID)
 	}
-	if q.row.path != "" {
-		err = cmp.Or(err, q.parsePath())
+	if q.spec.pathField != "" {
+		err = cmp.Or(err, q.parseReadPath())
 	}
-	if q.row.check != nil {
-		err = cmp.Or(err, q.row.check(q.frame))
+	if q.spec.check != nil {
+		err = cmp.Or(err, q.spec.check(q.frame))
 	}
-	if q.row.consistency == asRequested {
-		err = cmp.Or(err, q.parseConsistency())
+	if q.spec.execMode == execAllowStale {
+		err = cmp.Or(err, q.parseMaxStaleness())
 	}
 	return err
 }
 
-func (q *request) parsePath() error {
-	body := bodyOf(q.frame)
-	q.path = body.Get(body.Descriptor().Fields().ByName(q.row.path)).String()
-	if q.row.path == "prefix" {
-		q.path = cmp.Or(q.path, "/")
+func (q *request) parseReadPath() error {
+	body := requestBodyOf(q.frame)
+	q.readPath = body.Get(body.Descriptor().Fields().ByName(q.spec.pathField)).String()
+	if q.spec.pathField == "prefix" {
+		q.readPath = cmp.Or(q.readPath, "/")
 	}
-	if q.row.who == readsBelow || q.row.who == readsHistory {
-		return checkPrefix(q.path)
+	if q.spec.access == accessReadPrefix || q.spec.access == accessReadHistory {
+		return checkPathPrefix(q.readPath)
 	}
-	return lockpath.Validate(q.path)
+	return lockpath.Validate(q.readPath)
 }
 
-// listing is implemented by read requests that let the client choose a consistency level.
-type listing interface {
+// consistencyGetter is implemented by read requests that let the client choose a consistency level.
+type consistencyGetter interface {
 	GetConsistency() *lockstepv1.Consistency
 }
 
-func (q *request) parseConsistency() error {
-	c := bodyOf(q.frame).Interface().(listing).GetConsistency()
-	if c.GetMaxStalenessNs() < -1 {
+func (q *request) parseMaxStaleness() error {
+	consistency := requestBodyOf(q.frame).Interface().(consistencyGetter).GetConsistency()
+	if consistency.GetMaxStalenessNs() < -1 {
 		return errors.New("invalid staleness: must be non-negative, or -1 for unlimited")
 	}
-	if c != nil {
-		q.stale = c.MaxStalenessNs
+	if consistency != nil {
+		q.maxStalenessNs = consistency.MaxStalenessNs
 	}
 	return nil
 }
 
 // needsLeader reports whether only the leader can serve the request.
 func (q *request) needsLeader() bool {
-	return !q.row.consistency.isLocal() && q.stale == nil && !q.isPing()
+	return !q.spec.execMode.isLocal() && q.maxStalenessNs == nil && !q.isPing()
 }
 
 // awaitLeadership returns this node's leadership, or nil if it is not the leader. Most requests wait
 // briefly for an election to finish.
 func (q *request) awaitLeadership() *leadership.Leadership {
-	if current := q.server.tracker.Current(); current != nil || q.row.consistency == byLeaderAtOnce {
+	if current := q.server.leaderTracker.Current(); current != nil || q.spec.execMode == execOnLeaderNoWait {
 		return current
 	}
-	return q.server.leading(q.ctx)
+	return q.server.awaitElection(q.ctx)
 }
 
-// startSpan starts tracing a command on the leader.
-func (q *request) startSpan() {
+// startTraceSpan starts tracing a command on the leader.
+func (q *request) startTraceSpan() {
 	if q.command != nil {
-		q.span = q.server.tracer.Start(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.node})
+		q.traceSpan = q.server.tracer.Start(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.relayNode})
 	}
 }
 
 // authorize checks the caller's access and performs stateless validation of the command.
-func (q *request) authorize(arrived time.Time) (err error) {
-	defer q.recoverAsError(&err)
-	if rejected := cmp.Or(q.checkAccess(), q.checkRemoved()); rejected != nil {
+func (q *request) authorize(arrivedAt time.Time) (err error) {
+	defer q.recoverPanicAsError(&err)
+	if rejected := cmp.Or(q.checkAccess(), q.checkClusterRemoved()); rejected != nil {
 		return rejectedError{rejected}
 	}
-	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
-		if !q.conn.isBound(q.leadership, q.session) {
+	if q.spec.access == accessBoundSession || q.command != nil && engine.RequestOf(q.command) != nil {
+		if !q.conn.isSessionBound(q.leadership, q.sessionID) {
 			testprobe.Reached(testprobe.ServeNotBound)
-			return &ProblemError{notBound(uint64(q.session))}
+			return &ProblemError{notBoundProblem(uint64(q.sessionID))}
 		}
-		q.conn.count(q.session, arrived)
+		q.conn.countRequest(q.sessionID, arrivedAt)
 	}
 	if q.command != nil {
 		q.frame = nil
@@ -253,31 +254,31 @@ func (q *request) authorize(arrived time.Time) (err error) {
 	return nil
 }
 
-// start runs the request's handler, which sends the response. Commands are submitted inline to
+// startHandler runs the request's handler, which sends the response. Commands are submitted inline to
 // preserve their order.
-func (q *request) start() {
-	if q.row.consistency == inLog || q.row.consistency == byLeader || q.row.consistency == byLeaderAtOnce {
-		q.row.response(q)
+func (q *request) startHandler() {
+	if q.spec.execMode == execViaLog || q.spec.execMode == execOnLeader || q.spec.execMode == execOnLeaderNoWait {
+		q.spec.handler(q)
 		return
 	}
-	q.runAsync(q.read)
+	q.runAsync(q.serveRead)
 }
 
 // reply sends the response.
 func (q *request) reply(response *lockstepv1.NodeFrame) {
 	response.Id = q.id
-	q.send(response)
+	q.sendFrame(response)
 }
 
 // reject sends a rejection, without the details that the principal may not read. It audits forbidden attempts.
 func (q *request) reject(rejected *engine.Rejected) {
-	q.span.Decided(rejected)
-	q.noteIfForbidden(rejected)
+	q.traceSpan.Decided(rejected)
+	q.auditIfForbidden(rejected)
 	q.reply(q.rejectionFrame(rejected))
 }
 
 // fail replies that the request was not executed or that its outcome is unknown.
-func (q *request) fail(p *lockstepv1.Problem) {
-	q.span.Failed(p.GetCode())
-	q.problem(q.id, p)
+func (q *request) fail(problem *lockstepv1.Problem) {
+	q.traceSpan.Failed(problem.GetCode())
+	q.sendProblem(q.id, problem)
 }

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// RetryTimeout is how long Retry.Do keeps trying after the first failure. An election usually takes less.
+	// RetryTimeout is how long RetryPolicy.Do keeps trying after the first failure. An election usually takes less.
 	RetryTimeout = 2 * time.Second
-	// RetryInterval is the minimum pause between two attempts.
-	RetryInterval = 20 * time.Millisecond
+	// MinRetryInterval is the minimum pause between two attempts.
+	MinRetryInterval = 20 * time.Millisecond
 )
 
-// Retry retries a gateway request across leader changes and tracks whether its outcome is in doubt.
-type Retry struct {
+// RetryPolicy retries a gateway request across leader changes and tracks whether its outcome is in doubt.
+type RetryPolicy struct {
 	Clock clockwork.Clock
 	// Deadline is the time after which no new attempt is started. It does not interrupt a running attempt.
 	Deadline time.Time
-	// AlsoOn lists additional codes to retry. Lost responses and CODE_NO_LEADER are always retried.
-	AlsoOn []lockstepv1.Code
+	// ExtraRetryCodes lists additional codes to retry. Lost responses and CODE_NO_LEADER are always retried.
+	ExtraRetryCodes []lockstepv1.Code
 	// ReadOnly means that the request changes nothing, so its outcome is never in doubt.
 	ReadOnly bool
 }
@@ -37,7 +37,7 @@ type Retry struct {
 // as an *InDoubtError. This includes rejections, because the first attempt may have succeeded just
 // before the principal lost a permission. Otherwise Do returns a *RejectionError or the last attempt's
 // error, and the request had no effect.
-func (r Retry) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.NodeFrame, error)) (*lockstepv1.NodeFrame, error) {
+func (r RetryPolicy) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.NodeFrame, error)) (*lockstepv1.NodeFrame, error) {
 	inDoubt := false
 	for {
 		response, err := attempt(inDoubt)
@@ -47,40 +47,40 @@ func (r Retry) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.N
 		if err == nil {
 			return response, nil
 		}
-		if responseLost(err) && !r.ReadOnly {
+		if isOutcomeUnknown(err) && !r.ReadOnly {
 			inDoubt = true
 		}
 		if limit := r.Clock.Now().Add(RetryTimeout); limit.Before(r.Deadline) { // only the first failure can move the deadline
 			r.Deadline = limit
 		}
-		if r.Retryable(err) && r.backOff(ctx, err) {
+		if r.IsRetryable(err) && r.backOff(ctx, err) {
 			continue
 		}
 		if inDoubt {
-			return nil, &InDoubtError{Last: err}
+			return nil, &InDoubtError{LastErr: err}
 		}
 		return nil, err
 	}
 }
 
-// Retryable reports whether Do would retry after err, time permitting.
-func (r Retry) Retryable(err error) bool {
+// IsRetryable reports whether Do would retry after err, time permitting.
+func (r RetryPolicy) IsRetryable(err error) bool {
 	code := ProblemOf(err).GetCode()
-	return responseLost(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.AlsoOn, code)
+	return isOutcomeUnknown(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.ExtraRetryCodes, code)
 }
 
-// responseLost reports whether a request may have taken effect although Handle returned err.
-func responseLost(err error) bool {
+// isOutcomeUnknown reports whether a request may have taken effect although Handle returned err.
+func isOutcomeUnknown(err error) bool {
 	if p := ProblemOf(err); p != nil {
 		return p.GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
 	}
-	return errors.Is(err, ErrEnded) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return errors.Is(err, ErrCallerClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // backOff waits before the next attempt. It returns false if ctx is canceled, or if the wait would leave no time for that attempt.
-func (r Retry) backOff(ctx context.Context, err error) bool {
-	wait := max(RetryInterval, time.Duration(ProblemOf(err).GetRetryAfterNs()))
-	if r.Clock.Until(r.Deadline) < wait+RetryInterval {
+func (r RetryPolicy) backOff(ctx context.Context, err error) bool {
+	wait := max(MinRetryInterval, time.Duration(ProblemOf(err).GetRetryAfterNs()))
+	if r.Clock.Until(r.Deadline) < wait+MinRetryInterval {
 		return false
 	}
 	select {

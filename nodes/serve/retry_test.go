@@ -20,7 +20,7 @@ func TestRetryTracksLostResponse(t *testing.T) {
 	busy := &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED}}
 	rejected := &RejectionError{&lockstepv1.Rejection{Reason: lockstepv1.Reason_REASON_FORBIDDEN}}
 	for name, test := range map[string]struct {
-		retry Retry
+		retry RetryPolicy
 		// attempts holds the outcome of each attempt. The last one repeats.
 		attempts []error
 		want     error
@@ -31,28 +31,28 @@ func TestRetryTracksLostResponse(t *testing.T) {
 		"rejection after an election":  {attempts: []error{noLeader, rejected, nil}, want: rejected},
 		"no leader":                    {attempts: []error{noLeader}, want: noLeader},
 		"problem that is not retried":  {attempts: []error{busy, nil}, want: busy},
-		"problem that is also retried": {retry: Retry{AlsoOn: []lockstepv1.Code{busy.Problem.GetCode()}}, attempts: []error{busy, nil}},
-		"lost, then success":           {attempts: []error{ErrEnded, nil}, inDoubt: true},
+		"problem that is also retried": {retry: RetryPolicy{ExtraRetryCodes: []lockstepv1.Code{busy.Problem.GetCode()}}, attempts: []error{busy, nil}},
+		"lost, then success":           {attempts: []error{ErrCallerClosed, nil}, inDoubt: true},
 		"lost, then rejected":          {attempts: []error{unknown, noLeader, rejected}, want: &InDoubtError{rejected}, inDoubt: true},
 		"lost, then no leader":         {attempts: []error{context.Canceled, noLeader}, want: &InDoubtError{noLeader}, inDoubt: true},
-		"lost, then another error":     {attempts: []error{ErrEnded, io.EOF}, want: &InDoubtError{io.EOF}, inDoubt: true},
-		"lost read, then rejected":     {retry: Retry{ReadOnly: true}, attempts: []error{ErrEnded, rejected}, want: rejected},
+		"lost, then another error":     {attempts: []error{ErrCallerClosed, io.EOF}, want: &InDoubtError{io.EOF}, inDoubt: true},
+		"lost read, then rejected":     {retry: RetryPolicy{ReadOnly: true}, attempts: []error{ErrCallerClosed, rejected}, want: rejected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := test.retry
 			r.Clock = clockwork.NewRealClock()
 			r.Deadline = r.Clock.Now().Add(time.Minute)
-			var told []bool
+			var inDoubtArgs []bool
 			_, err := r.Do(t.Context(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
-				err := test.attempts[min(len(told), len(test.attempts)-1)]
-				told = append(told, inDoubt)
+				err := test.attempts[min(len(inDoubtArgs), len(test.attempts)-1)]
+				inDoubtArgs = append(inDoubtArgs, inDoubt)
 				if errors.Is(err, rejected) {
 					return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Rejection{Rejection: rejected.Rejection}}, nil
 				}
 				return nil, err
 			})
 			assert.Equal(t, test.want, err, name)
-			assert.Equal(t, test.inDoubt, told[len(told)-1], name)
+			assert.Equal(t, test.inDoubt, inDoubtArgs[len(inDoubtArgs)-1], name)
 		})
 	}
 }
@@ -69,11 +69,11 @@ func TestRetryStopsAtTheEarliestLimit(t *testing.T) {
 			start := clock.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), test.ctx)
 			defer cancel()
-			_, err := Retry{Clock: clock, Deadline: start.Add(test.deadline)}.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) {
+			_, err := RetryPolicy{Clock: clock, Deadline: start.Add(test.deadline)}.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) {
 				return nil, &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(test.retryAfter)}}
 			})
 			assert.Error(t, err, name)
-			assert.InDelta(t, test.want, clock.Since(start), float64(RetryInterval), name)
+			assert.InDelta(t, test.want, clock.Since(start), float64(MinRetryInterval), name)
 		})
 	}
 }

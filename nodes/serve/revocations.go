@@ -18,12 +18,12 @@ import (
 const (
 	// maxClockSkew is how far in the future a revocation time can be, to allow for clock skew.
 	maxClockSkew = 5 * time.Minute
-	// maxCredentialBytes limits the size of a node's response, because the response shares a stream with quorum checks.
-	maxCredentialBytes = 32 << 10
+	// maxCredentialsReplyBytes limits the size of a node's response, because the response shares a stream with quorum checks.
+	maxCredentialsReplyBytes = 32 << 10
 )
 
 func credentialOf(peer transport.Peer) authz.Credential {
-	if id, presented := passwordOf(peer); presented {
+	if id, usesPassword := passwordIDOf(peer); usesPassword {
 		return authz.Credential{Principal: peer.Principal, PasswordID: id, IssuedAt: peer.Issued.Unix()}
 	}
 	return authz.Credential{Principal: peer.Principal, Serial: peer.Serial, IssuedAt: peer.Issued.Unix()}
@@ -36,7 +36,7 @@ func setACL(q *request) {
 			q.reject(rejected)
 			return
 		}
-		_ = q.propose()
+		_ = q.proposeCommand()
 	})
 }
 
@@ -44,53 +44,53 @@ func setACL(q *request) {
 // credentials will work. Revocations are permanent, so AllowLockout does not bypass these checks.
 func (q *request) checkRevocations(c *engine.SetACL) *engine.Rejected {
 	added := &authz.ACL{Revoked: q.server.ACL().NewRevocations(c.ACL.Revoked)}
-	invalid := func(format string, args ...any) *engine.Rejected {
+	rejectf := func(format string, args ...any) *engine.Rejected {
 		return &engine.Rejected{Reason: engine.ReasonInvalid, Detail: fmt.Sprintf(format, args...)}
 	}
 	for _, r := range added.Revoked {
 		if r.IssuedBefore > q.server.clocks.Wall().Add(maxClockSkew).Unix() {
-			return invalid("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
+			return rejectf("the revocation of %.256q is dated in the future, so it would also reject new credentials: use an earlier time",
 				r.Principal)
 		}
 	}
 	// Clients may revoke the password that they are using, for example after a leak.
-	if by, revoked := added.FindRevocation(credentialOf(q.conn.client)); revoked && by.Password == "" {
-		return invalid("this would permanently revoke the credential that you are using (%q, issued at %s): "+
-			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.client.Issued.UTC().Format(time.RFC3339))
+	if revocation, revoked := added.FindRevocation(credentialOf(q.conn.peer)); revoked && revocation.Password == "" {
+		return rejectf("this would permanently revoke the credential that you are using (%q, issued at %s): "+
+			"switch to a new one, and revoke only those issued before it", q.Principal(), q.conn.peer.Issued.UTC().Format(time.RFC3339))
 	}
-	return q.server.operators.CheckRevokedMembers(q.ctx, added, c.AllowLockout)
+	return q.server.accessControl.CheckMemberRevocations(q.ctx, added, c.AllowLockout)
 }
 
 func checkGetACL(f *lockstepv1.ClientFrame) error {
 	find := f.GetGetAcl().GetFindCredentials()
-	return cmp.Or(checkText("principal", find.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("serial number or password ID", find.GetSerial()+find.GetPassword(), engine.MaxPrincipalBytes))
+	return cmp.Or(checkTextField("principal", find.GetPrincipal(), engine.MaxPrincipalBytes),
+		checkTextField("serial number or password ID", find.GetSerial()+find.GetPassword(), engine.MaxPrincipalBytes))
 }
 
-// collectCredentials calls FindCredentials on all members, and waits for at most statusTimeout.
+// collectCredentials calls FindCredentials on all members, and waits for at most peerStatusTimeout.
 func (s *Server) collectCredentials(find *lockstepv1.RevokedCertificate) []*lockstepv1.NodeCredentials {
-	members := s.nodes()
+	members := s.clusterMembers()
 	all := make([]*lockstepv1.NodeCredentials, len(members))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range members {
-		asking.Go(func() {
-			all[i] = cmp.Or(s.credentialsAt(m.GetNode(), find), &lockstepv1.NodeCredentials{Node: m.GetNode()})
+		wg.Go(func() {
+			all[i] = cmp.Or(s.fetchNodeCredentials(m.GetNode(), find), &lockstepv1.NodeCredentials{Node: m.GetNode()})
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }
 
-// credentialsAt calls FindCredentials on the given node. It returns nil if the node does not respond.
-func (s *Server) credentialsAt(node string, find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
-	if node == s.id.Node {
+// fetchNodeCredentials calls FindCredentials on the given node. It returns nil if the node does not respond.
+func (s *Server) fetchNodeCredentials(node string, find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
+	if node == s.identity.Node {
 		return s.FindCredentials(find)
 	}
-	timer := s.clocks.Mono.NewTimer(s.statusTimeout())
+	timer := s.clocks.Mono.NewTimer(s.peerStatusTimeout())
 	defer timer.Stop()
 	response := make(chan *lockstepv1.NodeCredentials, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_FindCredentials{FindCredentials: find}}
-	s.asker.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetCredentials() })
+	s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetCredentials() })
 	select {
 	case found := <-response:
 		return found
@@ -101,7 +101,7 @@ func (s *Server) credentialsAt(node string, find *lockstepv1.RevokedCertificate)
 
 // FindCredentials implements peerrpc.Responder.
 func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
-	out := &lockstepv1.NodeCredentials{Node: s.id.Node, Responded: true, AclVersion: s.ACLVersion(), NowNs: s.clocks.Wall().UnixNano()}
+	out := &lockstepv1.NodeCredentials{Node: s.identity.Node, Responded: true, AclVersion: s.ACLVersion(), NowNs: s.clocks.Wall().UnixNano()}
 	s.peers.DropRevoked() // ensures that all revocations up to the reported ACL version are enforced
 	wanted := authz.Revocation{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
 	add := func(c authz.Credential, connections int, own bool) {
@@ -118,13 +118,13 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {
 		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetIssued(), a.GetIssued()))
 	})
-	for proto.Size(out) > maxCredentialBytes {
+	for proto.Size(out) > maxCredentialsReplyBytes {
 		out.Credentials = out.GetCredentials()[:len(out.GetCredentials())/2]
 		out.Truncated = true
 	}
 	if s.certificates != nil {
 		own := s.certificates()
-		add(authz.Credential{Principal: "node/" + s.id.Node, Serial: own.GetSerial(), IssuedAt: own.GetIssuedS()}, 0, true /* own */)
+		add(authz.Credential{Principal: "node/" + s.identity.Node, Serial: own.GetSerial(), IssuedAt: own.GetIssuedS()}, 0, true /* own */)
 	}
 	return out
 }

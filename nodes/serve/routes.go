@@ -17,17 +17,17 @@ import (
 // Routes returns the current routing table, or nil if the cluster is not federated.
 func (s *Server) Routes() *routes.Table { return s.routes.Load() }
 
-// federation returns the name of the cluster's federation, or "".
-func (s *Server) federation() string {
+// federationName returns the name of the cluster's federation, or "".
+func (s *Server) federationName() string {
 	if table := s.Routes(); table != nil {
 		return table.Federation
 	}
-	return s.id.Federation
+	return s.identity.Federation
 }
 
 // rejectionFrame builds a redacted rejection. For a redirect, it adds the target cluster's addresses.
 func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame {
-	frame := protoconv.Response(c.redact(rejected))
+	frame := protoconv.Response(c.redactRejection(rejected))
 	table := c.server.Routes()
 	frame.GetRejection().Federated = table != nil
 	if rejected.Reason == engine.ReasonMoved && table != nil {
@@ -38,9 +38,9 @@ func (c *Caller) rejectionFrame(rejected *engine.Rejected) *lockstepv1.NodeFrame
 	return frame
 }
 
-// checkRemoved restricts a cluster that has left its federation to the requests needed for redirects.
+// checkClusterRemoved restricts a cluster that has left its federation to the requests needed for redirects.
 // The cluster no longer receives revocations, so it cannot trust any credential.
-func (q *request) checkRemoved() *engine.Rejected {
+func (q *request) checkClusterRemoved() *engine.Rejected {
 	if !q.server.Routes().Removed() {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (q *request) checkRemoved() *engine.Rejected {
 		return nil
 	case "list_history", "list_rules": // they have a path, but are not routed
 	default:
-		if q.command != nil || q.path != "" { // the engine redirects or rejects it
+		if q.command != nil || q.readPath != "" { // the engine redirects or rejects it
 			return nil
 		}
 	}
@@ -60,10 +60,10 @@ func (q *request) checkRemoved() *engine.Rejected {
 // checkReadRoutes rejects reads of paths that this cluster does not serve. Rules and history can be
 // read on any cluster.
 func (q *request) checkReadRoutes() *engine.Rejected {
-	if q.view == nil || q.path == "" || q.frame.GetListRules() != nil {
+	if q.view == nil || q.readPath == "" || q.frame.GetListRules() != nil {
 		return nil
 	}
-	return q.view.CheckReadRoute(q.path)
+	return q.view.CheckReadRoute(q.readPath)
 }
 
 func getRoutes(q *request) {
@@ -77,8 +77,8 @@ func getRoutes(q *request) {
 func checkGetRange(f *lockstepv1.ClientFrame) error {
 	m := f.GetGetRange()
 	return cmp.Or(
-		protoconv.FromRange(m.GetRange()).Validate(), checkCursor(m.GetAfterPath()),
-		checkText("record ID", m.GetAfterId(), 1+engine.MaxRunIDBytes),
+		protoconv.FromRange(m.GetRange()).Validate(), checkPageCursor(m.GetAfterPath()),
+		checkTextField("record ID", m.GetAfterId(), 1+engine.MaxRunIDBytes),
 	)
 }
 
@@ -93,7 +93,7 @@ func getRange(q *request) {
 	}
 	var out *lockstepv1.RangeState
 	if m.GetListRecords() {
-		out = valuesPage(view, r, protoconv.RangeCursor(m))
+		out = listRangeValues(view, r, protoconv.RangeCursor(m))
 	} else {
 		summary := view.SummarizeRange(r)
 		out = protoconv.RangeSummary(&summary)
@@ -106,11 +106,11 @@ func getRange(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
 }
 
-func valuesPage(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
-	out, page := new(lockstepv1.RangeState), newPage(engine.MaxCopiedValues)
+func listRangeValues(view *engine.View, r routes.Range, after engine.RecordKey) *lockstepv1.RangeState {
+	out, page := new(lockstepv1.RangeState), newPageBudget(engine.MaxCopiedValues)
 	for v := range view.ValuesIn(r, after) {
 		copied := protoconv.CopiedValue(&v)
-		if !page.reserve(1, proto.Size(copied)) {
+		if !page.tryReserve(1, proto.Size(copied)) {
 			out.More = true
 			break
 		}
@@ -119,14 +119,14 @@ func valuesPage(view *engine.View, r routes.Range, after engine.RecordKey) *lock
 	return out
 }
 
-// maxTokenLead is how far a token counter may be ahead of the clock. It allows for one minute of clock skew.
-const maxTokenLead = 60 * engine.TokensPerEpoch
+// maxTokensAheadOfClock is how far a token counter may be ahead of the clock. It allows for one minute of clock skew.
+const maxTokensAheadOfClock = 60 * engine.TokensPerEpoch
 
-// checkTokenBound rejects a replacement cluster that cannot guarantee higher tokens than its
+// checkTokensWillIncrease rejects a replacement cluster that cannot guarantee higher tokens than its
 // predecessor. The clock normally provides that guarantee, but not after a high form.first-token or
 // --above-token has spread through the federation.
-func checkTokenBound(c *engine.ActivateCluster) error {
-	if !c.OldClusterStopped || c.Table.Highest() <= max(uint64(c.Token), c.Table.Self().Epoch)+maxTokenLead {
+func checkTokensWillIncrease(c *engine.ActivateCluster) error {
+	if !c.OldClusterStopped || c.Table.Highest() <= max(uint64(c.Token), c.Table.Self().Epoch)+maxTokensAheadOfClock {
 		return nil
 	}
 	return fmt.Errorf("the federation's tokens are ahead of this cluster's clock, so new tokens could be too low: correct the clock, or "+
@@ -135,20 +135,20 @@ func checkTokenBound(c *engine.ActivateCluster) error {
 }
 
 // transferRange proposes a TransferRange if the range is idle and its values match the target's.
-func transferRange(q *request) { proposeUnless(q, (*engine.View).CheckTransferRange) }
+func transferRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckTransferRange) }
 
 // acceptRange proposes an AcceptRange if its digest matches the local copy.
-func acceptRange(q *request) { proposeUnless(q, (*engine.View).CheckAcceptRange) }
+func acceptRange(q *request) { proposeUnlessRejected(q, (*engine.View).CheckAcceptRange) }
 
-// proposeUnless proposes a command if it passes the given check. It is used for checks that are too
+// proposeUnlessRejected proposes a command if it passes the given check. It is used for checks that are too
 // slow to run while applying the log entry.
-func proposeUnless[C engine.Command](q *request, reject func(*engine.View, C) *engine.Rejected) {
+func proposeUnlessRejected[C engine.Command](q *request, reject func(*engine.View, C) *engine.Rejected) {
 	q.runAsync(func() {
 		defer q.recoverPanic()
 		if rejected := reject(q.server.replica.View(), q.command.(C)); rejected != nil {
 			q.reject(rejected)
 			return
 		}
-		_ = q.propose()
+		_ = q.proposeCommand()
 	})
 }

@@ -16,13 +16,13 @@ import (
 const (
 	// startTimeFormat is RFC 3339 with milliseconds, which every language can parse.
 	startTimeFormat = "2006-01-02T15:04:05.000Z07:00"
-	// maxScheduleBytes is the maximum length of a cron expression. maxTimeBytes is the maximum length of a
+	// maxScheduleBytes is the maximum length of a cron expression. maxTimeTextBytes is the maximum length of a
 	// time zone name or start time.
 	maxScheduleBytes = 512
-	maxTimeBytes     = 64
-	// maxUsualDelay is how long after its scheduled time a correctly configured job may start. Time zones
+	maxTimeTextBytes = 64
+	// maxExpectedStartDelay is how long after its scheduled time a correctly configured job may start. Time zones
 	// differ by at least 15 minutes.
-	maxUsualDelay = 5 * time.Minute
+	maxExpectedStartDelay = 5 * time.Minute
 )
 
 // runSelector is a request that identifies a run by ID or by schedule.
@@ -41,8 +41,8 @@ func checkRunSelector(m runSelector) error {
 		return errors.New("a time zone applies only to a schedule: add an offset to the run ID instead")
 	}
 	return cmp.Or(
-		checkText("run ID", m.GetId(), engine.MaxRunIDBytes), checkText("schedule", m.GetSchedule(), maxScheduleBytes),
-		checkText("time zone", m.GetTimeZone(), maxTimeBytes), checkText("start time", m.GetStartTime(), maxTimeBytes),
+		checkTextField("run ID", m.GetId(), engine.MaxRunIDBytes), checkTextField("schedule", m.GetSchedule(), maxScheduleBytes),
+		checkTextField("time zone", m.GetTimeZone(), maxTimeTextBytes), checkTextField("start time", m.GetStartTime(), maxTimeTextBytes),
 	)
 }
 
@@ -63,9 +63,9 @@ func (q *request) resolveRun(m runSelector) (run schedule.Run, err error) {
 	return schedule.Resolve(m.GetSchedule(), m.GetTimeZone(), start, now)
 }
 
-// normalizeStoredID normalizes the ID of an existing run. It skips the clock check, so that a bad
+// normalizeStoredRunID normalizes the ID of an existing run. It skips the clock check, so that a bad
 // clock cannot prevent an outcome from being recorded.
-func normalizeStoredID(id string) (string, error) {
+func normalizeStoredRunID(id string) (string, error) {
 	run, err := schedule.Normalize(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
 	return run.ID, err
 }
@@ -75,24 +75,24 @@ func checkGetRun(f *lockstepv1.ClientFrame) error { return checkRunSelector(f.Ge
 func getRun(q *request) {
 	run, err := q.resolveRun(q.frame.GetGetRun())
 	if err != nil {
-		q.fail(invalid("%v", err))
+		q.fail(invalidProblem("%v", err))
 		return
 	}
 	out := &lockstepv1.GetRunResponse{
-		Id: run.ID, Run: protoconv.Run(q.view.Run(q.path, run.ID)), Floor: q.view.RunFloor(q.path), ReadInfo: q.view.info,
+		Id: run.ID, Run: protoconv.Run(q.view.Run(q.readPath, run.ID)), Floor: q.view.RunFloor(q.readPath), ReadInfo: q.view.readInfo,
 	}
 	if !run.Next.IsZero() {
 		out.NextTime = run.Next.UTC().Format(time.RFC3339)
-		out.SkipWarning = skipWarning(q.frame.GetGetRun(), run)
+		out.SkipWarning = formatLateStartWarning(q.frame.GetGetRun(), run)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
 }
 
-// skipWarning returns a message if a job started so late that it may not be a duplicate of run, or else "".
-func skipWarning(m runSelector, run schedule.Run) string {
+// formatLateStartWarning returns a message if a job started so late that it may not be a duplicate of run, or else "".
+func formatLateStartWarning(m runSelector, run schedule.Run) string {
 	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveRun
 	delay := start.Sub(run.Time)
-	if delay <= maxUsualDelay {
+	if delay <= maxExpectedStartDelay {
 		return ""
 	}
 	return fmt.Sprintf("skipping run %s, which has already succeeded, although this job started %v after that time: "+
@@ -102,18 +102,18 @@ func skipWarning(m runSelector, run schedule.Run) string {
 
 func checkListRuns(f *lockstepv1.ClientFrame) error {
 	m := f.GetListRuns()
-	return cmp.Or(checkCursor(m.GetAfterPath()), checkText("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
+	return cmp.Or(checkPageCursor(m.GetAfterPath()), checkTextField("run ID", m.GetAfterId(), engine.MaxRunIDBytes))
 }
 
 func listRuns(q *request) {
-	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.view.info}
-	page := newPage(m.GetLimit())
-	prefix := cmp.Or(strings.TrimSuffix(q.path, "/"), "/")
+	m, out := q.frame.GetListRuns(), &lockstepv1.ListRunsResponse{ReadInfo: q.view.readInfo}
+	page := newPageBudget(m.GetLimit())
+	prefix := cmp.Or(strings.TrimSuffix(q.readPath, "/"), "/")
 	for run := range q.view.Runs(prefix, m.GetAfterPath(), m.GetAfterId()) {
 		if m.GetExact() && run.Path != prefix {
 			break
 		}
-		if !page.reserve(1, len(run.Path)+len(run.ID)+len(run.Principal)+len(run.Host)) {
+		if !page.tryReserve(1, len(run.Path)+len(run.ID)+len(run.Principal)+len(run.Host)) {
 			out.More = true
 			break
 		}

@@ -12,36 +12,38 @@ import (
 // A Redis client can load a script through one node and run it through another, so the leader caches
 // script sources. It does not parse them.
 
-// MaxScript is the maximum size of a script in bytes.
-const MaxScript = 32 << 10
+// MaxScriptBytes is the maximum size of a script in bytes.
+const MaxScriptBytes = 32 << 10
 
-// NewScripts returns a cache of scripts by ScriptName. An item's size is the length of its source.
-func NewScripts[V any]() *fairshare.Cache[V] { return fairshare.NewCache[V](8*MaxScript, 64*MaxScript) }
+// NewScriptCache returns a cache of scripts by ScriptSHA1. An item's size is the length of its source.
+func NewScriptCache[V any]() *fairshare.Cache[V] {
+	return fairshare.NewCache[V](8*MaxScriptBytes, 64*MaxScriptBytes)
+}
 
-// ScriptName returns the SHA-1 digest that Redis clients use to refer to a script. Scripts are cached
+// ScriptSHA1 returns the SHA-1 digest that Redis clients use to refer to a script. Scripts are cached
 // per principal, so a collision cannot affect other principals.
-func ScriptName(text []byte) string {
+func ScriptSHA1(text []byte) string {
 	sum := sha1.Sum(text)
 	return hex.EncodeToString(sum[:])
 }
 
-func checkScript(f *lockstepv1.ClientFrame) error {
+func checkShareScript(f *lockstepv1.ClientFrame) error {
 	m := f.GetShareScript()
-	if len(m.GetText()) > MaxScript {
-		return fmt.Errorf("script is too large: %d bytes (max %d)", len(m.GetText()), MaxScript)
+	if len(m.GetText()) > MaxScriptBytes {
+		return fmt.Errorf("script is too large: %d bytes (max %d)", len(m.GetText()), MaxScriptBytes)
 	}
-	return checkText("script name", m.GetSha1(), 2*sha1.Size)
+	return checkTextField("script name", m.GetSha1(), 2*sha1.Size)
 }
 
 func shareScript(q *request) {
-	m, scripts := q.frame.GetShareScript(), q.server.scripts
+	m, scripts := q.frame.GetShareScript(), q.server.scriptCache
 	if m.GetFlush() {
 		scripts.Forget(q.Principal())
 	}
 	if text := m.GetText(); len(text) > 0 {
-		scripts.Put(q.Principal(), ScriptName(text), text, len(text))
+		scripts.Put(q.Principal(), ScriptSHA1(text), text, len(text))
 	}
 	text, _ := scripts.Get(q.Principal(), m.GetSha1())
-	q.chargeResponse(len(text))
+	q.chargeLargeResponse(len(text))
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Script{Script: &lockstepv1.Script{Text: text}}})
 }

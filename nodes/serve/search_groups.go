@@ -14,51 +14,50 @@ import (
 // single response. This does not weaken consistency, because a request can only join a group after
 // passing its own freshness check and before the search reads the state.
 
-// maxGroupSize is the maximum number of requests that can share a search.
-const maxGroupSize = 16
+// maxSearchGroupSize is the maximum number of requests that can share a search.
+const maxSearchGroupSize = 16
 
-// searchGroups holds the groups that are still open to new requests. The zero value is ready to use.
-type searchGroups struct {
-	mu   sync.Mutex
-	open map[searchKey]*searchGroup
+// searchGroupTable holds the groups that are still open to new requests. The zero value is ready to use.
+type searchGroupTable struct {
+	mu         sync.Mutex
+	openGroups map[searchKey]*searchGroup
 }
 
 type searchKey struct {
-	principal, request string
-	row                *row
-	leadership         *leadership.Leadership
+	principal, encodedRequest string
+	spec                      *requestSpec
+	leadership                *leadership.Leadership
 }
 
 type searchGroup struct {
-	key  searchKey
-	size int
+	key         searchKey
+	memberCount int
 	// done is closed when the first request finishes. response is nil if it did not run the search.
 	done     chan struct{}
 	response *lockstepv1.NodeFrame
 }
 
 // join adds a request to a group and reports whether it is the first member.
-func (gs *searchGroups) join(key searchKey) (g *searchGroup, first bool) {
+func (gs *searchGroupTable) join(key searchKey) (g *searchGroup, first bool) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if gs.open == nil {
-		gs.open = map[searchKey]*searchGroup{}
+	if gs.openGroups == nil {
+		gs.openGroups = map[searchKey]*searchGroup{}
 	}
-	g = gs.open[key]
-	if g == nil || g.size == maxGroupSize {
+	g = gs.openGroups[key]
+	if g == nil || g.memberCount == maxSearchGroupSize {
 		g = &searchGroup{key: key, done: make(chan struct{})}
-		gs.open[key] = g
+		gs.openGroups[key] = g
 	}
-	g.size++
-	return g, g.size == 1
+	g.memberCount++
+	return g, g.memberCount == 1
 }
 
-// seal closes a group to new requests.
-func (gs *searchGroups) seal(g *searchGroup) {
+func (gs *searchGroupTable) closeToJoiners(g *searchGroup) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if gs.open[g.key] == g {
-		delete(gs.open, g.key)
+	if gs.openGroups[g.key] == g {
+		delete(gs.openGroups, g.key)
 	}
 }
 
@@ -66,30 +65,30 @@ func isSearch(f *lockstepv1.ClientFrame) bool {
 	return f.GetListLocks().GetSearch() != nil || f.GetListSessions().GetSearch() != nil || f.GetGetWaitGraph() != nil
 }
 
-// respondToSearch is like respondLarge, but deduplicates identical searches.
-func (q *request) respondToSearch(counted time.Duration) {
-	encoded, err := proto.Marshal(bodyOf(q.frame).Interface())
+// respondToSearch is like respondToLargeRead, but deduplicates identical searches.
+func (q *request) respondToSearch(prepaid time.Duration) {
+	encoded, err := proto.Marshal(requestBodyOf(q.frame).Interface())
 	if err != nil {
-		q.respondLarge(counted)
+		q.respondToLargeRead(prepaid)
 		return
 	}
 	groups := &q.server.searchGroups
-	g, first := groups.join(searchKey{q.Principal(), string(encoded), q.row, q.leadership})
+	g, first := groups.join(searchKey{q.Principal(), string(encoded), q.spec, q.leadership})
 	if first {
-		q.group = g
+		q.searchGroup = g
 		defer close(g.done)
-		defer groups.seal(g)
+		defer groups.closeToJoiners(g)
 	} else {
 		<-g.done
-		q.shared = g.response
+		q.sharedResponse = g.response
 	}
-	q.respondLarge(counted)
+	q.respondToLargeRead(prepaid)
 }
 
-// replyFound sends a search response and shares it with the group. The body must not be modified afterward.
-func (q *request) replyFound(response *lockstepv1.NodeFrame) {
-	if q.group != nil {
-		q.group.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
+// replyAndShareSearch sends a search response and shares it with the group. The body must not be modified afterward.
+func (q *request) replyAndShareSearch(response *lockstepv1.NodeFrame) {
+	if q.searchGroup != nil {
+		q.searchGroup.response = &lockstepv1.NodeFrame{Body: response.GetBody()}
 	}
 	q.reply(response)
 }

@@ -16,23 +16,23 @@ import (
 
 func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := &Server{logger: slog.New(slog.DiscardHandler), largeSlots: fairshare.NewFairSemaphore(1), operators: allOperators{}}
+		server := &Server{logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{}}
 		server.clocks.Mono = clockwork.NewFakeClock()
-		account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
+		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
 		proceed := make(chan struct{})
-		searches := &row{response: func(q *request) { // the total identifies the request that ran the search
+		searches := &requestSpec{handler: func(q *request) { // the total identifies the request that ran the search
 			<-proceed
-			q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: &lockstepv1.LockList{Total: q.id}}})
+			q.replyAndShareSearch(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: &lockstepv1.LockList{Total: q.id}}})
 		}}
 		var responses []*transport.FrameReader
 		for i, s := range []struct{ principal, prefix string }{{"p", "/a"}, {"p", "/a"}, {"p", "/a"}, {"q", "/a"}, {"p", "/b"}} {
 			in, out := io.Pipe()
-			from := &conn{key: connKey{principal: s.principal}, account: account}
-			c := server.newCaller(from, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
-			defer c.out.end(io.ErrClosedPipe)
+			from := &clientConn{key: connKey{principal: s.principal}, usageAccount: account}
+			c := server.newCaller(from, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+			defer c.sink.disconnect(io.ErrClosedPipe)
 			responses = append(responses, transport.NewFrameReader(in, transport.MaxFrame))
 			f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: s.prefix}}}
-			go (&request{Caller: c, ctx: t.Context(), id: uint64(i + 1), row: searches, frame: f}).respondToSearch(0)
+			go (&request{Caller: c, ctx: t.Context(), id: uint64(i + 1), spec: searches, frame: f}).respondToSearch(0)
 			synctest.Wait()
 		}
 		close(proceed)
@@ -45,6 +45,6 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 		}
 		require.Equal(t, []uint64{1, 2, 2, 4, 5}, searchedBy)
 		synctest.Wait()
-		require.Empty(t, server.searchGroups.open)
+		require.Empty(t, server.searchGroups.openGroups)
 	})
 }

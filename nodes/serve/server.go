@@ -26,15 +26,15 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// Identity is how a node identifies itself to clients.
-type Identity struct {
+// NodeIdentity is how a node identifies itself to clients.
+type NodeIdentity struct {
 	Node, Cluster, Version string
 	// Federation is the federation for which the node is configured, or "".
 	Federation string
 }
 
-// Peers opens and accepts streams and tracks gateway clients. *peers.Manager implements it.
-type Peers interface {
+// PeerManager opens and accepts streams and tracks gateway clients. *peers.Manager implements it.
+type PeerManager interface {
 	Open(
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
 	) (*peers.Outbound, error)
@@ -56,8 +56,8 @@ type Raft interface {
 	Stats() raftwire.Stats
 }
 
-// Cluster describes the cluster that this node's disk belongs to. *identity.Keeper implements it.
-type Cluster interface {
+// ClusterInfo describes the cluster that this node's disk belongs to. *identity.Keeper implements it.
+type ClusterInfo interface {
 	// ClusterID returns the cluster's random ID, or "" if the node has not joined a cluster.
 	ClusterID() string
 	// NotReadyReason explains why the node has not joined the cluster. It returns nil if the node has joined.
@@ -66,135 +66,133 @@ type Cluster interface {
 	Members() []*lockstepv1.HandshakeMember
 }
 
-// Members creates the cluster, and lists and changes its membership on the leader. *nodes.Node implements it.
-type Members interface {
+// MembershipManager creates the cluster, and lists and changes its membership on the leader. *nodes.Node implements it.
+type MembershipManager interface {
 	InitCluster(ctx context.Context) *lockstepv1.Problem
 	ListMembers() *lockstepv1.MemberList
-	// ChangeMember applies a membership change. made is false if it had no effect, for example because
+	// ChangeMember applies a membership change. changed is false if it had no effect, for example because
 	// it was a retry. For a leadership transfer with no target, it sets change.Node to the chosen node.
-	ChangeMember(change *lockstepv1.ChangeMember) (made bool, err error)
+	ChangeMember(change *lockstepv1.ChangeMember) (changed bool, err error)
 }
 
-// PeerCaller sends requests to other nodes. *peerrpc.Caller implements it.
-type PeerCaller interface {
+// PeerRPCClient sends requests to other nodes. *peerrpc.Caller implements it.
+type PeerRPCClient interface {
 	Ask(node string, q *lockstepv1.PeerRequest, reply peerrpc.Reply)
 }
 
 // Deps holds the dependencies of a Server. A field is required unless its comment allows nil.
 type Deps struct {
-	Identity Identity
-	Replica  *replica.Replica
-	Tracker  *leadership.Tracker
-	Peers    Peers
-	Members  Members
-	// Operators authorizes cluster-wide changes. It may be the same object as Members.
-	Operators Operators
-	Clocks    clocks.Clocks
-	Logger    *slog.Logger
-	// Stopped is closed when the node shuts down.
-	Stopped <-chan struct{}
-	// AddCounts controls whether the status includes client and request counts, lag and capacity.
-	AddCounts bool
-	// RelayBase is the starting value for the connection IDs used when relaying requests. It should be
+	Identity      NodeIdentity
+	Replica       *replica.Replica
+	LeaderTracker *leadership.Tracker
+	Peers         PeerManager
+	Membership    MembershipManager
+	// AccessControl authorizes cluster-wide changes. It may be the same object as Membership.
+	AccessControl AccessController
+	Clocks        clocks.Clocks
+	Logger        *slog.Logger
+	// StopCh is closed when the node shuts down.
+	StopCh <-chan struct{}
+	// IncludeStatusCounts controls whether the status includes client and request counts, lag and capacity.
+	IncludeStatusCounts bool
+	// InitialConnID is the starting value for the connection IDs used when relaying requests. It should be
 	// random, so that a restarted node does not reuse IDs that the leader still knows.
-	RelayBase uint64
+	InitialConnID uint64
 	// Certificates, if not nil, returns the certificates that this node uses.
 	Certificates func() *lockstepv1.Certificates
-	// DiskFree, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
-	DiskFree         func() (uint64, error)
+	// FreeDiskBytes, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
+	FreeDiskBytes    func() (uint64, error)
 	HeartbeatTimeout time.Duration
 	// Tracer is nil if tracing is disabled.
 	Tracer *spans.Tracer
-	// Problems returns all of the node's problems, for the status.
-	Problems func() health.Problems
+	// HealthProblems returns all of the node's problems, for the status.
+	HealthProblems func() health.Problems
 	// SplitBrain provides the split brain findings shown in the status.
 	SplitBrain *splitbrain.Monitor
-	// Audit is the node's audit log, or nil if auditing is disabled.
-	Audit audit.Log
+	// AuditLog is the node's audit log, or nil if auditing is disabled.
+	AuditLog audit.Log
 	// Meter, if not nil, records metrics for native protocol requests.
-	Meter Meter
-	// Report, if not nil, writes the node's bug report.
-	Report func(io.Writer) error
-	// Bug, if not nil, is called when a request handler panics. Tests use it to report a failure.
-	Bug func(what string)
-	// AlertsIgnore lists the paths that are never reported as stuck. It may be nil.
-	AlertsIgnore engine.IgnoredPaths
+	Meter RequestMeter
+	// WriteBugReport, if not nil, writes the node's bug report.
+	WriteBugReport func(io.Writer) error
+	// OnPanic, if not nil, is called when a request handler panics. Tests use it to report a failure.
+	OnPanic func(what string)
+	// AlertIgnoredPaths lists the paths that are never reported as stuck. It may be nil.
+	AlertIgnoredPaths engine.IgnoredPaths
 }
 
 // Server handles client requests. It is safe for concurrent use.
 type Server struct {
-	id      Identity
-	ignored engine.IgnoredPaths
-	replica *replica.Replica
-	tracker *leadership.Tracker
-	peers   Peers
-	members Members
-	raft    Raft
-	cluster Cluster
-	asker   PeerCaller
-	stopped <-chan struct{}
-	// operators determines who is an operator. acl is the last applied ACL, or nil if none was ever set.
-	operators Operators
-	acl       atomic.Pointer[knownACL]
-	routes    atomic.Pointer[routes.Table]
-	limiter   quotaLimiter
-	clocks    clocks.Clocks
-	logger    *slog.Logger
-	audit     audit.Log
-	conns     conns
-	pushes    pushes
-	awaits    awaits
-	keyQueues keyQueues
-	attempts  attempts.Table
-	scripts   *fairshare.Cache[[]byte]
-	fresh     freshness
-	started   int64
+	identity          NodeIdentity
+	alertIgnoredPaths engine.IgnoredPaths
+	replica           *replica.Replica
+	leaderTracker     *leadership.Tracker
+	peers             PeerManager
+	membership        MembershipManager
+	raft              Raft
+	cluster           ClusterInfo
+	peerRPC           PeerRPCClient
+	stopCh            <-chan struct{}
+	accessControl     AccessController
+	// acl is the last applied ACL, or nil if none was ever set.
+	acl             atomic.Pointer[cachedACL]
+	routes          atomic.Pointer[routes.Table]
+	quotaLimiter    quotaLimiter
+	clocks          clocks.Clocks
+	logger          *slog.Logger
+	auditLog        audit.Log
+	clientConns     connRegistry
+	pusher          sessionPusher
+	leaseWaiters    leaseWaiters
+	keyQueues       keyQueueTable
+	tryLocks        attempts.Table
+	scriptCache     *fairshare.Cache[[]byte]
+	freshness       freshnessTracker
+	startBootTimeNs int64
 	// certificates may be nil.
-	certificates func() *lockstepv1.Certificates
-	counted      bool
-	// diskFree may be nil.
-	diskFree         func() (uint64, error)
+	certificates        func() *lockstepv1.Certificates
+	includeStatusCounts bool
+	// freeDiskBytes may be nil.
+	freeDiskBytes    func() (uint64, error)
 	heartbeatTimeout time.Duration
-	measurements     measurements
-	problems         func() health.Problems
+	measurements     statusMeasurements
+	healthProblems   func() health.Problems
 	splitBrain       *splitbrain.Monitor
 	// tracer may be nil.
 	tracer *spans.Tracer
 
-	// requests counts the requests of clients that are connected to this node.
-	requests atomic.Uint64
-	// admitted counts the callers that Admit has returned.
-	admitted atomic.Uint64
-	// bugs counts handler panics, and bug is called for each one.
-	bugs atomic.Uint64
-	bug  func(what string)
+	// requestCount counts the requests of clients that are connected to this node.
+	requestCount       atomic.Uint64
+	gatewayCallerCount atomic.Uint64
+	panicCount         atomic.Uint64
+	onPanic            func(what string)
 	// failedValidations counts Validate requests for grants that were no longer held.
 	failedValidations atomic.Uint64
-	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
-	largeSlots  *fairshare.FairSemaphore
-	proofs      proofs
-	lag         lagState
-	applyTimes  applyTimes
-	statusCache statusCache
-	capacity    capacityCache
+	// largeReplySlots limits how many large replies are prepared at once, and is fair among principals.
+	largeReplySlots *fairshare.FairSemaphore
+	readIndexes     readIndexBatcher
+	lag             lagState
+	applyTimes      applyTimeHistory
+	statusCache     clusterStatusCache
+	capacityCache   capacityCache
 	// searchGroups deduplicates identical searches.
-	searchGroups searchGroups
+	searchGroups searchGroupTable
 	// backupLock is held while the node writes a backup.
 	backupLock chan struct{}
-	// report and meter may be nil. reporting is set while a report is being sent.
-	report    func(io.Writer) error
-	reporting atomic.Bool
-	meter     Meter
-	// backups is the state of the node's scheduled backups. nil means that there are none.
-	backups atomic.Pointer[lockstepv1.ScheduledBackups]
+	// writeBugReport and meter may be nil.
+	writeBugReport     func(io.Writer) error
+	isSendingBugReport atomic.Bool
+	meter              RequestMeter
+	// backupStatus is the state of the node's scheduled backups. nil means that there are none.
+	backupStatus atomic.Pointer[lockstepv1.ScheduledBackups]
 
 	mu sync.Mutex
 	// relays holds the open relays to leaders.
-	relays map[*relay]struct{}
-	// changed is closed and replaced whenever the leader may have changed. leaderless is when a request
-	// first found no leader, or zero if there is one.
-	changed    chan struct{}
-	leaderless time.Time
+	relays map[*leaderRelay]struct{}
+	// leaderChangedCh is closed and replaced whenever the leader may have changed. leaderlessSince is
+	// when a request first found no leader, or zero if there is one.
+	leaderChangedCh chan struct{}
+	leaderlessSince time.Time
 }
 
 var _ replica.Sink = (*Server)(nil)
@@ -203,19 +201,19 @@ var _ replica.Sink = (*Server)(nil)
 // anything. The caller must then call Start.
 func New(deps Deps) *Server {
 	s := &Server{
-		id: deps.Identity, replica: deps.Replica, tracker: deps.Tracker,
-		ignored: deps.AlertsIgnore,
-		peers:   deps.Peers, members: deps.Members, operators: deps.Operators,
-		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, stopped: deps.Stopped,
-		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
-		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
-		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
-		largeSlots: fairshare.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
-		report: deps.Report, meter: deps.Meter, problems: deps.Problems,
+		identity: deps.Identity, replica: deps.Replica, leaderTracker: deps.LeaderTracker,
+		alertIgnoredPaths: deps.AlertIgnoredPaths,
+		peers:             deps.Peers, membership: deps.Membership, accessControl: deps.AccessControl,
+		clocks: deps.Clocks, logger: deps.Logger, auditLog: deps.AuditLog, stopCh: deps.StopCh,
+		startBootTimeNs: int64(deps.Clocks.Boot()), certificates: deps.Certificates, includeStatusCounts: deps.IncludeStatusCounts,
+		freeDiskBytes: deps.FreeDiskBytes, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
+		relays: map[*leaderRelay]struct{}{}, leaderChangedCh: make(chan struct{}),
+		largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies()), backupLock: make(chan struct{}, 1), onPanic: deps.OnPanic,
+		writeBugReport: deps.WriteBugReport, meter: deps.Meter, healthProblems: deps.HealthProblems,
 	}
-	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
-	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
-	s.keyQueues, s.scripts = keyQueues{clock: s.clocks.Mono, byPath: map[string]*keyQueue{}}, NewScripts[[]byte]()
+	s.clientConns = connRegistry{openConns: map[connKey]*clientConn{}, lastConnID: deps.InitialConnID}
+	s.pusher = sessionPusher{subscribers: map[engine.SessionID]*sessionSubscriber{}}
+	s.keyQueues, s.scriptCache = keyQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyQueue{}}, NewScriptCache[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)
@@ -228,30 +226,30 @@ func New(deps Deps) *Server {
 
 // Start sets the dependencies that only become available once Raft is running. It must be called
 // before the first stream is accepted.
-func (s *Server) Start(raft Raft, cluster Cluster, asker PeerCaller) {
-	s.raft, s.cluster, s.asker = raft, cluster, asker
+func (s *Server) Start(raft Raft, cluster ClusterInfo, peerRPC PeerRPCClient) {
+	s.raft, s.cluster, s.peerRPC = raft, cluster, peerRPC
 }
 
 // Applied implements replica.Sink. It sends events and responses to the bound sessions.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	s.applyTimes.recordIndex(e.Index(), s.clocks.Mono.Now())
-	e.ReportSearchCosts(s.chargeWork)
-	s.noteACL(e)
+	e.ReportSearchCosts(s.chargeExtraWork)
+	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
-	s.countAttempts(e, a)
-	s.pushes.applied(a)
-	s.awaits.applied(a.Outcome.Events)
+	s.countTryLocks(e, a)
+	s.pusher.pushEntry(a)
+	s.leaseWaiters.wakeOnEvents(a.Outcome.Events)
 }
 
 // Restored implements replica.Sink. It interrupts all bound sessions, because they have missed events.
 func (s *Server) Restored(e *engine.Engine) {
-	s.noteACL(e)
+	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
-	s.pushes.interruptAll()
+	s.pusher.interruptAll()
 }
 
-// leader returns the current leader, or nil if none is known.
-func (s *Server) leader() *lockstepv1.Member {
+// currentLeader returns the current leader, or nil if none is known.
+func (s *Server) currentLeader() *lockstepv1.Member {
 	node, address := s.raft.Leader()
 	if node == "" {
 		return nil
@@ -259,8 +257,7 @@ func (s *Server) leader() *lockstepv1.Member {
 	return &lockstepv1.Member{Node: node, Address: address, Voter: true}
 }
 
-// nodes returns the members of the cluster.
-func (s *Server) nodes() []*lockstepv1.Member {
+func (s *Server) clusterMembers() []*lockstepv1.Member {
 	var out []*lockstepv1.Member
 	for _, m := range s.cluster.Members() {
 		out = append(out, &lockstepv1.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
@@ -268,25 +265,25 @@ func (s *Server) nodes() []*lockstepv1.Member {
 	return out
 }
 
-// Welcome returns the first message on every stream. A node restored from a backup reports no leader until a majority
+// NewWelcome returns the first message on every stream. A node restored from a backup reports no leader until a majority
 // has its data. Clients would otherwise adopt its epoch (the generation that a restore starts), and reject the live cluster.
-func (s *Server) Welcome() *lockstepv1.Welcome {
+func (s *Server) NewWelcome() *lockstepv1.Welcome {
 	if s.raft == nil {
 		return &lockstepv1.Welcome{}
 	}
-	leader := s.leader()
-	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != nil {
+	leader := s.currentLeader()
+	if leader.GetNode() == s.identity.Node && s.cluster.NotReadyReason() != nil {
 		leader = nil
 	}
-	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), LoadLevel: s.conns.load(), Federation: s.federation()}
+	return &lockstepv1.Welcome{Leader: leader, Members: s.clusterMembers(), LoadLevel: s.clientConns.loadLevel(), Federation: s.federationName()}
 }
 
-// Connections returns the number of direct and relayed client connections that have open streams or
+// ConnectionCounts returns the number of direct and relayed client connections that have open streams or
 // bound sessions.
-func (s *Server) Connections() (direct, relayed int) { return s.conns.count() }
+func (s *Server) ConnectionCounts() (direct, relayed int) { return s.clientConns.countConns() }
 
-// Requests returns the number of requests received directly from clients, excluding heartbeats.
-func (s *Server) Requests() uint64 { return s.requests.Load() }
+// RequestCount returns the number of requests received directly from clients, excluding heartbeats.
+func (s *Server) RequestCount() uint64 { return s.requestCount.Load() }
 
 // FailedValidations returns the number of Validate requests for grants that were no longer held.
 func (s *Server) FailedValidations() uint64 { return s.failedValidations.Load() }

@@ -12,22 +12,22 @@ import (
 
 // probeQuorum checks whether a quorum is currently reachable.
 func (s *Server) probeQuorum() {
-	measured := s.measure()
-	_ = s.prove()
+	measured := s.measureRoundTrips()
+	_ = s.syncWithLeader()
 	if leader, _ := s.raft.Leader(); leader == "" {
-		s.await(measured, measureTimeout) // high latency may explain why there is no leader
+		s.waitWithTimeout(measured, rttProbeTimeout) // high latency may explain why there is no leader
 	}
 }
 
-// status replies with this node's status.
-func status(q *request) {
+// getStatus replies with this node's status.
+func getStatus(q *request) {
 	st := q.server.Status()
-	q.visibility().filterStatus(st)
+	q.newVisibilityFilter().filterStatus(st)
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
-// hideCounts clears the fields that require read permission on "/".
-func hideCounts(st *lockstepv1.Status) {
+// redactClusterCounts clears the fields that require read permission on "/".
+func redactClusterCounts(st *lockstepv1.Status) {
 	st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
 	st.Digest, st.DigestIndex = "", 0
 	for _, ca := range st.GetCertificates().GetCas() {
@@ -47,13 +47,13 @@ func (s *Server) Status() *lockstepv1.Status {
 	raft := s.raft.Stats()
 	digest := s.replica.Digest()
 	st := &lockstepv1.Status{
-		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster, Federation: s.id.Federation,
+		Node: s.identity.Node, Version: s.identity.Version, Cluster: s.identity.Cluster, Federation: s.identity.Federation,
 		ClusterId: s.cluster.ClusterID(),
-		Role:      raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
+		Role:      raft.State.String(), Term: raft.Term, Leader: s.currentLeader(), Members: s.clusterMembers(),
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
-		UptimeNs: int64(s.clocks.Boot()) - s.started, Backups: s.backups.Load(),
-		LagThresholdIndex: s.applyTimes.overdueIndex(s.clocks.Mono.Now()),
+		UptimeNs: int64(s.clocks.Boot()) - s.startBootTimeNs, Backups: s.backupStatus.Load(),
+		LagThresholdIndex: s.applyTimes.lagThresholdIndex(s.clocks.Mono.Now()),
 	}
 	if err := s.cluster.NotReadyReason(); err != nil {
 		st.JoinWaitReason = err.Error()
@@ -61,18 +61,18 @@ func (s *Server) Status() *lockstepv1.Status {
 	if s.certificates != nil {
 		st.Certificates = s.certificates()
 	}
-	t := s.tracker.Current()
-	st.Serving = t != nil
-	if s.counted {
-		direct, _ := s.conns.count()
-		st.Clients, st.Requests = uint64(direct), s.requests.Load()
+	current := s.leaderTracker.Current()
+	st.Serving = current != nil
+	if s.includeStatusCounts {
+		direct, _ := s.clientConns.countConns()
+		st.Clients, st.Requests = uint64(direct), s.requestCount.Load()
 	}
-	s.describeHealth(st)
-	since, _ := s.fresh.last()
-	st.Quorum = !since.mono.IsZero() && s.since(since) <= proofTimeout+time.Second
-	if s.counted {
-		s.describeLag(st)
-		s.describeCapacity(st)
+	s.addHealthToStatus(st)
+	syncedAt, _ := s.freshness.lastSync()
+	st.Quorum = !syncedAt.monoTime.IsZero() && s.elapsedSince(syncedAt) <= readIndexTimeout+time.Second
+	if s.includeStatusCounts {
+		s.addLagToStatus(st)
+		s.addCapacityToStatus(st)
 	}
 	clocks := s.replica.Clocks()
 	s.replica.Read(func(e *engine.Engine) {
@@ -85,7 +85,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values = c.Sessions, c.Leases, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())
-		st.Position = protoconv.Position(after(e.Index()))
+		st.Position = protoconv.Position(positionAfterEntry(e.Index()))
 	})
 	return st
 }

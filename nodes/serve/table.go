@@ -13,110 +13,133 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// table maps each ClientFrame body field to its handling rules. See row.go for the columns.
-var table = map[protoreflect.Name]*row{
+// requestSpecs maps each ClientFrame body field to its handling rules. See request_spec.go for the
+// columns.
+var requestSpecs = map[protoreflect.Name]*requestSpec{
 	// Sessions.
-	"open_session":    {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand, check: checkOpening},
-	"bind_session":    {who: knowsSecret, consistency: byLeader, cost: bindingQuota, response: bindSession, check: checkBinding},
-	"end_session":     {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"send_heartbeats": {who: eachSession, consistency: byLeaderAtOnce, cost: heartbeatQuota, response: heartbeats, check: checkHeartbeats},
-	"get_session":     {who: ownSession, consistency: linearizable, cost: bySession, response: sessionState},
+	"open_session": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkOpenSession},
+	"bind_session": {access: accessBySecret, execMode: execOnLeader, cost: costBinding, handler: bindSession, check: checkBindSession},
+	"end_session":  {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"send_heartbeats": {
+		access: accessEachBoundSession, execMode: execOnLeaderNoWait, cost: costHeartbeat, handler: handleHeartbeats, check: checkHeartbeats,
+	},
+	"get_session": {access: accessBoundSession, execMode: execLinearizable, cost: costSessionState, handler: getSessionState},
 
 	// Locks.
-	"acquire":        {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"convert":        {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"extend":         {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"release":        {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"cancel":         {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"set_value":      {who: ownSession, consistency: inLog, cost: ordinary, response: runCommand},
-	"ack_revocation": {who: ownSession, consistency: inLog, cost: releasing, response: runCommand},
-	"validate":       {who: ownSession, path: "path", consistency: linearizable, cost: ordinary, response: validate},
-	"revoke":         {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_rules":      {who: affectsOthers, consistency: inLog, cost: ordinary, response: runCommand},
+	"acquire":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"convert":        {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"extend":         {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"release":        {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"cancel":         {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"set_value":      {access: accessBoundSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"ack_revocation": {access: accessBoundSession, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"validate":       {access: accessBoundSession, pathField: "path", execMode: execLinearizable, cost: costNormal, handler: validateGrant},
+	"revoke":         {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"set_rules":      {access: accessPrivileged, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 
 	// Leases. Like releases, extensions may overdraw the quota so that a busy principal does not lose its locks.
-	"acquire_lease": {who: secretAndPermission, consistency: inLog, cost: ordinary, response: runCommand, check: checkLease},
-	"extend_lease":  {who: secretAndPermission, consistency: inLog, cost: releasing, response: runCommand, check: checkLease},
-	"release_lease": {who: secretAndPermission, consistency: inLog, cost: releasing, response: runCommand, check: checkLease},
-	"await_lease":   {who: knowsSecret, consistency: byLeader, cost: bindingQuota, response: awaitLease, check: checkLease},
+	"acquire_lease": {
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkLeaseSecret,
+	},
+	"extend_lease": {
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand, check: checkLeaseSecret,
+	},
+	"release_lease": {
+		access: accessSecretAndPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand, check: checkLeaseSecret,
+	},
+	"await_lease": {access: accessBySecret, execMode: execOnLeader, cost: costBinding, handler: awaitLease, check: checkLeaseSecret},
 
 	// Rate limits and runs. Like releases, finish_run requests may overdraw the quota.
-	"take_permits":  {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
-	"reset_limiter": {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand, check: checkResetLimiter},
-	"start_run":     {who: anyPermission, consistency: inLog, cost: ordinary, response: runCommand},
-	"finish_run":    {who: anyPermission, consistency: inLog, cost: releasing, response: runCommand},
-	"delete_run":    {who: forcesRecord, consistency: inLog, cost: ordinary, response: runCommand},
-	"get_run":       {who: readsLock, path: "path", consistency: asRequested, cost: large, response: getRun, check: checkGetRun},
-	"list_runs":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listRuns, check: checkListRuns},
+	"take_permits":  {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"reset_limiter": {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand, check: checkResetLimiter},
+	"start_run":     {access: accessAnyPermission, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"finish_run":    {access: accessAnyPermission, execMode: execViaLog, cost: costMayOverdraw, handler: handleCommand},
+	"delete_run":    {access: accessPrivilegedNoSession, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"get_run": {
+		access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getRun, check: checkGetRun,
+	},
+	"list_runs": {
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listRuns, check: checkListRuns,
+	},
 
 	// Requests from the Redis gateway.
-	"change_keys":  {who: anyPermission, consistency: inLog, cost: byKeys, response: changeKeys, check: checkKeys},
-	"share_script": {who: anyPermission, consistency: byLeader, cost: ordinary, response: shareScript, check: checkScript},
+	"change_keys":  {access: accessAnyPermission, execMode: execViaLog, cost: costKeyChange, handler: changeKeys, check: checkChangeKeys},
+	"share_script": {access: accessAnyPermission, execMode: execOnLeader, cost: costNormal, handler: shareScript, check: checkShareScript},
 
 	// Read-only queries.
-	"get_lock":       {who: readsLock, path: "path", consistency: asRequested, cost: large, response: getLock},
-	"list_locks":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLocks, check: checkListLocks},
-	"list_waiters":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listWaiters, check: checkListWaiters},
-	"get_wait_graph": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: getWaitGraph},
-	"list_orphans":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, response: listLeftovers, check: checkLeftovers},
-	"list_rules":     {who: readsBelow, path: "path", consistency: asRequested, cost: large, response: listRules},
-	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, response: explain},
-	"list_sessions":  {who: anybody, consistency: asRequested, cost: large, response: listSessions, check: checkListSessions},
-	"list_deadlocks": {who: anybody, consistency: asRequested, cost: large, response: listDeadlocks},
+	"get_lock": {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: getLock},
+	"list_locks": {
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: listLocks, check: checkListLocks,
+	},
+	"list_waiters": {
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		handler: listWaiters, check: checkListWaiters,
+	},
+	"get_wait_graph": {access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead, handler: getWaitGraph},
+	"list_orphans": {
+		access: accessReadPrefix, pathField: "prefix", execMode: execAllowStale, cost: costLargeRead,
+		handler: listOrphans, check: checkListOrphans,
+	},
+	"list_rules": {access: accessReadPrefix, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: listRules},
+	"explain":    {access: accessReadLock, pathField: "path", execMode: execAllowStale, cost: costLargeRead, handler: explainLock},
+	"list_sessions": {
+		access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listSessions, check: checkListSessions,
+	},
+	"list_deadlocks": {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: listDeadlocks},
 	"list_history": {
-		who: readsHistory, path: "prefix", consistency: permissionsKnown, cost: bySearchTime, response: listHistory,
-		check: checkHistory,
+		access: accessReadHistory, pathField: "prefix", execMode: execAfterACLLoad, cost: costAuditSearch, handler: listHistory,
+		check: checkListHistory,
 	},
 
 	// Cluster status and administration.
-	"get_status":    {who: anybody, consistency: quorumProbed, cost: large, response: status},
-	"get_cluster":   {who: anybody, consistency: statusCollected, cost: large, response: getCluster},
-	"init_cluster":  {who: operatorsOnly, consistency: byAnyNode, cost: ordinary, response: initCluster},
-	"list_members":  {who: anybody, consistency: linearizable, cost: ordinary, response: listMembers},
-	"change_member": {who: operatorsOnly, consistency: byLeader, cost: ordinary, response: changeMember, check: checkChange},
-	"get_acl":       {who: anybody, consistency: asRequested, cost: large, response: getACL, check: checkGetACL},
-	"set_acl":       {who: operatorsOnly, consistency: inLog, cost: ordinary, response: setACL},
+	"get_status":    {access: accessAnyClient, execMode: execAfterQuorumProbe, cost: costLargeRead, handler: getStatus},
+	"get_cluster":   {access: accessAnyClient, execMode: execAfterStatusRefresh, cost: costLargeRead, handler: getClusterStatus},
+	"init_cluster":  {access: accessOperatorOnly, execMode: execOnAnyNode, cost: costNormal, handler: initCluster},
+	"list_members":  {access: accessAnyClient, execMode: execLinearizable, cost: costNormal, handler: listMembers},
+	"change_member": {access: accessOperatorOnly, execMode: execOnLeader, cost: costNormal, handler: changeMember, check: checkChangeMember},
+	"get_acl":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getACL, check: checkGetACL},
+	"set_acl":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: setACL},
 
 	// Federation management.
-	"get_routes":       {who: anybody, consistency: asRequested, cost: large, response: getRoutes},
-	"get_range":        {who: operatorsOnly, consistency: linearizable, cost: large, response: getRange, check: checkGetRange},
-	"init_routes":      {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_clusters":     {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"set_routes":       {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"spread_namespace": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"drain":            {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"copy_values":      {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
-	"transfer_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, response: transferRange},
-	"accept_range":     {who: operatorsOnly, consistency: inLog, cost: ordinary, response: acceptRange},
+	"get_routes":       {access: accessAnyClient, execMode: execAllowStale, cost: costLargeRead, handler: getRoutes},
+	"get_range":        {access: accessOperatorOnly, execMode: execLinearizable, cost: costLargeRead, handler: getRange, check: checkGetRange},
+	"init_routes":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"set_clusters":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"set_routes":       {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"spread_namespace": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"drain":            {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"copy_values":      {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
+	"transfer_range":   {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: transferRange},
+	"accept_range":     {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: acceptRange},
 
-	"activate_cluster": {who: operatorsOnly, consistency: inLog, cost: ordinary, response: runCommand},
+	"activate_cluster": {access: accessOperatorOnly, execMode: execViaLog, cost: costNormal, handler: handleCommand},
 }
 
-func checkOpening(f *lockstepv1.ClientFrame) error {
-	return checkSecret(f.GetOpenSession().GetSecret())
+func checkOpenSession(f *lockstepv1.ClientFrame) error {
+	return checkSessionSecret(f.GetOpenSession().GetSecret())
 }
 
-func checkBinding(f *lockstepv1.ClientFrame) error {
+func checkBindSession(f *lockstepv1.ClientFrame) error {
 	m := f.GetBindSession()
-	return cmp.Or(checkSession(m.GetSession()), checkSecret(m.GetSecret()))
+	return cmp.Or(checkSessionID(m.GetSession()), checkSessionSecret(m.GetSecret()))
 }
 
 func checkListLocks(f *lockstepv1.ClientFrame) error {
 	m := f.GetListLocks()
 	return cmp.Or(
-		checkCursor(m.GetAfterPath()), checkText("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
+		checkPageCursor(m.GetAfterPath()), checkTextField("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
 		checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfterPath() != ""),
 	)
 }
 
 func checkListWaiters(f *lockstepv1.ClientFrame) error {
-	return checkCursor(f.GetListWaiters().GetAfterPath())
+	return checkPageCursor(f.GetListWaiters().GetAfterPath())
 }
 
-func checkLeftovers(f *lockstepv1.ClientFrame) error {
+func checkListOrphans(f *lockstepv1.ClientFrame) error {
 	m := f.GetListOrphans()
 	return cmp.Or(
-		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfterOrphan().GetPath()),
+		checkTextField("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkPageCursorOrRoot(m.GetAfterOrphan().GetPath()),
 		checkKeyHash(m.GetAfterOrphan().GetKeyHash()),
 	)
 }
@@ -136,13 +159,13 @@ func checkKeyHash(hash string) error {
 	return nil
 }
 
-// checkHistory validates a history request. Package audit checks the action names.
-func checkHistory(f *lockstepv1.ClientFrame) error {
+// checkListHistory validates a history request. Package audit checks the action names.
+func checkListHistory(f *lockstepv1.ClientFrame) error {
 	m := f.GetListHistory()
 	_, err := audit.FromRequest(m)
 	return cmp.Or(
-		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeNameBytes), err,
+		checkTextField("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
+		checkTextField("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeNameBytes), err,
 	)
 }
 
@@ -152,13 +175,13 @@ const maxAddressBytes = 300
 // maxDiskIDBytes is the maximum length of a disk ID in a request.
 const maxDiskIDBytes = 64
 
-// checkChange checks the field lengths in a membership change. Package nodes validates the change itself.
-func checkChange(f *lockstepv1.ClientFrame) error {
+// checkChangeMember checks the field lengths in a membership change. Package nodes validates the change itself.
+func checkChangeMember(f *lockstepv1.ClientFrame) error {
 	m := f.GetChangeMember()
 	return cmp.Or(
-		checkText("node name", m.GetNode(), engine.MaxNodeNameBytes), checkText("old node name", m.GetReplacedNode(), engine.MaxNodeNameBytes),
-		checkText("leader name", m.GetExpectedLeader(), engine.MaxNodeNameBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
-		checkText("address", m.GetAddress(), maxAddressBytes), checkText("client description", m.GetClientLabel(), engine.MaxLabelBytes),
-		checkText("disk ID", m.GetExpectedDiskId(), maxDiskIDBytes),
+		checkTextField("node name", m.GetNode(), engine.MaxNodeNameBytes), checkTextField("old node name", m.GetReplacedNode(), engine.MaxNodeNameBytes),
+		checkTextField("leader name", m.GetExpectedLeader(), engine.MaxNodeNameBytes), checkTextField("host", m.GetHost(), engine.MaxHostBytes),
+		checkTextField("address", m.GetAddress(), maxAddressBytes), checkTextField("client description", m.GetClientLabel(), engine.MaxLabelBytes),
+		checkTextField("disk ID", m.GetExpectedDiskId(), maxDiskIDBytes),
 	)
 }

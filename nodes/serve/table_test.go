@@ -16,33 +16,33 @@ import (
 )
 
 func TestRequestTableIsComplete(t *testing.T) {
-	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
-		r, fields := rowOf(frame), request.Descriptor().Fields()
-		require.NotSame(t, unknown, r, "add a row to table.go")
-		assert.NotZero(t, r.who, "say who may send it")
-		assert.NotZero(t, r.consistency, "the consistency level must be set")
+	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
+		r, fields := requestSpecOf(frame), request.Descriptor().Fields()
+		require.NotSame(t, unknownRequestSpec, r, "add an entry to table.go")
+		assert.NotZero(t, r.access, "say who may send it")
+		assert.NotZero(t, r.execMode, "the consistency level must be set")
 		assert.NotZero(t, r.cost, "say what it costs")
-		assert.NotNil(t, r.response, "the response handler must be set")
-		assert.Equal(t, r.consistency == inLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
-		assert.Equal(t, r.consistency == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
-		if r.consistency == inLog || r.consistency == byLeader || r.consistency == byLeaderAtOnce {
-			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these permissions")
-			assert.NotContains(t, []cost{large, bySession, bySearchTime}, r.cost, "only reads are charged these costs")
+		assert.NotNil(t, r.handler, "the response handler must be set")
+		assert.Equal(t, r.execMode == execViaLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
+		assert.Equal(t, r.execMode == execAllowStale, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
+		if r.execMode == execViaLog || r.execMode == execOnLeader || r.execMode == execOnLeaderNoWait {
+			assert.NotContains(t, []accessPolicy{accessReadPrefix, accessReadLock, accessReadHistory}, r.access, "only reads are checked for these permissions")
+			assert.NotContains(t, []costClass{costLargeRead, costSessionState, costAuditSearch}, r.cost, "only reads are charged these costs")
 		}
-		names := r.consistency != inLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
-		assert.Equal(t, names, fields.ByName(r.path) != nil, "a read says which of its fields is the path")
-		assert.Equal(t, names && r.who != ownSession, r.who == readsBelow || r.who == readsLock || r.who == readsHistory,
+		names := r.execMode != execViaLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
+		assert.Equal(t, names, fields.ByName(r.pathField) != nil, "a read says which of its fields is the path")
+		assert.Equal(t, names && r.access != accessBoundSession, r.access == accessReadPrefix || r.access == accessReadLock || r.access == accessReadHistory,
 			"a read needs the permission to read its path")
 	})
-	assert.Len(t, table, bodies.Fields().Len(), "a row has no request")
-	assert.NotEmpty(t, wrong(new(lockstepv1.ClientFrame)))
+	assert.Len(t, requestSpecs, requestBodyOneof.Fields().Len(), "a row has no request")
+	assert.NotEmpty(t, validateStateless(new(lockstepv1.ClientFrame)))
 }
 
-func TestServicesAndRowsAgree(t *testing.T) {
+func TestServiceMethodsMatchRequestSpecs(t *testing.T) {
 	responses := new(lockstepv1.NodeFrame).ProtoReflect().Descriptor().Fields()
 	methods := map[protoreflect.FullName]int{}
 	var streamed []protoreflect.Name
-	for i, services := 0, bodies.ParentFile().Services(); i < services.Len(); i++ {
+	for i, services := 0, requestBodyOneof.ParentFile().Services(); i < services.Len(); i++ {
 		for j := range services.Get(i).Methods().Len() {
 			method := services.Get(i).Methods().Get(j)
 			if method.IsStreamingServer() {
@@ -63,24 +63,24 @@ func TestServicesAndRowsAgree(t *testing.T) {
 		}
 	}
 	rows := map[protoreflect.FullName]int{}
-	for name := range table {
+	for name := range requestSpecs {
 		// Some requests are only exposed through LeaseService or the Redis gateway. Rate limit and run
 		// requests are defined in separate proto files.
-		request := bodies.Fields().ByName(name).Message()
-		if request.ParentFile() == bodies.ParentFile() &&
+		request := requestBodyOneof.Fields().ByName(name).Message()
+		if request.ParentFile() == requestBodyOneof.ParentFile() &&
 			!strings.HasSuffix(string(name), "_lease") && name != "change_keys" && name != "share_script" {
 			rows[request.FullName()]++
 		}
 	}
 	assert.Equal(t, rows, methods, "each request has one method in client.proto")
-	assert.Equal(t, []protoreflect.Name{"Follow", "Watch", "Backup"}, streamed, "only Caller.Next, Node.Watch and Caller.Backup have no row")
+	assert.Equal(t, []protoreflect.Name{"Follow", "Watch", "Backup"}, streamed, "only Caller.NextEvent, Node.Watch and Caller.Backup have no row")
 }
 
-// eachRequest calls f with an empty request of each kind.
-func eachRequest(t *testing.T, f func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message)) {
+// forEachRequestType calls f with an empty request of each kind.
+func forEachRequestType(t *testing.T, f func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message)) {
 	t.Helper()
-	for i := range bodies.Fields().Len() {
-		field := bodies.Fields().Get(i)
+	for i := range requestBodyOneof.Fields().Len() {
+		field := requestBodyOneof.Fields().Get(i)
 		t.Run(string(field.Name()), func(t *testing.T) {
 			frame := new(lockstepv1.ClientFrame)
 			inner := frame.ProtoReflect().NewField(field)
@@ -91,22 +91,22 @@ func eachRequest(t *testing.T, f func(t *testing.T, frame *lockstepv1.ClientFram
 }
 
 func TestRequestSessionID(t *testing.T) {
-	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
-		named := nameSession(request, 7)
-		q, _ := parsed(frame, "")
-		if who := q.row.who; who == ownSession || q.command != nil && who != anyPermission && who != secretAndPermission && who != forcesRecord {
+	forEachRequestType(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
+		named := setSessionID(request, 7)
+		q, _ := parseFrame(frame, "")
+		if who := q.spec.access; who == accessBoundSession || q.command != nil && who != accessAnyPermission && who != accessSecretAndPermission && who != accessPrivilegedNoSession {
 			require.True(t, named)
-			assert.EqualValues(t, 7, q.session)
+			assert.EqualValues(t, 7, q.sessionID)
 		} else {
-			assert.Zero(t, q.session, "not bound by naming it")
-			assert.True(t, !named || who == knowsSecret || who == secretAndPermission,
+			assert.Zero(t, q.sessionID, "not bound by naming it")
+			assert.True(t, !named || who == accessBySecret || who == accessSecretAndPermission,
 				"a request for a session needs its secret, or the session bound")
 		}
 	})
 }
 
-// nameSession sets a request's session ID, which is in either header.session or session.
-func nameSession(m protoreflect.Message, id uint64) bool {
+// setSessionID sets a request's session ID, which is in either header.session or session.
+func setSessionID(m protoreflect.Message, id uint64) bool {
 	if header := m.Descriptor().Fields().ByName("header"); header != nil {
 		m = m.Mutable(header).Message()
 	}
@@ -133,12 +133,12 @@ func TestAcquireConvertsAllFields(t *testing.T) {
 		Owner:   5, Path: "/a/b", Mode: engine.Shared, Wait: engine.WaitForever, Hold: time.Minute, LockDelay: time.Second,
 		Persistent: true, AdditionalLocks: []engine.LockRequest{{Path: "/c", Mode: mode.Permit, Permits: 2, TotalPermits: 5}},
 	}
-	assert.Equal(t, want, Command(frame, "someone"))
+	assert.Equal(t, want, ParseCommand(frame, "someone"))
 }
 
 func TestOutOfRangeModesAreInvalid(t *testing.T) {
 	for _, m := range []lockstepv1.Mode{-1, 256 + lockstepv1.Mode_MODE_EXCLUSIVE, 1 << 30} {
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{Mode: m}}}
-		assert.Zero(t, Command(frame, "").(*engine.Acquire).Mode)
+		assert.Zero(t, ParseCommand(frame, "").(*engine.Acquire).Mode)
 	}
 }

@@ -9,47 +9,47 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// visibility controls a caller's access to data outside the lock state, across all request types.
+// visibilityFilter controls a caller's access to data outside the lock state, across all request types.
 // engine.FilteredView does the same for the lock state.
-type visibility struct {
+type visibilityFilter struct {
 	principal string
-	// totals is set if the principal may see cluster-wide counts, which include hidden locks and their clients.
-	totals bool
-	// operator is set if the principal may see the ACL and other principals' addresses, credentials and resource usage.
-	operator bool
+	// canSeeTotals is set if the principal may see cluster-wide counts, which include hidden locks and their clients.
+	canSeeTotals bool
+	// isOperator is set if the principal may see the ACL and other principals' addresses, credentials and resource usage.
+	isOperator bool
 }
 
-func (c *Caller) visibility() visibility {
-	return visibility{principal: c.Principal(), totals: c.conn.permissions(c.server).Allows(authz.Read, "/"), operator: c.operator()}
+func (c *Caller) newVisibilityFilter() visibilityFilter {
+	return visibilityFilter{principal: c.Principal(), canSeeTotals: c.conn.permissions(c.server).Allows(authz.Read, "/"), isOperator: c.isOperator()}
 }
 
-// connectionsOf reports whether the caller may see a principal's addresses, credentials and request rates.
-func (v visibility) connectionsOf(principal string) bool {
-	return v.operator || principal == v.principal
+// canSeeConnectionsOf reports whether the caller may see a principal's addresses, credentials and request rates.
+func (v visibilityFilter) canSeeConnectionsOf(principal string) bool {
+	return v.isOperator || principal == v.principal
 }
 
 // filterACL returns the part of the ACL that the caller may see. It filters even if there are no rules
 // yet, in which case the engine treats everyone as an operator.
-func (v visibility) filterACL(list authz.ACL) authz.ACL {
-	if v.operator {
+func (v visibilityFilter) filterACL(list authz.ACL) authz.ACL {
+	if v.isOperator {
 		return list
 	}
 	return list.EntriesFor(v.principal)
 }
 
-func (v visibility) filterStatus(st *lockstepv1.Status) {
-	if !v.totals {
-		hideCounts(st)
+func (v visibilityFilter) filterStatus(st *lockstepv1.Status) {
+	if !v.canSeeTotals {
+		redactClusterCounts(st)
 	}
-	if !v.operator {
-		HideSubjects(st)
+	if !v.isOperator {
+		RedactCapacitySubjects(st)
 	}
 }
 
 // filterHistory redacts a history response. The query's principal filter is only applied to gaps if the caller
 // may see which principal a gap belongs to. Otherwise the caller could find that out by trying different names.
-func (v visibility) filterHistory(history *lockstepv1.History, query *audit.Query) {
-	if v.totals {
+func (v visibilityFilter) filterHistory(history *lockstepv1.History, query *audit.Query) {
+	if v.canSeeTotals {
 		history.Gaps = slices.DeleteFunc(history.GetGaps(), func(gap *lockstepv1.HistoryGap) bool {
 			return !query.Concerns(audit.Action(gap.GetAction()), gap.GetPrincipal())
 		})
@@ -58,7 +58,7 @@ func (v visibility) filterHistory(history *lockstepv1.History, query *audit.Quer
 			gap.Principal, gap.LostRecords = "", 0
 		}
 	}
-	if v.operator {
+	if v.isOperator {
 		return
 	}
 	hits := audit.FromResponse(history).Hits
@@ -72,8 +72,8 @@ func (v visibility) filterHistory(history *lockstepv1.History, query *audit.Quer
 
 // filterRecord clears the operator-only fields. Connection details are removed even from the caller's
 // own records, because another principal's request may have triggered them.
-func (v visibility) filterRecord(r *audit.Record) {
-	if r.Host == r.Address && !v.connectionsOf(r.Principal) {
+func (v visibilityFilter) filterRecord(r *audit.Record) {
+	if r.Host == r.Address && !v.canSeeConnectionsOf(r.Principal) {
 		r.Host = ""
 	}
 	r.Address, r.Credential = "", ""

@@ -14,12 +14,12 @@ import (
 func TestStatusHidesTheClientCountOfEachCA(t *testing.T) {
 	st := new(lockstepv1.Status)
 	require.NoError(t, prototext.Unmarshal([]byte("clients: 7 certificates { cas { clients: 7 } }"), st))
-	visibility{}.filterStatus(st)
+	visibilityFilter{}.filterStatus(st)
 	assert.NotContains(t, prototext.Format(st), "7")
 }
 
 func TestACLWithoutRulesHidesOtherPrincipals(t *testing.T) {
 	list := authz.ACL{Passwords: []authz.Password{{ID: "1", Principal: "other"}}}
-	assert.Empty(t, visibility{principal: "tenant"}.filterACL(list).Passwords)
-	assert.Equal(t, list, visibility{operator: true}.filterACL(list))
+	assert.Empty(t, visibilityFilter{principal: "tenant"}.filterACL(list).Passwords)
+	assert.Equal(t, list, visibilityFilter{isOperator: true}.filterACL(list))
 }

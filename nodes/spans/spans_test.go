@@ -66,7 +66,7 @@ func holderOf(t *testing.T, c *client.Client, path string) client.GrantInfo {
 func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecording()
-		c := clienttest.Start(t, nodestest.Config{Tracing: r.provider, Latency: time.Millisecond})
+		c := clienttest.Start(t, nodestest.Config{TracerProvider: r.provider, Latency: time.Millisecond})
 		observer, _ := c.Connect(t)
 		first, second := r.job(t), r.job(t)
 		held, err := c.Session(t).Lock("/b").Acquire(first)
@@ -77,7 +77,7 @@ func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
 			done <- err
 		}()
 		c.Sleep(time.Second)
-		c.Crash(c.Leader())
+		c.Crash(c.AwaitLeader())
 		c.Sleep(time.Minute)
 		require.NoError(t, held.Release(first))
 		require.NoError(t, <-done)
@@ -98,7 +98,7 @@ func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
 func TestTimedOutWaitLinksToUntracedHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecording()
-		c, _ := clienttest.Start(t, nodestest.Config{Tracing: r.provider}).Connect(t)
+		c, _ := clienttest.Start(t, nodestest.Config{TracerProvider: r.provider}).Connect(t)
 		_, err := c.Acquire(t.Context(), "/a/b")
 		require.NoError(t, err)
 		job := r.job(t)
@@ -183,7 +183,7 @@ func BenchmarkOff(b *testing.B) {
 func BenchmarkPair(b *testing.B) {
 	for _, provider := range []trace.TracerProvider{nil, sdk.NewTracerProvider()} {
 		b.Run(fmt.Sprint("on=", provider != nil), func(b *testing.B) {
-			lock := clienttest.Start(b, nodestest.Config{Nodes: 1, Tracing: provider}).Session(b).Lock("/a")
+			lock := clienttest.Start(b, nodestest.Config{Nodes: 1, TracerProvider: provider}).Session(b).Lock("/a")
 			b.ReportAllocs()
 			for b.Loop() {
 				g, err := lock.Acquire(b.Context())

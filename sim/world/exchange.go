@@ -158,6 +158,6 @@ func (w *World) Expel(name string) error { return w.Crash(name, fault.UnsyncedKe
 // Annex asks the leader of an intruder cluster to add one of this cluster's nodes.
 func (w *World) Annex(ctx context.Context, intruder, name string) error {
 	return w.ask(ctx, intruder, func(ctx context.Context, leader *nodes.Node) error {
-		return leader.Add(ctx, name, w.address(name))
+		return leader.AddVoter(ctx, name, w.address(name))
 	})
 }

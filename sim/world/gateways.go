@@ -37,7 +37,7 @@ func (n *node) serveRedis(ctx context.Context, g *sandbox.Sandbox, process *node
 	later, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {
 		defer stop(context.Cause(ctx))
-		if !errors.Is(context.Cause(ctx), nodes.ErrAborted) {
+		if !errors.Is(context.Cause(ctx), nodes.ErrSimulatedCrash) {
 			server.Close()
 		}
 	})

@@ -151,7 +151,7 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	g.Pass()
 	mismatch, isMismatch := errors.AsType[*nodes.AddressError](err)
 	switch cause := context.Cause(ctx); {
-	case errors.Is(cause, nodes.ErrAborted):
+	case errors.Is(cause, nodes.ErrSimulatedCrash):
 	case isMismatch && !n.intruder && strings.Contains(mismatch.Stored+mismatch.Advertised, aliasMark):
 		n.correctAdvertise(g, mismatch.Stored, cause == nil /* restart */)
 	case err != nil && cause == nil:
@@ -205,29 +205,29 @@ func (n *node) build(
 ) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
-	cfg.Node, cfg.Members = n.id, w.addresses(n.members)
+	cfg.Node, cfg.InitialMembers = n.id, w.addresses(n.members)
 	for id, machine := range n.site {
-		cfg.Members[id] = w.address(machine)
+		cfg.InitialMembers[id] = w.address(machine)
 	}
-	if len(cfg.Members) == 0 {
+	if len(cfg.InitialMembers) == 0 {
 		cfg.Address = w.address(n.id) // a clone advertises the original node's address
 	}
 	w.mu.Lock()
 	if n.advertise != "" {
-		cfg.Address, cfg.Members[n.id] = n.advertise, n.advertise
+		cfg.Address, cfg.InitialMembers[n.id] = n.advertise, n.advertise
 	}
 	w.mu.Unlock()
 	seen := &applied{node: n, gate: g}
 	return nodes.New(cfg, nodes.Deps{
-		Network: g.Network(net, w.delays.here),
-		Stores:  seen.stores(stores),
-		Clocks:  n.clocks.Clocks(g),
-		Rand:    random.New(w.plan.Seed, random.ForNodes, n.number<<16+incarnation),
-		Logger:  logger,
-		Halt:    halt,
-		Applied: seen,
-		Audit:   n.openAudit(g),
-		Bug:     func(what string) { panic("a node could not answer a request: " + what) },
+		Network:   g.Network(net, w.delays.here),
+		Stores:    seen.stores(stores),
+		Clocks:    n.clocks.Clocks(g),
+		Rand:      random.New(w.plan.Seed, random.ForNodes, n.number<<16+incarnation),
+		Logger:    logger,
+		Halt:      halt,
+		ApplySink: seen,
+		AuditLog:  n.openAudit(g),
+		OnPanic:   func(what string) { panic("a node could not answer a request: " + what) },
 	})
 }
 
@@ -276,5 +276,5 @@ func (n *node) end(unsynced disk.Crash) {
 	n.process, n.life, n.stop = nil, nil, nil
 	n.last.Running, n.last.Paused = false, false
 	// Stop goroutines that are only blocked on the context.
-	go stop(nodes.ErrAborted)
+	go stop(nodes.ErrSimulatedCrash)
 }

@@ -90,7 +90,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	}
 	cfg.Epoch = firstEpoch
 	cfg.Version = "sim"
-	cfg.Listen, cfg.Address = w.address(name), w.address(name)
+	cfg.ListenAddress, cfg.Address = w.address(name), w.address(name)
 	cfg.HeartbeatTimeout = onClock(s.HeartbeatTimeout, rate)
 	cfg.ElectionTimeout = max(onClock(s.ElectionTimeout(), rate), cfg.HeartbeatTimeout)
 	cfg.LeaderLease = min(onClock(s.LeaseTimeout(), rate), cfg.HeartbeatTimeout)
@@ -98,16 +98,16 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotThreshold, cfg.TrailingLogs = uint64(s.SnapshotThreshold), uint64(s.TrailingLogs)
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
-	cfg.Limits = engineLimits(s)
-	cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
-	cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
-	cfg.Rounds.Linger = s.RoundLinger
-	cfg.Rounds.RetryInterval = s.RoundAgain
-	cfg.Rounds.Timeout = s.RoundTimeout
+	cfg.EngineLimits = engineLimits(s)
+	cfg.Proposer.Queue, cfg.Proposer.BatchCommands = s.ProposalQueue, s.BatchCommands
+	cfg.Proposer.BatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
+	cfg.QuorumCheck.Linger = s.RoundLinger
+	cfg.QuorumCheck.RetryInterval = s.RoundAgain
+	cfg.QuorumCheck.Timeout = s.RoundTimeout
 	cfg.Watches.Events = s.WatchEvents
 	cfg.Watches.Bytes = s.WatchBytes
 	cfg.Watches.Watches = s.WatchesPerStream
-	cfg.Shares[fairshare.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
+	cfg.ShareLimits[fairshare.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	cfg.MaxAppendEntries = s.Bounds.Or("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
 	cfg.Watches.FrameEvents = s.Bounds.Or("watch.FrameEvents", cfg.Watches.FrameEvents)
 	cfg.Watches.ListingLocks = s.Bounds.Or("watch.ListingLocks", cfg.Watches.ListingLocks)

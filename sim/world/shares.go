@@ -23,7 +23,7 @@ func (n *node) useUp(kinds uint8) {
 	table := (*fairshare.Table)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("shares").UnsafePointer())
 	others := table.Enter("others")
 	defer others.Leave()
-	for k, limit := range w.nodeConfig(n.name, million).Shares {
+	for k, limit := range w.nodeConfig(n.name, million).ShareLimits {
 		if kinds&(1<<k) != 0 {
 			others.Add(fairshare.Kind(k), 2*limit)
 			n.usedUp = append(n.usedUp, func() { others.Add(fairshare.Kind(k), -2*limit) })

@@ -91,7 +91,7 @@ func (n *node) refresh() {
 // checkAlarms checks that every split-brain report is explained by a fault. The caller holds world.mu.
 func (n *node) checkAlarms() {
 	w := n.world
-	for _, f := range n.process.SplitBrain() {
+	for _, f := range n.process.SplitBrainFindings() {
 		w.deps.Monitors.SplitBrain(n.name, f, slices.Contains(w.explained, splitbrain.Finding{Kind: f.Kind, Node: f.Node}))
 	}
 }

@@ -51,15 +51,15 @@ var limitChecks = map[string][]*capacity.Limit{
 	`b.name + " of this principal"`:                {capacity.LimiterQuota, capacity.RunQuota},
 	`b.name + " in " + namespace`:                  {capacity.NamespaceLimiterQuota, capacity.NamespaceRunQuota},
 
-	"peers.Admit":      {capacity.Connections},
-	"peers.rejectFull": {capacity.Connections, capacity.Streams},
-	"propose.Submit":   {capacity.Commands},
-	"serve.problem":    {capacity.Commands, capacity.QuorumChecks},
-	"serve.overQuota":  {capacity.RequestQuota},
-	"tcp.keep":         {capacity.TCPSockets, capacity.RedisSockets},
-	"watch.enter":      {capacity.Watches, capacity.WatchQuota},
-	"watch.start":      {capacity.StreamWatches},
-	"serve.exhausted": {
+	"peers.Admit":            {capacity.Connections},
+	"peers.rejectFull":       {capacity.Connections, capacity.Streams},
+	"propose.Submit":         {capacity.Commands},
+	"serve.problemFromError": {capacity.Commands, capacity.QuorumChecks},
+	"serve.overQuotaProblem": {capacity.RequestQuota},
+	"tcp.keep":               {capacity.TCPSockets, capacity.RedisSockets},
+	"watch.enter":            {capacity.Watches, capacity.WatchQuota},
+	"watch.start":            {capacity.StreamWatches},
+	"serve.exhaustedProblem": {
 		capacity.Relays, capacity.Bindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.Reads, capacity.Searches,
 	},
 
@@ -72,9 +72,9 @@ var limitChecks = map[string][]*capacity.Limit{
 	"quic.change":            nil, // flow control
 	"quic.grow":              nil, // flow control
 	"tcp.change":             nil, // flow control
-	"serve.errShed":          nil, // a timeout
-	"serve.backup":           nil, // one at a time
-	"serve.sendReport":       nil, // one at a time
+	"serve.errQueueTimeout":  nil, // a timeout
+	"serve.writeBackup":      nil, // one at a time
+	"serve.sendBugReport":    nil, // one at a time
 }
 
 func TestEveryLimitHasACapacityEntry(t *testing.T) {

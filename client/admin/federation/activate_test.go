@@ -20,15 +20,15 @@ import (
 // startElsewhere starts an empty cluster at a new site and registers it under the site's name.
 func (b *fixture) startElsewhere(name, site string, tune ...func(*nodes.Config)) *clienttest.Cluster {
 	b.sleep(time.Second)
-	cfg := nodestest.Config{Name: name, NodePrefix: site, Nodes: 1, Seed: uint64(len(b.Clusters)), Beside: b.Clusters["a"].Cluster}
-	cfg.Tune = func(node *nodes.Config) {
-		node.Federation, node.FirstToken = nodestest.Name, 0
+	cfg := nodestest.Config{Name: name, NodePrefix: site, Nodes: 1, Seed: uint64(len(b.Clusters)), ShareNetworkWith: b.Clusters["a"].Cluster}
+	cfg.Configure = func(node *nodes.Config) {
+		node.Federation, node.FirstToken = nodestest.DefaultClusterName, 0
 		for _, change := range tune {
 			change(node)
 		}
 	}
 	b.Clusters[site] = clienttest.Start(b.t, cfg)
-	b.Clusters[site].Leader()
+	b.Clusters[site].AwaitLeader()
 	return b.Clusters[site]
 }
 
@@ -58,12 +58,12 @@ func TestWipedClusterRequiresActivation(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.Move(t, "/orders", "b")
 		before, ctx := b.table("a").Clusters, t.Context()
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		b.StartCluster(t, "d")
 		o := b.NewOperator(t, "a")
 		require.NoError(t, b.add("c"))
 		for _, err := range []error{
-			b.sync("a"), b.sync("b"), b.add("b"), b.add("d"), o.Init(ctx, nodestest.Name), b.NewOperator(t, "b").Init(ctx, nodestest.Name),
+			b.sync("a"), b.sync("b"), b.add("b"), b.add("d"), o.Init(ctx, nodestest.DefaultClusterName), b.NewOperator(t, "b").Init(ctx, nodestest.DefaultClusterName),
 			o.Move(ctx, orders, "c", federation.MoveOptions{}), o.Remove(ctx, "b", "", federation.MoveOptions{}),
 		} {
 			require.ErrorContains(t, err, "lockstep routes activate")
@@ -83,7 +83,7 @@ func TestWipedClusterRequiresActivation(t *testing.T) {
 func TestOldClusterReappears(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.Move(t, "/orders", "b")
-		b.startElsewhere("b", "x").Restore(b.Clusters["b"].Backup())
+		b.startElsewhere("b", "x").RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk())
 		for _, home := range []string{"a", "b", "x"} {
 			require.ErrorContains(t, b.activateAt(home, "b", "x1:1"), "another cluster named b is running at b1:1")
 			require.Empty(t, b.conflicts(home))
@@ -92,8 +92,8 @@ func TestOldClusterReappears(t *testing.T) {
 
 		b.Clusters["b"].Crash("b1")
 		require.NoError(t, b.activateAt("x", "b"))
-		b.Clusters["b"].Restart("b1")
-		b.Clusters["b"].Leader()
+		b.Clusters["b"].StartNode("b1")
+		b.Clusters["b"].AwaitLeader()
 		for _, home := range []string{"a", "b", "x"} {
 			require.Len(t, b.conflicts(home), 1, home)
 		}
@@ -111,8 +111,8 @@ func TestPredecessorOfARemovedClusterIsReported(t *testing.T) {
 		b.startElsewhere("b", "x")
 		require.NoError(t, b.activateAt("a", "b", "x1:1"))
 		require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{}))
-		b.Clusters["b"].Restart("b1")
-		b.Clusters["b"].Leader()
+		b.Clusters["b"].StartNode("b1")
+		b.Clusters["b"].AwaitLeader()
 		require.Equal(t, []string{"cluster b was replaced, but the old one is still active at b1:1"}, b.conflicts("a"))
 	})
 }
@@ -158,7 +158,7 @@ func TestFederationThatLostAllTablesIsActivated(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		lost, names := b.hold("a", "/orders/1"), []string{"c", "b", "a"}
 		for _, name := range names {
-			b.Clusters[name].Restore(nil)
+			b.Clusters[name].RestoreFromDisk(nil)
 		}
 		opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: names, Addresses: []string{"b1:1", "c1:1"}}
 		for _, name := range names {
@@ -194,10 +194,10 @@ func TestUsedClusterJoinsOnlyIfEmptyAndTokensKeepRising(t *testing.T) {
 		require.NoError(t, g.Release(t.Context()))
 		c, _ := b.startElsewhere("e", "e", standalone).Connect(t)
 		require.NoError(t, ratelimit.New(c, "/api", 1, time.Hour).Wait(t.Context(), 1))
-		option = nodestest.Name
+		option = nodestest.DefaultClusterName
 		for _, name := range []string{"d", "e"} {
 			b.Clusters[name].Crash(name + "1")
-			b.Clusters[name].Restart(name + "1")
+			b.Clusters[name].StartNode(name + "1")
 		}
 		require.ErrorContains(t, b.add("e"), "that would be lost")
 		require.NoError(t, b.add("d"))
@@ -211,13 +211,13 @@ func TestInterruptedAddIsRepeatedOrActivated(t *testing.T) {
 			addresses := b.StartCluster(t, name).Addresses()
 			entry := b.table(name).Self()
 			entry.Addresses, entry.AddressRevision = addresses, 1
-			update := admin.ClusterUpdate{Federation: nodestest.Name, Clusters: routes.Clusters{entry}}
+			update := admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{entry}}
 			require.NoError(t, admin.New(b.at("b")).SetClusters(t.Context(), update))
 		}
 		announce("d")
 		require.NoError(t, b.add("d"))
 		announce("e")
-		b.Clusters["e"].Restore(nil)
+		b.Clusters["e"].RestoreFromDisk(nil)
 		require.ErrorContains(t, b.add("e"), "routes activate e")
 		b.Activate(t, "a", "e")
 		require.NoError(t, b.sync("e"))
@@ -226,24 +226,24 @@ func TestInterruptedAddIsRepeatedOrActivated(t *testing.T) {
 
 func TestClusterThatClaimsEverythingIsReported(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		require.NoError(t, b.NewOperator(t, "b").Activate(t.Context(), "b", federation.ActivateOptions{First: true}))
 		require.Equal(t, []string{"clusters a and b both serve /"}, b.conflicts("c"))
 		require.ErrorContains(t, b.sync("a"), "both serve")
 	})
 	withFixture(t, func(t *testing.T, b *fixture) {
-		option := nodestest.Name
+		option := nodestest.DefaultClusterName
 		d := b.startElsewhere("d", "d", func(node *nodes.Config) { node.Federation = option })
 		require.NoError(t, b.add("d"))
 		option = ""
-		d.Restore(nil)
+		d.RestoreFromDisk(nil)
 		require.ErrorContains(t, b.sync("a"), "cluster d at d1:1 serves all paths")
 	})
 }
 
 func TestRemovedClusterOnlyRedirects(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		ctx, backup := t.Context(), b.Clusters["b"].Backup()
+		ctx, backup := t.Context(), b.Clusters["b"].CloneLeaderDisk()
 		for range 2 {
 			require.NoError(t, b.NewOperator(t, "b").Remove(ctx, "b", "", federation.MoveOptions{}))
 		}
@@ -253,7 +253,7 @@ func TestRemovedClusterOnlyRedirects(t *testing.T) {
 		backupErr := a.Backup(ctx, io.Discard)
 		for i, err := range []error{
 			aclErr, backupErr, b.add("b"), a.SetRoutes(ctx, table), a.SetACL(ctx, admin.ACL{}, 0, true),
-			a.SetClusters(ctx, admin.ClusterUpdate{Federation: nodestest.Name, Clusters: routes.Clusters{{Name: "b", StateChanges: 3}}}),
+			a.SetClusters(ctx, admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: routes.Clusters{{Name: "b", StateChanges: 3}}}),
 		} {
 			require.ErrorContains(t, err, "removed", i)
 		}
@@ -262,7 +262,7 @@ func TestRemovedClusterOnlyRedirects(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "redirected", b.get("a", "/orders/1"))
 
-		b.Clusters["b"].Restore(backup)
+		b.Clusters["b"].RestoreFromDisk(backup)
 		require.ErrorContains(t, b.activateAt("b", "b"), "wipe its nodes")
 		require.ErrorContains(t, b.add("b"), "an empty cluster")
 	})

@@ -55,7 +55,7 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 		require.ErrorContains(t, b.Operator.Move(t.Context(), orders, "a", opts), "cluster a was permanently removed")
 
 		moved = 0
-		b.Clusters["a"].Restore(nil)
+		b.Clusters["a"].RestoreFromDisk(nil)
 		b.Operator = b.NewOperator(t, "b")
 		_, err := b.NewOperator(t, "b").Add(t.Context(), b.Clusters["a"].Addresses(), federation.SyncOptions{})
 		require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestSlotsRebalanceOnAddAndRemove(t *testing.T) {
 
 func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		leader := b.Clusters["b"].Node(b.Clusters["b"].Leader())
+		leader := b.Clusters["b"].Node(b.Clusters["b"].AwaitLeader())
 		require.False(t, leader.Problems().Has(health.StaleAddresses))
 		require.NoError(t, leader.AddReplica(t.Context(), "added", "added:1"))
 		require.True(t, leader.Problems().Has(health.StaleAddresses))
@@ -81,8 +81,8 @@ func TestChangedMembersAreReportedUntilSync(t *testing.T) {
 
 func TestAddDoesNotAdviseDeactivatingAStandaloneCluster(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", Nodes: 1, Beside: b.Clusters["a"].Cluster})
-		standalone.Leader()
+		standalone := nodestest.Start(t, nodestest.Config{Name: "billing", Nodes: 1, ShareNetworkWith: b.Clusters["a"].Cluster})
+		standalone.AwaitLeader()
 		_, err := b.Operator.Add(t.Context(), standalone.Addresses(), federation.SyncOptions{})
 		require.ErrorIs(t, err, client.ReasonRouteConflict)
 		require.ErrorContains(t, err, "billing is standalone and cannot be added")
@@ -105,16 +105,16 @@ func TestRestoredClusterWaitsForAllClusters(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.set("a", "/orders/1", "old")
 		ghost := b.hold("a", "/orders/1", client.WithPersistence())
-		backup := b.Clusters["a"].Backup()
+		backup := b.Clusters["a"].CloneLeaderDisk()
 		require.NoError(t, ghost.Release(t.Context()))
 		b.Move(t, "/orders", "b")
 		b.set("b", "/orders/1", "new")
 		lost := b.hold("a", "/users/1")
 
-		b.Clusters["a"].Restore(backup)
+		b.Clusters["a"].RestoreFromDisk(backup)
 		b.Clusters["c"].Crash("c1")
 		require.ErrorContains(t, b.activate("a", "a"), "if it is permanently lost, restore it or start an empty cluster named c")
-		b.Clusters["c"].Restart("c1")
+		b.Clusters["c"].StartNode("c1")
 		require.Empty(t, b.owners("/users/1"))
 		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
 
@@ -131,7 +131,7 @@ func TestWipedClusterRecoversRanges(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.Move(t, "/orders", "b")
 		lost := b.hold("b", "/orders/1")
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		require.Empty(t, b.owners("/orders/1"))
 		require.Equal(t, []string{"a"}, b.owners("/users/1"))
 		require.ErrorContains(t, b.activate("b", "b"), "no active cluster was found")
@@ -143,7 +143,7 @@ func TestWipedClusterRecoversRanges(t *testing.T) {
 func TestBackupsMayOmitClusters(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		for _, c := range b.Clusters {
-			c.Restore(c.Backup())
+			c.RestoreFromDisk(c.CloneLeaderDisk())
 		}
 		require.ErrorContains(t, b.activate("a", "a"), "list all clusters")
 		require.ErrorContains(t, b.activate("a", "a", "a", "b", "c", "d"), "list all clusters")
@@ -165,7 +165,7 @@ func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
 func TestReadTimeoutNamesUnconfirmedCluster(t *testing.T) {
 	withCluster(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *fixture) {
 		c, _ := b.StartCluster(t, "d").Connect(t)
-		b.Clusters["d"].Leader()
+		b.Clusters["d"].AwaitLeader()
 		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt
 		defer cancel()
 		_, err := c.Value(ctx, "/x")

@@ -30,7 +30,7 @@ func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
 					b.Move(t, "/orders", "b")
 					b.set("b", "/orders/2", "deleted")
 					old := b.hold("b", "/orders/1", client.WithPersistence())
-					backup := b.Clusters["b"].Backup()
+					backup := b.Clusters["b"].CloneLeaderDisk()
 					if loss == "wiped" {
 						backup = nil
 					}
@@ -40,7 +40,7 @@ func TestMoveKeepsItsDataIfTheTargetLosesItsCopy(t *testing.T) {
 					b.set("a", "/orders/2", "")
 					runJob()
 
-					require.Error(t, b.moveWith("b", phase, func() { b.Clusters["b"].Restore(backup) }))
+					require.Error(t, b.moveWith("b", phase, func() { b.Clusters["b"].RestoreFromDisk(backup) }))
 					b.Activate(t, "a", "b")
 					require.Equal(t, "kept", b.get("b", "/orders/1"))
 					require.Empty(t, b.get("b", "/orders/2"))
@@ -59,9 +59,9 @@ func TestRestoredTargetGetsRateLimitersAlthoughTheDigestMatches(t *testing.T) {
 		c, _ := b.Clusters["a"].Connect(t)
 		_, err := ratelimit.New(c, "/orders/api", 1, time.Hour).Allow(t.Context(), 1)
 		require.NoError(t, err)
-		backup := b.Clusters["b"].Backup()
+		backup := b.Clusters["b"].CloneLeaderDisk()
 		b.moveAndDie("b", federation.PhaseGiven)
-		b.Clusters["b"].Restore(backup)
+		b.Clusters["b"].RestoreFromDisk(backup)
 		b.Activate(t, "a", "b")
 		require.EqualValues(t, 1, b.state("b", orders).Limiters)
 	})
@@ -143,7 +143,7 @@ func TestActivationListsRangesMissingFromBackup(t *testing.T) {
 		b.Move(t, "/returned", "b")
 		b.set("a", "/orders/1", "hidden in the backup")
 		b.leavePending()
-		backup := b.Clusters["b"].Backup()
+		backup := b.Clusters["b"].CloneLeaderDisk()
 
 		b.Move(t, "/orders", "b")
 		b.Move(t, "/returned", "c")
@@ -151,10 +151,10 @@ func TestActivationListsRangesMissingFromBackup(t *testing.T) {
 		moveSlots(8)
 		b.Move(t, "/", "b")
 		for range 2 { // the first activation renumbers all routes
-			b.Clusters["b"].Restore(backup)
+			b.Clusters["b"].RestoreFromDisk(backup)
 			require.Equal(t, []string{"/", "/orders", "/returned", "/s (slots 8-15)"}, b.missingAfterActivating("b"))
 		}
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		require.Len(t, b.missingAfterActivating("b"), 6)
 	})
 }
@@ -173,17 +173,17 @@ func TestHandoffAfterBothSidesWereRestored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, b *fixture) {
 				b.set("a", "/orders/1", "old")
-				source, target := b.Clusters["a"].Backup(), b.Clusters["b"].Backup()
+				source, target := b.Clusters["a"].CloneLeaderDisk(), b.Clusters["b"].CloneLeaderDisk()
 				b.set("a", "/orders/1", "new")
 				b.leavePending()
 				if c.sourceIntact {
-					source = b.Clusters["a"].Backup()
+					source = b.Clusters["a"].CloneLeaderDisk()
 				}
 				if c.targetIntact {
-					target = b.Clusters["b"].Backup()
+					target = b.Clusters["b"].CloneLeaderDisk()
 				}
-				b.Clusters["a"].Restore(source)
-				b.Clusters["b"].Restore(target)
+				b.Clusters["a"].RestoreFromDisk(source)
+				b.Clusters["b"].RestoreFromDisk(target)
 				require.Empty(t, b.missingAfterActivating(c.order[0]))
 				require.Equal(t, c.missing, b.missingAfterActivating(c.order[1]))
 				require.Equal(t, c.value, b.get("b", "/orders/1"))

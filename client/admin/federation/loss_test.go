@@ -20,13 +20,13 @@ func TestTokensAheadOfTheClockPreventAnEmptyReplacement(t *testing.T) {
 		b.startElsewhere("d", "d", func(node *nodes.Config) { node.FirstToken = 8e15 })
 		require.NoError(t, b.add("d"))
 		b.Move(t, "/orders", "b")
-		backup := b.Clusters["b"].Backup()
+		backup := b.Clusters["b"].CloneLeaderDisk()
 		lost := b.hold("b", "/orders/1")
 
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		require.ErrorContains(t, b.activate("a", "b"), "--above-token")
 		require.Empty(t, b.owners("/orders/1"))
-		b.Clusters["b"].Restore(backup)
+		b.Clusters["b"].RestoreFromDisk(backup)
 		b.Activate(t, "a", "b")
 		require.Greater(t, b.hold("b", "/orders/1").Token(), lost.Token())
 	})
@@ -39,9 +39,9 @@ func TestOnlyBackupPredatesTheFederation(t *testing.T) {
 			restored := b.startElsewhere("b", "b", func(node *nodes.Config) { node.Federation = option })
 			b.set("b", "/orders/1", "kept")
 			b.configure("b", "/orders")
-			option = nodestest.Name
-			restored.Restore(restored.Backup())
-			b.Clusters["a"].Restore(nil)
+			option = nodestest.DefaultClusterName
+			restored.RestoreFromDisk(restored.CloneLeaderDisk())
+			b.Clusters["a"].RestoreFromDisk(nil)
 
 			opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: order, Addresses: restored.Addresses()}
 			for _, name := range order {
@@ -57,7 +57,7 @@ func TestOnlyBackupPredatesTheFederation(t *testing.T) {
 
 func TestReinitializedFederationIsReported(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.Clusters["a"].Restore(nil)
+		b.Clusters["a"].RestoreFromDisk(nil)
 		require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), "a", federation.ActivateOptions{First: true}))
 		const conflict = "cluster a has lost data, and was initialized or activated without cluster b"
 		require.ErrorContains(t, b.sync("b"), conflict)
@@ -70,19 +70,19 @@ func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
 		remove := func() error { return b.NewOperator(t, "a").Remove(t.Context(), "b", "", federation.MoveOptions{}) }
 		b.Move(t, "/orders", "b")
 		b.set("b", "/orders/1", "kept")
-		before := b.Clusters["b"].Backup()
+		before := b.Clusters["b"].CloneLeaderDisk()
 		g := b.hold("b", "/orders/2")
 		require.ErrorIs(t, remove(), client.ErrHeld)
 		require.NoError(t, g.Release(t.Context()))
-		leaving := b.Clusters["b"].Backup()
+		leaving := b.Clusters["b"].CloneLeaderDisk()
 
-		b.Clusters["b"].Restore(before)
+		b.Clusters["b"].RestoreFromDisk(before)
 		b.Activate(t, "b", "b")
-		b.Clusters["b"].Restore(leaving)
+		b.Clusters["b"].RestoreFromDisk(leaving)
 		b.Activate(t, "b", "b")
 		require.NoError(t, remove())
 		require.Equal(t, "kept", b.get("a", "/orders/1"))
-		b.Clusters["b"].Restore(leaving)
+		b.Clusters["b"].RestoreFromDisk(leaving)
 		require.ErrorContains(t, b.activate("b", "b"), "was permanently removed")
 	})
 }
@@ -90,8 +90,8 @@ func TestLeavingClusterIsRestoredAndRemoved(t *testing.T) {
 func TestSettingsNotCopiedAfterConcurrentRestore(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		b.configure("a", "/outdated")
-		backup := b.Clusters["a"].Backup()
-		restore := sync.OnceFunc(func() { b.Clusters["a"].Restore(backup) })
+		backup := b.Clusters["a"].CloneLeaderDisk()
+		restore := sync.OnceFunc(func() { b.Clusters["a"].RestoreFromDisk(backup) })
 		opts := federation.SyncOptions{From: "a", Copied: func(federation.Difference) { restore() }}
 		require.Error(t, b.Operator.Sync(t.Context(), opts))
 		access, err := admin.New(b.at("c")).Access(t.Context())

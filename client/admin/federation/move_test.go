@@ -238,10 +238,10 @@ func TestMoveValidatesBeforeDraining(t *testing.T) {
 			require.NoError(t, s.End(t.Context()))
 		},
 		"cluster b: get routes: cluster unavailable": func(t *testing.T, b *fixture) { b.Clusters["b"].Crash("b1") },
-		"cluster b is inactive":                      func(t *testing.T, b *fixture) { b.Clusters["b"].Restore(b.Clusters["b"].Backup()) },
+		"cluster b is inactive":                      func(t *testing.T, b *fixture) { b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk()) },
 	} {
 		t.Run(want, func(t *testing.T) {
-			withCluster(t, nodestest.Config{Nodes: 1, Tune: func(c *nodes.Config) { c.Limits.ValueBytes = 4096 }}, func(t *testing.T, b *fixture) {
+			withCluster(t, nodestest.Config{Nodes: 1, Configure: func(c *nodes.Config) { c.EngineLimits.ValueBytes = 4096 }}, func(t *testing.T, b *fixture) {
 				prepare(t, b)
 				require.ErrorContains(t, b.moveWith("b", federation.PhaseDraining, func() { t.Error("the range was drained") }), want)
 			})

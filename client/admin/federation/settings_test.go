@@ -120,11 +120,11 @@ func TestPartialACLIsNotCopied(t *testing.T) {
 func TestStaleSettingsAreNotRestored(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
 		require.NoError(t, b.Operator.Remove(t.Context(), "c", "", federation.MoveOptions{}))
-		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk())
 		b.configure("a", "/orders")
 		require.ErrorContains(t, b.NewOperator(t, "a").Sync(t.Context(), federation.SyncOptions{From: "b"}), "may be out of date")
 		b.Activate(t, "a", "b")
-		b.Clusters["c"].Restore(nil)
+		b.Clusters["c"].RestoreFromDisk(nil)
 		_, err := b.Operator.Add(t.Context(), b.Clusters["c"].Addresses(), federation.SyncOptions{})
 		require.NoError(t, err)
 		require.Empty(t, b.differences())
@@ -137,7 +137,7 @@ func TestRevocationsOfRemovedAndRestoredClustersSurvive(t *testing.T) {
 		require.NoError(t, admin.New(b.at("c")).RevokeCredentials(ctx, want[1:], false /* allowLockout */))
 		require.NoError(t, b.Operator.Remove(ctx, "c", "", federation.MoveOptions{}))
 		require.NoError(t, admin.New(b.at("b")).RevokeCredentials(ctx, want[:1], false /* allowLockout */))
-		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk())
 		b.Activate(t, "a", "b")
 		now, err := admin.New(b.at("a")).Access(ctx)
 		require.NoError(t, err)
@@ -151,12 +151,12 @@ func TestBackupDoesNotUndoAnExtension(t *testing.T) {
 		_, p, err := admin.New(b.at("a")).IssuePassword(ctx, "ann", "", admin.PasswordLimits{Expires: time.Unix(1, 0)})
 		require.NoError(t, err)
 		require.NoError(t, b.Operator.Sync(ctx, federation.SyncOptions{From: "a"}))
-		backup := b.Clusters["b"].Backup()
+		backup := b.Clusters["b"].CloneLeaderDisk()
 		for name := range b.Clusters {
 			p, err = admin.New(b.at(name)).LimitPassword(ctx, p.ID, func(l *admin.PasswordLimits) { l.Expires = time.Unix(1<<32, 0) })
 			require.NoError(t, err)
 		}
-		b.Clusters["b"].Restore(backup)
+		b.Clusters["b"].RestoreFromDisk(backup)
 		require.ErrorContains(t, b.sync("a"), "inactive")
 		b.Activate(t, "a", "b")
 		for name := range b.Clusters {
@@ -167,7 +167,7 @@ func TestBackupDoesNotUndoAnExtension(t *testing.T) {
 
 func TestActivationRejectsUnknownPasswords(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		_, p, err := admin.New(b.at("b")).IssuePassword(t.Context(), "operator", "", admin.PasswordLimits{})
 		require.NoError(t, err)
 		require.ErrorContains(t, b.activate("a", "b"), p.ID)
@@ -180,13 +180,13 @@ func TestActivationRejectsUnknownPasswords(t *testing.T) {
 
 func TestOlderBackupDoesNotRevokeNewerPasswords(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		older, names := b.Clusters["a"].Backup(), []string{"a", "b", "c"}
+		older, names := b.Clusters["a"].CloneLeaderDisk(), []string{"a", "b", "c"}
 		_, p, err := admin.New(b.at("a")).IssuePassword(t.Context(), "ann", "", admin.PasswordLimits{})
 		require.NoError(t, err)
 		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
-		b.Clusters["a"].Restore(older)
-		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
-		b.Clusters["c"].Restore(nil)
+		b.Clusters["a"].RestoreFromDisk(older)
+		b.Clusters["b"].RestoreFromDisk(b.Clusters["b"].CloneLeaderDisk())
+		b.Clusters["c"].RestoreFromDisk(nil)
 		opts := federation.ActivateOptions{OldClusterStopped: true, Clusters: names}
 		for _, name := range names {
 			require.NoError(t, b.NewOperator(t, "a").Activate(t.Context(), name, opts))
@@ -220,7 +220,7 @@ func (b *fixture) revocations(cluster string) []admin.RevokedCertificate {
 
 func TestRevocationsOfAWipedClusterAreRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		b.revokeApp("b")
 		for _, from := range []string{"", "a"} {
 			require.ErrorContains(t, b.NewOperator(t, "a").Sync(t.Context(), federation.SyncOptions{From: from}), "inactive")
@@ -259,7 +259,7 @@ func TestRevocationsOfANewClusterAreRejected(t *testing.T) {
 
 func TestSelfActivatedMemberIsRejected(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		b.Clusters["b"].Restore(nil)
+		b.Clusters["b"].RestoreFromDisk(nil)
 		b.revokeApp("b")
 		ctx, wiped := t.Context(), admin.New(b.at("b"))
 		own, _, err := wiped.Routes(ctx)

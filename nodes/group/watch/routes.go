@@ -90,7 +90,7 @@ func (p *pump) moved(w *watch) {
 }
 
 // partialRoutes returns the routing table to send to the watcher if other clusters may serve some of
-// the watched paths, and nil otherwise. Unlike protoconv.PartialRoutes, it uses the table saved in the
+// the watched paths, and nil otherwise. Unlike protoconv.RoutesIfPartiallyServed, it uses the table saved in the
 // watch, because the state at the watch's starting position may no longer be available.
 func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
 	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesAll(w.prefix) {

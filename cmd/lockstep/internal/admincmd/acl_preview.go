@@ -17,7 +17,7 @@ import (
 
 const (
 	// maxUsages is the number of principals at which a node truncates admin.Access.Usage. It copies
-	// serve.MaxUsages, because the CLI does not link the server.
+	// serve.MaxUsageEntries, because the CLI does not link the server.
 	maxUsages = 1000
 	// maxSeparateSearches is the base limit on per-principal searches. holdersPerSearch raises it for
 	// clusters with many locks.

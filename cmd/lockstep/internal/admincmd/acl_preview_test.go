@@ -72,7 +72,7 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 		cluster.Sleep(time.Second)
 
 		var received downloads
-		network, _ := cluster.Client("operator")
+		network, _ := cluster.NewClientHost("operator")
 		c, err := client.New(t.Context(), client.DefaultConfig(cluster.Addresses()...),
 			client.Deps{Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: &received})
 		require.NoError(t, err)
@@ -108,7 +108,7 @@ func TestACLPreviewDownloadsFewLocks(t *testing.T) {
 			assert.Equal(t, tc.want, got, name)
 			assert.Equal(t, tc.downloads, received.Load(), name)
 
-			truncated := &admin.Access{ACL: now.ACL, Usage: make([]admin.Usage, serve.MaxUsages)}
+			truncated := &admin.Access{ACL: now.ACL, Usage: make([]admin.Usage, serve.MaxUsageEntries)}
 			got, err = losses(t.Context(), c.Home(), truncated, acquireRules(tc.after))
 			require.NoError(t, err, name)
 			assert.Equal(t, tc.want, got, "%s, with truncated usage", name)

@@ -124,8 +124,8 @@ func (w *world) changeMembers() {
 	if w.oneIn(len(s.nodes) + 1) {
 		added := fmt.Sprint(s.prefix, len(s.nodes)+1)
 		s.nodes = append(s.nodes, added)
-		s.Prepare(nodestest.Extra{Host: added})
-		s.Restart(added)
+		s.PrepareNode(nodestest.NodeSpec{Host: added})
+		s.StartNode(added)
 		lines = []string{
 			fmt.Sprintf("add --no-wait %s %s", added, s.Address(added)),
 			fmt.Sprintf("add --no-wait --replica %s %s", added, s.Address(added)),

@@ -69,7 +69,7 @@ func (w *world) start(c command, pauseAt func(request string) bool) *process {
 	w.logf("at %v: lockstep %s", c.at, strings.ReplaceAll(strings.Join(c.args, " "), w.dir+"/", ""))
 	ctx, cancel := context.WithCancel(w.t.Context())
 	p := &process{cancel: cancel, paused: make(chan string, 1), done: make(chan result, 1)}
-	p.Network, p.host = c.at.Client("operator")
+	p.Network, p.host = c.at.NewClientHost("operator")
 	p.onRequest = func(name string) {
 		if pauseAt(name) {
 			c.at.Net().Pause(p.host)

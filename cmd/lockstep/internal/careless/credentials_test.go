@@ -96,14 +96,14 @@ func (w *world) repeatRevocations(members []*site) {
 }
 
 func (w *world) checkCredentials(s *site) {
-	leader := s.Leading()
+	leader := s.CurrentLeader()
 	if leader == "" {
 		return
 	}
 	for c := range w.revokedAt(s.incarnation) {
 		var accepted bool
 		if c.passwordID == "" {
-			accepted = s.Node(leader).Revoked(transport.Peer{Principal: c.principal, Serial: c.serial, Issued: issued}) == nil
+			accepted = s.Node(leader).CheckRevoked(transport.Peer{Principal: c.principal, Serial: c.serial, Issued: issued}) == nil
 		} else {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond) // only a rejection takes time
 			_, err := s.Node(leader).Authenticate(ctx, c.principal, c.password(), thiefAddress)

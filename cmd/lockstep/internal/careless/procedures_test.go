@@ -17,7 +17,7 @@ import (
 func (w *world) setUp() {
 	a := w.newSite("a")
 	a.standalone = !w.oneIn(4)
-	w.applications, _ = a.Client("app")
+	w.applications, _ = a.NewClientHost("app")
 	w.install(a, "new", nil)
 	if !a.standalone {
 		require.True(w.t, w.execute(newCommand(a, "routes activate a --first")).ok())
@@ -139,7 +139,7 @@ func (w *world) repair() {
 // repairMembers corrects wrong member addresses, or wipes a cluster that has lost its quorum.
 func (w *world) repairMembers(s *site) {
 	s.awaitLeader()
-	if leader := s.Leading(); leader != "" {
+	if leader := s.CurrentLeader(); leader != "" {
 		for _, m := range s.Node(leader).Members() {
 			switch {
 			case !slices.Contains(s.nodes, m.Node):

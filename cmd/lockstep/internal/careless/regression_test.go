@@ -53,7 +53,7 @@ func TestPasswordImportIgnoresRevocationsOfAWipedCluster(t *testing.T) {
 			require.NoError(w.t, admin.New(c.Home()).RevokeCredentials(ctx, forged, false /* allowLockout */))
 		})
 		w.execute(w.issuePassword(a, victim))
-		_, err := a.Node(a.Leading()).Authenticate(w.t.Context(), victim.principal, victim.password(), thiefAddress)
+		_, err := a.Node(a.CurrentLeader()).Authenticate(w.t.Context(), victim.principal, victim.password(), thiefAddress)
 		require.NoError(w.t, err)
 	})
 }

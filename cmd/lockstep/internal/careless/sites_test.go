@@ -43,13 +43,13 @@ func (s *site) Applied(e *engine.Engine, a *replica.Applied) {
 
 func (*site) Restored(*engine.Engine) {}
 
-func (s *site) hasLeader() bool { return s.Leading() != "" }
+func (s *site) hasLeader() bool { return s.CurrentLeader() != "" }
 
 func (s *site) healthy() bool { return s.hasLeader() && !s.partitioned && s.isMember() }
 
 // address returns the leader's address if there is one.
 func (s *site) address() string {
-	if leader := s.Leading(); leader != "" {
+	if leader := s.CurrentLeader(); leader != "" {
 		return s.Address(leader)
 	}
 	return s.Address(s.nodes[0])
@@ -91,7 +91,7 @@ func (s *site) powerOn() {
 func (s *site) startNodes() {
 	s.off = false
 	for _, node := range s.nodes {
-		s.Restart(node)
+		s.StartNode(node)
 	}
 }
 
@@ -105,12 +105,12 @@ func (s *site) setFederationOption() {
 func (w *world) newSite(name string) *site {
 	s := &site{checker: w.checker, incarnation: new(incarnation), prefix: fmt.Sprintf("%s%dn", name, len(w.sites)+1)}
 	cfg := nodestest.Config{
-		Name: name, NodePrefix: s.prefix, Nodes: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, Applied: s,
-		Tune: func(node *nodes.Config) {
+		Name: name, NodePrefix: s.prefix, Nodes: 1, Seed: w.rand.Uint64(), Latency: time.Millisecond, ApplySink: s,
+		Configure: func(node *nodes.Config) {
 			node.FirstToken = 0              // derive it from the clock
 			node.CommitTimeout = time.Second // reduce the cost of simulating an idle cluster
 			if node.Node == s.soleVoter.Node {
-				node.Address, node.Members = s.soleVoter.Address, nil
+				node.Address, node.InitialMembers = s.soleVoter.Address, nil
 			}
 			if !s.standalone {
 				node.Federation = federationName
@@ -118,7 +118,7 @@ func (w *world) newSite(name string) *site {
 		},
 	}
 	if len(w.sites) > 0 {
-		cfg.Beside = w.sites[0].Cluster
+		cfg.ShareNetworkWith = w.sites[0].Cluster
 	}
 	s.Cluster = nodestest.Start(w.t, cfg)
 	s.powerOff()
@@ -139,7 +139,7 @@ func (w *world) install(s *site, origin string, saved *recovery.State) {
 	w.logf("start %v (%s) on %v", s, origin, s.nodes)
 	members := map[string]string{}
 	for _, node := range s.nodes {
-		s.Prepare(nodestest.Extra{Host: node, Members: s.nodes})
+		s.PrepareNode(nodestest.NodeSpec{Host: node, InitialMembers: s.nodes})
 		members[node] = s.Address(node)
 	}
 	time.Sleep(time.Second) // like lockstepd, wait because epochs have one-second resolution

@@ -148,7 +148,7 @@ func (w *world) connect(ctx context.Context, s *site, cfg client.Config, deps cl
 func (w *world) withClient(s *site, network transport.Network, use func(context.Context, *client.Client)) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Second)
 	defer cancel()
-	c, err := w.connect(ctx, s, client.DefaultConfig(s.Address(s.Leading())), client.Deps{Network: network})
+	c, err := w.connect(ctx, s, client.DefaultConfig(s.Address(s.CurrentLeader())), client.Deps{Network: network})
 	if err == nil {
 		use(ctx, c)
 		w.background.Go(func() { _ = c.Close() })

@@ -29,12 +29,12 @@ func TestWatchReportsOutageAndRecovery(t *testing.T) {
 			return said.String()
 		}
 		require.Empty(t, notes())
-		first := cluster.Leader()
+		first := cluster.AwaitLeader()
 		cluster.Crash(first)
 		require.Empty(t, notes(), "an election is no outage")
-		cluster.Crash(cluster.Leader())
+		cluster.Crash(cluster.AwaitLeader())
 		require.Equal(t, 1, strings.Count(notes(), "no leader"))
-		cluster.Restart(first)
+		cluster.StartNode(first)
 		require.Equal(t, 1, strings.Count(notes(), "available again"))
 	})
 }

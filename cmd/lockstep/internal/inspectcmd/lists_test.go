@@ -95,8 +95,8 @@ func TestLongListingsAreStreamed(t *testing.T) {
 				require.Contains(t, string(out), "/near/0")
 				require.Error(t, parse(out, new(any)), format)
 			}
-			a.Restart(a.Names()[0])
-			a.Leader()
+			a.StartNode(a.Names()[0])
+			a.AwaitLeader()
 		}
 	})
 }

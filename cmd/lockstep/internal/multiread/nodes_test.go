@@ -31,17 +31,17 @@ func TestWrongNodeAtMemberAddress(t *testing.T) {
 func TestStatusThroughEmptyNodeFindsTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
-		leader := c.Node(c.Leader())
-		c.Prepare(nodestest.Extra{Host: "n4"}) // its configuration has no member list
-		c.Restart("n4")
-		require.NoError(t, leader.Add(t.Context(), "n4", c.Address("n4")))
+		leader := c.Node(c.AwaitLeader())
+		c.PrepareNode(nodestest.NodeSpec{Host: "n4"}) // its configuration has no member list
+		c.StartNode("n4")
+		require.NoError(t, leader.AddVoter(t.Context(), "n4", c.Address("n4")))
 		c.Await("n4 to vote", func() bool { return leader.Members()[3].Voter })
 		c.Crash("n4")
-		c.Exchange("n4", memstore.New())
-		c.Restart("n4")
+		c.SwapDisk("n4", memstore.New())
+		c.StartNode("n4")
 		c.Sleep(time.Second)
 
-		network, host := c.Client("operator")
+		network, host := c.NewClientHost("operator")
 		c.Net().Partition(host, "n1")
 		operator, err := client.New(t.Context(), client.DefaultConfig(c.Address("n1"), c.Address("n4")), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1)),

@@ -129,7 +129,7 @@ func TestReleaseCoversAllPagesAndSurvivesTheLeader(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.hold(numbered(2*client.DefaultPageSize + 1)...)
 		w.hold("/ab", "/a-b", "/b/a")
-		err := w.Release(t.Context(), revokeAfter(500, func() { w.cluster.Crash(w.cluster.Leader()) }))
+		err := w.Release(t.Context(), revokeAfter(500, func() { w.cluster.Crash(w.cluster.AwaitLeader()) }))
 		w.ends(t.Context(), err, cli.ExitOK, "grants at and below /a: 2001 ended\n")
 		assert.ElementsMatch(t, []string{"/ab", "/a-b", "/b/a"}, w.left())
 	})

@@ -13,12 +13,12 @@ import (
 
 // Node is the node to report on. *nodes.Node implements it.
 type Node interface {
-	// Healthy returns nil while the node is running.
-	Healthy() error
-	// Ready returns nil while the node can serve clients.
-	Ready() error
-	// MayStop returns nil if the cluster would keep its quorum without the node.
-	MayStop() error
+	// CheckLiveness returns nil while the node is running.
+	CheckLiveness() error
+	// CheckReadiness returns nil while the node can serve clients.
+	CheckReadiness() error
+	// CheckSafeToStop returns nil if the cluster would keep its quorum without the node.
+	CheckSafeToStop() error
 	// Status returns the node's view of itself and the cluster.
 	Status() *lockstepv1.Status
 }
@@ -33,9 +33,9 @@ type Node interface {
 //	/status    the node's status as JSON; 64-bit numbers are strings
 func HealthHandler(node Node) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /healthz", check(node.Healthy))
-	mux.Handle("GET /readyz", check(node.Ready))
-	mux.Handle("GET /may-stop", check(node.MayStop))
+	mux.Handle("GET /healthz", check(node.CheckLiveness))
+	mux.Handle("GET /readyz", check(node.CheckReadiness))
+	mux.Handle("GET /may-stop", check(node.CheckSafeToStop))
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { status(w, node.Status()) })
 	return mux
 }
@@ -45,9 +45,9 @@ func check(ask func() error) http.Handler {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		if err := ask(); err != nil {
 			code := http.StatusServiceUnavailable
-			if errors.Is(err, nodes.ErrFewVoters) {
+			if errors.Is(err, nodes.ErrTooFewVoters) {
 				code = http.StatusConflict
-			} else if errors.Is(err, nodes.ErrNeeded) {
+			} else if errors.Is(err, nodes.ErrNeededForQuorum) {
 				code = http.StatusLocked
 			}
 			w.WriteHeader(code)

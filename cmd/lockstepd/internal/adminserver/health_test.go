@@ -17,9 +17,9 @@ import (
 
 type node struct{ healthy, ready error }
 
-func (n node) Healthy() error { return n.healthy }
-func (n node) MayStop() error { return n.ready }
-func (n node) Ready() error   { return n.ready }
+func (n node) CheckLiveness() error   { return n.healthy }
+func (n node) CheckSafeToStop() error { return n.ready }
+func (n node) CheckReadiness() error  { return n.ready }
 func (n node) Status() *lockstepv1.Status {
 	return &lockstepv1.Status{Node: "n1", Term: 7, Leader: &lockstepv1.Member{Node: "n2"}}
 }
@@ -38,9 +38,9 @@ func TestChecks(t *testing.T) {
 	}{
 		"healthy":           {node{}, "/healthz", http.StatusOK},
 		"stopping":          {node{healthy: errors.New("stopping")}, "/healthz", http.StatusServiceUnavailable},
-		"needed for quorum": {node{ready: nodes.ErrNoQuorum}, "/may-stop", http.StatusServiceUnavailable},
-		"keep running":      {node{ready: nodes.ErrNeeded}, "/may-stop", http.StatusLocked},
-		"too few voters":    {node{ready: nodes.ErrFewVoters}, "/may-stop", http.StatusConflict},
+		"needed for quorum": {node{ready: nodes.ErrWouldLoseQuorum}, "/may-stop", http.StatusServiceUnavailable},
+		"keep running":      {node{ready: nodes.ErrNeededForQuorum}, "/may-stop", http.StatusLocked},
+		"too few voters":    {node{ready: nodes.ErrTooFewVoters}, "/may-stop", http.StatusConflict},
 		"ready":             {node{}, "/readyz", http.StatusOK},
 		"no leader":         {node{ready: errors.New("no leader")}, "/readyz", http.StatusServiceUnavailable},
 		"runs, not ready":   {node{ready: errors.New("no leader")}, "/healthz", http.StatusOK},

@@ -34,7 +34,7 @@ type leaderMetrics struct {
 	namespaces                 map[string]*namespace
 }
 
-var _ nodes.Observer = (*Metrics)(nil)
+var _ nodes.MetricsObserver = (*Metrics)(nil)
 
 func newLed(m *Metrics) leaderMetrics {
 	sessions := m.counter("lockstep_sessions_ended_total", "Total number of sessions closed by the client (`ended`) or timed out (`expired`).",
@@ -97,8 +97,8 @@ func newLed(m *Metrics) leaderMetrics {
 	return l
 }
 
-// Led implements nodes.Observer.
-func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) {
+// ObserveLeaderApply implements nodes.MetricsObserver.
+func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.Applied, now engine.LogTime) {
 	l := &m.led
 	closed := a.Entry.Time
 	if closed == 0 {
@@ -127,8 +127,8 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	}
 }
 
-// AttemptRejected implements serve.Meter.
-func (m *Metrics) AttemptRejected(path string) {
+// RecordFailedTryLock implements serve.RequestMeter.
+func (m *Metrics) RecordFailedTryLock(path string) {
 	m.led.attemptsRejected.WithLabelValues(m.led.labels.of(lockpath.Namespace(path))).Inc()
 }
 

@@ -27,7 +27,7 @@ func BenchmarkLed(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		m.Led(nil, a, 1000)
+		m.ObserveLeaderApply(nil, a, 1000)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*pairs), "ns/pair")
 }
@@ -36,13 +36,13 @@ func BenchmarkLed(b *testing.B) {
 func BenchmarkScrape(b *testing.B) {
 	m := New()
 	for i := range 2 * MaxNamespaces {
-		m.Led(nil,
+		m.ObserveLeaderApply(nil,
 			&replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },
-		Lag: func() serve.Lag { return serve.Lag{} }, RejectedCertificates: func() uint64 { return 0 },
-		Blocked: func() serve.Blocked { return serve.Blocked{} }, Capacity: func() capacity.Report { return nil },
+		Lag: func() serve.ReplicationLag { return serve.ReplicationLag{} }, RejectedCertificates: func() uint64 { return 0 },
+		Blocked: func() serve.BlockingAges { return serve.BlockingAges{} }, Capacity: func() capacity.Report { return nil },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {

@@ -39,9 +39,9 @@ type Deps struct {
 	// Capacity returns the usage of all limits.
 	Capacity func() capacity.Report
 	// Blocked returns the waiting requests and the grants blocking them.
-	Blocked func() serve.Blocked
+	Blocked func() serve.BlockingAges
 	// Lag queries the leader for this node's replication lag.
-	Lag func() serve.Lag
+	Lag func() serve.ReplicationLag
 	// RejectedCertificates returns the number of connections rejected because of a bad certificate.
 	RejectedCertificates func() uint64
 	// DiskFree returns the available space on the data volume, in bytes.
@@ -93,10 +93,10 @@ func (m *Metrics) Handler() http.Handler {
 	})
 }
 
-// Heartbeat implements nodes.Observer.
+// Heartbeat implements nodes.MetricsObserver.
 func (m *Metrics) Heartbeat(took time.Duration) { m.heartbeats.Observe(took.Seconds()) }
 
-// Expiry implements nodes.Observer.
+// Expiry implements nodes.MetricsObserver.
 func (m *Metrics) Expiry(late time.Duration) { m.expiries.Observe(late.Seconds()) }
 
 // Backups updates the scheduled backup metrics. The caller must not modify state afterward.

@@ -32,7 +32,7 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	m.Attach(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, Lag: node.Lag, Blocked: node.Blocked,
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Problems: node.Problems, Lag: node.Lag, Blocked: node.BlockingAges,
 		Capacity:             node.Capacity,
 		RejectedCertificates: func() uint64 { return 7 },
 		DiskFree:             func() (uint64, error) { return 4 << 30, nil },
@@ -59,8 +59,8 @@ func TestLeaderMetrics(t *testing.T) {
 		m := New()
 		store := memstore.New()
 		c := clienttest.Start(t, nodestest.Config{
-			Nodes: 1, Observer: func(string) nodes.Observer { return m },
-			Stores: func(string) raftwire.Stores {
+			Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m },
+			NewStores: func(string) raftwire.Stores {
 				return raftwire.Stores{Log: m.Log(store), Stable: store, Snapshots: store}
 			},
 		})
@@ -145,7 +145,7 @@ func TestBackupMetrics(t *testing.T) {
 func TestNamespacesAreBounded(t *testing.T) {
 	m := New()
 	for i := range 10 * MaxNamespaces {
-		m.Led(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{
+		m.ObserveLeaderApply(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d/a/b", i)},
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d", i)},
 		}}}, 0)
@@ -160,11 +160,11 @@ func TestScrapeWithoutDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
 		defer c.Stop()
-		c.Leader()
+		c.AwaitLeader()
 		m := New()
 		m.Attach(Deps{
 			Stats: c.Node("n1").Stats, Problems: c.Node("n1").Problems, Certificates: func() []Certificate { return nil },
-			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RejectedCertificates: func() uint64 { return 0 },
+			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").BlockingAges, RejectedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") }, Capacity: c.Node("n1").Capacity,
 		})
 		w := httptest.NewRecorder()
@@ -177,7 +177,7 @@ func TestScrapeWithoutDisk(t *testing.T) {
 func TestLeaseMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New()
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1, Observer: func(string) nodes.Observer { return m }})
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
 		caller, _ := c.Connect(t)
 		take := func() *client.Lease {
 			lease, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/jobs/a", TTL: 10 * time.Second})
@@ -230,7 +230,7 @@ func TestOldPasswordsDoNotHideTheNextToExpire(t *testing.T) {
 	now := time.Unix(2e9, 0)
 	var all []nodes.PasswordExpiry
 	for day := 100; day > -100; day-- {
-		all = append(all, nodes.PasswordExpiry{ID: strconv.Itoa(day), At: now.AddDate(0, 0, day)})
+		all = append(all, nodes.PasswordExpiry{ID: strconv.Itoa(day), ExpiresAt: now.AddDate(0, 0, day)})
 	}
 	next := nextToExpire(all, now.Add(time.Minute))
 	require.Len(t, next, maxPasswords)
@@ -240,7 +240,7 @@ func TestOldPasswordsDoNotHideTheNextToExpire(t *testing.T) {
 func TestIgnoredLocksNeitherShowNorHideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New("/shop/primary", "/shop/leader:*")
-		c := clienttest.Start(t, nodestest.Config{Nodes: 1, Observer: func(string) nodes.Observer { return m }})
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1, NewObserver: func(string) nodes.MetricsObserver { return m }})
 		caller, _ := c.Connect(t)
 		_, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/shop/leader:rate", TTL: time.Second})
 		require.NoError(t, err)
@@ -277,7 +277,7 @@ func TestRunAndRateLimitMetrics(t *testing.T) {
 		}}
 		applied.Entry.Commands = []engine.Command{request, request, request, &engine.TakePermits{Limits: request.Limits, Withdraw: true}}
 		m, now := New(), float64(time.Now().Unix())
-		m.Led(nil, applied, 0)
+		m.ObserveLeaderApply(nil, applied, 0)
 
 		s := scrape(t, m, c.Node("n1"))
 		for series, want := range map[string]float64{

@@ -55,7 +55,7 @@ func (n *namespaceLabels) of(name string) string {
 
 // oldest returns the age of the oldest entry in each namespace, keyed by label value. Namespaces with
 // no entries report 0.
-func (n *namespaceLabels) oldest(all []serve.Aged, ignore engine.IgnoredPaths) map[string]time.Duration {
+func (n *namespaceLabels) oldest(all []serve.PathAge, ignore engine.IgnoredPaths) map[string]time.Duration {
 	ages := map[string]time.Duration{otherNamespaces: 0}
 	n.mu.Lock()
 	for name := range n.named {

@@ -19,7 +19,9 @@ const (
 // nextToExpire returns up to maxPasswords passwords with the earliest expiry, excluding any that
 // expired more than expiredFor ago. It modifies the input slice.
 func nextToExpire(all []nodes.PasswordExpiry, now time.Time) []nodes.PasswordExpiry {
-	all = slices.DeleteFunc(all, func(p nodes.PasswordExpiry) bool { return now.Sub(p.At) > expiredFor })
-	slices.SortFunc(all, func(a, b nodes.PasswordExpiry) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.ID, b.ID)) })
+	all = slices.DeleteFunc(all, func(p nodes.PasswordExpiry) bool { return now.Sub(p.ExpiresAt) > expiredFor })
+	slices.SortFunc(all, func(a, b nodes.PasswordExpiry) int {
+		return cmp.Or(a.ExpiresAt.Compare(b.ExpiresAt), cmp.Compare(a.ID, b.ID))
+	})
 	return all[:min(len(all), maxPasswords)]
 }

@@ -13,9 +13,9 @@ import (
 // requestMetrics measures requests from directly connected clients. All series are initialized up
 // front, because Prometheus misses the first increase of a new series.
 type requestMetrics struct {
-	ended        [serve.Protocols][serve.Outcomes]prometheus.Counter
-	durations    [serve.Protocols]prometheus.Observer
-	failedLogins [serve.Protocols]atomic.Uint64
+	ended        [serve.NumProtocols][serve.NumOutcomes]prometheus.Counter
+	durations    [serve.NumProtocols]prometheus.Observer
+	failedLogins [serve.NumProtocols]atomic.Uint64
 	redisErrors  *prometheus.CounterVec
 }
 
@@ -28,9 +28,9 @@ func newRequests(m *Metrics) *requestMetrics {
 		redisErrors: m.counter("lockstep_redis_errors_total",
 			"Total number of Redis commands that returned an error. Client libraries may hide these errors.", "reason"),
 	}
-	for protocol := range serve.Protocols {
+	for protocol := range serve.NumProtocols {
 		r.durations[protocol] = durations.WithLabelValues(protocol.String())
-		for outcome := range serve.Outcomes {
+		for outcome := range serve.NumOutcomes {
 			r.ended[protocol][outcome] = ended.WithLabelValues(protocol.String(), outcome.String())
 		}
 	}
@@ -40,16 +40,20 @@ func newRequests(m *Metrics) *requestMetrics {
 	return r
 }
 
-// Request implements serve.Meter.
-func (m *Metrics) Request(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
+// RecordRequest implements serve.RequestMeter.
+func (m *Metrics) RecordRequest(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
 	m.requests.ended[protocol][outcome].Inc()
-	if took != serve.Untimed {
+	if took != serve.NoLatency {
 		m.requests.durations[protocol].Observe(took.Seconds())
 	}
 }
 
-// LoginFailed implements serve.Meter.
-func (m *Metrics) LoginFailed(protocol serve.Protocol) { m.requests.failedLogins[protocol].Add(1) }
+// RecordLoginFailure implements serve.RequestMeter.
+func (m *Metrics) RecordLoginFailure(protocol serve.Protocol) {
+	m.requests.failedLogins[protocol].Add(1)
+}
 
-// RedisError implements serve.Meter.
-func (m *Metrics) RedisError(reason string) { m.requests.redisErrors.WithLabelValues(reason).Inc() }
+// RecordRedisError implements serve.RequestMeter.
+func (m *Metrics) RecordRedisError(reason string) {
+	m.requests.redisErrors.WithLabelValues(reason).Inc()
+}

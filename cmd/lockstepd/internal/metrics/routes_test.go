@@ -16,7 +16,7 @@ import (
 func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b", "c")
-		of := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.Leader())) }
+		of := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.AwaitLeader())) }
 		// alerting reports whether the LockstepRangeWithoutOwner alert would fire for a cluster.
 		alerting := func(owner string) (fires bool) {
 			labels := `{federation="test",owner="` + owner + `"}`

@@ -21,7 +21,7 @@ type reading struct {
 	deps     Deps
 	stats    nodes.Stats
 	problems health.Problems
-	lag      serve.Lag
+	lag      serve.ReplicationLag
 	capacity capacity.Report
 	// waits and grants hold the age of the oldest waiting request and the oldest blocking grant in each namespace.
 	waits, grants map[string]time.Duration
@@ -44,7 +44,7 @@ func (r *reading) report(metric declare) {
 	gauge := func(name, help string, value float64) { metric(name, Gauge, help)(value) }
 	counter := func(name, help string, value float64) { metric(name, Counter, help)(value) }
 	s := &r.stats
-	gauge("lockstep_leader", "Whether this node is the leader (1) or not (0).", number(s.Serving))
+	gauge("lockstep_leader", "Whether this node is the leader (1) or not (0).", number(s.IsServingAsLeader))
 	gauge("lockstep_ready", "Whether this node can serve clients (1) or not (0). Matches `/readyz`.",
 		number(len(r.problems.Failures(r.deps.Node)) == 0))
 	problem := metric("lockstep_problem", Gauge, "Whether this node is reporting the given health problem (1) or not (0).", "code",
@@ -54,24 +54,24 @@ func (r *reading) report(metric declare) {
 	}
 	gauge("lockstep_raft_term", "Current Raft term. Increases with each election.", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "Index of the last log entry known to be committed.", float64(s.Raft.CommitIndex))
-	gauge("lockstep_raft_applied_index", "Index of the last log entry applied by this node.", float64(s.Index))
+	gauge("lockstep_raft_applied_index", "Index of the last log entry applied by this node.", float64(s.AppliedIndex))
 	gauge("lockstep_lag_entries", "Number of entries committed by the leader but not yet applied by this node.", float64(r.lag.Entries))
 	gauge("lockstep_lag_seconds", "Time since this node was last confirmed to be up to date. Keeps growing during a network partition.",
-		r.lag.Time.Seconds())
+		r.lag.SinceUpToDate.Seconds())
 	gauge("lockstep_raft_snapshot_index", "Index of the last log entry in the latest snapshot.", float64(s.Raft.SnapshotIndex))
-	gauge("lockstep_sessions", "Number of open sessions in the cluster.", float64(s.Counts.Sessions))
-	gauge("lockstep_leases", "Number of leases in the cluster that are holding or waiting for locks.", float64(s.Counts.Leases))
-	gauge("lockstep_locks", "Number of locks in the cluster with a holder, waiter, lock delay or value.", float64(s.Counts.Locks))
-	gauge("lockstep_grants", "Number of active grants in the cluster.", float64(s.Counts.Grants))
-	gauge("lockstep_waiters", "Number of requests in the cluster that are waiting for a lock.", float64(s.Counts.Waiters))
+	gauge("lockstep_sessions", "Number of open sessions in the cluster.", float64(s.EngineCounts.Sessions))
+	gauge("lockstep_leases", "Number of leases in the cluster that are holding or waiting for locks.", float64(s.EngineCounts.Leases))
+	gauge("lockstep_locks", "Number of locks in the cluster with a holder, waiter, lock delay or value.", float64(s.EngineCounts.Locks))
+	gauge("lockstep_grants", "Number of active grants in the cluster.", float64(s.EngineCounts.Grants))
+	gauge("lockstep_waiters", "Number of requests in the cluster that are waiting for a lock.", float64(s.EngineCounts.Waiters))
 	counter("lockstep_client_requests_total", "Total number of requests from clients connected to this node, excluding heartbeats.",
-		float64(s.Requests))
+		float64(s.RequestCount))
 	counter("lockstep_bugs_total",
-		"Total number of requests that failed with an internal error. See the node's log for details.", float64(s.Bugs))
+		"Total number of requests that failed with an internal error. See the node's log for details.", float64(s.PanicCount))
 	counter("lockstep_failed_validations_total", "Total number of validation requests for grants that no longer exist.",
 		float64(s.FailedValidations))
 	counter("lockstep_audit_lost_total",
-		"Total number of audit records dropped because of overload or write errors.", float64(s.AuditLost))
+		"Total number of audit records dropped because of overload or write errors.", float64(s.AuditRecordsLost))
 	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.", float64(s.Watches.TooSlow))
 	counter("lockstep_log_written_bytes_total", "Total bytes of entries written to the Raft log.", float64(s.Raft.LogBytes))
 	counter("lockstep_snapshots_received_total", "Total number of snapshots received from the leader to catch up.", float64(s.Raft.Installs))
@@ -88,8 +88,8 @@ func (r *reading) report(metric declare) {
 	node(1, r.deps.Node, r.deps.Cluster)
 	connections := metric("lockstep_client_connections", Gauge,
 		"Number of client connections, either `direct` or `relayed` to the leader by other nodes.", "route")
-	connections(float64(s.Clients), "direct")
-	connections(float64(s.Relayed), "relayed")
+	connections(float64(s.DirectClients), "direct")
+	connections(float64(s.RelayedClients), "relayed")
 	peers := metric("lockstep_peer_connected", Gauge, "Whether this node is connected to the peer (1) or not (0).", "peer")
 	for peer, connected := range s.Peers.Connected {
 		peers(number(connected), peer)
@@ -97,7 +97,7 @@ func (r *reading) report(metric declare) {
 	split := metric("lockstep_split_brain", Gauge,
 		"Whether this node has detected a split brain (1) or not (0), by kind: `diverged_replica`, `copied_disk` or `rival_cluster`.", "kind")
 	for _, kind := range splitbrain.Kinds() {
-		split(number(slices.ContainsFunc(s.SplitBrain, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
+		split(number(slices.ContainsFunc(s.SplitBrainFindings, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
 	}
 	rejected := metric("lockstep_streams_rejected_total", Counter, "Total number of client and peer streams rejected by this node.", "reason")
 	for code, n := range s.Peers.Rejected {
@@ -144,8 +144,8 @@ func (r *reading) reportCredentials(metric declare) {
 	}
 	passwords := metric("lockstep_password_expiry_timestamp_seconds", Gauge,
 		"Unix time at which a password expires. Reported for the next 20 passwords to expire, until one hour after expiry.", "password_id")
-	for _, p := range nextToExpire(r.stats.Passwords, time.Now()) {
-		passwords(float64(p.At.Unix()), p.ID)
+	for _, p := range nextToExpire(r.stats.PasswordExpiries, time.Now()) {
+		passwords(float64(p.ExpiresAt.Unix()), p.ID)
 	}
 	expiry := metric("lockstep_certificate_expiry_timestamp_seconds", Gauge,
 		"Unix time at which the certificate expires.", "certificate")
@@ -196,7 +196,7 @@ func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	deps := s.metrics.deps
 	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), problems: deps.Problems(), capacity: deps.Capacity()}
 	blocked, labels := deps.Blocked(), s.metrics.led.labels
-	r.waits, r.grants = labels.oldest(blocked.Waits, s.metrics.ignore), labels.oldest(blocked.Grants, s.metrics.ignore)
+	r.waits, r.grants = labels.oldest(blocked.WaitAges, s.metrics.ignore), labels.oldest(blocked.GrantAges, s.metrics.ignore)
 	r.failedLogins = map[string]uint64{"tls": deps.RejectedCertificates()}
 	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
 		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()

@@ -16,8 +16,8 @@ func NewHeartbeatCaller(tb testing.TB, conn transport.Conn) *HeartbeatCaller {
 	return &HeartbeatCaller{newCaller(tb, conn, transport.PurposeHeartbeat)}
 }
 
-// Heartbeats returns a request with one heartbeat for each session.
-func Heartbeats(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
+// HeartbeatFrame returns a request with one heartbeat for each session.
+func HeartbeatFrame(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
 	bundle := new(lockstepv1.SendHeartbeats)
 	for _, session := range sessions {
 		bundle.Heartbeats = append(bundle.Heartbeats, &lockstepv1.Heartbeat{Session: session})
@@ -25,7 +25,7 @@ func Heartbeats(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}}
 }
 
-// Beat sends Heartbeats and waits for the reply.
-func (b *HeartbeatCaller) Beat(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
-	return b.Call(Heartbeats(0, sessions...))
+// SendHeartbeats sends one heartbeat for each session and waits for the reply.
+func (b *HeartbeatCaller) SendHeartbeats(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
+	return b.Call(HeartbeatFrame(0, sessions...))
 }

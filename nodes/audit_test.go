@@ -21,12 +21,12 @@ import (
 
 // A client may disconnect during a membership change and retry through another node.
 func TestMembershipChangesRecordedOnce(t *testing.T) {
-	log := new(nodestest.Notes)
-	inCluster(t, nodestest.Config{Latency: 10 * time.Millisecond, Audit: log}, func(t *testing.T, c *nodestest.Cluster) {
-		c.Prepare(nodestest.Extra{Host: "n4"})
-		settle(c, 5*time.Second)
-		leader, follower := c.Leader(), c.Followers()[0]
-		network, _ := c.Client("operator")
+	log := new(nodestest.MemoryAuditLog)
+	withCluster(t, nodestest.Config{Latency: 10 * time.Millisecond, AuditLog: log}, func(t *testing.T, c *nodestest.Cluster) {
+		c.PrepareNode(nodestest.NodeSpec{Host: "n4"})
+		waitFor(c, 5*time.Second)
+		leader, follower := c.AwaitLeader(), c.Followers()[0]
+		network, _ := c.NewClientHost("operator")
 		for _, step := range []struct {
 			change              lockstepv1.ChangeMember_Change
 			old, from, node, at string
@@ -46,9 +46,9 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 			{
 				change: lockstepv1.ChangeMember_CHANGE_REPLACE, node: follower,
 				record: "replace " + follower, before: func() { c.Crash(follower) }, behind: func() {
-					c.Exchange(follower, nil)
-					c.Restart(follower)
-					awaitVote(c, follower)
+					c.SwapDisk(follower, nil)
+					c.StartNode(follower)
+					awaitVoter(c, follower)
 				},
 			},
 			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, from: leader, node: follower, record: "transfer " + leader + " -> " + follower},
@@ -61,23 +61,23 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 				Change: step.change, ReplacedNode: step.old, ExpectedLeader: step.from, Node: step.node, Address: step.at,
 				ClientLabel: "alice@laptop[7] members", Host: "laptop",
 			}}}
-			first := c.Connect(network, c.Leader())
+			first := c.Connect(network, c.AwaitLeader())
 			caller := nodestest.NewCaller(t, first)
 			_, err := caller.Send(request)
 			require.NoError(t, err)
 			<-c.Clocks().Mono.After(15 * time.Millisecond) // the leader has the request but has not replicated it yet
 			require.NoError(t, first.Close("the client goes to another node"))
 			for done := false; !done; {
-				caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
+				caller := nodestest.NewCaller(t, c.Connect(network, c.AwaitLeader()))
 				response, err := caller.Call(request)
 				done = err == nil && response.GetMemberList() != nil
 				if !done {
 					require.Contains(t, []lockstepv1.Code{lockstepv1.Code_CODE_NO_LEADER, 0}, response.GetProblem().GetCode(), response)
-					settle(c, time.Second)
+					waitFor(c, time.Second)
 				}
 			}
-			settle(c, time.Second)
-			records := log.Take(audit.MembersChanged)
+			waitFor(c, time.Second)
+			records := log.TakeRecords(audit.MembersChanged)
 			if assert.Len(t, records, 1, step.record) {
 				assert.Contains(t, records[0].Reason, step.record)
 				assert.Equal(t, "operator", records[0].Principal)
@@ -91,17 +91,17 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 }
 
 func TestRejectionsRecordClientHost(t *testing.T) {
-	log := new(nodestest.Notes)
-	inCluster(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) {
+	log := new(nodestest.MemoryAuditLog)
+	withCluster(t, nodestest.Config{AuditLog: log, Configure: func(cfg *nodes.Config) {
 		cfg.Operators = []string{"ops"}
 	}}, func(t *testing.T, c *nodestest.Cluster) {
-		leader, follower := c.Leader(), c.Followers()[0]
-		network, host := c.Client("guest")
-		remove := changeMember(lockstepv1.ChangeMember_CHANGE_REMOVE, follower, "")
+		leader, follower := c.AwaitLeader(), c.Followers()[0]
+		network, host := c.NewClientHost("guest")
+		remove := changeMemberFrame(lockstepv1.ChangeMember_CHANGE_REMOVE, follower, "")
 		rejected := func(node string) audit.Record {
-			response := nodestest.NewCaller(t, c.Connect(network, node)).Must(remove)
+			response := nodestest.NewCaller(t, c.Connect(network, node)).MustCall(remove)
 			require.Equal(t, lockstepv1.Reason_REASON_FORBIDDEN, response.GetRejection().GetReason(), response)
-			records := log.Take(audit.Rejected)
+			records := log.TakeRecords(audit.Rejected)
 			require.Len(t, records, 1)
 			require.Equal(t, "guest", records[0].Principal)
 			return records[0]
@@ -114,61 +114,61 @@ func TestRejectionsRecordClientHost(t *testing.T) {
 	})
 }
 
-// openRecorder records the node through which each session was opened.
-type openRecorder struct {
-	nodestest.Notes
-	mu  sync.Mutex
-	all []string
+// sessionOpenRecorder records the node through which each session was opened.
+type sessionOpenRecorder struct {
+	nodestest.MemoryAuditLog
+	mu           sync.Mutex
+	descriptions []string
 }
 
-func (o *openRecorder) Applied(_ *engine.Engine, a *replica.Applied) {
+func (o *sessionOpenRecorder) Applied(_ *engine.Engine, a *replica.Applied) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, ev := range a.Outcome.Events {
 		if ev.Kind == engine.EventSessionOpened {
-			o.all = append(o.all, ev.Name+" through "+a.Origins[ev.Command].Relay)
+			o.descriptions = append(o.descriptions, ev.Name+" through "+a.Origins[ev.Command].Relay)
 		}
 	}
 }
 
 // The leader replicates the name of the relaying node.
 func TestRelayNodeIsReplicated(t *testing.T) {
-	log := new(openRecorder)
-	tune := func(cfg *nodes.Config) { cfg.WallTime = true }
-	inCluster(t, nodestest.Config{Audit: log, Tune: tune}, func(t *testing.T, c *nodestest.Cluster) {
+	log := new(sessionOpenRecorder)
+	configure := func(cfg *nodes.Config) { cfg.WallTime = true }
+	withCluster(t, nodestest.Config{AuditLog: log, Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		follower := c.Followers()[0]
-		newRawClient(t, c, "near", c.Leader())
+		newRawClient(t, c, "near", c.AwaitLeader())
 		newRawClient(t, c, "far", follower)
-		settle(c, time.Second)
+		waitFor(c, time.Second)
 		log.mu.Lock()
 		defer log.mu.Unlock()
-		slices.Sort(log.all)
+		slices.Sort(log.descriptions)
 		far := "far through " + follower
-		assert.Equal(t, []string{far, far, far, "near through ", "near through ", "near through "}, log.all)
+		assert.Equal(t, []string{far, far, far, "near through ", "near through ", "near through "}, log.descriptions)
 	})
 }
 
-// full is an audit log that has evicted some of a principal's records.
-type full struct{ nodestest.Notes }
+// evictedAuditLog is an audit log that has evicted some of a principal's records.
+type evictedAuditLog struct{ nodestest.MemoryAuditLog }
 
-func (*full) Search(context.Context, audit.Query) (audit.Found, error) {
+func (*evictedAuditLog) Search(context.Context, audit.Query) (audit.Found, error) {
 	return audit.Found{Missing: []audit.Span{{Through: audit.Position{Epoch: 1, Index: 9}, Of: audit.Use, Principal: "secret", Lost: 7}}}, nil
 }
 
 func TestHistoryGapsHidePrincipals(t *testing.T) {
-	inCluster(t, nodestest.Config{Audit: new(full)}, func(t *testing.T, c *nodestest.Cluster) {
-		ops := newRawClient(t, c, "ops", c.Leader())
-		done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", authz.Admin), allow("reader", "/mine", authz.Read)))
+	withCluster(t, nodestest.Config{AuditLog: new(evictedAuditLog)}, func(t *testing.T, c *nodestest.Cluster) {
+		ops := newRawClient(t, c, "ops", c.AwaitLeader())
+		done := ops.opsStream.MustCall(aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("reader", "/mine", authz.Read)))
 		require.NotNil(t, done.GetDone(), "%v", done)
-		ask := func(g *rawClient) *lockstepv1.HistoryGap {
-			response := g.ops.Must(&lockstepv1.ClientFrame{
+		fetchGap := func(g *rawClient) *lockstepv1.HistoryGap {
+			response := g.opsStream.MustCall(&lockstepv1.ClientFrame{
 				Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
 			})
 			require.Len(t, response.GetHistory().GetGaps(), 1, response)
 			return response.GetHistory().GetGaps()[0]
 		}
-		assert.Equal(t, "secret", ask(ops).GetPrincipal())
-		hidden := ask(newRawClient(t, c, "reader", c.Leader()))
+		assert.Equal(t, "secret", fetchGap(ops).GetPrincipal())
+		hidden := fetchGap(newRawClient(t, c, "reader", c.AwaitLeader()))
 		assert.Equal(t, "use", hidden.GetAction(), "something may be missing")
 		assert.Empty(t, hidden.GetPrincipal())
 		assert.Zero(t, hidden.GetLostRecords())

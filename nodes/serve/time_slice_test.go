@@ -17,7 +17,7 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 		clock, slots := clockwork.NewFakeClock(), fairshare.NewFairSemaphore(1)
 		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).Enter("busy")
 		slots.Acquire("busy")
-		work := turn{slots: slots, clock: clock, principal: "busy", account: account, began: clock.Now()}
+		work := timeSlice{largeReplySlots: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
 		served := map[string]*atomic.Bool{"busy": {}, "other": {}}
 		for _, principal := range []string{"busy", "other"} {
 			go func() {
@@ -27,15 +27,15 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		for range time.Second / maxTurn {
-			clock.Advance(maxTurn)
-			for range stepsPerLook {
-				work.step()
+		for range time.Second / maxTimeSlice {
+			clock.Advance(maxTimeSlice)
+			for range stepsPerClockRead {
+				work.stepAndMaybeYield()
 			}
 			require.True(t, served["other"].Load())
 			require.False(t, served["busy"].Load(), "one principal's unfinished responses would pile up")
 		}
-		work.end()
+		work.chargeAndRelease()
 		require.InDelta(t, 15, account.WorkDebt(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")
 	})
 }

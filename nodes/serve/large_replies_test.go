@@ -21,9 +21,9 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// fullLock returns a replica with one lock that has the longest path and the maximum number of
+// newReplicaWithMaxHolders returns a replica with one lock that has the longest path and the maximum number of
 // holders.
-func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
+func newReplicaWithMaxHolders(t *testing.T) (r *replica.Replica, path string, holders int) {
 	t.Helper()
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
@@ -55,34 +55,32 @@ func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
 	return r, path, holders
 }
 
-// allOperators treats every principal as an operator.
-type allOperators struct{ Operators }
+type everyoneIsOperator struct{ AccessController }
 
-func (allOperators) Operator(string) bool { return true }
+func (everyoneIsOperator) IsOperator(string) bool { return true }
 
-// nobody treats no principal as an operator.
-func nobody(string) bool { return false }
+func neverOperator(string) bool { return false }
 
-// piped is a sink backed by a FrameWriter instead of a stream.
-type piped struct{ *transport.FrameWriter }
+// writerSink is a sink backed by a FrameWriter instead of a stream.
+type writerSink struct{ *transport.FrameWriter }
 
-func (p piped) end(why error) { p.Fail(why) }
+func (p writerSink) disconnect(cause error) { p.Fail(cause) }
 
-// requestOf builds a valid request from the given caller.
-func requestOf(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
+// newTestRequest builds a valid request from the given caller.
+func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 	t.Helper()
-	q, err := parsed(f, "")
+	q, err := parseFrame(f, "")
 	require.NoError(t, err)
 	q.Caller = c
 	return q
 }
 
-func TestFullLockResponse(t *testing.T) {
-	r, path, holders := fullLock(t)
+func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
+	r, path, holders := newReplicaWithMaxHolders(t)
 	in, out := io.Pipe()
-	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
-	c := s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
-	defer c.out.end(io.ErrClosedPipe)
+	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+	c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+	defer c.sink.disconnect(io.ErrClosedPipe)
 	defer in.Close()
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
 	for id, f := range []*lockstepv1.ClientFrame{
@@ -90,7 +88,7 @@ func TestFullLockResponse(t *testing.T) {
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}},
 	} {
 		f.Id = uint64(id) + 1
-		requestOf(t, c, f).respondToRead()
+		newTestRequest(t, c, f).respondToRead()
 		response := new(lockstepv1.NodeFrame)
 		require.NoError(t, transport.ReadMessage(frames, response))
 		assert.Equal(t, f.GetId(), response.GetId())
@@ -102,42 +100,42 @@ func TestFullLockResponse(t *testing.T) {
 
 // Unread replies must not exhaust the node's memory. Once a principal reaches the limit, its large
 // reads are rejected until it drains the backlog. Other principals are unaffected.
-func TestUnreadResponsesAreBounded(t *testing.T) {
-	r, path, _ := fullLock(t)
-	s := &Server{replica: r, clocks: clocks.Steady(), operators: allOperators{}, largeSlots: fairshare.NewFairSemaphore(maxConcurrentLarge())}
-	shares := fairshare.New(fairshare.DefaultLimits(), nobody)
-	ask := func(principal string) *lockstepv1.Problem {
+func TestUnreadResponseMemoryIsLimited(t *testing.T) {
+	r, path, _ := newReplicaWithMaxHolders(t)
+	s := &Server{replica: r, clocks: clocks.Steady(), accessControl: everyoneIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies())}
+	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
+	sendRead := func(principal string) *lockstepv1.Problem {
 		account := shares.Enter(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
-		c := s.newCaller(&conn{account: account}, piped{transport.NewCountedWriter(out, maxUnsentBytes, unread(account))})
-		q := requestOf(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
-		responded, r := make(chan struct{}), *q.row
-		r.response = func(q *request) {
-			explain(q)
+		c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewCountedWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
+		q := newTestRequest(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
+		responded, r := make(chan struct{}), *q.spec
+		r.handler = func(q *request) {
+			explainLock(q)
 			close(responded)
 		}
-		q.row = &r
-		go q.respondLarge(0)
+		q.spec = &r
+		go q.respondToLargeRead(0)
 		select {
 		case <-responded:
 			return nil
-		case problem := <-problems(in):
+		case problem := <-readFirstProblem(in):
 			return problem
 		}
 	}
 	limit := fairshare.DefaultLimits()[fairshare.Responses]
 	shares.Enter("p").Add(fairshare.Responses, limit-2*maxUnsentBytes) // simulate unread responses on other streams
-	asked := 1
-	for ; ask("p") == nil; asked++ {
-		require.Less(t, asked, 5)
+	sent := 1
+	for ; sendRead("p") == nil; sent++ {
+		require.Less(t, sent, 5)
 	}
-	require.Greater(t, asked, 1)
-	require.Nil(t, ask("q"))
+	require.Greater(t, sent, 1)
+	require.Nil(t, sendRead("q"))
 }
 
-// problems returns a channel that receives the first reply if it is small.
-func problems(in io.Reader) <-chan *lockstepv1.Problem {
+// readFirstProblem returns a channel that receives the first reply if it is small.
+func readFirstProblem(in io.Reader) <-chan *lockstepv1.Problem {
 	c := make(chan *lockstepv1.Problem, 1)
 	go func() {
 		var first [1]byte

@@ -1,0 +1,49 @@
+package nodestest
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"lockstep/engine"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/group/replica"
+)
+
+// MemoryAuditLog is an in-memory audit log that only keeps node-local records.
+type MemoryAuditLog struct {
+	mu      sync.Mutex
+	records []audit.Record
+}
+
+var _ audit.Log = (*MemoryAuditLog)(nil)
+
+// Applied implements replica.Sink.
+func (*MemoryAuditLog) Applied(*engine.Engine, *replica.Applied) {}
+
+// Restored implements replica.Sink.
+func (*MemoryAuditLog) Restored(*engine.Engine) {}
+
+// Search always returns an empty result.
+func (*MemoryAuditLog) Search(context.Context, audit.Query) (audit.Found, error) {
+	return audit.Found{}, nil
+}
+
+// Lost returns 0.
+func (*MemoryAuditLog) Lost() uint64 { return 0 }
+
+// Note implements audit.Log.
+func (n *MemoryAuditLog) Note(r audit.Record) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.records = append(n.records, r)
+}
+
+// TakeRecords returns the records with the given action and clears the log.
+func (n *MemoryAuditLog) TakeRecords(action audit.Action) []audit.Record {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	records := slices.DeleteFunc(n.records, func(r audit.Record) bool { return r.Action != action })
+	n.records = nil
+	return records
+}

@@ -1,0 +1,170 @@
+package serve
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/nodes/fairshare"
+	"lockstep/transport"
+)
+
+// Responses to list, explain and session state requests are cheap to ask for but can be large, and the
+// node has to buffer them until the client reads them.
+const (
+	// maxUnsentBytes is the send buffer limit per stream. A client that exceeds it is disconnected.
+	maxUnsentBytes = 8 << 20
+	// slowReaderBacklogBytes is the lower per-stream limit that applies while the principal is over its share
+	// of response memory.
+	slowReaderBacklogBytes = 64 << 10
+	// rateLimitPause is how long the node stops reading from a stream after a request exceeds a
+	// rate limit. memoryLimitPause is the equivalent for the memory limit. Both are multiplied by the
+	// number of streams that are paused for the principal, up to maxOverLimitPause.
+	rateLimitPause    = 10 * time.Millisecond
+	memoryLimitPause  = time.Second
+	maxOverLimitPause = 10 * time.Second
+	// maxOverLimitStreak is the number of consecutive limit rejections after which a relayed stream is closed.
+	maxOverLimitStreak = 1000
+	// writeTimeout is how long a client may take to read the next writeChunkBytes.
+	writeTimeout    = 15 * time.Second
+	writeChunkBytes = 256 << 10
+	// maxPendingReads is the number of pending reads at which the node stops reading from a stream.
+	maxPendingReads = 256
+	// largeSessionThreshold is the number of grants and waiters above which a session's state is treated as a large reply.
+	largeSessionThreshold = 1000
+)
+
+// maxConcurrentLargeReplies returns the number of large replies that can be built concurrently. It leaves
+// half of the CPUs for other work.
+func maxConcurrentLargeReplies() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+
+// sleep waits for d and returns false if ctx is canceled. It is used for all throttling. If it returns
+// false, the caller must abandon its work, or clients could bypass the delay by canceling requests.
+func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	timer := s.clocks.Mono.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.Chan():
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// reserveCPUTime charges the principal for the estimated CPU time of a large response, waits until the
+// rate limit allows it, and returns the estimate. It runs before the freshness check, which would
+// otherwise unblock hundreds of reads simultaneously. It returns false if the request is canceled.
+func (q *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
+	if q.isOperator() {
+		return 0, true
+	}
+	wait, prepaid := q.conn.usageAccount.ReserveWork(q.server.clocks.Mono.Now())
+	if !q.server.sleep(q.ctx, wait) { // a canceled request must not delay the principal's later ones
+		q.refundCPUTime(prepaid)
+		return 0, false
+	}
+	return prepaid, true
+}
+
+// respondToLargeRead sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLargeReplies in total,
+// round-robin among principals. prepaid is the estimate from reserveCPUTime.
+func (q *request) respondToLargeRead(prepaid time.Duration) {
+	s := q.server
+	q.largeReplyMu.Lock()
+	defer q.largeReplyMu.Unlock()
+	if !q.acquireLargeReplySlot() {
+		q.refundCPUTime(prepaid)
+		return
+	}
+	q.timeSlice = &timeSlice{largeReplySlots: s.largeReplySlots, clock: s.clocks.Mono, principal: q.Principal(), startedAt: s.clocks.Mono.Now(), prepaidCPUTime: prepaid}
+	if !q.isOperator() {
+		q.timeSlice.account = q.conn.usageAccount
+	}
+	defer q.timeSlice.chargeAndRelease()
+	switch {
+	case q.sink.Err() != nil: // the client is gone
+	default:
+		if err := q.conn.usageAccount.Take(fairshare.Responses, maxUnsentBytes); err != nil {
+			q.fail(exhaustedProblem(err))
+			return
+		}
+		q.conn.usageAccount.Add(fairshare.Responses, -maxUnsentBytes) // the writer charges the actual size
+		q.respondToRead()
+	}
+}
+
+// acquireLargeReplySlot waits for a slot to build a large reply, which the caller must release. It returns
+// false if the request is canceled.
+func (q *request) acquireLargeReplySlot() bool {
+	for q.awaitCPUDebtPaid() {
+		q.server.largeReplySlots.Acquire(q.Principal())
+		if q.ctx.Err() == nil && q.cpuTimeDebt() <= 0 {
+			return true
+		}
+		q.server.largeReplySlots.Release()
+	}
+	return false
+}
+
+// awaitCPUDebtPaid waits until the principal is back within its CPU limit. Its earlier requests may have
+// used more CPU time than reserveCPUTime estimated. It returns false if the request is canceled.
+func (q *request) awaitCPUDebtPaid() bool {
+	for q.server.sleep(q.ctx, q.cpuTimeDebt()) {
+		if q.cpuTimeDebt() <= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (q *request) cpuTimeDebt() time.Duration {
+	if q.isOperator() || q.sharedResponse != nil {
+		return 0
+	}
+	return q.conn.usageAccount.WorkDebt(q.server.clocks.Mono.Now())
+}
+
+// refundCPUTime credits back the reserveCPUTime estimate for a request that did no work.
+func (q *request) refundCPUTime(prepaid time.Duration) {
+	q.conn.usageAccount.SettleWork(0, prepaid, q.server.clocks.Mono.Now())
+}
+
+// newResponseBytesTracker returns a callback that charges buffered response bytes to an account.
+func newResponseBytesTracker(a *fairshare.Account) func(change int) {
+	return func(change int) { a.Add(fairshare.Responses, int64(change)) }
+}
+
+// isSlowReader reports whether a stream has a backlog while its principal is over its share of response memory.
+func (c *clientConn) isSlowReader(out frameSink) bool {
+	return c.usageAccount.Full(fairshare.Responses) && out.Pending() > slowReaderBacklogBytes
+}
+
+// deadlineWriter extends the write deadline for as long as the client keeps reading.
+type deadlineWriter struct {
+	transport.Stream
+	clock clockwork.Clock
+}
+
+func (p deadlineWriter) Write(data []byte) (written int, err error) {
+	if eager, ok := p.Stream.(transport.EagerWriter); ok && eager.TryWrite(data) {
+		return len(data), nil
+	}
+	for err == nil && written < len(data) {
+		next := data[written:min(len(data), written+writeChunkBytes)]
+		n := 0
+		err = p.SetWriteDeadline(p.clock.Now().Add(writeTimeout))
+		if err == nil {
+			n, err = p.Stream.Write(next)
+		}
+		written += n
+	}
+	if err != nil {
+		p.Reset()
+	}
+	return written, err
+}
