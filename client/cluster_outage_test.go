@@ -62,7 +62,7 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 // Log time stops while there is no leader, but reported durations must include the outage.
 func TestTimePassesWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clienttest.Start(t, nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.WallTime = true }})
+		c := clienttest.Start(t, nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.RecordWallTime = true }})
 		cl, _ := c.Connect(t)
 		_, err := session(t, cl, client.WithTTL(10*time.Minute)).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)

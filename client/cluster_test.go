@@ -416,7 +416,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 			grant, err := operator.Acquire(t.Context(), "/watched")
 			require.NoError(t, err)
 			assert.Equal(t, grant.Token(), (<-events).Token, name)
-			assert.Equal(t, prefers, c.Node("n4").Stats().Watches.Watches > 0, name)
+			assert.Equal(t, prefers, c.Node("n4").Stats().Watches.OpenWatches > 0, name)
 
 			list := reader.ListLocks(t.Context(), "/watched", client.ReadStale(time.Second))
 			locks, err := list.Collect()

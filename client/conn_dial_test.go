@@ -111,7 +111,7 @@ func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 		waiters, err := cl.ListWaiters(ctx, "/").Collect()
 		require.NoError(t, err)
 		require.Len(t, waiters, 2*paths)
-		require.Equal(t, paths, c.Node("n1").Stats().Watches.Watches)
+		require.Equal(t, paths, c.Node("n1").Stats().Watches.OpenWatches)
 		require.Equal(t, 1, c.Net().Connections(host, "n1"))
 	})
 }

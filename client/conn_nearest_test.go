@@ -30,7 +30,7 @@ func TestReadsGoToTheNearestNode(t *testing.T) {
 		events := follow(t, cl, "/a")
 		<-mono.After(2 * time.Minute)
 		require.Equal(t, near, answeredBy(t, cl, stale))
-		require.Equal(t, 1, c.Node(near).Stats().Watches.Watches)
+		require.Equal(t, 1, c.Node(near).Stats().Watches.OpenWatches)
 		require.Equal(t, leader, answeredBy(t, cl))
 		require.Equal(t, 1, c.Net().Connections(host, leader))
 		require.Zero(t, c.Net().Connections(host, other))

@@ -63,7 +63,7 @@ func TestEqualWatchesShareASubscription(t *testing.T) {
 		}
 		<-mono.After(time.Second)
 		write()
-		require.Equal(t, 1, c.Node("n1").Stats().Watches.Watches)
+		require.Equal(t, 1, c.Node("n1").Stats().Watches.OpenWatches)
 		for events, next := range from {
 			if next < 0 {
 				listed := (<-events).Locks[0].Value
@@ -93,7 +93,7 @@ func TestSlowWatchDoesNotDelayAnEqualOne(t *testing.T) {
 			require.Equal(t, p, (<-slow).Position)
 		}
 		<-mono.After(time.Second)
-		require.Equal(t, 1, c.Node("n1").Stats().Watches.Watches)
+		require.Equal(t, 1, c.Node("n1").Stats().Watches.OpenWatches)
 	})
 }
 

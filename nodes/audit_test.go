@@ -121,12 +121,12 @@ type sessionOpenRecorder struct {
 	descriptions []string
 }
 
-func (o *sessionOpenRecorder) Applied(_ *engine.Engine, a *replica.Applied) {
+func (o *sessionOpenRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, ev := range a.Outcome.Events {
 		if ev.Kind == engine.EventSessionOpened {
-			o.descriptions = append(o.descriptions, ev.Name+" through "+a.Origins[ev.Command].Relay)
+			o.descriptions = append(o.descriptions, ev.Name+" through "+a.Origins[ev.Command].RelayNode)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (o *sessionOpenRecorder) Applied(_ *engine.Engine, a *replica.Applied) {
 // The leader replicates the name of the relaying node.
 func TestRelayNodeIsReplicated(t *testing.T) {
 	log := new(sessionOpenRecorder)
-	configure := func(cfg *nodes.Config) { cfg.WallTime = true }
+	configure := func(cfg *nodes.Config) { cfg.RecordWallTime = true }
 	withCluster(t, nodestest.Config{AuditLog: log, Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		follower := c.Followers()[0]
 		newRawClient(t, c, "near", c.AwaitLeader())

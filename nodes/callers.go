@@ -37,16 +37,16 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 }
 
 // Watch serves a set of watches for a caller returned by Admit, passing one frame at a time to send.
-// In addition to the errors from watch.Hub.Watch, it fails with serve.ErrCallerClosed if the caller is
+// In addition to the errors from watch.Hub.ServeWatchSet, it fails with serve.ErrCallerClosed if the caller is
 // closed, and fails if this node is not a member. It is safe to call concurrently for the same caller.
-func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error {
+func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.SendFunc) error {
 	ctx, cancel := caller.Context(ctx)
 	defer cancel()
 	deps, err := n.newWatchDeps(ctx, caller.Principal())
 	if err != nil {
 		return err
 	}
-	return n.watchHub.Watch(ctx, deps, set, send)
+	return n.watchHub.ServeWatchSet(ctx, deps, set, send)
 }
 
 func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
@@ -65,10 +65,10 @@ func (n *Node) newWatchDeps(ctx context.Context, principal string) (watch.Deps, 
 	}
 	return watch.Deps{
 		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
-		Recovered:  func() bool { return n.server.HasReplayedLog(ctx) },
-		ACLVersion: n.server.ACLVersion,
-		Confirm:    func(maxAge time.Duration) *lockstepv1.Problem { return n.server.ConfirmUpToDate(principal, maxAge) },
-		Operator:   func() bool { return n.mayUseOperatorReserve(principal) },
-		Bug:        func(bug any) { n.server.ReportPanic(principal, bug) },
+		HasRecovered:    func() bool { return n.server.HasReplayedLog(ctx) },
+		ACLVersion:      n.server.ACLVersion,
+		ConfirmUpToDate: func(maxAge time.Duration) *lockstepv1.Problem { return n.server.ConfirmUpToDate(principal, maxAge) },
+		IsOperator:      func() bool { return n.mayUseOperatorReserve(principal) },
+		OnPanic:         func(bug any) { n.server.ReportPanic(principal, bug) },
 	}, nil
 }

@@ -241,7 +241,7 @@ func requireReplicasConverge(t *testing.T, c *nodestest.Cluster) {
 	})
 	digests := map[uint64][]string{}
 	for _, name := range c.Names() {
-		c.Node(name).Replica().Read(func(e *engine.Engine) {
+		c.Node(name).Replica().WithReadLock(func(e *engine.Engine) {
 			digests[e.Digest()] = append(digests[e.Digest()], name)
 			assert.NoError(t, e.CheckInvariants(), name)
 			assert.Zero(t, e.Counts().Sessions, "%s: sessions of clients that have gone", name)

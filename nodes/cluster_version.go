@@ -40,7 +40,7 @@ func (m *clusterVersionUpgrader) maybeRaiseVersion() {
 		}
 		return
 	}
-	_ = current.SubmitOwn(&engine.RaiseClusterVersion{Term: current.Term(), Version: target}, noopCompletion{}) // the next check retries
+	_ = current.SubmitInternal(&engine.RaiseClusterVersion{Term: current.Term(), Version: target}, noopCompletion{}) // the next check retries
 }
 
 // checkMembersSupportVersion returns an error unless every other member confirms that it supports v. A member
@@ -64,14 +64,14 @@ func (n *Node) checkMembersSupportVersion(v engine.ClusterVersion) error {
 }
 
 func (n *Node) clusterVersion() (v engine.ClusterVersion) {
-	n.replica.Read(func(e *engine.Engine) { v = e.ClusterVersion() })
+	n.replica.WithReadLock(func(e *engine.Engine) { v = e.ClusterVersion() })
 	return v
 }
 
 type noopCompletion struct{}
 
-// Decided implements propose.Completion.
-func (noopCompletion) Decided(engine.Result) {}
+// OnResult implements propose.Completion.
+func (noopCompletion) OnResult(engine.Result) {}
 
-// Failed implements propose.Completion.
-func (noopCompletion) Failed(error) {}
+// OnFailure implements propose.Completion.
+func (noopCompletion) OnFailure(error) {}

@@ -126,7 +126,7 @@ func (c Config) peersConfig() peers.Config {
 // detectorConfig returns the timing of the failure detector. It considers a leader dead after about 0.4
 // HeartbeatTimeout.
 func (c Config) detectorConfig() detector.Config {
-	return detector.Config{Interval: c.HeartbeatTimeout / 10, Misses: 4}
+	return detector.Config{CheckInterval: c.HeartbeatTimeout / 10, MissThreshold: 4}
 }
 
 func (c Config) engineConfig() engine.Config {

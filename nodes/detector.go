@@ -18,15 +18,15 @@ func (a peerRequestHandler) View() *lockstepv1.LeaderProbeReply {
 	if raft == nil {
 		return nil
 	}
-	view := a.node.failureDetector.Load().View()
-	view.SlowWriteNs = int64(raft.WriteTime(slowWriteReportWindow))
+	view := a.node.failureDetector.Load().LeaderView()
+	view.SlowWriteNs = int64(raft.EstimatedWriteTime(slowWriteReportWindow))
 	return view
 }
 
 func (n *Node) newFailureDetector(raft *raftwire.Raft) *detector.Detector {
 	return detector.New(n.cfg.Node, n.cfg.detectorConfig(), raft, detector.Deps{
-		Voters: raftVoterClient{n}.Voters, Clock: n.deps.Clocks.Mono, Logger: n.deps.Logger,
-		Ask: n.requestLeaderView,
+		VoterIDs: raftVoterClient{n}.VoterIDs, Clock: n.deps.Clocks.Mono, Logger: n.deps.Logger,
+		RequestView: n.requestLeaderView,
 	})
 }
 

@@ -15,7 +15,7 @@ func (n *Node) ClusterVersion() engine.ClusterVersion { return n.clusterVersion(
 
 // RemoveUnchecked is like Remove, but skips the safety checks.
 func (n *Node) RemoveUnchecked(ctx context.Context, node string) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.Remove(ctx, node) })
+	return n.withRaft(func(r *raftwire.Raft) error { return r.RemoveMember(ctx, node) })
 }
 
 // The methods below make membership changes without going through a request.

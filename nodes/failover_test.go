@@ -188,7 +188,7 @@ func TestStalledLeaderRechecksPeerDiskLatency(t *testing.T) {
 // slowApplier makes each entry take 100 ms to apply.
 type slowApplier struct{ nodestest.MemoryAuditLog }
 
-func (*slowApplier) Applied(*engine.Engine, *replica.Applied) { sleepFor(100 * time.Millisecond) }
+func (*slowApplier) OnApply(*engine.Engine, *replica.AppliedEntry) { sleepFor(100 * time.Millisecond) }
 
 func TestSlowApplyTimeTriggersSnapshot(t *testing.T) {
 	c := nodestest.Start(t, nodestest.Config{Nodes: 1, ApplySink: new(slowApplier)}) // uses real time, since the applier sleeps under a mutex

@@ -95,10 +95,10 @@ func (n *Node) localProblems() (problems health.Problems) {
 	const diskAdvice = "check disk health and I/O load; the node exits if a write exceeds raft.write-deadline"
 	switch raft := n.raft.Load(); {
 	case problems.Has(health.DiskStalled):
-	case raft.SlowWrite(0 /* only the current one */) > DiskStallThreshold:
+	case raft.SlowestRecentWrite(0 /* only the current one */) > DiskStallThreshold:
 		problems.Add(health.DiskStalled, node, "the disk on "+node+" is stalled", diskAdvice)
-	case raft.SlowWrite(time.Minute) > n.cfg.HeartbeatTimeout:
-		took := raft.SlowWrite(time.Minute).Round(time.Millisecond)
+	case raft.SlowestRecentWrite(time.Minute) > n.cfg.HeartbeatTimeout:
+		took := raft.SlowestRecentWrite(time.Minute).Round(time.Millisecond)
 		problems.Add(health.DiskSlow, node, fmt.Sprintf("the disk on %s is slow: a write took %v within the last minute", node, took), diskAdvice)
 	}
 	ownCerts := n.certificates()
@@ -111,7 +111,7 @@ func (n *Node) localProblems() (problems health.Problems) {
 
 func (n *Node) isRunning() bool {
 	raft := n.raft.Load()
-	return raft != nil && n.running.Load() && raft.Status().State != raftwire.Stopped
+	return raft != nil && n.running.Load() && raft.Status().State != raftwire.StateStopped
 }
 
 // hasLocalFailure reports whether this node is too unhealthy to count toward quorum in membership safety checks.

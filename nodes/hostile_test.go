@@ -260,7 +260,7 @@ func measureP99Latency(g *rawClient) time.Duration {
 // others. The test uses virtual time, so it measures queueing but not CPU contention. BenchmarkAttacks
 // in e2e covers the latter.
 func TestHostileClientDoesNotDelayOthers(t *testing.T) {
-	configure := func(cfg *nodes.Config) { cfg.Proposer.BatchCommands = 16 }
+	configure := func(cfg *nodes.Config) { cfg.Proposer.MaxBatchCommands = 16 }
 	withCluster(t, nodestest.Config{Latency: time.Millisecond, Configure: configure}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newRawClient(t, c, "ops", c.AwaitLeader())
 		acl := aclFrame(ops, 0, allowRule("ops", "/", authz.Admin), allowRule("*", "/mine", authz.Acquire))

@@ -181,7 +181,7 @@ func TestReplacedDiskBecomesAVoter(t *testing.T) {
 		c.Await("the new disk has a vote", func() bool {
 			for _, m := range leader.Members() {
 				if m.Node == victim {
-					return m.Voter && m.Disk != "" && !m.Joining
+					return m.Voter && m.DiskID != "" && !m.Joining
 				}
 			}
 			return false

@@ -102,7 +102,7 @@ func TestContendedKeyProposedOnce(t *testing.T) {
 		}
 		all.Wait()
 		var charged []engine.Usage
-		c.Node(c.AwaitLeader()).Replica().Read(func(e *engine.Engine) { charged = e.Usages() })
+		c.Node(c.AwaitLeader()).Replica().WithReadLock(func(e *engine.Engine) { charged = e.Usages() })
 		require.Len(t, charged, 1, "each command in the log leaves a receipt")
 		for i, response := range responses {
 			assert.Equal(t, charged[0].Principal == fmt.Sprint("p", i), response.GetChanged())

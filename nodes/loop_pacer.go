@@ -14,7 +14,7 @@ import (
 func (n *Node) isQuiescent(raft *raftwire.Raft) bool {
 	leader, _ := raft.Leader()
 	isChanging := func(m raftwire.Server) bool {
-		return m.Joining || m.Disk == "" || m.Replaces != "" || m.Node == leader && !m.Voter
+		return m.Joining || m.DiskID == "" || m.ReplacesNode != "" || m.Node == leader && !m.Voter
 	}
 	return leader != "" && raft.CommitIndex() == raft.LastIndex() && !slices.ContainsFunc(raft.Members(), isChanging) &&
 		n.identity.Load().Ready() && n.clusterVersion() >= engine.MaxClusterVersion
@@ -39,10 +39,10 @@ type loopPacer struct {
 
 // waitForNextCheck blocks until the next check is due. It returns false if ctx is done.
 func (p *loopPacer) waitForNextCheck(ctx context.Context) bool {
-	if p.raftChangedCh == p.raft.Changed() && p.node.isQuiescent(p.raft) {
+	if p.raftChangedCh == p.raft.NextStateChange() && p.node.isQuiescent(p.raft) {
 		p.sleep(ctx, identitySaveInterval-p.sinceIdentitySave, p.raftChangedCh)
 	} else {
-		p.raftChangedCh = p.raft.Changed()
+		p.raftChangedCh = p.raft.NextStateChange()
 		p.sleep(ctx, p.activeInterval, nil /* changed */)
 	}
 	return ctx.Err() == nil

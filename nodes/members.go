@@ -45,7 +45,7 @@ func (n *Node) addMember(ctx context.Context, node, address string, withVote boo
 		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
-		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: withVote})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, Joining: withVote})
 	})
 }
 
@@ -60,7 +60,7 @@ func (n *Node) promoteMember(ctx context.Context, node string) (changed bool, er
 			return err
 		}
 		m.Joining = true
-		return r.Put(ctx, m)
+		return r.PutMember(ctx, m)
 	})
 }
 
@@ -74,15 +74,15 @@ func (n *Node) demoteMember(ctx context.Context, node string) (changed bool, err
 		case !m.Voter && !m.Joining:
 			return nil
 		case !m.Voter:
-			m.Joining, m.Replaces = false, ""
-			return r.Put(ctx, m)
-		case m.Joining || m.Replaces != "":
+			m.Joining, m.ReplacesNode = false, ""
+			return r.PutMember(ctx, m)
+		case m.Joining || m.ReplacesNode != "":
 			return newStillJoiningError(m)
 		}
 		if err := n.checkVoterRemovable(r, m); err != nil {
 			return err
 		}
-		return n.removeOrStepDown(ctx, r, node, r.Demote)
+		return n.removeOrStepDown(ctx, r, node, r.DemoteVoter)
 	})
 }
 
@@ -94,17 +94,17 @@ func (n *Node) replaceMemberDisk(ctx context.Context, node, lostDisk string) (ch
 		if err != nil {
 			return err
 		}
-		if lostDisk != "" && m.Disk != lostDisk {
+		if lostDisk != "" && m.DiskID != lostDisk {
 			return nil // already in progress or done
 		}
 		switch isResponsive := n.isResponsive(node); {
-		case !m.Voter && (m.Disk == "" || m.Joining && isResponsive):
+		case !m.Voter && (m.DiskID == "" || m.Joining && isResponsive):
 			return nil // the new disk has not been seen yet, or is catching up
 		case isResponsive:
 			return fmt.Errorf("%w: %s does not need to be replaced; if another machine is also configured as %s, give it a different name",
 				ErrDiskStillInUse, node, node)
 		}
-		return r.Put(ctx, raftwire.Server{Node: node, Address: m.Address, Joining: m.Voter || m.Joining, Replaces: m.Replaces})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: m.Address, Joining: m.Voter || m.Joining, ReplacesNode: m.ReplacesNode})
 	})
 }
 
@@ -125,7 +125,7 @@ func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (cha
 		}
 		oldMember, oldExists := findMember(r, old)
 		switch {
-		case m.Replaces == old, m.Voter && !oldExists:
+		case m.ReplacesNode == old, m.Voter && !oldExists:
 			return nil // already in progress or done
 		case node == old:
 			return fmt.Errorf("%w: %s cannot replace itself; to rejoin with a new disk, run `lockstep members replace %s`",
@@ -142,7 +142,7 @@ func (n *Node) replaceVoter(ctx context.Context, old, node, address string) (cha
 		if err := checkNoChangePending(r, node); err != nil {
 			return err
 		}
-		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: true, Replaces: old})
+		return r.PutMember(ctx, raftwire.Server{Node: node, Address: address, DiskID: m.DiskID, Joining: true, ReplacesNode: old})
 	})
 }
 
@@ -170,7 +170,7 @@ func (n *Node) setMemberAddress(ctx context.Context, node, address string, force
 			return context.Cause(ctx)
 		}
 		m.Address = address
-		return r.Put(ctx, m)
+		return r.PutMember(ctx, m)
 	})
 }
 
@@ -187,7 +187,7 @@ func (n *Node) removeMember(ctx context.Context, node string) (changed bool, err
 				return err
 			}
 		}
-		return n.removeOrStepDown(ctx, r, node, r.Remove)
+		return n.removeOrStepDown(ctx, r, node, r.RemoveMember)
 	})
 }
 
@@ -241,7 +241,7 @@ func (n *Node) runMembershipChange(ctx context.Context, f func(*raftwire.Raft) e
 	n.membershipLock <- struct{}{}
 	defer func() { <-n.membershipLock }()
 	err = n.withRaft(func(r *raftwire.Raft) error {
-		if !r.Leading() {
+		if !r.IsLeader() {
 			return raftwire.ErrNotLeader
 		}
 		term, before := r.Term(), r.Members()
@@ -262,13 +262,13 @@ func (n *Node) runMembershipChange(ctx context.Context, f func(*raftwire.Raft) e
 // its change already in the log, but an uncommitted entry can still be lost in a leader change.
 func (n *Node) awaitMembershipCommit(ctx context.Context, r *raftwire.Raft, term uint64) error {
 	const interval = 50 * time.Millisecond
-	for !r.Agreed() && r.Leading() && ctx.Err() == nil {
+	for !r.IsMembershipCommitted() && r.IsLeader() && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-n.deps.Clocks.Mono.After(interval):
 		}
 	}
-	if !r.Agreed() || r.Term() != term {
+	if !r.IsMembershipCommitted() || r.Term() != term {
 		return fmt.Errorf("%w: the latest membership change may not be committed; retry the request", raftwire.ErrUnknownOutcome)
 	}
 	return nil
@@ -345,7 +345,7 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	}
 	for _, m := range n.Members() {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
-			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, DiskId: m.Disk, Replaces: m.Replaces,
+			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, DiskId: m.DiskID, Replaces: m.ReplacesNode,
 			Leader: m.Node == n.cfg.Node, Connected: responsive[m.Node],
 		})
 	}

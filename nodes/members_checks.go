@@ -50,7 +50,7 @@ func newAddressMismatchError(m raftwire.Server) error {
 // checkNoChangePending returns an error if any member other than node is joining or replacing a voter.
 func checkNoChangePending(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
-		if m.Node != node && (m.Joining || m.Replaces != "") {
+		if m.Node != node && (m.Joining || m.ReplacesNode != "") {
 			return newStillJoiningError(m)
 		}
 	}
@@ -60,7 +60,7 @@ func checkNoChangePending(r *raftwire.Raft, node string) error {
 // checkNotBeingReplaced returns an error if node is being replaced and is therefore about to be removed.
 func checkNotBeingReplaced(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
-		if m.Replaces == node {
+		if m.ReplacesNode == node {
 			return fmt.Errorf("%w: %s is replacing %s; wait for it to finish, or run `lockstep members remove %s`",
 				ErrChangeInProgress, m.Node, node, m.Node)
 		}
@@ -150,7 +150,7 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 	if to == "" {
 		var bestIndex uint64
 		for _, m := range r.Voters() {
-			if stored := n.identity.Load().Stored(m.Node, m.Disk) + 1; m.Node != n.cfg.Node && stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
+			if stored := n.identity.Load().Stored(m.Node, m.DiskID) + 1; m.Node != n.cfg.Node && stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
 				to, bestIndex = m.Node, stored
 			}
 		}
@@ -158,7 +158,7 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 	if to == "" {
 		return fmt.Errorf("%w: no other voter; start or repair one, or add a node", ErrUnresponsive)
 	}
-	err := r.Transfer(ctx, to)
+	err := r.TransferLeadership(ctx, to)
 	if raftwire.IsRejection(err) {
 		return fmt.Errorf("%w: %s did not take over in time; try again, or choose another node", ErrTransferFailed, to)
 	}

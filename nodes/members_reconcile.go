@@ -29,7 +29,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 	upgrader := clusterVersionUpgrader{node: n}
 	for pacer.waitForNextCheck(ctx) {
 		n.identity.Load().Proceed()
-		if raft.Leading() {
+		if raft.IsLeader() {
 			n.reconcileMembers(raft, committed)
 			upgrader.maybeRaiseVersion()
 			if n.deps.Clocks.Mono.Now().After(retryAddressesAt) && !n.applyAddressChanges(ctx, raft) {
@@ -39,7 +39,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 		now := n.deps.Clocks.Mono.Now()
 		// A distant member always trails a busy log, so it gets time to reach a fixed index (Ongaro,
 		// Consensus: Bridging Theory and Practice, section 4.2.1).
-		if !raft.Leading() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxLag {
+		if !raft.IsLeader() || committed < raft.MembersIndex() || now.Sub(committedAt) >= diagnosis.MaxLag {
 			committed, committedAt = raft.CommitIndex(), now
 		}
 		pacer.sinceIdentitySave = now.Sub(savedAt)
@@ -54,7 +54,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	n.membershipLock <- struct{}{}
 	defer func() { <-n.membershipLock }()
-	if m, _ := findMember(raft, n.cfg.Node); !m.Voter && raft.Agreed() {
+	if m, _ := findMember(raft, n.cfg.Node); !m.Voter && raft.IsMembershipCommitted() {
 		// The previous leader committed this node's demotion or removal while it was already campaigning
 		// (rule U14). Raft only steps down for changes committed after the election.
 		transferCtx, cancel := n.newTimeoutContext(configChangeTimeout)
@@ -86,27 +86,27 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
 	identityMgr := n.identity.Load()
 	disk := identityMgr.Disk(m.Node)
-	put := func(ctx context.Context) error { return raft.Put(ctx, m) }
-	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.Stored(m.Node, m.Disk) >= committed)
-	old, oldExists := findMember(raft, m.Replaces)
-	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.Remove) }
+	put := func(ctx context.Context) error { return raft.PutMember(ctx, m) }
+	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.Stored(m.Node, m.DiskID) >= committed)
+	old, oldExists := findMember(raft, m.ReplacesNode)
+	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.RemoveMember) }
 	switch {
 	case m.Voter && m.Joining && m.Node == n.cfg.Node:
-		m.Disk, m.Joining = disk, false // it was elected, so it must have its data
+		m.DiskID, m.Joining = disk, false // it was elected, so it must have its data
 		return "keep as voter", put
 	case m.Voter && m.Joining:
-		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.Demote(ctx, m.Node) }
-	case m.Disk == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.Disk(m.Node) == disk: // a response proves that this is not the lost disk
-		m.Disk = disk
+		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.DemoteVoter(ctx, m.Node) }
+	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.Disk(m.Node) == disk: // a response proves that this is not the lost disk
+		m.DiskID = disk
 		return "register disk", put
-	case m.Voter && m.Replaces != "" && !oldExists:
-		m.Replaces = ""
+	case m.Voter && m.ReplacesNode != "" && !oldExists:
+		m.ReplacesNode = ""
 		return "finish replacement", put
-	case m.Voter && m.Replaces != "":
+	case m.Voter && m.ReplacesNode != "":
 		if n.hasQuorumWithout(raft, old.Node) && isCaughtUp && n.isResponsive(m.Node) {
 			return "replace voter " + old.Node, remove
 		}
-	case m.Joining && m.Disk != "" && isCaughtUp && identityMgr.Gathered(committed) && n.healthyNodes(m.Node)[m.Node]:
+	case m.Joining && m.DiskID != "" && isCaughtUp && identityMgr.Gathered(committed) && n.healthyNodes(m.Node)[m.Node]:
 		if oldExists && old.Voter && !n.isResponsive(old.Node) {
 			if !n.hasQuorumWithout(raft, old.Node) {
 				return "", nil // the removal could not commit, even if the old voter recovered

@@ -137,7 +137,7 @@ func TestDiskIsReplacedBeforeItsNodeStarts(t *testing.T) {
 		c.Await("the old disk has lost its vote", func() bool { return !memberOnLeader(c, lost).Voter })
 		<-c.Clocks().Mono.After(5 * time.Second)
 		m := memberOnLeader(c, lost)
-		assert.True(t, m.Joining && !m.Voter && m.Disk == "", m)
+		assert.True(t, m.Joining && !m.Voter && m.DiskID == "", m)
 		c.StartNode(lost)
 		awaitVoter(c, lost)
 	})
@@ -211,7 +211,7 @@ func TestReplicaIsPromotedAndDemoted(t *testing.T) {
 		}
 		<-c.Clocks().Mono.After(5 * time.Second)
 		m := memberOnLeader(c, "n4")
-		assert.True(t, !m.Voter && !m.Joining && m.Disk != "", m)
+		assert.True(t, !m.Voter && !m.Joining && m.DiskID != "", m)
 
 		// A replica that has lost its disk stays a replica.
 		c.Crash("n4")
@@ -266,7 +266,7 @@ func TestReplaceMember(t *testing.T) {
 					require.True(t, tolerated >= 1 || lost && tolerated >= 0, "%d of %d voters", working, voters)
 					require.True(t, voters <= 3 || !lost, "the new node could be lost next")
 					m := memberOnLeader(c, "n4")
-					return m.Voter && m.Replaces == "" && !m.Joining
+					return m.Voter && m.ReplacesNode == "" && !m.Joining
 				})
 				assert.Len(t, c.Node(c.AwaitLeader()).Members(), 3)
 				require.NoError(t, c.Node(c.AwaitLeader()).ReplaceVoter(t.Context(), old, "n4", "n4:1"), "it may be repeated afterwards")
@@ -303,10 +303,10 @@ func TestReplacedNodeJoinsAgain(t *testing.T) {
 		c.StartNode("n4")
 		require.NoError(t, leader.ReplaceVoter(t.Context(), old, "n4", "n4:1"))
 		c.Await("the old node is removed", func() bool { return memberOnLeader(c, old).Node == "" })
-		require.NotEmpty(t, memberOnLeader(c, "n4").Replaces, "the replacement is about to end")
+		require.NotEmpty(t, memberOnLeader(c, "n4").ReplacesNode, "the replacement is about to end")
 		require.ErrorIs(t, leader.AddVoter(t.Context(), old, old+":1"), nodes.ErrChangeInProgress)
 		require.ErrorIs(t, leader.AddReplica(t.Context(), old, old+":1"), nodes.ErrChangeInProgress)
-		c.Await("the replacement has ended", func() bool { return memberOnLeader(c, "n4").Replaces == "" })
+		c.Await("the replacement has ended", func() bool { return memberOnLeader(c, "n4").ReplacesNode == "" })
 		require.NoError(t, leader.AddVoter(t.Context(), old, old+":1"))
 		<-c.Clocks().Mono.After(5 * time.Second)
 		require.Equal(t, old, memberOnLeader(c, old).Node)
@@ -414,7 +414,7 @@ func TestMemberKeepsDiskAfterAddressChange(t *testing.T) {
 		g := newRawClient(t, c, "holder", c.AwaitLeader())
 		token := g.acquire("/held").GetToken()
 		leader, moving := c.Node(c.AwaitLeader()), c.Followers()[0]
-		disk := memberOnLeader(c, moving).Disk
+		disk := memberOnLeader(c, moving).DiskID
 		require.ErrorIs(t, leader.SetAddress(t.Context(), moving, c.Address(c.AwaitLeader()), false /* force */), nodes.ErrAlreadyMember)
 		require.ErrorIs(t, leader.SetAddress(t.Context(), "n9", "n9:1", false /* force */), nodes.ErrMemberNotFound)
 		for _, node := range []string{moving, c.AwaitLeader()} {
@@ -438,7 +438,7 @@ func TestMemberKeepsDiskAfterAddressChange(t *testing.T) {
 		c.StartNode("elsewhere")
 		c.Await("it is back", func() bool { return c.Node("elsewhere").CheckReadiness() == nil })
 		m := memberOnLeader(c, moving)
-		assert.True(t, m.Voter && m.Disk == disk && m.Address == "elsewhere:1", m)
+		assert.True(t, m.Voter && m.DiskID == disk && m.Address == "elsewhere:1", m)
 		for _, other := range c.Followers() { // the moved node counts toward the quorum
 			if other != "elsewhere" && other != moving {
 				c.Crash(other)
@@ -484,7 +484,7 @@ func TestSingleNodeClusterIsMigrated(t *testing.T) {
 		c.StartNode("n2")
 		require.NoError(t, c.Node("n1").ReplaceVoter(t.Context(), "n1", "n2", "n2:1"))
 		c.Await("the new node is alone", func() bool {
-			return c.CurrentLeader() == "n2" && len(c.Node("n2").Members()) == 1 && memberOnLeader(c, "n2").Replaces == ""
+			return c.CurrentLeader() == "n2" && len(c.Node("n2").Members()) == 1 && memberOnLeader(c, "n2").ReplacesNode == ""
 		})
 		require.ErrorIs(t, c.Node("n2").Remove(t.Context(), "n2"), nodes.ErrWouldLoseQuorum)
 	})

@@ -152,11 +152,11 @@ func (n *Node) buildComponents() error {
 	if err != nil {
 		return err
 	}
-	leaderCfg := leadership.Config{Propose: cfg.Proposer, Confirm: cfg.QuorumCheck, FirstToken: cfg.FirstToken}
+	leaderCfg := leadership.Config{Proposer: cfg.Proposer, QuorumCheck: cfg.QuorumCheck, FirstToken: cfg.FirstToken}
 	leaderCfg.Federation, leaderCfg.Cluster = cfg.Federation, cfg.Cluster
 	n.leaderTracker = leadership.New(cfg.Node, leaderCfg, leadership.Deps{
 		Voters: raftVoterClient{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
-		Changed: func() { n.server.OnLeaderChange() }, Operator: n.mayUseOperatorReserve,
+		OnLeaderChange: func() { n.server.OnLeaderChange() }, IsOperator: n.mayUseOperatorReserve,
 	})
 	n.replica.Subscribe(n.leaderTracker)
 	if deps.Observer != nil {
@@ -184,7 +184,7 @@ func (n *Node) buildComponents() error {
 	}
 	n.replica.Subscribe(n.watchHub)
 	n.AddCapacitySource(n.peers.Measure)
-	n.AddCapacitySource(func(r capacity.Report) { n.watchHub.Measure(r, n.server.ACL()) })
+	n.AddCapacitySource(func(r capacity.Report) { n.watchHub.MeasureCapacity(r, n.server.ACL()) })
 	n.peers.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
 	n.peerRPC = peerrpc.New(n.lifetimeCtx, n.peers, peerRequestHandler{n.server, n}, deps.Logger)
 	return nil
@@ -194,7 +194,7 @@ func (n *Node) buildComponents() error {
 func (n *Node) Status() *lockstepv1.Status {
 	if n.raft.Load() == nil {
 		return &lockstepv1.Status{
-			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.Stopped.String(),
+			Node: n.cfg.Node, Version: n.cfg.Version, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Role: raftwire.StateStopped.String(),
 			Problems: n.Problems().Proto(),
 		}
 	}

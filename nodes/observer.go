@@ -12,8 +12,8 @@ import (
 type MetricsObserver interface {
 	// ObserveLeaderApply is called for each entry that the node applies as leader. e is the state immediately after the
 	// entry was applied. now is the current log time, which can be compared with event timestamps.
-	ObserveLeaderApply(e *engine.Engine, a *replica.Applied, now engine.LogTime)
-	leadership.Observer
+	ObserveLeaderApply(e *engine.Engine, a *replica.AppliedEntry, now engine.LogTime)
+	leadership.MetricsObserver
 	serve.RequestMeter
 }
 
@@ -29,12 +29,12 @@ type leaderObserverSink struct {
 
 var _ replica.Sink = leaderObserverSink{}
 
-// Applied implements replica.Sink.
-func (o leaderObserverSink) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (o leaderObserverSink) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if current := o.leaderTracker.Current(); current != nil {
 		o.observer.ObserveLeaderApply(e, a, current.Now())
 	}
 }
 
-// Restored implements replica.Sink.
-func (leaderObserverSink) Restored(*engine.Engine) {}
+// OnRestore implements replica.Sink.
+func (leaderObserverSink) OnRestore(*engine.Engine) {}

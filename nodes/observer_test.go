@@ -20,7 +20,7 @@ type countingObserver struct {
 	heartbeatCount, expiryCount                     int
 }
 
-func (l *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.Applied, now engine.LogTime) {
+func (l *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now < a.Entry.Time || e.Index() != a.Entry.Index {
@@ -38,13 +38,13 @@ func (l *countingObserver) ObserveLeaderApply(e *engine.Engine, a *replica.Appli
 	}
 }
 
-func (l *countingObserver) Expiry(time.Duration) {
+func (l *countingObserver) ObserveExpiry(time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expiryCount++
 }
 
-func (l *countingObserver) Heartbeat(time.Duration) {
+func (l *countingObserver) ObserveHeartbeat(time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.heartbeatCount++

@@ -9,10 +9,10 @@ import (
 // TransferLeadership transfers leadership to the given voter, or to the best candidate if node is empty. Unlike
 // ChangeMember, it skips all safety checks. Tests and the simulator use it for fault injection.
 func (n *Node) TransferLeadership(ctx context.Context, node string) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.Transfer(ctx, node) })
+	return n.withRaft(func(r *raftwire.Raft) error { return r.TransferLeadership(ctx, node) })
 }
 
-// Snapshot takes a snapshot now. It returns raftwire.ErrNothingNew if nothing changed since the
+// Snapshot takes a snapshot now. It returns raftwire.ErrNothingToSnapshot if nothing changed since the
 // last one.
 func (n *Node) Snapshot(ctx context.Context) error {
 	return n.withRaft(func(r *raftwire.Raft) error { return r.Snapshot(ctx) })

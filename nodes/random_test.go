@@ -69,7 +69,7 @@ func FuzzRequestsOnStreams(f *testing.F) {
 			require.True(t, still.GetValidated().GetHeld(), "%v", still)
 			require.NotNil(t, safe.opsStream.MustCall(safe.acquireFrame("/safe/next", 0, 0)).GetGranted())
 			for _, name := range c.Names() {
-				c.Node(name).Replica().Read(func(e *engine.Engine) { require.NoError(t, e.CheckInvariants(), name) })
+				c.Node(name).Replica().WithReadLock(func(e *engine.Engine) { require.NoError(t, e.CheckInvariants(), name) })
 			}
 		})
 	})

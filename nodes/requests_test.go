@@ -333,7 +333,7 @@ func TestMalformedRequestsReturnErrors(t *testing.T) {
 
 func TestOverloadAndRecovery(t *testing.T) {
 	withCluster(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: func(cfg *nodes.Config) {
-		cfg.Proposer.Queue, cfg.Proposer.BatchCommands = 4, 2
+		cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = 4, 2
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newRawClient(t, c, "g", c.AwaitLeader())
 		var responses []<-chan *lockstepv1.NodeFrame
@@ -363,7 +363,7 @@ func TestOverloadAndRecovery(t *testing.T) {
 
 func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
 	withCluster(t, nodestest.Config{Latency: time.Millisecond, Configure: func(cfg *nodes.Config) {
-		cfg.Proposer.Queue = 1
+		cfg.Proposer.MaxQueued = 1
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		dying := newRawClient(t, c, "dying", c.AwaitLeader())
 		dying.acquire("/d")

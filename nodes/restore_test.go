@@ -33,11 +33,11 @@ func crashAndWipeAll(c *nodestest.Cluster) map[string]*memstore.Store {
 }
 
 // restoreFromDisk starts a new epoch on a node from the state on disk.
-func restoreFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.Begun {
+func restoreFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.EpochInfo {
 	t.Helper()
-	state, _, err := recovery.Read(raftStoresOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+	state, _, err := recovery.ReadSavedState(raftStoresOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	state.Saved = now.Add(-time.Hour)
+	state.SavedAt = now.Add(-time.Hour)
 	members := map[string]string{}
 	for _, member := range c.Names() {
 		members[member] = c.Address(member)
@@ -46,11 +46,11 @@ func restoreFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *mems
 }
 
 // beginEpoch writes a new epoch's initial state to a fresh disk.
-func beginEpoch(t *testing.T, c *nodestest.Cluster, state recovery.State, cfg recovery.Config) recovery.Begun {
+func beginEpoch(t *testing.T, c *nodestest.Cluster, state recovery.SavedState, cfg recovery.Config) recovery.EpochInfo {
 	t.Helper()
 	next, name := memstore.New(), cfg.Node
 	cfg.Cluster, cfg.Rand = nodestest.DefaultClusterName, rand.New(rand.NewPCG(uint64(cfg.Now.Unix()), uint64(name[1])))
-	begun, err := recovery.Begin(raftStoresOf(next), state, cfg)
+	begun, err := recovery.BeginEpoch(raftStoresOf(next), state, cfg)
 	require.NoError(t, err)
 	c.SwapDisk(name, next)
 	return begun
@@ -158,18 +158,18 @@ func TestOldDisksCannotJoinANewEpoch(t *testing.T) {
 }
 
 // recoverFromDisk recovers a node from a disk, as `lockstepd recover --accept-loss` does.
-func recoverFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.Begun {
+func recoverFromDisk(t *testing.T, c *nodestest.Cluster, name string, disk *memstore.Store, now time.Time) recovery.EpochInfo {
 	t.Helper()
-	state, _, err := recovery.Read(raftStoresOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+	state, _, err := recovery.ReadSavedState(raftStoresOf(disk), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	state.Saved = now.Add(-time.Hour)
+	state.SavedAt = now.Add(-time.Hour)
 	others := map[string]string{}
 	for _, member := range c.Names() {
 		if member != name {
 			others[member] = c.Address(member)
 		}
 	}
-	return beginEpoch(t, c, state, recovery.Config{Node: name, Members: map[string]string{name: c.Address(name)}, Others: others, Now: now})
+	return beginEpoch(t, c, state, recovery.Config{Node: name, Members: map[string]string{name: c.Address(name)}, FormerMembers: others, Now: now})
 }
 
 func isServingFunc(c *nodestest.Cluster, name string) func() bool {

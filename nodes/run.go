@@ -35,9 +35,9 @@ func (n *Node) Run(ctx context.Context) error {
 		return fmt.Errorf("nodes: failed to listen: %w", err)
 	}
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
-		Peers: n.peers, Stores: n.deps.Stores, Machine: n.replica,
+		Peers: n.peers, Stores: n.deps.Stores, StateMachine: n.replica,
 		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt,
-		Acknowledged: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
+		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
 	})
 	if err == nil {
 		err = n.openDiskIdentity(raft)
@@ -85,19 +85,19 @@ type restoredRaft struct {
 	mayServeAsLeader atomic.Bool
 }
 
-// Leading implements leadership.Raft. It caches the result of Keeper.Complete, which can block on disk
+// IsLeader implements leadership.Raft. It caches the result of Keeper.Complete, which can block on disk
 // I/O. It calls Complete even if another node was elected, because this node does not become ready
 // until that call succeeds.
-func (r *restoredRaft) Leading() bool {
+func (r *restoredRaft) IsLeader() bool {
 	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.Complete() {
 		r.mayServeAsLeader.Store(true)
 	}
-	return r.mayServeAsLeader.Load() && r.Raft.Leading()
+	return r.mayServeAsLeader.Load() && r.Raft.IsLeader()
 }
 
 func (r *restoredRaft) hasLeader() bool {
 	leader, _ := r.Leader()
-	return leader != "" || r.Raft.Leading()
+	return leader != "" || r.Raft.IsLeader()
 }
 
 func (n *Node) wrapRaftIfRestored(raft *raftwire.Raft) leadership.Raft {
@@ -134,9 +134,9 @@ func (n *Node) stop(ctx context.Context, raft *raftwire.Raft) error {
 	stopCtx, cancel := n.newTimeoutContext(n.cfg.StopTimeout)
 	defer cancel()
 	isAborted := errors.Is(context.Cause(ctx), ErrSimulatedCrash)
-	if !isAborted && raft.Leading() && len(raft.Voters()) > 1 {
+	if !isAborted && raft.IsLeader() && len(raft.Voters()) > 1 {
 		transferCtx, cancel := n.newTimeoutContext(n.cfg.StopTimeout / 2)
-		if err := raft.Transfer(transferCtx, "" /* any voter */); err != nil {
+		if err := raft.TransferLeadership(transferCtx, "" /* any voter */); err != nil {
 			n.deps.Logger.Warn("failed to transfer leadership before shutdown", "reason", err)
 		}
 		cancel()
@@ -160,7 +160,7 @@ func (n *Node) newTimeoutContext(d time.Duration) (context.Context, context.Canc
 // syncPeerConnections keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.InitialMembers.
 func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembersSettled()}
+	pacer := loopPacer{node: n, raft: raft, activeInterval: memberCheckInterval, wakeCh: raft.MembershipCommits()}
 	var known map[string]string
 	var lastReason string
 	for {
@@ -203,8 +203,8 @@ func (n *Node) peerAddresses(raft *raftwire.Raft) map[string]string {
 		return n.cfg.InitialMembers
 	}
 	addresses := make(map[string]string, len(members))
-	maps.Copy(addresses, n.identity.Load().Rivals())             // needed to detect a competing recovery
-	for _, m := range slices.Concat(raft.Committed(), members) { // a removed node may be needed until the change is committed
+	maps.Copy(addresses, n.identity.Load().Rivals())                    // needed to detect a competing recovery
+	for _, m := range slices.Concat(raft.CommittedMembers(), members) { // a removed node may be needed until the change is committed
 		addresses[m.Node] = m.Address
 	}
 	return addresses

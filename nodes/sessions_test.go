@@ -19,7 +19,7 @@ func hasSessionEnded(c *nodestest.Cluster, id uint64) bool {
 			continue
 		}
 		gone := false
-		c.Node(name).Replica().Read(func(e *engine.Engine) {
+		c.Node(name).Replica().WithReadLock(func(e *engine.Engine) {
 			s, found := e.Session(engine.SessionID(id))
 			gone = e.LastToken() > 0 && (!found || s.State == engine.SessionExpired)
 		})

@@ -26,10 +26,10 @@ func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-raft.Overdue():
+		case <-raft.OverdueWrites():
 		case <-recheck:
 		case <-raft.SlowCommits():
-			if raft.Leading() {
+			if raft.IsLeader() {
 				// The followers of a slow leader are usually behind. Exclude only those that may need a snapshot.
 				minIndex := max(raft.CommitIndex(), n.cfg.TrailingLogs) - n.cfg.TrailingLogs
 				n.resignIfPeersAreFaster(raft, n.cfg.HeartbeatTimeout, minIndex, func(log *slog.Logger) {
@@ -39,8 +39,8 @@ func (n *Node) resignWhenSlow(ctx context.Context, raft *raftwire.Raft) {
 			continue
 		}
 		recheck = nil
-		if raft.IsOverdue() && raft.Leading() {
-			took := raft.WriteTime(0 /* no earlier outliers */)
+		if raft.IsWriteOverdue() && raft.IsLeader() {
+			took := raft.EstimatedWriteTime(0 /* no earlier outliers */)
 			n.resignIfPeersAreFaster(raft, took, raft.CommitIndex(), func(log *slog.Logger) {
 				log.Warn("stepping down as leader because the local disk is slow", "write", took)
 			})

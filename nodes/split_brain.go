@@ -23,7 +23,7 @@ func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
 		}
 		members, disks := raft.Members(), map[string]string{}
 		for _, m := range members {
-			disks[m.Node] = m.Disk
+			disks[m.Node] = m.DiskID
 		}
 		n.splitBrain.NextRound(n.localDigests(), disks)
 		connected := n.peers.Stats().Connected

@@ -179,7 +179,7 @@ func TestSplitBrainRequiresNodeCertificate(t *testing.T) {
 			runForThreeDigestRounds(c, func() {
 				rival, copied := k.forgeHandshake("n1"), k.forgeHandshake("n1")
 				rival.ClusterId = "another"
-				copied.DiskId = c.Node("n1").Members()[1].Disk
+				copied.DiskId = c.Node("n1").Members()[1].DiskID
 				for _, intro := range []*lockstepv1.PeerHandshake{rival, copied} {
 					for _, kind := range []lockstepv1.Hello_Kind{lockstepv1.Hello_KIND_PEER, lockstepv1.Hello_KIND_CLIENT} {
 						conn := k.dial("n1")

@@ -57,7 +57,7 @@ func (n *Node) Stats() Stats {
 	}
 	stats.Routes = n.server.Routes()
 	stats.DirectClients, stats.RelayedClients = n.server.ConnectionCounts()
-	n.replica.Read(func(e *engine.Engine) { stats.AppliedIndex, stats.EngineCounts = e.Index(), e.Counts() })
+	n.replica.WithReadLock(func(e *engine.Engine) { stats.AppliedIndex, stats.EngineCounts = e.Index(), e.Counts() })
 	stats.IsServingAsLeader = n.leaderTracker.Current() != nil
 	if raft := n.raft.Load(); raft != nil {
 		stats.Raft = raft.Stats()

@@ -57,7 +57,7 @@ func (k *stolenKeyAttacker) forgeHandshake(to string) *lockstepv1.PeerHandshake 
 	disk := ""
 	for _, m := range k.cluster.Node(to).Members() {
 		if m.Node == to {
-			disk = m.Disk
+			disk = m.DiskID
 		}
 	}
 	return &lockstepv1.PeerHandshake{
@@ -200,7 +200,7 @@ func replaceNodes(t *testing.T, c *nodestest.Cluster, replacements map[string]st
 		c.StartNode(fresh)
 		c.Await(fresh+" takes the place of "+old, func() bool {
 			_ = c.Node(c.AwaitLeader()).ReplaceVoter(t.Context(), old, fresh, c.Address(fresh))
-			return memberOnLeader(c, old).Node == "" && memberOnLeader(c, fresh).Voter && memberOnLeader(c, fresh).Replaces == ""
+			return memberOnLeader(c, old).Node == "" && memberOnLeader(c, fresh).Voter && memberOnLeader(c, fresh).ReplacesNode == ""
 		})
 		c.Crash(old)
 	}

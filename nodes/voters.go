@@ -5,20 +5,20 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// raftVoterClient implements quorum.Voters on top of this node's Raft. It is only used by a leader, so Raft is
+// raftVoterClient implements quorum.VoterClient on top of this node's Raft. It is only used by a leader, so Raft is
 // always open.
 type raftVoterClient struct{ node *Node }
 
-var _ quorum.Voters = raftVoterClient{}
+var _ quorum.VoterClient = raftVoterClient{}
 
-// Term implements quorum.Voters.
+// Term implements quorum.VoterClient.
 func (e raftVoterClient) Term() uint64 { return e.node.raft.Load().Term() }
 
-// CommitIndex implements quorum.Voters.
+// CommitIndex implements quorum.VoterClient.
 func (e raftVoterClient) CommitIndex() uint64 { return e.node.raft.Load().CommitIndex() }
 
-// Voters implements quorum.Voters.
-func (e raftVoterClient) Voters() []string {
+// VoterIDs implements quorum.VoterClient.
+func (e raftVoterClient) VoterIDs() []string {
 	servers := e.node.raft.Load().Voters()
 	ids := make([]string, len(servers))
 	for i, s := range servers {
@@ -27,9 +27,9 @@ func (e raftVoterClient) Voters() []string {
 	return ids
 }
 
-// Ask implements quorum.Voters. Replies are only delivered to the Leadership that sent the request,
+// RequestTerm implements quorum.VoterClient. Replies are only delivered to the Leadership that sent the request,
 // because each Leadership restarts its nonce sequence.
-func (e raftVoterClient) Ask(node string, term, nonce uint64) {
+func (e raftVoterClient) RequestTerm(node string, term, nonce uint64) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
 		QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: term, Nonce: nonce},
 	}}
@@ -39,7 +39,7 @@ func (e raftVoterClient) Ask(node string, term, nonce uint64) {
 			return
 		}
 		if current := e.node.leaderTracker.Current(); current != nil && current.Term() == term {
-			current.Responded(node, response.GetTerm(), nonce)
+			current.RecordVoterResponse(node, response.GetTerm(), nonce)
 		}
 	})
 }

@@ -31,7 +31,7 @@
 (* ordinary entries.                                                       *)
 (*                                                                         *)
 (* Code: nodes (members.go, members_reconcile.go, members_checks.go),      *)
-(* nodes/group/raftwire (standin.go, voters.go), nodes/identity            *)
+(* nodes/group/raftwire (demoted_campaign.go, voters.go), nodes/identity   *)
 (* (members.go).                                                           *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets

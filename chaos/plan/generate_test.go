@@ -73,10 +73,10 @@ func TestRandomSettingsAreValid(t *testing.T) {
 			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 			DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
 		}
-		cfg.Proposer.Queue, cfg.Proposer.BatchCommands = s.ProposalQueue, s.BatchCommands
-		cfg.Proposer.BatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
+		cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
+		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
 		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
-		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+		cfg.Watches.MaxHistoryEvents, cfg.Watches.MaxHistoryBytes, cfg.Watches.MaxStreamWatches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
 		cfg.ShareLimits[fairshare.Connections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
@@ -100,9 +100,9 @@ func TestDefaultsMatchProduction(t *testing.T) {
 	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
-		n.WriteDeadline, n.Proposer.Queue, n.Proposer.BatchCommands, n.Proposer.BatchBytes, n.Proposer.Linger,
+		n.WriteDeadline, n.Proposer.MaxQueued, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
-		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.ShareLimits[fairshare.Connections]), n.StopTimeout,
+		n.Watches.MaxHistoryEvents, n.Watches.MaxHistoryBytes, n.Watches.MaxStreamWatches, int(n.ShareLimits[fairshare.Connections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),

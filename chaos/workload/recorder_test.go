@@ -61,8 +61,8 @@ func (r *recorder) RecordAt(moment time.Duration, e history.Event) {
 	r.lines = append(r.lines, history.Line{At: moment, Event: e})
 }
 
-// Applied implements replica.Sink. It records each entry on first application, before its effects are visible.
-func (r *recorder) Applied(_ *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink. It records each entry on first application, before its effects are visible.
+func (r *recorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a.Entry.Index <= r.applied {
@@ -72,8 +72,8 @@ func (r *recorder) Applied(_ *engine.Engine, a *replica.Applied) {
 	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: historyconv.Entry(a)})
 }
 
-// Restored implements replica.Sink. The snapshot's entries were already recorded from another node.
-func (*recorder) Restored(*engine.Engine) {}
+// OnRestore implements replica.Sink. The snapshot's entries were already recorded from another node.
+func (*recorder) OnRestore(*engine.Engine) {}
 
 // history returns the recorded events in timestamp order.
 func (r *recorder) history() *history.Log {

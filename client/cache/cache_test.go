@@ -37,7 +37,7 @@ type fixture struct {
 func withFixture(t *testing.T, f func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		tune := func(cfg *nodes.Config) { cfg.Watches.Events = 128 }
+		tune := func(cfg *nodes.Config) { cfg.Watches.MaxHistoryEvents = 128 }
 		b := &fixture{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Configure: tune}), t: t}
 		b.near, b.session = b.Followers()[0], b.Session(t)
 		b.writer, _ = b.Connect(t)

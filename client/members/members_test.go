@@ -94,7 +94,7 @@ func TestFreezeBlocksJoinAndLeaveButNotExpiry(t *testing.T) {
 
 func TestViewsSurviveLostHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Configure: func(c *nodes.Config) { c.Watches.Events = 16 }})
+		cluster := clienttest.Start(t, nodestest.Config{Configure: func(c *nodes.Config) { c.Watches.MaxHistoryEvents = 16 }})
 		c, _ := cluster.Connect(t)
 		watcher, host := cluster.Connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

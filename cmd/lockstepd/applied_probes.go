@@ -47,8 +47,8 @@ type appliedFile struct {
 
 var _ replica.Sink = (*appliedFile)(nil)
 
-// Applied implements replica.Sink.
-func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (w *appliedFile) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	at := system.Common()
 	w.take(a.Entry.Index, at, historyconv.Entry(a))
 	for i, c := range a.Entry.Commands {
@@ -60,8 +60,8 @@ func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
 	w.applied(at, e)
 }
 
-// Restored implements replica.Sink.
-func (w *appliedFile) Restored(e *engine.Engine) { w.applied(system.Common(), e) }
+// OnRestore implements replica.Sink.
+func (w *appliedFile) OnRestore(e *engine.Engine) { w.applied(system.Common(), e) }
 
 func (w *appliedFile) applied(at time.Duration, e *engine.Engine) {
 	w.take(e.Index(), at, history.Applied{Node: w.node, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})

@@ -99,7 +99,7 @@ func readStoppedNode(directory string) (cluster string, write func(io.Writer) er
 	view := have.Engine.View()
 	h := backup.Header{
 		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
-		Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
+		Index: have.Index, Term: have.Term, Saved: have.SavedAt.UTC().Truncate(time.Second),
 	}
 	for _, s := range have.End.Servers {
 		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
@@ -136,7 +136,7 @@ inspect its newest backup, or "-" to read from standard input.`,
 
 // readBackup reads and verifies a backup file. For a directory, it reads the newest backup of the
 // cluster, which may be empty if the directory is not shared.
-func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.State, err error) {
+func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.SavedState, err error) {
 	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
 		file, err = backupfiles.Newest(file, cluster)
 		if errors.Is(err, backupfiles.ErrSeveralClusters) || errors.Is(err, backupfiles.ErrOtherCluster) {
@@ -165,5 +165,5 @@ func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.State
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
 	saved = backupfiles.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
-	return saved, recovery.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
+	return saved, recovery.SavedState{Engine: state, Index: h.Index, Term: h.Term, SavedAt: h.Saved}, nil
 }

@@ -50,9 +50,9 @@ func (f *restoreFlags) dryRun(file string, stdout io.Writer) error {
 		NodeConfig: layout.Config(node.Node), ClientConfig: filepath.Join(layout.ClientDir(), pki.ClientConfigFile),
 	}
 	state.Engine.DetachForRehearsal(localcluster.Principal)
-	result.Begun, err = offline.Create(result.Directory, state, recovery.Config{
+	result.EpochInfo, err = offline.Create(result.Directory, state, recovery.Config{
 		Cluster: plan.Cluster, Node: node.Node, Members: map[string]string{node.Node: node.Address},
-		Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases, Rand: random,
+		Now: time.Now(), KnownIssuedToken: f.above, MinLeaseRetention: *f.keepLeases, Rand: random,
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return offlineDirectoryError(err)

@@ -60,7 +60,7 @@ type restoreFlags struct {
 
 // restored is the result of a restore or a rehearsal.
 type restored struct {
-	recovery.Begun
+	recovery.EpochInfo
 	Node      string        `json:"node"`
 	Directory string        `json:"directory"`
 	Backup    backup.Header `json:"backup"`
@@ -202,19 +202,19 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 			"set the members option to the current addresses of all nodes, and use --members %s", s.Node, listed, s.AdvertiseAddress(), fromConfig)
 	}
 	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
-	state.Later = auditlog.LastEpoch(s.AuditDirectory())
-	result.Begun, err = offline.Create(s.Data, state, recovery.Config{
-		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *f.keepLeases,
+	state.LatestKnownEpoch = auditlog.LastEpoch(s.AuditDirectory())
+	result.EpochInfo, err = offline.Create(s.Data, state, recovery.Config{
+		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), KnownIssuedToken: f.above, MinLeaseRetention: *f.keepLeases,
 		Federation: s.Federation, Rand: system.Rand(),
 	}, quiet)
 	if err != nil {
 		return offlineDirectoryError(err)
 	}
-	time.Sleep(time.Second) // ensure that another restore gets different tokens; see recovery.Next
+	time.Sleep(time.Second) // ensure that another restore gets different tokens; see recovery.NextEpoch
 	if *f.format != render.Table {
 		return render.Document(stdout, *f.format, result)
 	}
-	text := restoredText(s, h, result.Begun, *f.keepLeases, members)
+	text := restoredText(s, h, result.EpochInfo, *f.keepLeases, members)
 	if federated {
 		text += "\n" + rangesText(result.Ranges) + activationText(s.Cluster, members[s.Node])
 	}
@@ -302,7 +302,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Lo
 }
 
 // restoredText formats the result of a restore, followed by the next steps and caveats.
-func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.Begun, keepLeases time.Duration, members map[string]string) string {
+func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s (backup taken %s) to %s.\n"+
 		"The cluster is now in epoch %d with ID %s. Fencing tokens start at %d.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
@@ -350,7 +350,7 @@ func offlineDirectoryError(err error) error {
 		next = ": stop the node first"
 	case errors.Is(err, fs.ErrNotExist):
 		next = ": it contains no node data"
-	case errors.Is(err, recovery.ErrClock):
+	case errors.Is(err, recovery.ErrClockBehind):
 		next = "; if the backup has the wrong time, use --above-token (pass 1 if no lock was ever granted)"
 	}
 	return fmt.Errorf("%w: %w%s", errDirectory, err, next)

@@ -228,7 +228,7 @@ func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg.Operators = s.Operators
 	cfg.StopTimeout = s.Stop.Timeout
 	cfg.FirstToken = engine.Token(s.Form.FirstToken)
-	cfg.WallTime = true
+	cfg.RecordWallTime = true
 	return cfg
 }
 

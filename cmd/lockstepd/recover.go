@@ -81,7 +81,7 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 	quiet := slog.New(slog.DiscardHandler)
 	have, err := offline.Read(s.Data, quiet)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, recovery.ErrEmpty):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, recovery.ErrNoData):
 		return coded(exitcode.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("recover: %w: a node is running on it; "+
@@ -110,7 +110,7 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
   log       ends at entry %d of term %d, last used %s
   state     epoch %d, %s, %s, %s, %s, last token %d
   members   %s
-`, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.Saved.UTC().Format("2006-01-02 15:04:05 MST"),
+`, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
 		have.Engine.Epoch(), prose.Count(counts.Locks, "lock"), prose.Count(counts.Sessions, "session"),
 		prose.Count(counts.Leases, "lease"), prose.Count(counts.Values, "value"), have.Engine.LastToken(),
 		describeMembers(have.End.Servers, run))
@@ -137,15 +137,15 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	}
 	begun, old, err := offline.Renew(s.Data, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
-		Others: voters.current, FormerAddresses: voters.former, Now: time.Now(), KeepLeases: *o.keepLeases, Rand: system.Rand(),
+		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.keepLeases, Rand: system.Rand(),
 	}, quiet)
-	if errors.Is(err, recovery.ErrClock) {
+	if errors.Is(err, recovery.ErrClockBehind) {
 		return coded(exitcode.Config, "recover: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	time.Sleep(time.Second) // ensure that another recovery gets different tokens; see recovery.Next
+	time.Sleep(time.Second) // ensure that another recovery gets different tokens; see recovery.NextEpoch
 	_, err = fmt.Fprintf(out, `
 Cluster %s was recovered in epoch %d with ID %s. Its first token is %d.
 The old data is in %s. You can delete it once you no longer need it.

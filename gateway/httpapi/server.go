@@ -53,7 +53,7 @@ const (
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
-	Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.Send) error
+	Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.WatchSet, send watch.SendFunc) error
 	// RequestMeter returns the metrics recorder, or nil if there is none.
 	RequestMeter() serve.RequestMeter
 }

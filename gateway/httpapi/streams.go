@@ -39,7 +39,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 		for _, start := range m.GetWatches() {
 			start.Watch = max(start.GetWatch(), 1) // a single watch needs no ID
 		}
-		if err := watch.CheckSet(m); err != nil {
+		if err := watch.CheckWatchSet(m); err != nil {
 			return invalid("%v", err)
 		}
 		return c.conn.node.Watch(ctx, dedicated, m, func(_ context.Context, f *lockstepv1.WatchFrame) error { return send(f) })

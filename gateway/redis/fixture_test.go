@@ -104,9 +104,9 @@ func (b *fixture) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (b *fixture) Restored(*engine.Engine) {}
+func (b *fixture) OnRestore(*engine.Engine) {}
 
-func (b *fixture) Applied(_ *engine.Engine, a *replica.Applied) {
+func (b *fixture) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	for _, command := range a.Entry.Commands {
 		if _, is := command.(*engine.ChangeKeys); is {
 			b.changes.Add(1)

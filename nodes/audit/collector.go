@@ -45,7 +45,7 @@ type Collector struct {
 	local Position
 	// acl is the current ACL. It is compared with the next ACL to describe what changed.
 	acl       authz.ACL
-	clocks    replica.Clocks
+	clocks    replica.WallClockMap
 	admission admission
 }
 
@@ -67,7 +67,7 @@ type item struct {
 	held     time.Duration
 	client   *engine.Client
 	revoker  *engine.Revoker
-	origin   *replica.Origin
+	origin   *replica.CommandOrigin
 	record   *Record
 }
 
@@ -144,15 +144,15 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 	}
 }
 
-// Applied implements replica.Sink.
-func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.through = max(c.through, a.Entry.Index)
 	if a.Entry.Index < c.seen.Index {
 		return
 	}
-	c.clocks.Note(e.Time(), a.ProposedAt)
+	c.clocks.Record(e.Time(), a.ProposedAt)
 	at := a.ProposedAt.UnixNano()
 	if a.ProposedAt.IsZero() {
 		at = c.wall().UnixNano()
@@ -191,7 +191,7 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 				it.origin = nil // the grant was triggered by another client's command
 			}
 		case engine.EventGrantEnded:
-			it.held = c.clocks.Passed(ev.StartedAt, ev.Time)
+			it.held = c.clocks.WallTimeBetween(ev.StartedAt, ev.Time)
 		case engine.EventRulesSet:
 			rules, _ := e.RulesOf(ev.Path)
 			it.record = &Record{Reason: describe(rules)}
@@ -208,7 +208,7 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 
 // collectRuns adds an audit record for each run that was restarted or deleted, since either can cause
 // a job to run twice with the same run ID.
-func (c *Collector) collectRuns(a *replica.Applied, at time.Time) {
+func (c *Collector) collectRuns(a *replica.AppliedEntry, at time.Time) {
 	for i, change := range a.Outcome.RunChanges {
 		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
 		r := runAuditRecord(&change, a.Entry.Commands)
@@ -254,9 +254,9 @@ func (c *Collector) next() *item {
 	return &chunk[len(chunk)-1]
 }
 
-// Restored implements replica.Sink. It records a gap, because snapshots do not include events. A node
+// OnRestore implements replica.Sink. It records a gap, because snapshots do not include events. A node
 // joining a restored cluster also picks up the new epoch here.
-func (c *Collector) Restored(e *engine.Engine) {
+func (c *Collector) OnRestore(e *engine.Engine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.Epoch() != c.epoch {

@@ -53,9 +53,9 @@ func (s *server) apply(commands ...engine.Command) []engine.Result {
 func (s *server) applyRelayed(note []byte, commands ...engine.Command) []engine.Result {
 	s.index++
 	s.time += time.Second
-	s.replica.ProposedAt(noon.Add(s.time), note)
+	s.replica.SetProposalInfo(noon.Add(s.time), note)
 	data := replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(s.time), Commands: commands})
-	return s.replica.Apply(s.index, 3, data).(*replica.Applied).Outcome.Results
+	return s.replica.Apply(s.index, 3, data).(*replica.AppliedEntry).Outcome.Results
 }
 
 func (s *server) open(principal, host, label string) engine.SessionID {
@@ -90,7 +90,7 @@ func (s *server) lines() string {
 // useLeases exercises every way that a lease can end, with requests relayed by several nodes.
 func (s *server) useLeases(ops engine.SessionID) {
 	through := func(node string, c engine.Command) engine.Result {
-		return s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: node}), c)[0]
+		return s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
 	}
 	take := func(node string, secret byte, hold time.Duration) engine.Token {
 		return through(node, &engine.AcquireLease{
@@ -117,7 +117,7 @@ func (s *server) useLeases(ops engine.SessionID) {
 func (s *server) useKeys() {
 	var token engine.Token
 	for i, principal := range []string{"web", "web", "alice"} {
-		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}), &engine.ChangeKeys{
+		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
 			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
 			Keys: []engine.KeyChange{{Path: "/redis/0/job", ExpectedToken: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
 		})[0].(*engine.Keys).Keys[0].Token
@@ -136,7 +136,7 @@ func (s *server) useRuns() {
 			&engine.Release{Request: s.of(session), Owner: owner, Path: "/job", Token: token},
 		)
 	}
-	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
+	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.DeleteRun{Principal: "alice", Path: "/job", ID: "v1", Token: token})
 }
 
@@ -224,7 +224,7 @@ func TestHoldDurationIncludesOutages(t *testing.T) {
 	token := s.acquire(ci, "/a", engine.Exclusive)
 	log := s.time
 	s.time += time.Minute // only the wall clock advances
-	s.replica.ProposedAt(noon.Add(s.time), nil)
+	s.replica.SetProposalInfo(noon.Add(s.time), nil)
 	s.index++
 	release := &engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/a", Token: token}
 	s.replica.Apply(s.index, 3,
@@ -296,7 +296,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	session := old.open("ci", "", "")
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
-	old.replica.Locked(func(e *engine.Engine) {
+	old.replica.WithLock(func(e *engine.Engine) {
 		view, err := e.StartEpoch(7, 0 /* keepLeases */)
 		require.NoError(t, err)
 		require.NoError(t, view.WriteSnapshot(&snapshot))
@@ -382,15 +382,15 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 			SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
 		}
 	}
-	note := replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"})
-	opened := s.applyRelayed(replica.AppendOrigin(note, 3, replica.Origin{Relay: "n3"}), open("a"), open("b"), open("c"))
+	note := replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"})
+	opened := s.applyRelayed(replica.AppendOrigin(note, 3, replica.CommandOrigin{RelayNode: "n3"}), open("a"), open("b"), open("c"))
 	a, b := opened[0].(*engine.Opened).Session, opened[1].(*engine.Opened).Session
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
 	s.apply(&engine.Acquire{Request: s.of(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
-	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
+	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).RevocationNumber
 	s.apply(&engine.AckRevocation{Request: s.of(a), RevocationNumber: number})
-	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
+	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Immediate: true})
 
 	var relays []string

@@ -21,7 +21,7 @@ type Translator struct {
 // revocation records the operator and origin of a revocation request.
 type revocation struct {
 	by     *engine.Revoker
-	origin *replica.Origin
+	origin *replica.CommandOrigin
 }
 
 // Records calls yield with each record of a batch. The record is valid only during the call.
@@ -142,9 +142,9 @@ func describe(r engine.Rules) string {
 }
 
 // setOrigin copies the request's origin into the record. It does nothing if o is nil.
-func (r *Record) setOrigin(o *replica.Origin) {
+func (r *Record) setOrigin(o *replica.CommandOrigin) {
 	if o != nil {
-		r.RelayNode, r.Address, r.Credential = o.Relay, o.Address, o.Credential
+		r.RelayNode, r.Address, r.Credential = o.RelayNode, o.ClientAddress, o.Credential
 	}
 }
 

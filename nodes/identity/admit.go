@@ -90,7 +90,7 @@ func (k *Keeper) checkEmptyPeer(node string, intro *lockstepv1.PeerHandshake) *l
 	if len(members) == 0 {
 		return notYet("%s has only just joined and has not received the member list yet", k.cfg.Node)
 	}
-	if rejected := k.checkEmptyDisk(node, intro.GetDiskId(), members); rejected != nil || k.ahead == nil && k.deps.Raft.Agreed() {
+	if rejected := k.checkEmptyDisk(node, intro.GetDiskId(), members); rejected != nil || k.ahead == nil && k.deps.Raft.IsMembershipCommitted() {
 		return rejected
 	}
 	return notYet("%s is waiting for the latest membership change to commit", k.cfg.Node)

@@ -44,16 +44,16 @@ type Raft interface {
 	LastIndex() uint64
 	LastTerm() uint64
 	Members() []raftwire.Server
-	// Agreed reports whether the configuration returned by Members is committed. Committed returns the
+	// IsMembershipCommitted reports whether the configuration returned by Members is committed. CommittedMembers returns the
 	// last committed configuration.
-	Agreed() bool
-	Committed() []raftwire.Server
+	IsMembershipCommitted() bool
+	CommittedMembers() []raftwire.Server
 	// Leader returns the node that this node considers the leader, or "".
 	Leader() (node, address string)
-	Abstain(past raftwire.Past, within time.Duration)
+	AbstainFromVoting(past raftwire.AbstainBounds, within time.Duration)
 	Bootstrap(servers []raftwire.Server) error
-	Load(key string) ([]byte, error)
-	Save(key string, data []byte)
+	LoadLocal(key string) ([]byte, error)
+	SaveLocal(key string, data []byte)
 }
 
 // Deps are the dependencies of a Keeper. All fields are required.
@@ -355,13 +355,13 @@ func (k *Keeper) silent(
 // abstain prevents this node from voting in any term that its peers have seen, in case its disk has
 // lost an earlier vote.
 func (k *Keeper) abstain(accepted map[string]*lockstepv1.PeerHandshake) {
-	var past raftwire.Past
+	var past raftwire.AbstainBounds
 	for _, intro := range accepted {
 		if intro.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
-			past = past.With(intro.GetTerm(), intro.GetLastTerm(), intro.GetLastIndex())
+			past = past.WithPeerState(intro.GetTerm(), intro.GetLastTerm(), intro.GetLastIndex())
 		}
 	}
-	k.deps.Raft.Abstain(past, quorumWait)
+	k.deps.Raft.AbstainFromVoting(past, quorumWait)
 }
 
 // wait records why the node has not joined, and logs the reason if it is new.
@@ -419,7 +419,7 @@ func (k *Keeper) members() []*lockstepv1.HandshakeMember {
 func listed(servers []raftwire.Server) []*lockstepv1.HandshakeMember {
 	all := make([]*lockstepv1.HandshakeMember, 0, len(servers))
 	for _, s := range servers {
-		all = append(all, &lockstepv1.HandshakeMember{Node: s.Node, Address: s.Address, DiskId: s.Disk, Voter: s.Voter})
+		all = append(all, &lockstepv1.HandshakeMember{Node: s.Node, Address: s.Address, DiskId: s.DiskID, Voter: s.Voter})
 	}
 	return all
 }

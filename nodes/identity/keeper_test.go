@@ -23,19 +23,19 @@ type disk struct {
 	lastTerm, lastIndex uint64
 	undecided           bool
 	leaderless          bool
-	past                raftwire.Past
+	past                raftwire.AbstainBounds
 	members, before     []raftwire.Server
 	kept                map[string][]byte
 }
 
 var _ Raft = (*disk)(nil)
 
-func (d *disk) Term() uint64               { return d.Status.Term }
-func (d *disk) LastIndex() uint64          { return d.lastIndex }
-func (d *disk) LastTerm() uint64           { return d.lastTerm }
-func (d *disk) Agreed() bool               { return !d.undecided }
-func (d *disk) Members() []raftwire.Server { return d.members }
-func (d *disk) Committed() []raftwire.Server {
+func (d *disk) Term() uint64                { return d.Status.Term }
+func (d *disk) LastIndex() uint64           { return d.lastIndex }
+func (d *disk) LastTerm() uint64            { return d.lastTerm }
+func (d *disk) IsMembershipCommitted() bool { return !d.undecided }
+func (d *disk) Members() []raftwire.Server  { return d.members }
+func (d *disk) CommittedMembers() []raftwire.Server {
 	if d.undecided {
 		return d.before
 	}
@@ -48,9 +48,9 @@ func (d *disk) Leader() (node, address string) {
 	}
 	return "n1", "n1:1"
 }
-func (d *disk) Load(key string) ([]byte, error)             { return d.kept[key], nil }
-func (d *disk) Save(key string, data []byte)                { d.kept[key] = data }
-func (d *disk) Abstain(past raftwire.Past, _ time.Duration) { d.past = past }
+func (d *disk) LoadLocal(key string) ([]byte, error)                           { return d.kept[key], nil }
+func (d *disk) SaveLocal(key string, data []byte)                              { d.kept[key] = data }
+func (d *disk) AbstainFromVoting(past raftwire.AbstainBounds, _ time.Duration) { d.past = past }
 func (d *disk) Bootstrap(servers []raftwire.Server) error {
 	d.append(1, servers...)
 	return nil
@@ -150,7 +150,7 @@ func withDisk(members []raftwire.Server, node, disk string) []raftwire.Server {
 	members = slices.Clone(members)
 	for i := range members {
 		if members[i].Node == node {
-			members[i].Disk = disk
+			members[i].DiskID = disk
 		}
 	}
 	return members
@@ -291,7 +291,7 @@ func TestWaitForVotersTimesOut(t *testing.T) {
 	n3.disk.Status.Term = 8
 	introducePair(returned, n3)
 	assert.NoError(t, returned.NotReadyReason())
-	assert.Equal(t, raftwire.Past{}.With(8, 5, 2), returned.disk.past)
+	assert.Equal(t, raftwire.AbstainBounds{}.WithPeerState(8, 5, 2), returned.disk.past)
 
 	returned = start(t, "n1", n1.disk)
 	returned.clock.Advance(quorumWait)
@@ -353,7 +353,7 @@ func TestRejectedNodesDoNotLetANodeReturn(t *testing.T) {
 func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 	n1, _, n3 := formed(t)
 	n4 := start(t, "n4", n1.disk.copied())
-	with := append(slices.Clone(n1.disk.members), raftwire.Server{Node: "n4", Address: "n4:1", Disk: n4.record.Disk, Voter: true})
+	with := append(slices.Clone(n1.disk.members), raftwire.Server{Node: "n4", Address: "n4:1", DiskID: n4.record.Disk, Voter: true})
 	n4.disk.append(2, with...)
 	n1.disk.append(2, slices.Concat(with[:1], with[2:])...)
 	back := start(t, "n3", n3.disk)
@@ -369,7 +369,7 @@ func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 func TestKnownVoterNamesItsSuccessor(t *testing.T) {
 	n1, n2, _ := formed(t)
 	member := func(p *process, voter bool) raftwire.Server {
-		return raftwire.Server{Node: p.node, Address: p.node + ":1", Disk: p.record.Disk, Voter: voter}
+		return raftwire.Server{Node: p.node, Address: p.node + ":1", DiskID: p.record.Disk, Voter: voter}
 	}
 	n1.disk.append(2, member(n1, true), member(n2, false))
 	n2.disk.append(2, member(n1, true), member(n2, false))
@@ -384,10 +384,10 @@ func TestKnownVoterNamesItsSuccessor(t *testing.T) {
 
 func TestSoleVoterRejectsUnknownNode(t *testing.T) {
 	n1, _, _ := formed(t)
-	only := raftwire.Server{Node: "n1", Address: "n1:1", Disk: n1.record.Disk, Voter: true}
+	only := raftwire.Server{Node: "n1", Address: "n1:1", DiskID: n1.record.Disk, Voter: true}
 	n1.disk.append(2, only)
 	n9 := start(t, "n9", n1.disk.copied())
-	n9.disk.append(3, only, raftwire.Server{Node: "n9", Address: "n9:1", Disk: n9.record.Disk, Voter: true})
+	n9.disk.append(3, only, raftwire.Server{Node: "n9", Address: "n9:1", DiskID: n9.record.Disk, Voter: true})
 	back := start(t, "n1", n1.disk)
 	assert.NotNil(t, back.receiveIntro("n9", n9.Introduce("n1")))
 	assert.True(t, back.NonMember("n9"))

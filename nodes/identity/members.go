@@ -33,7 +33,7 @@ func (k *Keeper) roster() []*lockstepv1.HandshakeMember {
 	}
 	k.ahead = nil
 	members := own.GetMembers()
-	for _, m := range listed(k.deps.Raft.Committed()) {
+	for _, m := range listed(k.deps.Raft.CommittedMembers()) {
 		if find(members, m.GetNode()) == nil {
 			members = append(members, m)
 		}
@@ -70,7 +70,7 @@ func (k *Keeper) leftOut() error {
 // report the client's principal, so it must be in the committed configuration.
 func (k *Keeper) Relays(node string) bool {
 	is := func(m raftwire.Server) bool { return m.Node == node }
-	return slices.ContainsFunc(k.deps.Raft.Members(), is) && slices.ContainsFunc(k.deps.Raft.Committed(), is)
+	return slices.ContainsFunc(k.deps.Raft.Members(), is) && slices.ContainsFunc(k.deps.Raft.CommittedMembers(), is)
 }
 
 // Witnesses returns the nodes and addresses to contact in order to verify a peer's member list. It

@@ -84,7 +84,7 @@ func clusterID(name string, epoch uint64, charter []member) string {
 
 // load reads a stored value into v, and reports whether the key exists.
 func load(raft Raft, key string, v any) (bool, error) {
-	data, err := raft.Load(key)
+	data, err := raft.LoadLocal(key)
 	if err != nil || data == nil {
 		return false, err
 	}
@@ -99,14 +99,14 @@ func save(raft Raft, key string, v any) {
 	if err != nil {
 		panic(err) // encoding strings and numbers cannot fail
 	}
-	raft.Save(key, data)
+	raft.SaveLocal(key, data)
 }
 
 // servers returns the initial Raft configuration.
 func (r record) servers() []raftwire.Server {
 	var servers []raftwire.Server
 	for _, m := range r.InitialMembers {
-		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, Disk: m.Disk, Voter: true})
+		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.Disk, Voter: true})
 	}
 	return servers
 }

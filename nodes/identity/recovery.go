@@ -81,7 +81,7 @@ func (k *Keeper) alone() lockstepv1.RecoveryStage {
 
 // rebuilt sets Recovery.Rebuilt once the recovered cluster has multiple voters again. k.mu must be held.
 func (k *Keeper) rebuilt() {
-	if a := k.record.Recovery; a != nil && !a.Rebuilt && voters(listed(k.deps.Raft.Members())) > 1 && k.deps.Raft.Agreed() {
+	if a := k.record.Recovery; a != nil && !a.Rebuilt && voters(listed(k.deps.Raft.Members())) > 1 && k.deps.Raft.IsMembershipCommitted() {
 		a.Rebuilt = true
 		save(k.deps.Raft, recordKey, k.record)
 	}

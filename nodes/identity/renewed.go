@@ -19,7 +19,7 @@ type Renewed struct {
 	// Cluster and Disk are the new IDs.
 	Cluster, Disk string
 	// Values holds the entries to write to the stable store. They must be written in the format used by
-	// raftwire.Raft.Save.
+	// raftwire.Raft.SaveLocal.
 	Values map[string][]byte
 }
 
@@ -66,7 +66,7 @@ func (k *Keeper) Complete() bool {
 		return true
 	}
 	voters := voters(listed(k.deps.Raft.Members()))
-	if voters < k.record.RestoreQuorum || !k.deps.Raft.Agreed() {
+	if voters < k.record.RestoreQuorum || !k.deps.Raft.IsMembershipCommitted() {
 		return false
 	}
 	k.record.RestoreQuorum = 0
@@ -82,7 +82,7 @@ func (k *Keeper) Gathered(committed uint64) bool {
 	defer k.mu.Unlock()
 	have := 1
 	for _, m := range k.deps.Raft.Members() {
-		if known := k.memories[m.Node]; m.Node != k.cfg.Node && m.Disk != "" && known.Disk == m.Disk && known.AckedIndex >= committed {
+		if known := k.memories[m.Node]; m.Node != k.cfg.Node && m.DiskID != "" && known.Disk == m.DiskID && known.AckedIndex >= committed {
 			have++
 		}
 	}
@@ -106,7 +106,7 @@ func (k *Keeper) incomplete() error {
 // settled reports whether this node has a leader and a committed configuration.
 func (k *Keeper) settled() bool {
 	leader, _ := k.deps.Raft.Leader()
-	return leader != "" && k.deps.Raft.Agreed()
+	return leader != "" && k.deps.Raft.IsMembershipCommitted()
 }
 
 // checkInvitation returns nil if this node can join the peer's cluster. The peer must have data, because

@@ -46,7 +46,7 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 	for key, value := range id.Values {
 		d.kept[key] = value
 	}
-	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Disk: id.Disk, Voter: true},
+	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.Disk, Voter: true},
 		raftwire.Server{Node: "n2", Joining: true}, raftwire.Server{Node: "n3", Joining: true})
 	n1 := start(t, "n1", d)
 	assert.False(t, n1.Complete())
@@ -68,7 +68,7 @@ func alone(t *testing.T) *process {
 	for key, value := range id.Values {
 		d.kept[key] = value
 	}
-	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Disk: id.Disk, Voter: true})
+	d.append(1, raftwire.Server{Node: "n1", Address: "n1:1", DiskID: id.Disk, Voter: true})
 	n1 := start(t, "n1", d)
 	n1.clock.Advance(quorumWait)
 	require.True(t, n1.Complete())
@@ -99,7 +99,7 @@ func TestOnlyMembersOfTheOldClusterHaltARecoveredNode(t *testing.T) {
 // even if it shrinks back to one voter.
 func TestRebuiltClusterNeverYields(t *testing.T) {
 	n1 := alone(t)
-	n1.disk.members = append(n1.disk.members, raftwire.Server{Node: "n3", Disk: "d3", Voter: true})
+	n1.disk.members = append(n1.disk.members, raftwire.Server{Node: "n3", DiskID: "d3", Voter: true})
 	n1.Proceed()
 	n1.disk.members = n1.disk.members[:1]
 	assert.NotNil(t, n1.Admit("n2", later("n2")))

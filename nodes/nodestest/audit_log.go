@@ -18,11 +18,11 @@ type MemoryAuditLog struct {
 
 var _ audit.Log = (*MemoryAuditLog)(nil)
 
-// Applied implements replica.Sink.
-func (*MemoryAuditLog) Applied(*engine.Engine, *replica.Applied) {}
+// OnApply implements replica.Sink.
+func (*MemoryAuditLog) OnApply(*engine.Engine, *replica.AppliedEntry) {}
 
-// Restored implements replica.Sink.
-func (*MemoryAuditLog) Restored(*engine.Engine) {}
+// OnRestore implements replica.Sink.
+func (*MemoryAuditLog) OnRestore(*engine.Engine) {}
 
 // Search always returns an empty result.
 func (*MemoryAuditLog) Search(context.Context, audit.Query) (audit.Found, error) {

@@ -21,7 +21,7 @@ func CorruptReplica(tb testing.TB, stores raftwire.Stores, text string) {
 	r, err := replica.New(engine.DefaultConfig(DefaultEpoch), newLogger(), func(reason error) { tb.Fatal(reason) })
 	require.NoError(tb, err)
 	machine := &corruptingMachine{Replica: r, textToCorrupt: []byte(text)}
-	end, err := raftwire.Replay(stores, machine)
+	end, err := raftwire.ReplayStores(stores, machine)
 	require.NoError(tb, err)
 	require.True(tb, machine.hasCorrupted, "the log does not contain %q", text)
 	var members raft.Log
@@ -40,14 +40,14 @@ type corruptingMachine struct {
 	lastConfigIndex uint64
 }
 
-// Apply implements raftwire.Machine.
+// Apply implements raftwire.StateMachine.
 func (m *corruptingMachine) Apply(index, term uint64, data []byte) any {
 	m.hasCorrupted = m.hasCorrupted || bytes.Contains(data, m.textToCorrupt)
 	return m.Replica.Apply(index, term, bytes.ReplaceAll(data, m.textToCorrupt, bytes.ToUpper(m.textToCorrupt)))
 }
 
-// NoteConfiguration implements raftwire.Machine.
-func (m *corruptingMachine) NoteConfiguration(index uint64) {
+// ApplyConfiguration implements raftwire.StateMachine.
+func (m *corruptingMachine) ApplyConfiguration(index uint64) {
 	m.lastConfigIndex = index
-	m.Replica.NoteConfiguration(index)
+	m.Replica.ApplyConfiguration(index)
 }

@@ -59,10 +59,10 @@ func (m *CountingMeter) RecordRedisError(reason string) { m.increment("error " +
 func (*CountingMeter) RecordFailedTryLock(string) {}
 
 // ObserveLeaderApply does nothing.
-func (*CountingMeter) ObserveLeaderApply(*engine.Engine, *replica.Applied, engine.LogTime) {}
+func (*CountingMeter) ObserveLeaderApply(*engine.Engine, *replica.AppliedEntry, engine.LogTime) {}
 
-// Heartbeat does nothing.
-func (*CountingMeter) Heartbeat(time.Duration) {}
+// ObserveHeartbeat does nothing.
+func (*CountingMeter) ObserveHeartbeat(time.Duration) {}
 
-// Expiry does nothing.
-func (*CountingMeter) Expiry(time.Duration) {}
+// ObserveExpiry does nothing.
+func (*CountingMeter) ObserveExpiry(time.Duration) {}

@@ -28,11 +28,11 @@ func (c *Cluster) RestoreFromDisk(backup *memstore.Store) {
 	<-c.clocks.Mono.After(2 * time.Second) // epoch numbers have one-second resolution
 	if backup != nil {
 		first := c.Names()[0]
-		state, _, err := recovery.Read(raftStoresOf(backup), c.nodeConfig(first).EngineLimits, newLogger())
+		state, _, err := recovery.ReadSavedState(raftStoresOf(backup), c.nodeConfig(first).EngineLimits, newLogger())
 		require.NoError(c.t, err)
-		state.Saved = c.clocks.Wall()
-		cfg := recovery.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.Saved, Rand: c.rand}
-		_, err = recovery.Begin(raftStoresOf(c.Store(first)), state, cfg)
+		state.SavedAt = c.clocks.Wall()
+		cfg := recovery.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.SavedAt, Rand: c.rand}
+		_, err = recovery.BeginEpoch(raftStoresOf(c.Store(first)), state, cfg)
 		require.NoError(c.t, err)
 	}
 	for _, name := range c.Names() {

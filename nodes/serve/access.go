@@ -186,7 +186,7 @@ func (q *request) maySendPrivileged() bool {
 // refersToOwnLease reports whether the command refers to a lease that the principal acquired before
 // losing its permissions.
 func (q *request) refersToOwnLease() (isOwn bool) {
-	q.server.replica.Read(func(e *engine.Engine) {
+	q.server.replica.WithReadLock(func(e *engine.Engine) {
 		isOwn = e.HasLease(q.Principal(), q.leaseSecretHash())
 	})
 	return isOwn

@@ -22,7 +22,7 @@ func (q *request) tryLockStats(path string) *lockstepv1.Attempts {
 }
 
 // countTryLocks counts the grants and failed try-lock requests in a log entry.
-func (s *Server) countTryLocks(e *engine.Engine, a *replica.Applied) {
+func (s *Server) countTryLocks(e *engine.Engine, a *replica.AppliedEntry) {
 	s.tryLocks.Follow(a.Outcome.Events)
 	for i, result := range a.Outcome.Results {
 		r, rejected := result.(*engine.Rejected)

@@ -33,7 +33,7 @@ func bindSession(q *request) {
 	}
 	q.runAsync(func() {
 		if err := q.awaitReadIndex(); err != nil {
-			q.Failed(err)
+			q.OnFailure(err)
 			return
 		}
 		if rejected := q.tryBindSession(); rejected != nil {
@@ -46,7 +46,7 @@ func bindSession(q *request) {
 // tryBindSession binds the session and replies, or returns a rejection.
 func (q *request) tryBindSession() (rejected *engine.Rejected) {
 	b := q.frame.GetBindSession()
-	q.server.replica.Locked(func(e *engine.Engine) {
+	q.server.replica.WithLock(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !info.IsLease && !e.IsSessionHidden(info.Principal, q.Principal())
 		rejected = q.checkMayBind(info, found, b)
@@ -87,7 +87,7 @@ func (q *request) checkMayBind(s engine.SessionInfo, found bool, b *lockstepv1.B
 // bindAndReply binds a newly opened session and sends the response. The response includes the log position from
 // which events will be delivered, which may be later than the entry that opened the session.
 func (q *request) bindAndReply(opened engine.Opened) {
-	q.server.replica.Locked(func(e *engine.Engine) {
+	q.server.replica.WithLock(func(e *engine.Engine) {
 		opened.Position = positionAfterEntry(e.Index())
 		q.bindAndSubscribe(e, opened.Session, protoconv.Response(&opened))
 	})

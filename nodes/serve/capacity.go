@@ -64,12 +64,12 @@ func (s *Server) Capacity() capacity.Report {
 
 func (s *Server) measureCapacity(sources []func(capacity.Report)) {
 	var state *engine.CapacityView
-	s.replica.Locked(func(e *engine.Engine) { state = e.CapacityView() })
+	s.replica.WithLock(func(e *engine.Engine) { state = e.CapacityView() })
 	start, report := s.clocks.Mono.Now(), capacity.Report{}
 	state.MeasureTotals(report)
 	s.quotaLimiter.measureCapacity(report, start)
 	if leadership := s.leaderTracker.Current(); leadership != nil {
-		leadership.Measure(report)
+		leadership.MeasureCapacity(report)
 	}
 	for _, measure := range sources {
 		measure(report)

@@ -64,7 +64,7 @@ func (q *request) toEngineCommand() (c engine.Command, err error) {
 // handleCommand proposes the command and replies with the engine's result. The engine deduplicates
 // retries by session and sequence number.
 func handleCommand(q *request) {
-	if errors.Is(q.proposeCommand(), propose.ErrFull) {
+	if errors.Is(q.proposeCommand(), propose.ErrQueueFull) {
 		q.pendingPause = rateLimitPause
 	}
 }
@@ -73,27 +73,27 @@ func handleCommand(q *request) {
 func (q *request) proposeCommand() error { return q.proposeWithCompletion(q) }
 
 func (q *request) proposeWithCompletion(done propose.Completion) error {
-	caller := propose.Caller{Principal: q.Principal(), Quota: q.conn.currentAccess(q.server).quota.Requests, Batch: q.traceSpan.Batch(), Access: q}
-	caller.Origin = replica.Origin{Relay: q.conn.key.relayNode, Address: q.conn.peer.Address, Credential: q.conn.peer.Serial}
-	caller.Exhausted = caller.Quota > 0 && q.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.Quota, q.server.clocks.Mono.Now())
+	caller := propose.Caller{Principal: q.Principal(), RateQuota: q.conn.currentAccess(q.server).quota.Requests, BatchInfo: q.traceSpan.Batch(), Credentials: q}
+	caller.CommandOrigin = replica.CommandOrigin{RelayNode: q.conn.key.relayNode, ClientAddress: q.conn.peer.Address, Credential: q.conn.peer.Serial}
+	caller.IsThrottled = caller.RateQuota > 0 && q.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, q.server.clocks.Mono.Now())
 	q.registerInFlight()
 	err := q.leadership.Submit(q.ctx, caller, q.command, done)
 	if err != nil {
-		done.Failed(err)
+		done.OnFailure(err)
 	}
 	return err
 }
 
 var (
-	_ propose.Access     = (*request)(nil)
-	_ propose.Completion = (*request)(nil)
+	_ propose.RevocationChecker = (*request)(nil)
+	_ propose.Completion        = (*request)(nil)
 )
 
-// IsRevoked implements propose.Access.
+// IsRevoked implements propose.RevocationChecker.
 func (q *request) IsRevoked() bool { return q.conn.currentAccess(q.server).revocationErr != nil }
 
-// Decided implements propose.Completion.
-func (q *request) Decided(result engine.Result) {
+// OnResult implements propose.Completion.
+func (q *request) OnResult(result engine.Result) {
 	q.traceSpan.Decided(result)
 	if !q.claimReply() {
 		return
@@ -108,8 +108,8 @@ func (q *request) Decided(result engine.Result) {
 	}
 }
 
-// Failed implements propose.Completion.
-func (q *request) Failed(err error) {
+// OnFailure implements propose.Completion.
+func (q *request) OnFailure(err error) {
 	if q.claimReply() {
 		q.fail(q.server.problemFromError(err))
 	}

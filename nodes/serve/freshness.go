@@ -59,7 +59,7 @@ func (f *freshnessTracker) lastSync() (syncedAt clockReading, index uint64) {
 // stalenessBound returns an upper bound on the staleness of this node's state, or false if it is unknown.
 func (s *Server) stalenessBound() (time.Duration, bool) {
 	syncedAt, index := s.freshness.lastSync()
-	if syncedAt.monoTime.IsZero() || s.replica.Index() < index {
+	if syncedAt.monoTime.IsZero() || s.replica.AppliedIndex() < index {
 		return 0, false
 	}
 	return s.elapsedSince(syncedAt), true
@@ -76,7 +76,7 @@ func (s *Server) HasReplayedLog(ctx context.Context) bool {
 		return false
 	}
 	applied := make(chan struct{})
-	s.replica.WhenReached(committed, func() { close(applied) })
+	s.replica.AfterApplied(committed, func() { close(applied) })
 	select {
 	case <-applied:
 		s.freshness.hasReplayedLog.Store(true)
@@ -210,7 +210,7 @@ func (s *Server) fetchAndAwaitReadIndex() error {
 			result <- &ProblemError{problem}
 			return
 		}
-		s.replica.WhenReached(index, func() {
+		s.replica.AfterApplied(index, func() {
 			s.freshness.recordSync(sentAt, index)
 			if s.elapsedSince(sentAt) <= readIndexTimeout {
 				s.lag.recordCaughtUp()
@@ -229,7 +229,7 @@ func (s *Server) fetchAndAwaitReadIndex() error {
 // requestReadIndex asks the leader for its read index. The leader may be this node.
 func (s *Server) requestReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
 	if current := s.leaderTracker.Current(); current != nil {
-		current.Confirm(true, func(index uint64, err error) {
+		current.ConfirmWithQuorum(true, func(index uint64, err error) {
 			if err != nil {
 				done(0, s.problemFromError(err))
 				return

@@ -45,14 +45,14 @@ func handleHeartbeats(q *request) {
 		return
 	}
 	if !q.acquireReadSlot() {
-		q.Failed(quorum.ErrFull)
+		q.OnFailure(quorum.ErrQueueFull)
 		return
 	}
 	all := q.frame.GetSendHeartbeats().GetHeartbeats()
 	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
 	b := &heartbeatBatch{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), pendingCount: len(all)}
 	ids := make([]engine.SessionID, 0, len(all))
-	done := make([]leadership.HeartbeatDone, 0, len(all))
+	done := make([]leadership.HeartbeatCallback, 0, len(all))
 	for i, h := range all {
 		id := engine.SessionID(h.GetSession())
 		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
@@ -63,9 +63,9 @@ func handleHeartbeats(q *request) {
 			continue
 		}
 		ids = append(ids, id)
-		done = append(done, func(state expiry.State, err error) { b.recordResult(result, state, err) })
+		done = append(done, func(state expiry.SessionState, err error) { b.recordResult(result, state, err) })
 	}
-	q.leadership.Heartbeat(ids, done)
+	q.leadership.HandleHeartbeats(ids, done)
 }
 
 func heartbeatReplyFrame(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {
@@ -84,11 +84,11 @@ type heartbeatBatch struct {
 
 // recordResult fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (b *heartbeatBatch) recordResult(result *lockstepv1.HeartbeatResult, state expiry.State, err error) {
+func (b *heartbeatBatch) recordResult(result *lockstepv1.HeartbeatResult, state expiry.SessionState, err error) {
 	switch {
-	case err == nil && state == expiry.Fine:
+	case err == nil && state == expiry.StateHealthy:
 		b.fillSessionState(result)
-	case err == nil && state == expiry.Unknown:
+	case err == nil && state == expiry.StateUnknown:
 		result.State = lockstepv1.HeartbeatResult_STATE_GONE
 	default:
 		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
@@ -97,7 +97,7 @@ func (b *heartbeatBatch) recordResult(result *lockstepv1.HeartbeatResult, state 
 }
 
 func (b *heartbeatBatch) fillSessionState(result *lockstepv1.HeartbeatResult) {
-	b.server.replica.Read(func(e *engine.Engine) {
+	b.server.replica.WithReadLock(func(e *engine.Engine) {
 		s, ok := e.Session(engine.SessionID(result.GetSession()))
 		if !ok || s.State == engine.SessionExpired {
 			result.State = lockstepv1.HeartbeatResult_STATE_GONE
@@ -118,7 +118,7 @@ func (b *heartbeatBatch) completeHeartbeat(err error) {
 		return
 	}
 	if b.firstErr != nil {
-		b.Failed(b.firstErr)
+		b.OnFailure(b.firstErr)
 	} else {
 		b.reply(heartbeatReplyFrame(&lockstepv1.HeartbeatReply{Results: b.results, Direct: !b.conn.isRelayed}))
 	}

@@ -65,9 +65,9 @@ func (c *keyChangeRequest) waitInQueue() (proposed bool) {
 	if queue == nil {
 		return false
 	}
-	c.leadership.Confirm(false /* urgent */, func(readIndex uint64, err error) { // the next commit confirms the leadership at no extra cost
+	c.leadership.ConfirmWithQuorum(false /* urgent */, func(readIndex uint64, err error) { // the next commit confirms the leadership at no extra cost
 		if err == nil {
-			c.server.replica.WhenReached(readIndex, func() { c.isQuorumChecked.Store(true) })
+			c.server.replica.AfterApplied(readIndex, func() { c.isQuorumChecked.Store(true) })
 		}
 	})
 	return c.server.keyQueues.awaitDequeue(c.ctx, c, queue)
@@ -90,7 +90,7 @@ func (c *keyChangeRequest) retryAfterQuorumCheck() {
 		<-busy // every proposal eventually completes
 	}
 	if response != nil && !c.leadership.Valid() { // our log clock is not valid for a later leader's entries
-		c.request.Failed(leadership.ErrOver)
+		c.request.OnFailure(leadership.ErrLeadershipLost)
 		return
 	}
 	if keys, ok := response.(*engine.Keys); ok {
@@ -106,7 +106,7 @@ func (c *keyChangeRequest) retryAfterQuorumCheck() {
 // completes. Otherwise it proposes the command and returns two nil values.
 func (c *keyChangeRequest) dryRunOrPropose() (response engine.Result, busy <-chan struct{}) {
 	var successors []*keyChangeRequest
-	c.server.replica.Locked(func(e *engine.Engine) {
+	c.server.replica.WithLock(func(e *engine.Engine) {
 		var needsLog bool
 		response, needsLog = e.DryRunKeys(c.keysCommand)
 		if needsLog {
@@ -126,11 +126,11 @@ func (c *keyChangeRequest) dryRunOrPropose() (response engine.Result, busy <-cha
 // Proposing the command itself would not free memory, because every rejected attempt would add a new receipt.
 func (c *keyChangeRequest) expireOldReceipts() <-chan struct{} {
 	var old bool
-	c.server.replica.Locked(func(e *engine.Engine) { old = e.HasExpiredReceipts(c.leadership.Now()) })
+	c.server.replica.WithLock(func(e *engine.Engine) { old = e.HasExpiredReceipts(c.leadership.Now()) })
 	if !old {
 		return nil
 	}
-	return c.leadership.Tick()
+	return c.leadership.ProposeTick()
 }
 
 func isResourceExhausted(response engine.Result) bool {
@@ -144,16 +144,16 @@ func proposeKeyChanges(changes ...*keyChangeRequest) {
 	}
 }
 
-// Decided implements propose.Completion.
-func (c *keyChangeRequest) Decided(result engine.Result) {
+// OnResult implements propose.Completion.
+func (c *keyChangeRequest) OnResult(result engine.Result) {
 	proposeKeyChanges(c.server.keyQueues.finishChange(c, result)...)
 	c.respondWithResult(result)
 }
 
-// Failed implements propose.Completion.
-func (c *keyChangeRequest) Failed(err error) {
+// OnFailure implements propose.Completion.
+func (c *keyChangeRequest) OnFailure(err error) {
 	c.server.keyQueues.finishChange(c, nil)
-	c.request.Failed(err)
+	c.request.OnFailure(err)
 }
 
 func (c *keyChangeRequest) respondWithResult(result engine.Result) {
@@ -165,7 +165,7 @@ func (c *keyChangeRequest) respondWithResult(result engine.Result) {
 		c.chargeLargeResponse(bytes)
 		c.countFailedTryLocks(keys)
 	}
-	c.request.Decided(result)
+	c.request.OnResult(result)
 }
 
 func (q *request) chargeLargeResponse(bytes int) {

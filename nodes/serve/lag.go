@@ -36,7 +36,7 @@ func (s *Server) Lag() ReplicationLag {
 func (s *Server) lastKnownLag() ReplicationLag {
 	syncedAt, _ := s.freshness.lastSync()
 	committed := max(s.lag.highestLeaderCommit(), s.raft.CommitIndex())
-	lag := ReplicationLag{Entries: committed - min(committed, s.replica.Index()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
+	lag := ReplicationLag{Entries: committed - min(committed, s.replica.AppliedIndex()), SinceUpToDate: s.clocks.Boot() - time.Duration(s.startBootTimeNs)}
 	if !syncedAt.monoTime.IsZero() {
 		lag.SinceUpToDate = s.elapsedSince(syncedAt)
 	}
@@ -141,7 +141,7 @@ func (l *lagState) currentLag() (entries uint64, isLagging bool) {
 
 // updateLag processes a read index from the leader.
 func (s *Server) updateLag(leader *lockstepv1.ReadIndexReply) {
-	s.lag.recordReadIndex(leader, s.replica.Index(), s.clocks.Mono.Now())
+	s.lag.recordReadIndex(leader, s.replica.AppliedIndex(), s.clocks.Mono.Now())
 	s.lag.mu.Lock()
 	defer s.lag.mu.Unlock()
 	if s.lag.isLagging && !s.lag.isPolling {

@@ -28,13 +28,13 @@ func newReplicaWithMaxHolders(t *testing.T) (r *replica.Replica, path string, ho
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Fatal(reason) })
 	require.NoError(t, err)
 	apply := func(commands ...engine.Command) {
-		r.Apply(r.Index()+1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: commands}))
+		r.Apply(r.AppliedIndex()+1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: commands}))
 	}
 	path, holders = "/"+strings.Repeat("p", lockpath.MaxBytes-1), int(engine.DefaultLimits().RequestsPerLock)
 	for session := range 2 {
 		apply(&engine.OpenSession{SecretHash: [32]byte{1, byte(session)}, TTL: time.Hour, Grace: time.Hour / 2, Principal: "p"})
 		var id engine.SessionID
-		r.Read(func(e *engine.Engine) {
+		r.WithReadLock(func(e *engine.Engine) {
 			for info := range e.Sessions(0) {
 				id = info.ID
 			}

@@ -82,7 +82,7 @@ type leaseWaiter struct {
 func awaitLease(q *request) {
 	hash := q.leaseSecretHash()
 	q.frame = nil // drop the frame, since it no longer counts toward the memory limit
-	q.server.replica.Read(func(e *engine.Engine) {
+	q.server.replica.WithReadLock(func(e *engine.Engine) {
 		if id, isWaiting := e.FindWaitingLease(hash); !isWaiting {
 			q.reply(protoconv.Response(&engine.Done{}))
 		} else if err := q.server.leaseWaiters.add(id, q); err != nil {

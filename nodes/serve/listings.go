@@ -34,20 +34,20 @@ type readView struct {
 // newReadView returns a view for a read request. The engine's time only advances with writes, so the view takes the
 // current time from the leader's clock. Otherwise recent grants on an idle cluster would show an age of zero.
 func (q *request) newReadView() *readView {
-	filtered, clocks := q.server.replica.View().FilterFor(q.Principal()), q.server.replica.Clocks()
+	filtered, clocks := q.server.replica.View().FilterFor(q.Principal()), q.server.replica.WallClockMap()
 	v := &readView{FilteredView: filtered, logTime: filtered.Time(), readInfo: &lockstepv1.ReadInfo{
 		Node: q.server.identity.Node, Position: protoconv.Position(positionAfterEntry(filtered.Index())),
 		Linearizable: q.leadership != nil, StalenessNs: int64(q.actualStaleness), Routes: protoconv.RoutesIfPartiallyServed(filtered, cmp.Or(q.readPath, "/")),
 	}}
 	if q.leadership != nil {
 		v.logTime = max(v.logTime, q.leadership.Now())
-	} else if !clocks.At(v.logTime).IsZero() { // use the wall clock, because log time may be paused
-		clocks.Note(v.logTime, q.server.clocks.Wall())
+	} else if !clocks.WallTimeAt(v.logTime).IsZero() { // use the wall clock, because log time may be paused
+		clocks.Record(v.logTime, q.server.clocks.Wall())
 		v.logTime++
 	}
 	v.readInfo.NowNs = uint64(v.logTime)
 	for _, m := range clocks.Marks() {
-		v.readInfo.ClockMarks = append(v.readInfo.ClockMarks, protoconv.ClockMark(m.From, m.At))
+		v.readInfo.ClockMarks = append(v.readInfo.ClockMarks, protoconv.ClockMark(m.LogTime, m.WallTime))
 	}
 	return v
 }

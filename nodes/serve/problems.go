@@ -17,10 +17,10 @@ const exhaustedRetryDelay = 100 * time.Millisecond
 // problemFromError converts an internal error to a client-facing Problem.
 func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 	switch {
-	case errors.Is(err, propose.ErrUnknown):
+	case errors.Is(err, propose.ErrUnknownOutcome):
 		return s.problemWithLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 			"the leader changed while the request was in flight, so it may or may not take effect; retry with the same sequence number")
-	case errors.Is(err, propose.ErrFull), errors.Is(err, quorum.ErrFull):
+	case errors.Is(err, propose.ErrQueueFull), errors.Is(err, quorum.ErrQueueFull):
 		return &lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(exhaustedRetryDelay),
 			Detail: fmt.Sprintf("node %s has too many requests waiting; try again later", s.identity.Node),
@@ -31,7 +31,7 @@ func (s *Server) problemFromError(err error) *lockstepv1.Problem {
 			Detail: fmt.Sprintf("no quorum: leader %s cannot reach a majority of the %d voters; start the nodes that are down",
 				s.identity.Node, len(s.raft.Voters())),
 		}
-	case errors.Is(err, propose.ErrOver), errors.Is(err, quorum.ErrOver), errors.Is(err, leadership.ErrOver):
+	case errors.Is(err, propose.ErrNotProposed), errors.Is(err, quorum.ErrLeadershipLost), errors.Is(err, leadership.ErrLeadershipLost):
 		return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, "this node is no longer the leader; try the new leader")
 	default:
 		return s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())

@@ -85,7 +85,7 @@ func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
 
 // pushEntry sends an entry's events and responses to the bound sessions. Each response is sent after its
 // own command's events and before the next command's.
-func (p *sessionPusher) pushEntry(a *replica.Applied) {
+func (p *sessionPusher) pushEntry(a *replica.AppliedEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.subscribers) == 0 {

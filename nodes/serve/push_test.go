@@ -65,7 +65,7 @@ func (p pushFixture) newSubscribedCaller() (*Caller, *recordingSink) {
 
 // applyEntry applies an entry in which all commands succeed and all events belong to session 1.
 func (p pushFixture) applyEntry(commands []engine.Command, events ...engine.Event) {
-	a := new(replica.Applied)
+	a := new(replica.AppliedEntry)
 	a.Entry.Commands, a.Outcome.Events = commands, events
 	for range commands {
 		a.Outcome.Results = append(a.Outcome.Results, &engine.Done{})
@@ -97,8 +97,8 @@ func TestResponsesAndEventsInLogOrder(t *testing.T) {
 	p.applyEntry([]engine.Command{first.command, newAcquireCommand(2, 1), second.command, &engine.ExpireSession{}},
 		newGrantBrokenEvent(0), newGrantBrokenEvent(1), newGrantBrokenEvent(2),
 		engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndDeadlock, Command: 3, Sequence: 2}, newGrantBrokenEvent(4))
-	first.Decided(&engine.Done{})
-	second.Failed(errLeadershipLost)
+	first.OnResult(&engine.Done{})
+	second.OnFailure(errLeadershipLost)
 	assert.Equal(t, []string{"events 1 2", "answer to 1 with ID 11", "events 3", "answer to 2 with ID 12", "events 5"}, out.frames)
 	assert.Empty(t, c.sequencer.inFlightCommands)
 }
@@ -109,7 +109,7 @@ func TestResponseGoesToLatestSubscriber(t *testing.T) {
 	late := old.newInFlightRequest(11, newAcquireCommand(1, 1))
 	_, out := p.newSubscribedCaller()
 	p.applyEntry([]engine.Command{late.command})
-	late.Decided(&engine.Done{})
+	late.OnResult(&engine.Done{})
 	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
 	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
 	assert.Empty(t, old.sequencer.inFlightCommands)

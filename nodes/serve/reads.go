@@ -15,7 +15,7 @@ import (
 // may be padded with unknown fields. The request fails if that exceeds the principal's share.
 func (q *request) runAsync(work func()) {
 	if !q.acquireReadSlot() {
-		q.Failed(propose.ErrFull)
+		q.OnFailure(propose.ErrQueueFull)
 		return
 	}
 	account := q.conn.usageAccount
@@ -63,12 +63,12 @@ func (q *request) acquireReadSlot() bool {
 // the engine to apply all entries committed before it.
 func (q *request) awaitReadIndex() error {
 	done := make(chan error, 1)
-	q.leadership.Confirm(true, func(readIndex uint64, err error) {
+	q.leadership.ConfirmWithQuorum(true, func(readIndex uint64, err error) {
 		if err != nil {
 			done <- err
 			return
 		}
-		q.server.replica.WhenReached(readIndex, func() { done <- nil })
+		q.server.replica.AfterApplied(readIndex, func() { done <- nil })
 	})
 	select {
 	case err := <-done:
@@ -222,7 +222,7 @@ func remainingTTLNs(until, now engine.LogTime) int64 {
 // built from a view without blocking the apply loop. Later events are buffered until it has been sent.
 func getSessionState(q *request) {
 	var view *engine.View
-	q.server.replica.Locked(func(e *engine.Engine) {
+	q.server.replica.WithLock(func(e *engine.Engine) {
 		view = e.View()
 		q.startBuffering()
 	})
@@ -257,7 +257,7 @@ func (q *request) sessionStateFrame(view *engine.View) *lockstepv1.NodeFrame {
 
 func validateGrant(q *request) {
 	v, response := q.frame.GetValidate(), &lockstepv1.Validated{}
-	q.server.replica.Read(func(e *engine.Engine) {
+	q.server.replica.WithReadLock(func(e *engine.Engine) {
 		now := q.leadership.Now()
 		response.Position = protoconv.Position(positionAfterEntry(e.Index()))
 		g, ok := e.FindGrant(q.readPath, q.sessionID, engine.OwnerID(v.GetOwner()))

@@ -89,7 +89,7 @@ func (q *request) dispatch(payload []byte, arrivedAt time.Time) error {
 		switch {
 		case q.leadership == nil && wasServedAsLeader:
 			// This caller has received events from this node, which must not be mixed with another leader's.
-			return &ProblemError{q.server.problemFromError(leadership.ErrOver)}
+			return &ProblemError{q.server.problemFromError(leadership.ErrLeadershipLost)}
 		case q.leadership == nil:
 			return q.relayToLeader(q.ctx, payload) // the leader responds, unless relaying fails
 		case q.leaderRelay != nil:

@@ -64,7 +64,7 @@ func (k leaderSessionInfo) Heard(id engine.SessionID) time.Duration {
 	if k.request.leadership == nil {
 		return 0
 	}
-	return k.request.leadership.Heard(id)
+	return k.request.leadership.SinceLastHeartbeat(id)
 }
 
 // Connection implements search.Leader.

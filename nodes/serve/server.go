@@ -49,7 +49,7 @@ type PeerManager interface {
 // Raft is the part of Raft that the server needs.
 type Raft interface {
 	Term() uint64
-	Leading() bool
+	IsLeader() bool
 	Leader() (node, address string)
 	CommitIndex() uint64
 	Voters() []raftwire.Server
@@ -230,8 +230,8 @@ func (s *Server) Start(raft Raft, cluster ClusterInfo, peerRPC PeerRPCClient) {
 	s.raft, s.cluster, s.peerRPC = raft, cluster, peerRPC
 }
 
-// Applied implements replica.Sink. It sends events and responses to the bound sessions.
-func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink. It sends events and responses to the bound sessions.
+func (s *Server) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	s.applyTimes.recordIndex(e.Index(), s.clocks.Mono.Now())
 	e.ReportSearchCosts(s.chargeExtraWork)
 	s.updateACLCache(e)
@@ -241,8 +241,8 @@ func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	s.leaseWaiters.wakeOnEvents(a.Outcome.Events)
 }
 
-// Restored implements replica.Sink. It interrupts all bound sessions, because they have missed events.
-func (s *Server) Restored(e *engine.Engine) {
+// OnRestore implements replica.Sink. It interrupts all bound sessions, because they have missed events.
+func (s *Server) OnRestore(e *engine.Engine) {
 	s.updateACLCache(e)
 	s.routes.Store(e.Routes())
 	s.pusher.interruptAll()

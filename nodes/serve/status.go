@@ -45,12 +45,12 @@ func redactClusterCounts(st *lockstepv1.Status) {
 // in roughly the last two seconds.
 func (s *Server) Status() *lockstepv1.Status {
 	raft := s.raft.Stats()
-	digest := s.replica.Digest()
+	digest := s.replica.LastDigest()
 	st := &lockstepv1.Status{
 		Node: s.identity.Node, Version: s.identity.Version, Cluster: s.identity.Cluster, Federation: s.identity.Federation,
 		ClusterId: s.cluster.ClusterID(),
 		Role:      raft.State.String(), Term: raft.Term, Leader: s.currentLeader(), Members: s.clusterMembers(),
-		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
+		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowestRecentWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.startBootTimeNs, Backups: s.backupStatus.Load(),
 		LagThresholdIndex: s.applyTimes.lagThresholdIndex(s.clocks.Mono.Now()),
@@ -74,9 +74,9 @@ func (s *Server) Status() *lockstepv1.Status {
 		s.addLagToStatus(st)
 		s.addCapacityToStatus(st)
 	}
-	clocks := s.replica.Clocks()
-	s.replica.Read(func(e *engine.Engine) {
-		if at := clocks.At(e.Time()); !at.IsZero() {
+	clocks := s.replica.WallClockMap()
+	s.replica.WithReadLock(func(e *engine.Engine) {
+		if at := clocks.WallTimeAt(e.Time()); !at.IsZero() {
 			st.LogWallTimeNs = at.UnixNano()
 		}
 		c := e.Counts()

@@ -131,7 +131,7 @@ func TestConnectionDropsClosedSessions(t *testing.T) {
 	}}))
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	c, now := &clientConn{usageAccount: shares.Enter("p")}, new(leadership.Leadership)
-	r.Locked(func(e *engine.Engine) {
+	r.WithLock(func(e *engine.Engine) {
 		for id := range engine.SessionID(10 * minBindingsToPrune) {
 			c.bindSession(e, now, id+1)
 		}

@@ -16,7 +16,7 @@ const MaxUsageEntries = 1000
 // their own.
 func (s *Server) usageByPrincipal(principal string, isOperator bool) (all []*lockstepv1.Usage) {
 	var used []engine.Usage
-	s.replica.Read(func(e *engine.Engine) {
+	s.replica.WithReadLock(func(e *engine.Engine) {
 		if isOperator {
 			used = e.Usages()
 		} else {

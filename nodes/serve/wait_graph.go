@@ -67,7 +67,7 @@ func (s *Server) BlockingAges() BlockingAges {
 	now := leadership.Now()
 	pollers := s.tryLocks.Pollers(now)
 	var waiters uint64
-	s.replica.Read(func(e *engine.Engine) { waiters = e.Counts().Waiters })
+	s.replica.WithReadLock(func(e *engine.Engine) { waiters = e.Counts().Waiters })
 	if waiters == 0 && len(pollers) == 0 {
 		return BlockingAges{} // avoid creating a view, which triggers copy-on-write in the engine
 	}

@@ -18,9 +18,9 @@ const maxBlocked = 10_000
 
 var _ replica.Sink = (*Tracer)(nil)
 
-// Applied implements replica.Sink. It emits the span for a wait or grant when it ends. The end event
+// OnApply implements replica.Sink. It emits the span for a wait or grant when it ends. The end event
 // includes the start time, so spans survive leader changes.
-func (t *Tracer) Applied(e *engine.Engine, a *replica.Applied) {
+func (t *Tracer) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if !t.leads() {
 		clear(t.blockers)
 		return
@@ -54,8 +54,8 @@ func (t *Tracer) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 }
 
-// Restored implements replica.Sink.
-func (t *Tracer) Restored(*engine.Engine) { clear(t.blockers) }
+// OnRestore implements replica.Sink.
+func (t *Tracer) OnRestore(*engine.Engine) { clear(t.blockers) }
 
 func spanOf(s *engine.Source) trace.SpanContext {
 	if s == nil {

@@ -37,7 +37,7 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 			outcome := e.Apply(engine.Entry{Index: uint64(i + 1), Term: 1, Batch: engine.Batch{Commands: []engine.Command{command}}})
 			rejection, _ := outcome.Results[0].(*engine.Rejected)
 			require.Nil(t, rejection)
-			tracer.Applied(e, &replica.Applied{Outcome: outcome})
+			tracer.OnApply(e, &replica.AppliedEntry{Outcome: outcome})
 		}
 		require.Len(t, r.Ended(), 2, "the grant and the wait")
 		require.Len(t, r.Ended()[1].Links(), links, principal)

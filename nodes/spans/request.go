@@ -27,7 +27,7 @@ type Request struct {
 	span   trace.Span
 	// began and arrived are the start time on the wall clock and the monotonic clock.
 	began, arrived time.Time
-	batch          propose.Batch
+	batch          propose.BatchInfo
 }
 
 // Caller is the sender of a command.
@@ -120,7 +120,7 @@ func (l locks) keep(span trace.SpanContext) {
 }
 
 // Batch returns the struct that the proposer fills in with batch details.
-func (r *Request) Batch() *propose.Batch {
+func (r *Request) Batch() *propose.BatchInfo {
 	if r == nil {
 		return nil
 	}
@@ -148,9 +148,9 @@ func (r *Request) end(outcome string) {
 	}
 	t, own := r.tracer, r.span.SpanContext()
 	now := trace.WithTimestamp(r.began.Add(t.clocks.Mono.Since(r.arrived)))
-	if r.batch.Commands > 0 {
-		closed := r.began.Add(r.batch.Closed.Sub(r.arrived))
-		size := attribute.Int("lockstep.batch.commands", r.batch.Commands)
+	if r.batch.CommandCount > 0 {
+		closed := r.began.Add(r.batch.ProposedAt.Sub(r.arrived))
+		size := attribute.Int("lockstep.batch.commands", r.batch.CommandCount)
 		t.start(own, "lockstepd.batch", r.began, trace.WithAttributes(size)).End(trace.WithTimestamp(closed))
 		t.start(own, "lockstepd.raft", closed).End(now)
 	}

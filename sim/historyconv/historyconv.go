@@ -9,7 +9,7 @@ import (
 )
 
 // Entry converts an applied entry.
-func Entry(a *replica.Applied) history.Entry {
+func Entry(a *replica.AppliedEntry) history.Entry {
 	return history.Entry{
 		Index: a.Entry.Index, Term: a.Entry.Term, Time: time.Duration(a.Entry.Time),
 		Commands: To[[]history.Command](a.Entry.Commands),

@@ -67,7 +67,7 @@ func withDelayPoints(file, source string) string {
 
 // weaveCPUTime passes the watch limiter's measurements through tunable.CPUTime, because they include injected delays.
 func weaveCPUTime(o Overlay, root string, write func(file string, text []byte) error) error {
-	const name, elapsed = "nodes/group/watch/stream.go", "p.deps.Clock.Since(p.began)"
+	const name, elapsed = "nodes/group/watch/stream.go", "p.deps.Clock.Since(p.sliceStartedAt)"
 	file := filepath.Join(root, name)
 	source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
 	if err != nil {

@@ -106,7 +106,7 @@ func TestU1_OursStepsDownAtAHeartbeat(t *testing.T) {
 			}
 			return nil
 		})
-		go n1.raft.Transfer(t.Context(), "n2") //nolint:errcheck // its request is delayed
+		go n1.raft.TransferLeadership(t.Context(), "n2") //nolint:errcheck // its request is delayed
 		mono.Sleep(100 * time.Millisecond)
 		heal := make(chan struct{})
 		c.setRule(func(r request) <-chan struct{} {
@@ -118,7 +118,7 @@ func TestU1_OursStepsDownAtAHeartbeat(t *testing.T) {
 		close(elect)
 		c.until("n2 leads and its heartbeat has reached n1", func() bool {
 			synctest.Wait()
-			return n2.raft.Leading() && n1.raft.Term() == n2.raft.Term()
+			return n2.raft.IsLeader() && n1.raft.Term() == n2.raft.Term()
 		})
 		lost := n1.raft.Propose([]byte("of nobody's term"))
 		synctest.Wait()

@@ -90,7 +90,7 @@ func TestU10_OursReportsEntryTerm(t *testing.T) {
 		decided := n1.raft.Term()
 		later := make(chan struct{})
 		c.setRule(func(request) <-chan struct{} { return later })
-		c.until("n1 has lost its leadership", func() bool { return !n1.raft.Leading() })
+		c.until("n1 has lost its leadership", func() bool { return !n1.raft.IsLeader() })
 		c.setRule(func(r request) <-chan struct{} {
 			if r.from == "n1" {
 				return nil

@@ -34,7 +34,7 @@ func (n *plainNode) firstIndex() uint64 {
 // U4: an isolated leader's log grows past the index of the new leader's snapshot. After installing
 // that snapshot, Raft keeps its stale last log index, so appends fail and the snapshot is resent
 // forever. Our Raft wrapper halts the node, and a restart reloads the correct state. See
-// TestU4_ConflictWithASnapshotIsHealedByARestart in nodes/group/raftwire.
+// TestU4_RestartResolvesLogConflictWithSnapshot in nodes/group/raftwire.
 func TestU4_PlainInstallsTheSameSnapshotForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)
@@ -69,7 +69,7 @@ func TestU4_PlainInstallsTheSameSnapshotForever(t *testing.T) {
 
 // U9: Raft installs a delayed snapshot even if the receiver is already past it. This rolls back the state and
 // deletes acknowledged entries. Here, ten committed entries are lost although all three disks are intact. Our
-// wiring drops the snapshot. See TestU9_DelayedInstallationChangesNothing in nodes/group/raftwire.
+// wiring drops the snapshot. See TestU9_DelayedSnapshotInstallIsIgnored in nodes/group/raftwire.
 func TestU9_PlainLosesAcknowledgedEntriesToADelayedSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)

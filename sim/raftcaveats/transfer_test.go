@@ -70,7 +70,7 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 	c.tune = func(cfg *raftwire.Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = hasty, hasty, hasty
 		cfg.CallTimeout = 3 * hasty
-		cfg.TransferBound = 2*cfg.ElectionTimeout + cfg.CallTimeout
+		cfg.MaxTransferTime = 2*cfg.ElectionTimeout + cfg.CallTimeout
 	}
 	defer c.stop()
 	release, later := make(chan struct{}), make(chan struct{})
@@ -86,9 +86,9 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 	})
 	n1 := c.nodes["n1"]
 	c.until("n3 has what n2 has not", func() bool { return n1.propose("something") == nil })
-	require.Error(t, n1.raft.Transfer(t.Context(), "n2"))
+	require.Error(t, n1.raft.TransferLeadership(t.Context(), "n2"))
 	c.until("the flag is taken back", func() bool { return n1.propose("more") == nil })
-	go n1.raft.Transfer(t.Context(), "n2") //nolint:errcheck // the outcome is irrelevant
+	go n1.raft.TransferLeadership(t.Context(), "n2") //nolint:errcheck // the outcome is irrelevant
 	c.until("the flag is set", func() bool { return n1.propose("rejected") != nil })
 	c.setRule(func(r request) <-chan struct{} {
 		if deaf(r) {
@@ -96,18 +96,18 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 		}
 		return later
 	})
-	c.until("n1 has lost its leadership", func() bool { return !n1.raft.Leading() })
+	c.until("n1 has lost its leadership", func() bool { return !n1.raft.IsLeader() })
 	close(release)
 	mono.Sleep(hasty)
 	c.setRule(nil)
 	close(later)
 	c.until("n1 is elected again", func() bool {
 		for _, n := range c.all() {
-			if n.raft.Leading() && n != n1 {
-				n.raft.Transfer(t.Context(), "n1") //nolint:errcheck // retried until it succeeds
+			if n.raft.IsLeader() && n != n1 {
+				n.raft.TransferLeadership(t.Context(), "n1") //nolint:errcheck // retried until it succeeds
 			}
 		}
-		return n1.raft.Leading()
+		return n1.raft.IsLeader()
 	})
 	for begun := mono.Now(); len(n1.halted) == 0; mono.Sleep(hasty / 10) {
 		n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response

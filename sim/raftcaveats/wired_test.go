@@ -126,7 +126,7 @@ func (c *wired) leader() (found *wiredNode) {
 	c.t.Helper()
 	c.until("a leader is elected", func() bool {
 		for _, n := range c.all() {
-			if n.raft != nil && n.raft.Leading() && n.propose("lead") == nil {
+			if n.raft != nil && n.raft.IsLeader() && n.propose("lead") == nil {
 				found = n
 				return true
 			}
@@ -228,7 +228,7 @@ func (n *wiredNode) tryStart() error {
 	n.machine, n.halted, n.peers = new(machine), make(chan string, 8), m
 	halted := n.halted
 	n.raft, err = raftwire.Open(cfg, raftwire.Deps{
-		Peers: &holdingPeers{m, n}, Stores: n.life.Stores(), Machine: n.machine, Clocks: steady, Logger: quietLogger(n.name),
+		Peers: &holdingPeers{m, n}, Stores: n.life.Stores(), StateMachine: n.machine, Clocks: steady, Logger: quietLogger(n.name),
 		Halt: func(reason error) {
 			halted <- reason.Error()
 			runtime.Goexit()
@@ -387,7 +387,7 @@ func (m *machine) Apply(index, term uint64, data []byte) any {
 	return nil
 }
 
-func (m *machine) NoteConfiguration(index uint64) {
+func (m *machine) ApplyConfiguration(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advance(index)
@@ -400,7 +400,7 @@ func (m *machine) advance(index uint64) {
 	m.now.Last = index
 }
 
-func (m *machine) Snapshot() (raftwire.Image, error) {
+func (m *machine) Snapshot() (raftwire.SnapshotImage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return image(m.now), nil

@@ -28,8 +28,8 @@ type applied struct {
 
 var _ replica.Sink = (*applied)(nil)
 
-// Applied implements replica.Sink.
-func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (s *applied) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if s.gate.Closed() {
 		return // a crashed process has no effects
 	}
@@ -93,8 +93,8 @@ func (w *World) oldMembers(asked *nodes.Node) (names []string) {
 	return names
 }
 
-// Restored implements replica.Sink.
-func (s *applied) Restored(e *engine.Engine) {
+// OnRestore implements replica.Sink.
+func (s *applied) OnRestore(e *engine.Engine) {
 	if s.gate.Closed() || s.node.intruder {
 		return
 	}

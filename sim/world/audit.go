@@ -36,9 +36,9 @@ func (n *node) openAudit(g *sandbox.Sandbox) *auditLog {
 	return &auditLog{Collector: audit.NewCollector(n.id, max(f.through.Epoch, firstEpoch), f.last, f.through, n.wall), node: n, gate: g}
 }
 
-// Applied implements replica.Sink. It also flushes buffered records after auditLinger.
-func (l *auditLog) Applied(e *engine.Engine, a *replica.Applied) {
-	l.Collector.Applied(e, a)
+// OnApply implements replica.Sink. It also flushes buffered records after auditLinger.
+func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+	l.Collector.OnApply(e, a)
 	n, w := l.node, l.node.world
 	if n.intruder || w.Now() < l.written+auditLinger {
 		return

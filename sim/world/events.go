@@ -33,7 +33,7 @@ func (l *eventLog) StoreLogs(entries []*raft.Log) error {
 	if !l.gate.Closed() {
 		l.node.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Storing(l.node.name, entries) })
 	}
-	if entries[0].Type == raft.LogCommand && l.node.raftStatus().State == raftwire.Leader {
+	if entries[0].Type == raft.LogCommand && l.node.raftStatus().State == raftwire.StateLeader {
 		l.node.world.nemesis.Happened(fault.EventAppending, l.node.name)
 	}
 	if err := l.LogStore.StoreLogs(entries); err != nil {
@@ -67,7 +67,7 @@ func (s eventStable) Set(key, value []byte) error {
 	if process := n.current(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
 		n.world.nemesis.Happened(fault.EventJoining, n.name)
 	}
-	if string(key) == "lockstep.vote" && n.raftStatus().State == raftwire.Candidate {
+	if string(key) == "lockstep.vote" && n.raftStatus().State == raftwire.StateCandidate {
 		n.world.nemesis.Happened(fault.EventCampaigning, n.name)
 	}
 	err := s.StableStore.Set(key, value)
@@ -95,7 +95,7 @@ func (l *eventLog) eventOf(e *raft.Log) fault.Event {
 	if process == nil {
 		return 0
 	}
-	if glance, _ := process.RaftStatus(); glance.State != raftwire.Leader {
+	if glance, _ := process.RaftStatus(); glance.State != raftwire.StateLeader {
 		return 0
 	}
 	l.node.world.deps.Record.Record(membersAt(e, process.Members()))
@@ -150,7 +150,7 @@ func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
 		}
 	} else {
 		for _, s := range before {
-			replaced[s.Replaces] = s.Voter
+			replaced[s.ReplacesNode] = s.Voter
 		}
 	}
 	w.mu.Lock()

@@ -33,7 +33,7 @@ type backup struct {
 
 // entryOf converts a newly applied entry to its history form, attaching the routing table if it
 // changed. The caller holds world.mu.
-func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
+func (w *World) entryOf(e *engine.Engine, a *replica.AppliedEntry) history.Entry {
 	entry := historyconv.Entry(a)
 	first := w.table == history.RouteTable{}
 	changed := slices.ContainsFunc(entry.Changes, func(c history.Change) bool { return c.Kind == history.ChangeRoutesSet })
@@ -70,7 +70,7 @@ func (w *World) MayRestore(r fault.Restoration) bool {
 
 // earlierState returns the newest backup that is at least r.Age old, or the oldest backup if there is
 // none. The caller holds world.mu.
-func (w *World) earlierState(r *fault.Restoration) (recovery.State, error) {
+func (w *World) earlierState(r *fault.Restoration) (recovery.SavedState, error) {
 	chosen := w.backups[0]
 	for _, b := range w.backups {
 		if b.at <= w.Now()-r.Age {
@@ -80,10 +80,10 @@ func (w *World) earlierState(r *fault.Restoration) (recovery.State, error) {
 	w.loseLog(chosen.DataLoss)
 	var file bytes.Buffer
 	if err := chosen.view.WriteSnapshot(&file); err != nil {
-		return recovery.State{}, err
+		return recovery.SavedState{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
-	return recovery.State{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, Saved: chosen.saved}, err
+	return recovery.SavedState{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, SavedAt: chosen.saved}, err
 }
 
 // loseLog resets the cluster's state after its log is lost. The caller holds world.mu.

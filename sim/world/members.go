@@ -134,7 +134,7 @@ func (w *World) unfinishedChanges(healed []string) (names []string) {
 	members := process.Members()
 	degraded := slices.ContainsFunc(members, func(m raftwire.Server) bool { return m.Voter && !slices.Contains(healed, m.Node) })
 	for _, m := range members {
-		if slices.Contains(healed, m.Node) && (m.Joining || m.Replaces != "" && !degraded) {
+		if slices.Contains(healed, m.Node) && (m.Joining || m.ReplacesNode != "" && !degraded) {
 			names = append(names, m.Node)
 		}
 	}
@@ -163,7 +163,7 @@ func (w *World) Snapshot(ctx context.Context, name string) error {
 	return w.ask(ctx, name, func(ctx context.Context, n *nodes.Node) error {
 		succeeded := w.deps.Monitors.SnapshotRequested(name)
 		err := n.Snapshot(ctx)
-		if err == nil || errors.Is(err, raftwire.ErrNothingNew) {
+		if err == nil || errors.Is(err, raftwire.ErrNothingToSnapshot) {
 			succeeded()
 		}
 		return err

@@ -113,18 +113,18 @@ const offlineDisks = 1 << 32
 
 // newestState returns the most recent state on the nodes' disks. It also records unapplied entries,
 // which become part of the new epoch even if they were never committed. The caller holds world.mu.
-func (w *World) newestState(r *fault.Restoration) (recovery.State, error) {
-	var newest recovery.State
+func (w *World) newestState(r *fault.Restoration) (recovery.SavedState, error) {
+	var newest recovery.SavedState
 	var has disk.Contents
 	for _, name := range r.From {
 		n, err := w.node(name)
 		if err != nil {
-			return recovery.State{}, err
+			return recovery.SavedState{}, err
 		}
 		contents := n.disk.Copy()
 		_, err = w.offline(contents, func(stores raftwire.Stores) error {
-			s, _, err := recovery.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
-			if errors.Is(err, recovery.ErrEmpty) {
+			s, _, err := recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
+			if errors.Is(err, recovery.ErrNoData) {
 				if name == r.Forgotten { // a node with an empty disk would simply join the new cluster
 					r.Forgotten = ""
 				}
@@ -132,18 +132,18 @@ func (w *World) newestState(r *fault.Restoration) (recovery.State, error) {
 			}
 			if err == nil && (s.Term > newest.Term || s.Term == newest.Term && s.Index > newest.Index) {
 				newest, has = s, contents
-				newest.Saved = n.wall()
+				newest.SavedAt = n.wall()
 			}
 			return err
 		})
 		if err != nil {
-			return recovery.State{}, err
+			return recovery.SavedState{}, err
 		}
 	}
 	if newest.Engine == nil {
-		return recovery.State{}, recovery.ErrEmpty
+		return recovery.SavedState{}, recovery.ErrNoData
 	}
-	w.backup, w.saved = has, newest.Saved
+	w.backup, w.saved = has, newest.SavedAt
 	_, err := w.offline(has, w.recordRest)
 	return newest, err
 }
@@ -159,7 +159,7 @@ func (w *World) recordRest(stores raftwire.Stores) error {
 		return err
 	}
 	machine.Subscribe(unappliedRecorder{w})
-	_, err = raftwire.Replay(stores, machine)
+	_, err = raftwire.ReplayStores(stores, machine)
 	return err
 }
 
@@ -168,8 +168,8 @@ type unappliedRecorder struct{ world *World }
 
 var _ replica.Sink = unappliedRecorder{}
 
-// Applied implements replica.Sink.
-func (r unappliedRecorder) Applied(e *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (r unappliedRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	r.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Applied("", e, a, nil) })
 	if a.Entry.Index > r.world.entries {
 		r.world.entries = a.Entry.Index
@@ -177,21 +177,21 @@ func (r unappliedRecorder) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 }
 
-// Restored implements replica.Sink.
-func (unappliedRecorder) Restored(*engine.Engine) {}
+// OnRestore implements replica.Sink.
+func (unappliedRecorder) OnRestore(*engine.Engine) {}
 
 // restoreAgain restores the last backup for an intruder and returns its disk contents. The caller
 // holds world.mu.
 func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
-	var state recovery.State
+	var state recovery.SavedState
 	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
-		state, _, err = recovery.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
+		state, _, err = recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 		return err
 	})
 	if err != nil {
 		return disk.Contents{}, err
 	}
-	state.Saved = w.saved
+	state.SavedAt = w.saved
 	members := w.addresses(s.Members)
 	members[n.id] = w.address(n.name)
 	first, _, err := w.newEpochDisk(n, state, members)
@@ -200,16 +200,16 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 
 // newEpochDisk returns a node's initial disk contents for the next epoch. members maps nodes to
 // addresses. The caller holds world.mu.
-func (w *World) newEpochDisk(n *node, s recovery.State, members map[string]string) (first disk.Contents, begun recovery.Begun, err error) {
+func (w *World) newEpochDisk(n *node, s recovery.SavedState, members map[string]string) (first disk.Contents, begun recovery.EpochInfo, err error) {
 	cfg := recovery.Config{
-		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), KeepLeases: keepLeases,
+		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), MinLeaseRetention: keepLeases,
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
-	if _, err := recovery.Next(s, cfg.Now, 0); errors.Is(err, recovery.ErrClock) {
-		cfg.AboveToken = max(1, uint64(s.Engine.LastToken())) // set the token explicitly if the clock is unusable; 0 means unset
+	if _, err := recovery.NextEpoch(s, cfg.Now, 0); errors.Is(err, recovery.ErrClockBehind) {
+		cfg.KnownIssuedToken = max(1, uint64(s.Engine.LastToken())) // set the token explicitly if the clock is unusable; 0 means unset
 	}
 	first, err = w.offline(disk.Contents{}, func(stores raftwire.Stores) (err error) {
-		begun, err = recovery.Begin(stores, s, cfg)
+		begun, err = recovery.BeginEpoch(stores, s, cfg)
 		return err
 	})
 	return first, begun, err

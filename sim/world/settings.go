@@ -99,18 +99,18 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
 	cfg.EngineLimits = engineLimits(s)
-	cfg.Proposer.Queue, cfg.Proposer.BatchCommands = s.ProposalQueue, s.BatchCommands
-	cfg.Proposer.BatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
+	cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
+	cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
 	cfg.QuorumCheck.Linger = s.RoundLinger
 	cfg.QuorumCheck.RetryInterval = s.RoundAgain
 	cfg.QuorumCheck.Timeout = s.RoundTimeout
-	cfg.Watches.Events = s.WatchEvents
-	cfg.Watches.Bytes = s.WatchBytes
-	cfg.Watches.Watches = s.WatchesPerStream
+	cfg.Watches.MaxHistoryEvents = s.WatchEvents
+	cfg.Watches.MaxHistoryBytes = s.WatchBytes
+	cfg.Watches.MaxStreamWatches = s.WatchesPerStream
 	cfg.ShareLimits[fairshare.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	cfg.MaxAppendEntries = s.Bounds.Or("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
-	cfg.Watches.FrameEvents = s.Bounds.Or("watch.FrameEvents", cfg.Watches.FrameEvents)
-	cfg.Watches.ListingLocks = s.Bounds.Or("watch.ListingLocks", cfg.Watches.ListingLocks)
+	cfg.Watches.MaxFrameEvents = s.Bounds.Or("watch.MaxFrameEvents", cfg.Watches.MaxFrameEvents)
+	cfg.Watches.MaxListingFrameLocks = s.Bounds.Or("watch.MaxListingFrameLocks", cfg.Watches.MaxListingFrameLocks)
 	return cfg
 }
 

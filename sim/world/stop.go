@@ -33,7 +33,7 @@ func (n *node) beginStop() {
 	w := n.world
 	n.stopping = &cleanStop{began: w.Now()}
 	if n.process != nil {
-		if raft, _ := n.process.RaftStatus(); raft.State == raftwire.Leader {
+		if raft, _ := n.process.RaftStatus(); raft.State == raftwire.StateLeader {
 			n.stopping.term = raft.Term
 		}
 	}

@@ -57,8 +57,8 @@ var limitChecks = map[string][]*capacity.Limit{
 	"serve.problemFromError": {capacity.Commands, capacity.QuorumChecks},
 	"serve.overQuotaProblem": {capacity.RequestQuota},
 	"tcp.keep":               {capacity.TCPSockets, capacity.RedisSockets},
-	"watch.enter":            {capacity.Watches, capacity.WatchQuota},
-	"watch.start":            {capacity.StreamWatches},
+	"watch.registerWatch":    {capacity.Watches, capacity.WatchQuota},
+	"watch.handleStart":      {capacity.StreamWatches},
 	"serve.exhaustedProblem": {
 		capacity.Relays, capacity.Bindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.Reads, capacity.Searches,
 	},

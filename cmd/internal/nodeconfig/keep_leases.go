@@ -26,5 +26,5 @@ func (v *hold) Set(s string) error {
 	if err := v.duration.Set(s); err != nil {
 		return err
 	}
-	return recovery.CheckHold(time.Duration(v.duration))
+	return recovery.CheckLeaseRetention(time.Duration(v.duration))
 }

@@ -259,7 +259,7 @@ func TestPositionTracksSeenEntries(t *testing.T) {
 	known := []byte("1 4711\n")
 	require.NoError(t, os.WriteFile(join(cfg.Directory, positionFile), known, 0o600))
 	l := opened(t, cfg)
-	l.Applied(engine.New(engine.DefaultConfig(1)), &replica.Applied{Entry: engine.Entry{Index: 4712}})
+	l.OnApply(engine.New(engine.DefaultConfig(1)), &replica.AppliedEntry{Entry: engine.Entry{Index: 4712}})
 	require.Eventually(t, func() bool {
 		info, err := os.Stat(join(cfg.Directory, positionFile))
 		return err == nil && info.Size() > int64(len(known)) // the log rewrites the position with padded numbers

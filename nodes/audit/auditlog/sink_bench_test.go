@@ -67,9 +67,9 @@ func newBusy(b *testing.B, log *Log) *busy {
 func (w *busy) apply(commands []engine.Command) ([]engine.Result, time.Duration) {
 	w.index++
 	data := replica.AppendEntry(nil, 1, engine.Batch{Time: engine.LogTime(w.index), Commands: commands})
-	w.replica.ProposedAt(time.Now(), nil)
+	w.replica.SetProposalInfo(time.Now(), nil)
 	begun := processorTime()
-	applied := w.replica.Apply(w.index, 1, data).(*replica.Applied)
+	applied := w.replica.Apply(w.index, 1, data).(*replica.AppliedEntry)
 	return applied.Outcome.Results, processorTime() - begun
 }
 

@@ -19,10 +19,10 @@ import (
 
 // Contents is the state in a stopped node's data directory.
 type Contents struct {
-	recovery.State
+	recovery.SavedState
 	Identity disk.Identity
 	// End describes the end of the log. The last entries may be uncommitted.
-	End raftwire.End
+	End raftwire.FinalState
 }
 
 // Read loads the newest snapshot and all log entries from a stopped node's data directory. It returns
@@ -47,16 +47,16 @@ func Read(directory string, logger *slog.Logger) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	state, end, err := recovery.Read(d.Stores(), engine.DefaultLimits(), logger)
+	state, end, err := recovery.ReadSavedState(d.Stores(), engine.DefaultLimits(), logger)
 	if err := errors.Join(err, d.Close(), disk.GiveToOwner(directory), setTimes(written)); err != nil {
 		return Contents{}, fmt.Errorf("%s: %w", directory, err)
 	}
 	for _, at := range written {
-		if at.After(state.Saved) {
-			state.Saved = at
+		if at.After(state.SavedAt) {
+			state.SavedAt = at
 		}
 	}
-	return Contents{State: state, Identity: identity, End: end}, nil
+	return Contents{SavedState: state, Identity: identity, End: end}, nil
 }
 
 // times returns the modification time of each file in the directory.
@@ -100,15 +100,15 @@ func CheckUnused(directory string, logger *slog.Logger) error {
 	if notEmpty == nil {
 		return nil
 	}
-	if _, err := Read(directory, logger); errors.Is(err, recovery.ErrEmpty) {
+	if _, err := Read(directory, logger); errors.Is(err, recovery.ErrNoData) {
 		return nil
 	}
 	return notEmpty
 }
 
 // Create starts a new epoch in an unused data directory. s must not be used afterward. See CheckUnused
-// and recovery.Begin for errors.
-func Create(directory string, s recovery.State, cfg recovery.Config, logger *slog.Logger) (begun recovery.Begun, err error) {
+// and recovery.BeginEpoch for errors.
+func Create(directory string, s recovery.SavedState, cfg recovery.Config, logger *slog.Logger) (begun recovery.EpochInfo, err error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return begun, err
 	}
@@ -120,7 +120,7 @@ func Create(directory string, s recovery.State, cfg recovery.Config, logger *slo
 		return begun, err
 	}
 	fill := func(stores raftwire.Stores) (err error) {
-		begun, err = recovery.Begin(stores, s, cfg)
+		begun, err = recovery.BeginEpoch(stores, s, cfg)
 		return err
 	}
 	err = disk.Create(to, logger, fill)
@@ -132,25 +132,25 @@ func Create(directory string, s recovery.State, cfg recovery.Config, logger *slo
 
 // Renew starts a new epoch from the existing state in a stopped node's data directory. It moves the
 // old contents to a subdirectory and returns its path.
-func Renew(directory string, cfg recovery.Config, logger *slog.Logger) (begun recovery.Begun, old string, err error) {
+func Renew(directory string, cfg recovery.Config, logger *slog.Logger) (begun recovery.EpochInfo, old string, err error) {
 	have, err := Read(directory, logger)
 	if err != nil {
-		return recovery.Begun{}, "", err
+		return recovery.EpochInfo{}, "", err
 	}
-	to, err := target(directory, have.State, cfg)
+	to, err := target(directory, have.SavedState, cfg)
 	if err != nil {
-		return recovery.Begun{}, "", err
+		return recovery.EpochInfo{}, "", err
 	}
 	old, err = disk.Replace(to, logger, func(stores raftwire.Stores) error {
-		begun, err = recovery.Begin(stores, have.State, cfg)
+		begun, err = recovery.BeginEpoch(stores, have.SavedState, cfg)
 		return err
 	})
 	return begun, old, err
 }
 
 // target returns the configuration of the new directory.
-func target(directory string, s recovery.State, cfg recovery.Config) (disk.Config, error) {
-	number, err := recovery.Next(s, cfg.Now, cfg.AboveToken)
+func target(directory string, s recovery.SavedState, cfg recovery.Config) (disk.Config, error) {
+	number, err := recovery.NextEpoch(s, cfg.Now, cfg.KnownIssuedToken)
 	to := disk.DefaultConfig()
 	to.Directory, to.Identity = directory, disk.Identity{Cluster: cfg.Cluster, Node: cfg.Node, Epoch: number}
 	return to, err

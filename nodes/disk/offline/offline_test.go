@@ -32,16 +32,16 @@ func config(now time.Time) recovery.Config {
 }
 
 // state returns a state with one value.
-func state() recovery.State {
+func state() recovery.SavedState {
 	e := engine.New(engine.DefaultConfig(1))
 	e.Apply(engine.Entry{Index: 3, Term: 2, Batch: engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
 		&engine.SetValue{Request: engine.Request{Session: 1, Sequence: 1}, Path: "/v", Data: "precious"},
 	}}})
-	return recovery.State{Engine: e, Index: 3, Term: 2, Saved: noon}
+	return recovery.SavedState{Engine: e, Index: 3, Term: 2, SavedAt: noon}
 }
 
-func create(t *testing.T) (directory string, begun recovery.Begun) {
+func create(t *testing.T) (directory string, begun recovery.EpochInfo) {
 	t.Helper()
 	directory = filepath.Join(t.TempDir(), "data")
 	begun, err := Create(directory, state(), config(noon), quiet)
@@ -59,7 +59,7 @@ func TestNewDirectoryHasTheState(t *testing.T) {
 	assert.EqualValues(t, begun.FirstToken-1, have.Engine.LastToken())
 	require.Len(t, have.End.Servers, 2)
 	assert.True(t, have.End.Servers[0].Voter && !have.End.Servers[1].Voter && have.End.Servers[1].Joining)
-	assert.WithinDuration(t, have.Saved, lastChange(t, directory), time.Minute)
+	assert.WithinDuration(t, have.SavedAt, lastChange(t, directory), time.Minute)
 }
 
 func TestReadingADirectoryKeepsItsTimes(t *testing.T) {
@@ -71,7 +71,7 @@ func TestReadingADirectoryKeepsItsTimes(t *testing.T) {
 	for range 2 {
 		have, err := Read(directory, quiet)
 		require.NoError(t, err)
-		assert.True(t, have.Saved.Equal(noon), "%v", have.Saved)
+		assert.True(t, have.SavedAt.Equal(noon), "%v", have.SavedAt)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 	wrong := config(noon)
 	wrong.Members = map[string]string{"n1": "no port"}
 	_, err := Create(directory, state(), wrong, quiet)
-	require.ErrorIs(t, err, recovery.ErrMembers)
+	require.ErrorIs(t, err, recovery.ErrInvalidMembers)
 	files, err := os.ReadDir(directory)
 	require.NoError(t, err)
 	assert.Empty(t, files)

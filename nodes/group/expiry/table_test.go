@@ -14,12 +14,12 @@ import (
 
 const ttl = 10 * time.Second
 
-func TestSilenceIsRecordedInStepsThenTheSessionExpires(t *testing.T) {
+func TestUnresponsiveTimeIsRecordedInStepsUntilExpiry(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
+	table.AddSession(1, ttl, 0)
 	var got []expiry.Decision
 	for {
-		next, ok := table.Plan()
+		next, ok := table.ScheduleNextAdvance()
 		if !ok {
 			break
 		}
@@ -27,107 +27,107 @@ func TestSilenceIsRecordedInStepsThenTheSessionExpires(t *testing.T) {
 	}
 	step := ttl / 4
 	want := []expiry.Decision{
-		{Session: 1, Observed: step},
-		{Session: 1, Observed: step},
-		{Session: 1, Observed: step},
-		{Session: 1, Expire: true},
+		{Session: 1, UnresponsiveFor: step},
+		{Session: 1, UnresponsiveFor: step},
+		{Session: 1, UnresponsiveFor: step},
+		{Session: 1, ShouldExpire: true},
 	}
 	assert.Equal(t, want, got)
-	assert.Equal(t, expiry.Expiring, table.Arrived(1))
-	assert.Equal(t, expiry.Expiring, table.Acknowledge(1, ttl))
+	assert.Equal(t, expiry.StateExpiring, table.SessionState(1))
+	assert.Equal(t, expiry.StateExpiring, table.AcknowledgeHeartbeat(1, ttl))
 }
 
 // Thousands of sessions becoming unresponsive together must not flood the log.
-func TestSilenceProposalsAreStaggered(t *testing.T) {
+func TestUnresponsiveProposalsAreRateLimited(t *testing.T) {
 	table := expiry.New(0, nil)
 	for id := range engine.SessionID(12_000) {
-		table.Opened(id+1, ttl, 0)
+		table.AddSession(id+1, ttl, 0)
 	}
 	var recorded []int
 	for range 3 {
-		next, _ := table.Plan()
+		next, _ := table.ScheduleNextAdvance()
 		recorded = append(recorded, len(table.Advance(next)))
 	}
 	assert.Equal(t, []int{5000, 5000, 2000}, recorded)
 }
 
-func TestHeartbeatConfirmedAfterSilenceWasProposedNeedsAlive(t *testing.T) {
+func TestHeartbeatConfirmedAfterUnresponsiveNeedsAlive(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	require.Equal(t, expiry.Fine, table.Arrived(1))
+	table.AddSession(1, ttl, 0)
+	require.Equal(t, expiry.StateHealthy, table.SessionState(1))
 	require.Len(t, table.Advance(ttl/4), 1)
-	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, time.Second), "the round ended after Unresponsive was proposed")
-	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), 3*time.Second))
-	assert.Equal(t, expiry.Fine, table.Acknowledge(1, 4*time.Second))
+	assert.Equal(t, expiry.StateNeedsAlive, table.AcknowledgeHeartbeat(1, time.Second), "the round ended after Unresponsive was proposed")
+	assert.Equal(t, expiry.StateHealthy, table.RecordAlive(1, table.UnresponsiveCount(1), 3*time.Second))
+	assert.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(1, 4*time.Second))
 }
 
-func TestAliveDoesNotCoverSilenceProposedAfterIt(t *testing.T) {
+func TestAliveDoesNotClearLaterUnresponsive(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
+	table.AddSession(1, ttl, 0)
 	require.Len(t, table.Advance(ttl/4), 1)
-	proposed := table.Silences(1)
+	proposed := table.UnresponsiveCount(1)
 	require.Len(t, table.Advance(ttl/2), 1, "before Alive is applied")
-	assert.Equal(t, expiry.NeedsAlive, table.Alive(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
-	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, ttl/2))
-	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), ttl/2))
+	assert.Equal(t, expiry.StateNeedsAlive, table.RecordAlive(1, proposed, ttl/2-1), "the log has Alive, then Unresponsive")
+	assert.Equal(t, expiry.StateNeedsAlive, table.AcknowledgeHeartbeat(1, ttl/2))
+	assert.Equal(t, expiry.StateHealthy, table.RecordAlive(1, table.UnresponsiveCount(1), ttl/2))
 }
 
-func TestNewLeadershipCountsRecordedSilence(t *testing.T) {
-	table := expiry.New(time.Hour, []expiry.Seed{{Session: 1, TTL: ttl, Silence: 9 * time.Second}})
-	assert.Equal(t, expiry.NeedsAlive, table.Arrived(1))
+func TestNewTableDeductsRecordedUnresponsiveTime(t *testing.T) {
+	table := expiry.New(time.Hour, []expiry.ExistingSession{{ID: 1, TTL: ttl, UnresponsiveFor: 9 * time.Second}})
+	assert.Equal(t, expiry.StateNeedsAlive, table.SessionState(1))
 	assert.Empty(t, table.Advance(time.Hour+time.Second-1))
-	assert.Equal(t, []expiry.Decision{{Session: 1, Expire: true}}, table.Advance(time.Hour+time.Second))
+	assert.Equal(t, []expiry.Decision{{Session: 1, ShouldExpire: true}}, table.Advance(time.Hour+time.Second))
 }
 
 func TestLeaderStallExtendsDeadlines(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	planned, ok := table.Plan()
+	table.AddSession(1, ttl, 0)
+	planned, ok := table.ScheduleNextAdvance()
 	require.True(t, ok)
 	stall := 20 * time.Second
 	decisions := table.Advance(planned + stall)
 	for _, d := range decisions {
-		assert.False(t, d.Expire, "the node itself did not run for that time")
-		assert.LessOrEqual(t, d.Observed, ttl/4, "only what was observed is recorded")
+		assert.False(t, d.ShouldExpire, "the node itself did not run for that time")
+		assert.LessOrEqual(t, d.UnresponsiveFor, ttl/4, "only what was observed is recorded")
 	}
-	assert.Empty(t, expiries(table.Advance(planned+stall+ttl-ttl/4-1)))
+	assert.Empty(t, filterExpiries(table.Advance(planned+stall+ttl-ttl/4-1)))
 }
 
 // A leader that resumes from a stall may open or renew a session before it calls Advance.
 func TestStallBeforeLastHeartbeatDoesNotExtendDeadline(t *testing.T) {
 	const resumed = 2 * ttl
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	_, _ = table.Plan()
-	require.Equal(t, expiry.Fine, table.Acknowledge(1, resumed))
-	table.Opened(2, ttl, resumed)
+	table.AddSession(1, ttl, 0)
+	_, _ = table.ScheduleNextAdvance()
+	require.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(1, resumed))
+	table.AddSession(2, ttl, resumed)
 	assert.Empty(t, table.Advance(resumed))
-	assert.Empty(t, expiries(table.Advance(resumed+ttl-1)))
-	assert.Len(t, expiries(table.Advance(resumed+ttl)), 2)
+	assert.Empty(t, filterExpiries(table.Advance(resumed+ttl-1)))
+	assert.Len(t, filterExpiries(table.Advance(resumed+ttl)), 2)
 }
 
-func TestLateButNotStalledStillExpiresOnTime(t *testing.T) {
+func TestSmallScheduleLagDoesNotDelayExpiry(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	_, _ = table.Plan()
+	table.AddSession(1, ttl, 0)
+	_, _ = table.ScheduleNextAdvance()
 	table.Advance(ttl/4 + 500*time.Millisecond)
-	assert.Len(t, expiries(table.Advance(ttl)), 1)
+	assert.Len(t, filterExpiries(table.Advance(ttl)), 1)
 }
 
 func TestClosedSessionIsRemoved(t *testing.T) {
 	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	table.Gone(1)
-	table.Gone(1)
-	assert.Equal(t, expiry.Unknown, table.Arrived(1))
-	_, ok := table.Plan()
+	table.AddSession(1, ttl, 0)
+	table.RemoveSession(1)
+	table.RemoveSession(1)
+	assert.Equal(t, expiry.StateUnknown, table.SessionState(1))
+	_, ok := table.ScheduleNextAdvance()
 	assert.False(t, ok)
 }
 
-func expiries(ds []expiry.Decision) []expiry.Decision {
+func filterExpiries(ds []expiry.Decision) []expiry.Decision {
 	var out []expiry.Decision
 	for _, d := range ds {
-		if d.Expire {
+		if d.ShouldExpire {
 			out = append(out, d)
 		}
 	}
@@ -144,40 +144,40 @@ func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 		ttls := map[engine.SessionID]time.Duration{}
 		for id := engine.SessionID(1); id <= 4; id++ {
 			ttls[id] = time.Duration(rapid.IntRange(3, 30).Draw(t, "ttl")) * time.Second
-			table.Opened(id, ttls[id], 0)
+			table.AddSession(id, ttls[id], 0)
 		}
 		now := time.Duration(0)
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			to := now + time.Duration(rapid.IntRange(1, 4000).Draw(t, "ms"))*time.Millisecond
 			for {
-				next, ok := table.Plan()
+				next, ok := table.ScheduleNextAdvance()
 				if !ok || next > to {
 					break
 				}
 				now = max(now, next)
 				for _, d := range table.Advance(now) {
-					if !d.Expire {
-						recorded[d.Session] += d.Observed
+					if !d.ShouldExpire {
+						recorded[d.Session] += d.UnresponsiveFor
 						require.LessOrEqual(t, recorded[d.Session], now-last[d.Session])
 						continue
 					}
 					require.Equal(t, last[d.Session]+ttls[d.Session], now, "session %d", d.Session)
-					table.Gone(d.Session)
+					table.RemoveSession(d.Session)
 					delete(ttls, d.Session)
 				}
 			}
 			now = to
 			id := engine.SessionID(rapid.IntRange(1, 4).Draw(t, "session"))
-			switch table.Arrived(id) {
-			case expiry.Fine:
-				require.Equal(t, expiry.Fine, table.Acknowledge(id, now))
+			switch table.SessionState(id) {
+			case expiry.StateHealthy:
+				require.Equal(t, expiry.StateHealthy, table.AcknowledgeHeartbeat(id, now))
 				last[id], recorded[id] = now, 0
-			case expiry.NeedsAlive:
-				require.Equal(t, expiry.Fine, table.Alive(id, table.Silences(id), now))
+			case expiry.StateNeedsAlive:
+				require.Equal(t, expiry.StateHealthy, table.RecordAlive(id, table.UnresponsiveCount(id), now))
 				last[id], recorded[id] = now, 0
-			case expiry.Unknown:
+			case expiry.StateUnknown:
 				require.NotContains(t, ttls, id)
-			case expiry.Expiring:
+			case expiry.StateExpiring:
 				t.Fatalf("session %d was expiring and not removed", id)
 			}
 		}
@@ -188,14 +188,14 @@ func BenchmarkHeartbeats100k(b *testing.B) {
 	const n = 100_000
 	table := expiry.New(0, nil)
 	for id := range n {
-		table.Opened(engine.SessionID(id+1), ttl, 0)
+		table.AddSession(engine.SessionID(id+1), ttl, 0)
 	}
 	b.ReportAllocs()
 	now := time.Duration(0)
 	for i := 0; b.Loop(); i++ {
 		now += 20 * time.Microsecond
-		table.Acknowledge(engine.SessionID(i%n+1), now)
-		if next, ok := table.Plan(); ok && next <= now {
+		table.AcknowledgeHeartbeat(engine.SessionID(i%n+1), now)
+		if next, ok := table.ScheduleNextAdvance(); ok && next <= now {
 			table.Advance(now)
 		}
 	}

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// tickEvery is the maximum time between log entries while a deadline is pending. A new leader resumes the log
+	// maxTickInterval is the maximum time between log entries while a deadline is pending. A new leader resumes the log
 	// clock from the last entry, so this limits how much elapsed time a leader change can lose.
-	tickEvery = time.Second
-	// retryEvery is the delay before retrying a proposal that Raft rejected mid-term, which happens
+	maxTickInterval = time.Second
+	// proposalRetryDelay is the delay before retrying a proposal that Raft rejected mid-term, which happens
 	// during a leadership transfer.
-	retryEvery = 50 * time.Millisecond
+	proposalRetryDelay = 50 * time.Millisecond
 )
 
-// watchDeadlines proposes commands as session and engine deadlines pass. It runs until leadership is lost.
-func (t *Leadership) watchDeadlines() {
+// runDeadlineLoop proposes commands as session and engine deadlines pass. It runs until leadership is lost.
+func (t *Leadership) runDeadlineLoop() {
 	for {
-		timer, due := t.nextDeadline()
+		timer, due := t.newDeadlineTimer()
 		select {
-		case <-t.lasts.Done():
-		case <-t.wake:
+		case <-t.ctx.Done():
+		case <-t.wakeCh:
 		case <-due:
 		}
 		if timer != nil {
@@ -34,60 +34,60 @@ func (t *Leadership) watchDeadlines() {
 		if !t.Valid() {
 			return
 		}
-		t.actOnDeadlines()
+		t.proposeDueCommands()
 	}
 }
 
-// nextDeadline returns a timer for the next deadline. If nothing is pending, it returns nil and a
+// newDeadlineTimer returns a timer for the next deadline. If nothing is pending, it returns nil and a
 // channel that never delivers.
-func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
+func (t *Leadership) newDeadlineTimer() (clockwork.Timer, <-chan time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.expiries.Plan()
-	t.wakesAt = t.deadline()
-	if t.wakesAt == expiry.Never {
+	t.expiryTable.ScheduleNextAdvance()
+	t.nextWakeAt = t.nextProposalTime()
+	if t.nextWakeAt == expiry.Never {
 		return nil, nil
 	}
-	timer := t.tracker.clocks.Mono.NewTimer(max(t.wakesAt-t.instant(), 0))
+	timer := t.tracker.clocks.Mono.NewTimer(max(t.nextWakeAt-t.sinceStart(), 0))
 	return timer, timer.Chan()
 }
 
-// deadline returns when the next proposal is due, or expiry.Never.
-func (t *Leadership) deadline() expiry.Instant {
-	at := t.expiries.Next()
-	if len(t.rejected) > 0 {
-		at = min(at, t.pause)
+// nextProposalTime returns when the next proposal is due, or expiry.Never.
+func (t *Leadership) nextProposalTime() expiry.Instant {
+	at := t.expiryTable.NextWakeTime()
+	if len(t.rejectedExpiries) > 0 {
+		at = min(at, t.retryAt)
 	}
-	if t.hasDue && !t.ticking {
-		at = min(at, max(t.tickAt(), t.pause))
+	if t.hasEngineDeadline && !t.isTickPending {
+		at = min(at, max(t.nextTickTime(), t.retryAt))
 	}
 	return at
 }
 
-// tickAt returns when to propose the next Tick: when an engine deadline is due, but no later than
-// tickEvery after the last entry.
-func (t *Leadership) tickAt() expiry.Instant {
-	return min(expiry.Instant(t.due-t.began), expiry.Instant(t.stamped-t.began)+tickEvery)
+// nextTickTime returns when to propose the next Tick: when an engine deadline is due, but no later than
+// maxTickInterval after the last entry.
+func (t *Leadership) nextTickTime() expiry.Instant {
+	return min(expiry.Instant(t.engineDeadline-t.startLogTime), expiry.Instant(t.lastEntryTime-t.startLogTime)+maxTickInterval)
 }
 
-func (t *Leadership) actOnDeadlines() {
+func (t *Leadership) proposeDueCommands() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.instant()
-	late := t.expiries.Late(now)
-	decisions := t.expiries.Advance(now)
+	now := t.sinceStart()
+	late := t.expiryTable.ScheduleLag(now)
+	decisions := t.expiryTable.Advance(now)
 	t.observeExpiries(decisions, late)
-	if now >= t.pause {
-		decisions = append(t.rejected, decisions...)
-		t.rejected = nil
+	if now >= t.retryAt {
+		decisions = append(t.rejectedExpiries, decisions...)
+		t.rejectedExpiries = nil
 	}
 	for _, d := range decisions {
-		if t.SubmitOwn(t.command(d), decided{t, d}) != nil {
+		if t.SubmitInternal(t.commandForDecision(d), expiryCompletion{t, d}) != nil {
 			return // no longer the leader
 		}
 	}
-	if t.hasDue && !t.ticking && now >= max(t.tickAt(), t.pause) {
-		t.ticking = t.SubmitOwn(&engine.Tick{Term: t.term}, ticked{t}) == nil
+	if t.hasEngineDeadline && !t.isTickPending && now >= max(t.nextTickTime(), t.retryAt) {
+		t.isTickPending = t.SubmitInternal(&engine.Tick{Term: t.term}, tickCompletion{t}) == nil
 	}
 }
 
@@ -97,76 +97,76 @@ func (t *Leadership) observeExpiries(decisions []expiry.Decision, late time.Dura
 		return
 	}
 	for _, d := range decisions {
-		if d.Expire {
-			o.Expiry(late)
+		if d.ShouldExpire {
+			o.ObserveExpiry(late)
 		}
 	}
 }
 
-func (t *Leadership) command(d expiry.Decision) engine.Command {
-	if d.Expire {
+func (t *Leadership) commandForDecision(d expiry.Decision) engine.Command {
+	if d.ShouldExpire {
 		return &engine.ExpireSession{Term: t.term, Session: d.Session}
 	}
-	return &engine.Unresponsive{Term: t.term, Session: d.Session, HeartbeatAge: d.Observed}
+	return &engine.Unresponsive{Term: t.term, Session: d.Session, HeartbeatAge: d.UnresponsiveFor}
 }
 
-// decided is the propose.Completion for an expiry table decision. It ignores the result, because the
+// expiryCompletion is the propose.Completion for an expiry table decision. It ignores the result, because the
 // effects are delivered as events.
-type decided struct {
+type expiryCompletion struct {
 	leadership *Leadership
 	decision   expiry.Decision
 }
 
-// Decided implements propose.Completion.
-func (decided) Decided(engine.Result) {}
+// OnResult implements propose.Completion.
+func (expiryCompletion) OnResult(engine.Result) {}
 
-// Failed implements propose.Completion. An expiry is final, so it is retried for as long as this node is the
+// OnFailure implements propose.Completion. An expiry is final, so it is retried for as long as this node is the
 // leader. Unresponsive is not retried, because it could end up after the Alive that was meant to cancel it.
-func (c decided) Failed(error) {
-	if !c.decision.Expire {
+func (c expiryCompletion) OnFailure(error) {
+	if !c.decision.ShouldExpire {
 		return
 	}
 	testprobe.Reached(testprobe.LeadershipExpiryRejected)
-	c.leadership.again(func() { c.leadership.rejected = append(c.leadership.rejected, c.decision) })
+	c.leadership.scheduleRetry(func() { c.leadership.rejectedExpiries = append(c.leadership.rejectedExpiries, c.decision) })
 }
 
-type ticked struct{ leadership *Leadership }
+type tickCompletion struct{ leadership *Leadership }
 
-// Decided implements propose.Completion.
-func (c ticked) Decided(engine.Result) {
+// OnResult implements propose.Completion.
+func (c tickCompletion) OnResult(engine.Result) {
 	c.leadership.mu.Lock()
-	c.leadership.ticking = false
+	c.leadership.isTickPending = false
 	c.leadership.mu.Unlock()
-	c.leadership.ping()
+	c.leadership.wakeDeadlineLoop()
 }
 
-// Failed implements propose.Completion.
-func (c ticked) Failed(error) {
+// OnFailure implements propose.Completion.
+func (c tickCompletion) OnFailure(error) {
 	testprobe.Reached(testprobe.LeadershipTickRejected)
-	c.leadership.again(func() { c.leadership.ticking = false })
+	c.leadership.scheduleRetry(func() { c.leadership.isTickPending = false })
 }
 
-// again schedules a retry after retryEvery. It calls note with mu held to record what to retry.
-func (t *Leadership) again(note func()) {
+// scheduleRetry schedules a retry after proposalRetryDelay. It calls record with mu held to record what to retry.
+func (t *Leadership) scheduleRetry(record func()) {
 	t.mu.Lock()
-	note()
-	t.pause = t.instant() + retryEvery
+	record()
+	t.retryAt = t.sinceStart() + proposalRetryDelay
 	t.mu.Unlock()
-	t.ping()
+	t.wakeDeadlineLoop()
 }
 
-// Tick proposes an entry that only advances log time. The returned channel is closed when the entry is
+// ProposeTick proposes an entry that only advances log time. The returned channel is closed when the entry is
 // applied or the proposal fails.
-func (t *Leadership) Tick() <-chan struct{} {
-	done := make(outcome)
-	if err := t.SubmitOwn(&engine.Tick{Term: t.term}, done); err != nil {
+func (t *Leadership) ProposeTick() <-chan struct{} {
+	done := make(chanCompletion)
+	if err := t.SubmitInternal(&engine.Tick{Term: t.term}, done); err != nil {
 		close(done)
 	}
 	return done
 }
 
-// outcome is closed when its command succeeds or fails.
-type outcome chan struct{}
+// chanCompletion is closed when its command succeeds or fails.
+type chanCompletion chan struct{}
 
-func (o outcome) Decided(engine.Result) { close(o) }
-func (o outcome) Failed(error)          { close(o) }
+func (o chanCompletion) OnResult(engine.Result) { close(o) }
+func (o chanCompletion) OnFailure(error)        { close(o) }

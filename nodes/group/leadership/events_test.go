@@ -12,7 +12,7 @@ import (
 
 // An event that moves a session's deadline must reach the expiry table, or the session may expire early.
 func TestAllDeadlineEventsAreHandled(t *testing.T) {
-	followed := []engine.EventKind{
+	handled := []engine.EventKind{
 		engine.EventSessionOpened, engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionDeleted,
 	}
 	others := []engine.EventKind{
@@ -25,6 +25,6 @@ func TestAllDeadlineEventsAreHandled(t *testing.T) {
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.NotEqual(t, slices.Contains(followed, kind), slices.Contains(others, kind), "decide whether Leadership.follow needs %s", name)
+		assert.NotEqual(t, slices.Contains(handled, kind), slices.Contains(others, kind), "decide whether Leadership.updateDeadlines needs %s", name)
 	}
 }

@@ -22,25 +22,25 @@ import (
 
 // fakeRaft lets a test control term changes, and the time and term at which entries commit.
 type fakeRaft struct {
-	t       *testing.T
-	replica *replica.Replica
-	tracker *leadership.Tracker
-	stop    func()
+	t           *testing.T
+	replica     *replica.Replica
+	tracker     *leadership.Tracker
+	stopTracker func()
 
-	mu      sync.Mutex
-	term    uint64
-	leading bool
-	changes chan struct{}
-	index   uint64
-	held    bool // if set, proposed entries are not committed automatically
-	flight  []inFlight
-	reject  error
-	voters  []string
+	mu             sync.Mutex
+	term           uint64
+	isLeader       bool
+	leaderChangeCh chan struct{}
+	lastIndex      uint64
+	holdsCommits   bool // if set, proposed entries are not committed automatically
+	inFlight       []inFlightEntry
+	proposeErr     error
+	voters         []string
 }
 
-type inFlight struct {
-	data   []byte
-	settle func(response any, index, term uint64, err error)
+type inFlightEntry struct {
+	data     []byte
+	complete func(response any, index, term uint64, err error)
 }
 
 func (s *fakeRaft) Term() uint64 {
@@ -49,88 +49,87 @@ func (s *fakeRaft) Term() uint64 {
 	return s.term
 }
 
-func (s *fakeRaft) Leading() bool {
+func (s *fakeRaft) IsLeader() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.leading
+	return s.isLeader
 }
 
-func (s *fakeRaft) Leader() (node, address string) { return "", "" }
-func (s *fakeRaft) LeaderChanges() <-chan struct{} { return s.changes }
-func (s *fakeRaft) CommitIndex() uint64            { return 0 }
-func (s *fakeRaft) Ask(string, uint64, uint64)     {}
-func (s *fakeRaft) Voters() []string               { return s.voters }
+func (s *fakeRaft) Leader() (node, address string)     { return "", "" }
+func (s *fakeRaft) LeaderChanges() <-chan struct{}     { return s.leaderChangeCh }
+func (s *fakeRaft) CommitIndex() uint64                { return 0 }
+func (s *fakeRaft) RequestTerm(string, uint64, uint64) {}
+func (s *fakeRaft) VoterIDs() []string                 { return s.voters }
 
 func (*fakeRaft) IsWaitingForNetwork() bool { return false }
 
 func (s *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
-	p, settle := raftwire.NewProposal()
+	p, complete := raftwire.NewProposal()
 	s.mu.Lock()
-	reject, held := s.reject, s.held
+	reject, held := s.proposeErr, s.holdsCommits
 	if held {
-		s.flight = append(s.flight, inFlight{data, settle})
+		s.inFlight = append(s.inFlight, inFlightEntry{data, complete})
 	}
 	s.mu.Unlock()
 	switch {
 	case reject != nil:
-		settle(nil, 0, 0, reject)
+		complete(nil, 0, 0, reject)
 	case !held:
-		s.commit(inFlight{data, settle})
+		s.commit(inFlightEntry{data, complete})
 	}
 	return p
 }
 
 // commit appends an entry in the current term and applies it.
-func (s *fakeRaft) commit(e inFlight) {
+func (s *fakeRaft) commit(e inFlightEntry) {
 	s.mu.Lock()
-	s.index++
-	index, term := s.index, s.term
+	s.lastIndex++
+	index, term := s.lastIndex, s.term
 	s.mu.Unlock()
-	e.settle(s.replica.Apply(index, term, e.data), index, term, nil)
+	e.complete(s.replica.Apply(index, term, e.data), index, term, nil)
 }
 
-// become changes the term and the node's role.
-func (s *fakeRaft) become(term uint64, leading bool) {
+func (s *fakeRaft) setTermAndRole(term uint64, leading bool) {
 	s.mu.Lock()
-	s.term, s.leading = term, leading
+	s.term, s.isLeader = term, leading
 	s.mu.Unlock()
-	s.changes <- struct{}{}
+	s.leaderChangeCh <- struct{}{}
 	synctest.Wait()
 }
 
-func (s *fakeRaft) hold(held bool) []inFlight {
+func (s *fakeRaft) setHoldCommits(held bool) []inFlightEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held = held
-	flight := s.flight
-	s.flight = nil
-	return flight
+	s.holdsCommits = held
+	entries := s.inFlight
+	s.inFlight = nil
+	return entries
 }
 
-func (s *fakeRaft) rejecting(err error) {
+func (s *fakeRaft) setProposeError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reject = err
+	s.proposeErr = err
 }
 
-// play starts a Tracker for node n1 and runs f in virtual time.
-func play(t *testing.T, f func(t *testing.T, s *fakeRaft)) {
+// runWithTracker starts a Tracker for node n1 and runs f in virtual time.
+func runWithTracker(t *testing.T, f func(t *testing.T, s *fakeRaft)) {
 	t.Helper()
-	simulateOn(t, clocks.Steady(), f)
+	runWithTrackerClocks(t, clocks.Steady(), f)
 }
 
-// simulateOn is like play, but uses the given clocks.
-func simulateOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft)) {
+// runWithTrackerClocks is like runWithTracker, but uses the given clocks.
+func runWithTrackerClocks(t *testing.T, clockSet clocks.Clocks, f func(t *testing.T, s *fakeRaft)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
-		s := &fakeRaft{t: t, changes: make(chan struct{}, 1), voters: []string{"n1"}, term: 1}
+		s := &fakeRaft{t: t, leaderChangeCh: make(chan struct{}, 1), voters: []string{"n1"}, term: 1}
 		var err error
 		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason error) { panic(reason) })
 		require.NoError(t, err)
 		s.tracker = leadership.New("n1",
-			leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig()}, leadership.Deps{
-				Voters: s, Clocks: with, Logger: logger, Changed: func() {}, Operator: func(string) bool { return false },
+			leadership.Config{Proposer: propose.DefaultConfig(), QuorumCheck: quorum.DefaultConfig()}, leadership.Deps{
+				Voters: s, Clocks: clockSet, Logger: logger, OnLeaderChange: func() {}, IsOperator: func(string) bool { return false },
 			})
 		s.replica.Subscribe(s.tracker)
 		ctx, cancel := context.WithCancel(context.Background())
@@ -139,53 +138,53 @@ func simulateOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRa
 			defer close(ended)
 			s.tracker.Run(ctx, s)
 		}()
-		s.stop = func() {
+		s.stopTracker = func() {
 			cancel()
 			<-ended
 		}
-		defer s.stop()
+		defer s.stopTracker()
 		f(t, s)
 	})
 }
 
-type result struct {
+type commandOutcome struct {
 	result engine.Result
 	err    error
 }
 
-type waiter chan result
+type outcomeWaiter chan commandOutcome
 
-func (w waiter) Decided(r engine.Result) { w <- result{result: r} }
-func (w waiter) Failed(err error)        { w <- result{err: err} }
+func (w outcomeWaiter) OnResult(r engine.Result) { w <- commandOutcome{result: r} }
+func (w outcomeWaiter) OnFailure(err error)      { w <- commandOutcome{err: err} }
 
-// open opens a session on the current leader.
-func (s *fakeRaft) open(secret byte) engine.SessionID {
+// openSession opens a session on the current leader.
+func (s *fakeRaft) openSession(secret byte) engine.SessionID {
 	s.t.Helper()
-	w := make(waiter, 1)
+	w := make(outcomeWaiter, 1)
 	require.NoError(s.t, s.tracker.Current().Submit(s.t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{
 		SecretHash: [32]byte{secret}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p",
 	}, w))
 	return (<-w).result.(*engine.Opened).Session
 }
 
-func (s *fakeRaft) session(id engine.SessionID) (info engine.SessionInfo, found bool) {
-	s.replica.Read(func(e *engine.Engine) { info, found = e.Session(id) })
+func (s *fakeRaft) findSession(id engine.SessionID) (info engine.SessionInfo, found bool) {
+	s.replica.WithReadLock(func(e *engine.Engine) { info, found = e.Session(id) })
 	return info, found
 }
 
-func (s *fakeRaft) over(id engine.SessionID) bool {
-	info, found := s.session(id)
+func (s *fakeRaft) isSessionExpired(id engine.SessionID) bool {
+	info, found := s.findSession(id)
 	return !found || info.State == engine.SessionExpired
 }
 
-func (s *fakeRaft) beat(id engine.SessionID) (expiry.State, error) {
-	type answer struct {
-		state expiry.State
+func (s *fakeRaft) sendHeartbeat(id engine.SessionID) (expiry.SessionState, error) {
+	type response struct {
+		state expiry.SessionState
 		err   error
 	}
-	done := make(chan answer, 1)
-	s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{
-		func(v expiry.State, err error) { done <- answer{v, err} },
+	done := make(chan response, 1)
+	s.tracker.Current().HandleHeartbeats([]engine.SessionID{id}, []leadership.HeartbeatCallback{
+		func(v expiry.SessionState, err error) { done <- response{v, err} },
 	})
 	a := <-done
 	return a.state, a.err

@@ -8,18 +8,18 @@ import (
 	"lockstep/nodes/group/expiry"
 )
 
-// HeartbeatDone is called exactly once with the result of a heartbeat. The state NeedsAlive means that
+// HeartbeatCallback is called exactly once with the result of a heartbeat. The state StateNeedsAlive means that
 // the client must retry. An error means that the outcome is unknown.
-type HeartbeatDone func(state expiry.State, err error)
+type HeartbeatCallback func(state expiry.SessionState, err error)
 
-// Heartbeat handles heartbeats that arrived together. It calls done[i] once, with the result for
+// HandleHeartbeats handles heartbeats that arrived together. It calls done[i] once, with the result for
 // ids[i].
-func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
-	receipt, states := t.instant(), t.arrived(ids)
+func (t *Leadership) HandleHeartbeats(ids []engine.SessionID, done []HeartbeatCallback) {
+	receivedAt, states := t.sinceStart(), t.sessionStates(ids)
 	var rest []int
 	for i, state := range states {
-		if state == expiry.NeedsAlive {
-			t.revive(ids[i], receipt, done[i])
+		if state == expiry.StateNeedsAlive {
+			t.proposeAlive(ids[i], receivedAt, done[i])
 			continue
 		}
 		rest = append(rest, i)
@@ -29,13 +29,13 @@ func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
 	}
 	// Use a single quorum check for the batch to save queue space. Rejections need the check too,
 	// because only the current leader may report that a session is gone.
-	t.Confirm(false, func(_ uint64, err error) {
+	t.ConfirmWithQuorum(false, func(_ uint64, err error) {
 		for _, i := range rest {
 			switch {
 			case err != nil:
 				done[i](0, err)
-			case states[i] == expiry.Fine:
-				t.acknowledge(ids[i], receipt, done[i])
+			case states[i] == expiry.StateHealthy:
+				t.acknowledgeHeartbeat(ids[i], receivedAt, done[i])
 			default:
 				done[i](states[i], nil)
 			}
@@ -43,51 +43,51 @@ func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
 	})
 }
 
-func (t *Leadership) arrived(ids []engine.SessionID) []expiry.State {
+func (t *Leadership) sessionStates(ids []engine.SessionID) []expiry.SessionState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	states := make([]expiry.State, len(ids))
+	states := make([]expiry.SessionState, len(ids))
 	for i, id := range ids {
-		states[i] = t.expiries.Arrived(id)
+		states[i] = t.expiryTable.SessionState(id)
 	}
 	return states
 }
 
-// acknowledge extends the session's deadline and completes the heartbeat. It must only be called after
+// acknowledgeHeartbeat extends the session's deadline and completes the heartbeat. It must only be called after
 // a successful quorum check that started after the heartbeat arrived.
-func (t *Leadership) acknowledge(id engine.SessionID, receipt expiry.Instant, done HeartbeatDone) {
+func (t *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
 	t.mu.Lock()
-	state := t.expiries.Acknowledge(id, receipt)
-	t.tookSince(receipt)
+	state := t.expiryTable.AcknowledgeHeartbeat(id, receivedAt)
+	t.observeHeartbeatLatency(receivedAt)
 	t.mu.Unlock()
-	if state == expiry.NeedsAlive {
+	if state == expiry.StateNeedsAlive {
 		testprobe.Reached(testprobe.LeadershipSilentDuringARound)
-		t.revive(id, receipt, done)
+		t.proposeAlive(id, receivedAt, done)
 		return
 	}
 	done(state, nil)
 }
 
-// tookSince reports a heartbeat's latency, given its arrival time. The caller must hold mu.
-func (t *Leadership) tookSince(receipt expiry.Instant) {
+// observeHeartbeatLatency reports a heartbeat's latency, given its arrival time. The caller must hold mu.
+func (t *Leadership) observeHeartbeatLatency(receivedAt expiry.Instant) {
 	if o := t.tracker.deps.Observer; o != nil {
-		o.Heartbeat(t.instant() - receipt)
+		o.ObserveHeartbeat(t.sinceStart() - receivedAt)
 	}
 }
 
-// revive handles a heartbeat for a session that has been marked unresponsive. It proposes an Alive
+// proposeAlive handles a heartbeat for a session that has been marked unresponsive. It proposes an Alive
 // command and acknowledges the heartbeat once that is applied.
-func (t *Leadership) revive(id engine.SessionID, receipt expiry.Instant, done HeartbeatDone) {
+func (t *Leadership) proposeAlive(id engine.SessionID, receivedAt expiry.Instant, done HeartbeatCallback) {
 	t.mu.Lock()
-	if t.reviving[id] == maxRevivals {
+	if t.pendingAlives[id] == maxPendingAlives {
 		t.mu.Unlock()
-		done(expiry.NeedsAlive, nil)
+		done(expiry.StateNeedsAlive, nil)
 		return
 	}
-	again := &aliveWaiter{leadership: t, id: id, silences: t.expiries.Silences(id), receipt: receipt, done: done}
-	err := t.SubmitOwn(&engine.Alive{Term: t.term, Session: id}, again)
+	completion := &aliveCompletion{leadership: t, sessionID: id, unresponsiveCount: t.expiryTable.UnresponsiveCount(id), receivedAt: receivedAt, onDone: done}
+	err := t.SubmitInternal(&engine.Alive{Term: t.term, Session: id}, completion)
 	if err == nil {
-		t.reviving[id]++
+		t.pendingAlives[id]++
 	}
 	t.mu.Unlock()
 	if err != nil {
@@ -95,57 +95,57 @@ func (t *Leadership) revive(id engine.SessionID, receipt expiry.Instant, done He
 	}
 }
 
-// maxRevivals limits the number of pending Alive commands per session, because the internal command
+// maxPendingAlives limits the number of pending Alive commands per session, because the internal command
 // queue is unbounded.
-const maxRevivals = 4
+const maxPendingAlives = 4
 
-// revived decrements the session's pending Alive count. The caller must hold mu.
-func (t *Leadership) revived(id engine.SessionID) {
-	t.reviving[id]--
-	if t.reviving[id] == 0 {
-		delete(t.reviving, id)
+// decrementPendingAlives must be called with mu held.
+func (t *Leadership) decrementPendingAlives(id engine.SessionID) {
+	t.pendingAlives[id]--
+	if t.pendingAlives[id] == 0 {
+		delete(t.pendingAlives, id)
 	}
 }
 
-// aliveWaiter completes a heartbeat once its Alive command has been applied.
-type aliveWaiter struct {
+// aliveCompletion completes a heartbeat once its Alive command has been applied.
+type aliveCompletion struct {
 	leadership *Leadership
-	id         engine.SessionID
-	// silences is the number of Unresponsive commands proposed for the session before this Alive command.
-	silences uint64
-	receipt  expiry.Instant
-	done     HeartbeatDone
+	sessionID  engine.SessionID
+	// unresponsiveCount is the number of Unresponsive commands proposed for the session before this Alive command.
+	unresponsiveCount uint64
+	receivedAt        expiry.Instant
+	onDone            HeartbeatCallback
 }
 
-// Decided implements propose.Completion. No quorum check is needed, because the command is only
+// OnResult implements propose.Completion. No quorum check is needed, because the command is only
 // accepted if it was committed in this term.
-func (r *aliveWaiter) Decided(result engine.Result) {
-	state := expiry.Expiring
+func (r *aliveCompletion) OnResult(result engine.Result) {
+	state := expiry.StateExpiring
 	r.leadership.mu.Lock()
-	r.leadership.revived(r.id)
+	r.leadership.decrementPendingAlives(r.sessionID)
 	if _, rejected := result.(*engine.Rejected); !rejected {
-		state = r.leadership.expiries.Alive(r.id, r.silences, r.receipt)
-		r.leadership.tookSince(r.receipt)
+		state = r.leadership.expiryTable.RecordAlive(r.sessionID, r.unresponsiveCount, r.receivedAt)
+		r.leadership.observeHeartbeatLatency(r.receivedAt)
 	}
 	r.leadership.mu.Unlock()
 	if !r.leadership.Valid() {
-		r.done(0, ErrOver)
+		r.onDone(0, ErrLeadershipLost)
 		return
 	}
-	r.done(state, nil)
+	r.onDone(state, nil)
 }
 
-// Failed implements propose.Completion.
-func (r *aliveWaiter) Failed(err error) {
+// OnFailure implements propose.Completion.
+func (r *aliveCompletion) OnFailure(err error) {
 	r.leadership.mu.Lock()
-	r.leadership.revived(r.id)
+	r.leadership.decrementPendingAlives(r.sessionID)
 	r.leadership.mu.Unlock()
-	r.done(0, err)
+	r.onDone(0, err)
 }
 
-// Heard returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
-func (t *Leadership) Heard(id engine.SessionID) time.Duration {
+// SinceLastHeartbeat returns the time since the session's last acknowledged heartbeat, or 0 if the session is unknown.
+func (t *Leadership) SinceLastHeartbeat(id engine.SessionID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.expiries.Heard(id, t.instant())
+	return t.expiryTable.SinceLastHeartbeat(id, t.sinceStart())
 }

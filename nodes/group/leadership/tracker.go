@@ -17,25 +17,25 @@ import (
 )
 
 // pollInterval is how often the Tracker polls Raft's term and role, so that it can retry a failed BecomeLeader.
-// Once there is a leader, polling only guards against a lost notification and slows to leaderPollInterval.
+// Once there is a leader, polling only guards against a lost notification and slows to slowPollInterval.
 const (
-	pollInterval       = 500 * time.Millisecond
-	leaderPollInterval = 10 * time.Second
+	pollInterval     = 500 * time.Millisecond
+	slowPollInterval = 10 * time.Second
 )
 
 // Raft is the part of Raft that a Tracker needs.
 type Raft interface {
 	propose.Raft
 	Term() uint64
-	Leading() bool
+	IsLeader() bool
 	Leader() (node, address string)
 	LeaderChanges() <-chan struct{}
 }
 
 // Config configures a Tracker.
 type Config struct {
-	Propose propose.Config
-	Confirm quorum.Config
+	Proposer    propose.Config
+	QuorumCheck quorum.Config
 	// FirstToken is the first fencing token that a new cluster issues. If it is 0, the token is derived
 	// from the wall clock.
 	FirstToken engine.Token
@@ -44,27 +44,27 @@ type Config struct {
 	Federation, Cluster string
 }
 
-// Observer receives leader metrics. Its methods must not block or call back into the Leadership.
-type Observer interface {
-	// Heartbeat is called for each heartbeat that is acknowledged, with the time since it arrived.
-	Heartbeat(took time.Duration)
-	// Expiry is called for each expiring session, with the time elapsed since its deadline.
-	Expiry(late time.Duration)
+// MetricsObserver receives leader metrics. Its methods must not block or call back into the Leadership.
+type MetricsObserver interface {
+	// ObserveHeartbeat is called for each heartbeat that is acknowledged, with the time since it arrived.
+	ObserveHeartbeat(took time.Duration)
+	// ObserveExpiry is called for each expiring session, with the time elapsed since its deadline.
+	ObserveExpiry(late time.Duration)
 }
 
 // Deps holds the dependencies of a Tracker. All fields except Observer are required.
 type Deps struct {
 	// Voters is used for quorum checks.
-	Voters quorum.Voters
+	Voters quorum.VoterClient
 	Clocks clocks.Clocks
 	Logger *slog.Logger
 	// Observer, if not nil, receives heartbeat and expiry latencies.
-	Observer Observer
-	// Changed is called when this node gains or loses leadership, or when the leader may have changed.
+	Observer MetricsObserver
+	// OnLeaderChange is called when this node gains or loses leadership, or when the leader may have changed.
 	// It must not block.
-	Changed func()
-	// Operator reports whether a principal may use the capacity reserved for operators.
-	Operator func(principal string) bool
+	OnLeaderChange func()
+	// IsOperator reports whether a principal may use the capacity reserved for operators.
+	IsOperator func(principal string) bool
 }
 
 // Tracker creates a Leadership when this node is elected and closes it when the term changes. It is
@@ -76,11 +76,11 @@ type Tracker struct {
 	clocks  clocks.Clocks
 	raft    atomic.Pointer[Raft] // nil until Run
 	current atomic.Pointer[Leadership]
-	// asked is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
+	// proposedTerm is the last term for which BecomeLeader was proposed. It is 0 if there was none or the
 	// proposal failed.
-	asked atomic.Uint64
-	// ended is set when Run returns. A Leadership created after that would never be closed.
-	ended atomic.Bool
+	proposedTerm atomic.Uint64
+	// stopped is set when Run returns. A Leadership created after that would never be closed.
+	stopped atomic.Bool
 }
 
 var _ replica.Sink = (*Tracker)(nil)
@@ -106,15 +106,15 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 	ticker := o.clocks.Mono.NewTicker(pollInterval)
 	defer ticker.Stop()
 	defer func() {
-		o.ended.Store(true)
+		o.stopped.Store(true)
 		if t := o.current.Load(); t != nil {
-			o.leave(t)
+			o.endLeadership(t)
 		}
 	}()
 	for {
-		o.poll(raft)
+		o.pollRaft(raft)
 		if leader, _ := raft.Leader(); o.Current() != nil || leader != "" && leader != o.node {
-			ticker.Reset(leaderPollInterval)
+			ticker.Reset(slowPollInterval)
 		} else {
 			ticker.Reset(pollInterval)
 		}
@@ -122,27 +122,27 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 		case <-ctx.Done():
 			return
 		case <-raft.LeaderChanges():
-			o.deps.Changed()
+			o.deps.OnLeaderChange()
 		case <-ticker.Chan():
 		}
 	}
 }
 
-func (o *Tracker) poll(raft Raft) {
+func (o *Tracker) pollRaft(raft Raft) {
 	if t := o.current.Load(); t != nil && !t.Valid() {
-		o.leave(t)
+		o.endLeadership(t)
 	}
 	term := raft.Term()
-	if !raft.Leading() || term == o.asked.Load() {
+	if !raft.IsLeader() || term == o.proposedTerm.Load() {
 		return
 	}
-	o.asked.Store(term)
+	o.proposedTerm.Store(term)
 	commands := []engine.Command{&engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}}
 	if o.cfg.Federation != "" {
 		commands = append(commands, &engine.RequireRoutes{Federation: o.cfg.Federation, Cluster: o.cfg.Cluster})
 	}
 	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: commands}))
-	go o.await(proposal, term)
+	go o.awaitBecomeLeader(proposal, term)
 }
 
 // firstToken returns the initial fencing token for a cluster that has not issued any yet.
@@ -154,72 +154,72 @@ func (o *Tracker) firstToken() engine.Token {
 	return engine.FirstToken(uint64(second))
 }
 
-// await waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
+// awaitBecomeLeader waits for a BecomeLeader proposal and allows a retry in the same term if it failed. A
 // duplicate is harmless, since it only recreates the Leadership.
-func (o *Tracker) await(proposal *raftwire.Proposal, term uint64) {
+func (o *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
 		testprobe.Reached(testprobe.LeadershipNeverBegan)
 		o.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
-		o.asked.CompareAndSwap(term, 0)
+		o.proposedTerm.CompareAndSwap(term, 0)
 	}
 }
 
-func (o *Tracker) leave(t *Leadership) {
+func (o *Tracker) endLeadership(t *Leadership) {
 	t.close()
 	if o.current.CompareAndSwap(t, nil) {
-		o.deps.Changed()
+		o.deps.OnLeaderChange()
 	}
 }
 
-// Applied implements replica.Sink. It creates the Leadership when this node's BecomeLeader is applied
+// OnApply implements replica.Sink. It creates the Leadership when this node's BecomeLeader is applied
 // in the term it was proposed for.
-func (o *Tracker) Applied(e *engine.Engine, a *replica.Applied) {
+func (o *Tracker) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	events := a.Outcome.Events
 	raft := o.raft.Load()
 	for i := range events {
 		ev := &events[i]
 		if ev.Kind == engine.EventLeadershipBegan && ev.Name == o.node && ev.Term == a.Entry.Term &&
 			raft != nil && (*raft).Term() == ev.Term {
-			o.begin(e, *raft, ev.Term)
+			o.beginLeadership(e, *raft, ev.Term)
 		}
 	}
 	if t := o.current.Load(); t != nil {
-		t.follow(e, events)
-		t.proposer.Responding()
+		t.updateDeadlines(e, events)
+		t.proposer.RecordQueueBaseline()
 	}
 }
 
-// Restored implements replica.Sink. It has nothing to do, because a node that restores a snapshot
+// OnRestore implements replica.Sink. It has nothing to do, because a node that restores a snapshot
 // is no longer leader.
-func (*Tracker) Restored(*engine.Engine) {}
+func (*Tracker) OnRestore(*engine.Engine) {}
 
-func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
+func (o *Tracker) beginLeadership(e *engine.Engine, raft Raft, term uint64) {
 	if old := o.current.Load(); old != nil {
 		old.close()
 	}
 	t := &Leadership{
-		tracker: o, raft: raft, term: term, began: e.Time(), origin: o.clocks.Mono.Now(),
-		logger: o.deps.Logger, wake: make(chan struct{}, 1),
-		reviving: map[engine.SessionID]int{},
+		tracker: o, raft: raft, term: term, startLogTime: e.Time(), startMonoTime: o.clocks.Mono.Now(),
+		logger: o.deps.Logger, wakeCh: make(chan struct{}, 1),
+		pendingAlives: map[engine.SessionID]int{},
 	}
-	var seeds []expiry.Seed
+	var sessions []expiry.ExistingSession
 	for s := range e.Sessions(0) {
 		if s.IsLease {
 			continue // lease deadlines are stored in the log
 		}
 		if s.State != engine.SessionExpired {
-			seeds = append(seeds, expiry.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Unresponsive})
+			sessions = append(sessions, expiry.ExistingSession{ID: s.ID, TTL: s.TTL, UnresponsiveFor: s.Unresponsive})
 		}
 	}
-	t.lasts, t.end = context.WithCancel(context.Background())
-	t.expiries = expiry.New(0, seeds)
-	t.rounds = quorum.New(o.cfg.Confirm, o.node, term, o.deps.Voters, o.clocks.Mono)
-	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono)
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.expiryTable = expiry.New(0, sessions)
+	t.quorumChecker = quorum.New(o.cfg.QuorumCheck, o.node, term, o.deps.Voters, o.clocks.Mono)
+	t.proposer = propose.New(o.cfg.Proposer, raft, t, term, o.clocks.Mono)
 	o.current.Store(t)
-	go t.watchDeadlines()
-	o.deps.Logger.Info("became leader", "term", term, "sessions", len(seeds))
-	o.deps.Changed()
-	if o.ended.Load() { // Run may have exited before t was stored, without closing it
-		o.leave(t)
+	go t.runDeadlineLoop()
+	o.deps.Logger.Info("became leader", "term", term, "sessions", len(sessions))
+	o.deps.OnLeaderChange()
+	if o.stopped.Load() { // Run may have exited before t was stored, without closing it
+		o.endLeadership(t)
 	}
 }

@@ -14,114 +14,112 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// log is a fake Raft. The test decides the outcome of each entry.
-type log struct {
-	entries chan *entry
-	index   uint64
-	// isDistant is returned by IsWaitingForNetwork.
-	isDistant atomic.Bool
+// The test decides the outcome of each entry.
+type fakeRaft struct {
+	entries             chan *proposedEntry
+	lastIndex           uint64
+	isWaitingForNetwork atomic.Bool
 }
 
-func (l *log) IsWaitingForNetwork() bool { return l.isDistant.Load() }
+func (l *fakeRaft) IsWaitingForNetwork() bool { return l.isWaitingForNetwork.Load() }
 
-type entry struct {
+type proposedEntry struct {
 	engine.Entry
-	data   []byte
-	settle func(response any, index, term uint64, err error)
+	data     []byte
+	complete func(response any, index, term uint64, err error)
 }
 
-func (l *log) Propose(data []byte, note ...byte) *raftwire.Proposal {
-	p, settle := raftwire.NewProposal()
-	decoded, err := replica.DecodeEntry(0, term, data)
+func (l *fakeRaft) Propose(data []byte, note ...byte) *raftwire.Proposal {
+	p, complete := raftwire.NewProposal()
+	decoded, err := replica.DecodeEntry(0, leaderTerm, data)
 	if err != nil {
 		panic(err)
 	}
-	l.entries <- &entry{Entry: decoded, data: data, settle: settle}
+	l.entries <- &proposedEntry{Entry: decoded, data: data, complete: complete}
 	return p
 }
 
 // commit commits an entry in the given term, with a Done result for every command.
-func (l *log) commit(e *entry, inTerm uint64) {
-	l.index++
-	applied := &replica.Applied{Entry: e.Entry}
+func (l *fakeRaft) commit(e *proposedEntry, inTerm uint64) {
+	l.lastIndex++
+	applied := &replica.AppliedEntry{Entry: e.Entry}
 	for i := range e.Commands {
-		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: l.index, Ordinal: uint32(i + 1)}})
+		applied.Outcome.Results = append(applied.Outcome.Results, &engine.Done{Position: engine.Position{Index: l.lastIndex, Ordinal: uint32(i + 1)}})
 	}
-	e.settle(applied, l.index, inTerm, nil)
+	e.complete(applied, l.lastIndex, inTerm, nil)
 }
 
-// tracker is a fake Tracker whose term and clock are controlled by the test.
-type tracker struct {
-	mu          sync.Mutex
-	over        bool
-	now         engine.LogTime
-	lastRequest uint64
-	committed   []uint64
+// The test controls the term and the clock of a fakeLeader.
+type fakeLeader struct {
+	mu             sync.Mutex
+	isDeposed      bool
+	now            engine.LogTime
+	lastConfirmSeq uint64
+	committedSeqs  []uint64
 }
 
-func (o *tracker) Valid() bool {
+func (o *fakeLeader) Valid() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.over
+	return !o.isDeposed
 }
 
-func (o *tracker) Now() engine.LogTime {
+func (o *fakeLeader) Now() engine.LogTime {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.now++
 	return o.now
 }
 
-func (o *tracker) LastRequest() uint64 {
+func (o *fakeLeader) LastConfirmSeq() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.lastRequest++
-	return o.lastRequest
+	o.lastConfirmSeq++
+	return o.lastConfirmSeq
 }
 
-func (*tracker) Operator(principal string) bool { return principal == "operator" }
+func (*fakeLeader) IsOperator(principal string) bool { return principal == "operator" }
 
-func (o *tracker) Committed(lastRequest, _ uint64) {
+func (o *fakeLeader) RecordCommit(lastConfirmSeq, _ uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.committed = append(o.committed, lastRequest)
+	o.committedSeqs = append(o.committedSeqs, lastConfirmSeq)
 }
 
-func (o *tracker) end() {
+func (o *fakeLeader) loseLeadership() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.over = true
+	o.isDeposed = true
 }
 
-// response is the outcome of a command.
-type response struct {
+type commandOutcome struct {
 	result engine.Result
 	err    error
 }
 
-type waiter chan response
+type outcomeWaiter chan commandOutcome
 
-func (w waiter) Decided(r engine.Result) { w <- response{result: r} }
-func (w waiter) Failed(err error)        { w <- response{err: err} }
+func (w outcomeWaiter) OnResult(r engine.Result) { w <- commandOutcome{result: r} }
+func (w outcomeWaiter) OnFailure(err error)      { w <- commandOutcome{err: err} }
 
-func setUp(tb testing.TB, cfg propose.Config) (*propose.Proposer, *log, *tracker) {
+func setUpProposer(tb testing.TB, cfg propose.Config) (*propose.Proposer, *fakeRaft, *fakeLeader) {
 	tb.Helper()
-	return setUpOn(tb, cfg, clockwork.NewRealClock())
+	return setUpWithClock(tb, cfg, clockwork.NewRealClock())
 }
 
-func setUpOn(tb testing.TB, cfg propose.Config, clock clockwork.Clock) (*propose.Proposer, *log, *tracker) {
+func setUpWithClock(tb testing.TB, cfg propose.Config, clock clockwork.Clock) (*propose.Proposer, *fakeRaft, *fakeLeader) {
 	tb.Helper()
-	l, o := &log{entries: make(chan *entry, 16)}, &tracker{}
-	p := propose.New(cfg, l, o, term, clock)
+	l, o := &fakeRaft{entries: make(chan *proposedEntry, 16)}, &fakeLeader{}
+	p := propose.New(cfg, l, o, leaderTerm, clock)
 	tb.Cleanup(p.Close)
 	return p, l, o
 }
 
-func submit(tb testing.TB, p *propose.Proposer, n int) []waiter {
+func submitTicks(tb testing.TB, p *propose.Proposer, n int) []outcomeWaiter {
 	tb.Helper()
-	waiters := make([]waiter, n)
+	waiters := make([]outcomeWaiter, n)
 	for i := range waiters {
-		waiters[i] = make(waiter, 1)
+		waiters[i] = make(outcomeWaiter, 1)
 		require.NoError(tb, p.Submit(tb.Context(), propose.Caller{Principal: "p"}, &engine.Tick{Term: uint64(i)}, waiters[i]))
 	}
 	return waiters

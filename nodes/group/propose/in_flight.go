@@ -15,23 +15,23 @@ import (
 // (Ongaro, Consensus: Bridging Theory and Practice, section 10.2.2).
 
 const (
-	// maxEntriesInFlight and half of Config.BatchBytes limit the entries in flight. Other commands stay in
+	// maxEntriesInFlight and half of Config.MaxBatchBytes limit the entries in flight. Other commands stay in
 	// the queue, where they can be canceled or overtaken by an expiry. An entry behind a full batch would
 	// only wait for a slow link, and make the leader's commits look slow.
 	maxEntriesInFlight = 64
 	// Overlapping entries are spread over the round trip, so that a burst does not use up the limit. They
-	// are minSpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
-	minSpacing          = time.Millisecond
+	// are minEntrySpacing apart, or the age of the oldest one divided by entriesPerRoundTrip if that is longer.
+	minEntrySpacing     = time.Millisecond
 	entriesPerRoundTrip = 32
 )
 
-// entry is a batch that has been proposed to Raft and has not completed yet.
-type entry struct {
-	batch       []pending
-	bytes       int
-	proposal    *raftwire.Proposal
-	lastRequest uint64
-	closed      time.Time
+// inFlightEntry is a batch that has been proposed to Raft and has not completed yet.
+type inFlightEntry struct {
+	batch          []queuedCommand
+	sizeBytes      int
+	proposal       *raftwire.Proposal
+	lastConfirmSeq uint64
+	proposedAt     time.Time
 }
 
 // run is the proposer's loop. After Close, it completes the entries in flight and fails the queued commands.
@@ -39,43 +39,43 @@ func (p *Proposer) run() {
 	var buffer []engine.Command
 	for isOpen := true; isOpen; isOpen = p.awaitWork() {
 		for p.canPropose() {
-			batch := p.grab()
+			batch := p.nextBatch()
 			if batch == nil {
 				break
 			}
-			p.propose(batch, &buffer)
+			p.proposeBatch(batch, &buffer)
 		}
 	}
 	for len(p.inFlight) > 0 {
-		p.completeOldest()
+		p.completeOldestEntry()
 	}
-	for _, w := range p.drain() {
+	for _, w := range p.drainQueues() {
 		testprobe.Reached(testprobe.ProposeOverInTheQueue)
-		w.done.Failed(ErrOver)
+		w.completion.OnFailure(ErrNotProposed)
 	}
 }
 
 // canPropose reports whether another entry may be proposed now.
 func (p *Proposer) canPropose() bool {
-	return len(p.inFlight) == 0 || p.hasCapacity() && p.clock.Since(p.last) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()
+	return len(p.inFlight) == 0 || p.hasInFlightCapacity() && p.clock.Since(p.lastProposedAt) >= p.entrySpacing() && p.raft.IsWaitingForNetwork()
 }
 
-// hasCapacity reports whether the entries in flight allow another one. No entry overlaps with an ACL
+// hasInFlightCapacity reports whether the entries in flight allow another one. No entry overlaps with an ACL
 // change, because the credentials of later commands must be checked against it.
-func (p *Proposer) hasCapacity() bool {
+func (p *Proposer) hasInFlightCapacity() bool {
 	bytes := 0
 	for _, e := range p.inFlight {
 		if e.batch[len(e.batch)-1].changesACL() {
 			return false
 		}
-		bytes += e.bytes
+		bytes += e.sizeBytes
 	}
-	return len(p.inFlight) < maxEntriesInFlight && 2*bytes < p.cfg.BatchBytes
+	return len(p.inFlight) < maxEntriesInFlight && 2*bytes < p.cfg.MaxBatchBytes
 }
 
 // entrySpacing returns the minimum time between overlapping entries. An entry must be in flight.
 func (p *Proposer) entrySpacing() time.Duration {
-	return max(minSpacing, p.last.Sub(p.inFlight[0].closed)/entriesPerRoundTrip)
+	return max(minEntrySpacing, p.lastProposedAt.Sub(p.inFlight[0].proposedAt)/entriesPerRoundTrip)
 }
 
 // awaitWork blocks until a batch may be ready, or completes the oldest entry if its outcome is known
@@ -86,60 +86,60 @@ func (p *Proposer) awaitWork() bool {
 		done = p.inFlight[0].proposal.Done()
 	}
 	var due <-chan time.Time
-	if delay, isScheduled := p.nextAttempt(); isScheduled {
+	if delay, isScheduled := p.nextAttemptDelay(); isScheduled {
 		timer := p.clock.NewTimer(delay)
 		defer timer.Stop()
 		due = timer.Chan()
 	}
 	select {
 	case <-done:
-		p.completeOldest()
-	case <-p.arrived:
+		p.completeOldestEntry()
+	case <-p.wakeCh:
 	case <-due:
 		p.mu.Lock()
-		p.urgent = true
+		p.isUrgent = true
 		p.mu.Unlock()
-	case <-p.ended:
+	case <-p.closeCh:
 		return false
 	}
 	return true
 }
 
-// nextAttempt returns how long to wait before trying again to propose the queued commands. It returns
+// nextAttemptDelay returns how long to wait before trying again to propose the queued commands. It returns
 // false if only a new command or a completed entry can allow another proposal.
-func (p *Proposer) nextAttempt() (delay time.Duration, isScheduled bool) {
+func (p *Proposer) nextAttemptDelay() (delay time.Duration, isScheduled bool) {
 	p.mu.Lock()
-	hasCommands := len(p.queue)+len(p.own) > 0
-	isUrgent := p.urgent || len(p.own) > 0
+	hasCommands := len(p.queue)+len(p.internalQueue) > 0
+	isUrgent := p.isUrgent || len(p.internalQueue) > 0
 	p.mu.Unlock()
-	elapsed := p.clock.Since(p.last)
+	elapsed := p.clock.Since(p.lastProposedAt)
 	switch {
-	case !hasCommands || !p.hasCapacity():
+	case !hasCommands || !p.hasInFlightCapacity():
 		return 0, false
 	case !isUrgent:
-		return exhaustedDelay - elapsed, true
+		return throttledDelay - elapsed, true
 	case len(p.inFlight) == 0:
 		return 0, true
 	case elapsed < p.entrySpacing():
 		return p.entrySpacing() - elapsed, true
 	default: // poll less often the longer the disk takes
-		return max(minSpacing, elapsed/8), true
+		return max(minEntrySpacing, elapsed/8), true
 	}
 }
 
-// completeOldest waits for the oldest entry in flight and reports its results. If it was the only one,
+// completeOldestEntry waits for the oldest entry in flight and reports its results. If it was the only one,
 // the next entry waits for the requests that clients send in response.
-func (p *Proposer) completeOldest() {
+func (p *Proposer) completeOldestEntry() {
 	e := p.inFlight[0]
 	p.inFlight = slices.Delete(p.inFlight, 0, 1)
 	response, index, err := e.proposal.Wait()
-	took, wanted := p.clock.Since(e.closed), 0
+	took, target := p.clock.Since(e.proposedAt), 0
 	if err == nil {
 		if len(p.inFlight) == 0 {
-			wanted = p.lingerTarget(awaited(e.batch, response.(*replica.Applied), took))
+			target = p.lingerTarget(estimateFollowUps(e.batch, response.(*replica.AppliedEntry), took))
 		}
-		p.settle(e, index)
+		p.recordCommit(e, index)
 	}
-	p.complete(e, response, err)
-	p.linger(wanted, took)
+	p.completeEntry(e, response, err)
+	p.linger(target, took)
 }

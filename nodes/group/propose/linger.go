@@ -8,15 +8,15 @@ import (
 )
 
 // Responding to a large batch and receiving the follow-up requests takes longer than a commit. If the
-// number of expected commands reaches burst, the proposer multiplies its maximum wait by burstFactor.
-const burst, burstFactor = 32, 3
+// number of expected commands reaches minBurstCommands, the proposer multiplies its maximum wait by burstLingerFactor.
+const minBurstCommands, burstLingerFactor = 32, 3
 
-// Responding records the current queue length, so that commands that are already queued are not mistaken for
+// RecordQueueBaseline records the current queue length, so that commands that are already queued are not mistaken for
 // follow-up requests. It must be called after each entry is applied and before its responses are sent.
-func (p *Proposer) Responding() {
+func (p *Proposer) RecordQueueBaseline() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.early = len(p.queue)
+	p.queueBaseline = len(p.queue)
 }
 
 // lingerTarget returns the queue length to wait for when n more commands are expected, or 0 to skip lingering.
@@ -26,78 +26,78 @@ func (p *Proposer) lingerTarget(n int) int {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(n+p.early, p.cfg.BatchCommands)
+	return min(n+p.queueBaseline, p.cfg.MaxBatchCommands)
 }
 
-// linger delays the next batch until the queue reaches the wanted length. The delay is limited to the previous
-// commit's duration or Config.Linger, whichever is shorter, multiplied by burstFactor for bursts.
+// linger delays the next batch until the queue reaches the target length. The delay is limited to the previous
+// commit's duration or Config.Linger, whichever is shorter, multiplied by burstLingerFactor for bursts.
 //
 // Closed-loop clients send their next request as soon as they get a response. Without a delay they
 // split into two groups that alternate entries. Since every entry costs an fsync on each node, that
 // would halve throughput without improving latency.
-func (p *Proposer) linger(wanted int, took time.Duration) {
+func (p *Proposer) linger(target int, took time.Duration) {
 	p.mu.Lock()
-	if len(p.queue) >= wanted {
+	if len(p.queue) >= target {
 		p.mu.Unlock()
 		return
 	}
-	p.wanted = wanted
+	p.lingerQueueLen = target
 	select {
-	case <-p.enough: // discard a stale signal
+	case <-p.lingerDoneCh: // discard a stale signal
 	default:
 	}
 	p.mu.Unlock()
 
 	limit := min(took, p.cfg.Linger)
-	if wanted >= burst {
-		limit *= burstFactor
+	if target >= minBurstCommands {
+		limit *= burstLingerFactor
 	}
 	timer := p.clock.NewTimer(limit)
 	defer timer.Stop()
 	select {
-	case <-p.enough:
+	case <-p.lingerDoneCh:
 	case <-timer.Chan():
-	case <-p.ended:
+	case <-p.closeCh:
 	}
 	p.mu.Lock()
-	p.wanted = 0
+	p.lingerQueueLen = 0
 	p.mu.Unlock()
 }
 
-// awaited estimates how many follow-up commands an entry will trigger. A client whose request was
+// estimateFollowUps estimates how many follow-up commands an entry will trigger. A client whose request was
 // queued will not send one, but a waiter that was just granted a lock will. This lets the new holder's
 // release share an entry with the previous holder's next acquire.
 //
 // Internal commands are excluded, as are principals that exceeded their rate quota while the entry was
 // in flight. Waiting for a throttled principal would only delay everyone else.
-func awaited(batch []pending, applied *replica.Applied, took time.Duration) (n int) {
+func estimateFollowUps(batch []queuedCommand, applied *replica.AppliedEntry, took time.Duration) (n int) {
 	var sent map[string]int
 	for i := range batch {
-		if w := &batch[i]; w.Quota > 0 {
+		if w := &batch[i]; w.RateQuota > 0 {
 			if sent == nil {
 				sent = map[string]int{}
 			}
 			sent[w.Principal]++
 		}
 	}
-	counts := func(w *pending) bool {
-		return w.Principal != "" && !w.Exhausted && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds()))
+	isExpected := func(w *queuedCommand) bool {
+		return w.Principal != "" && !w.IsThrottled && (w.RateQuota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.RateQuota)*took.Seconds()))
 	}
 	for i := range batch {
-		if !waits(applied.Outcome.Results[i]) && counts(&batch[i]) {
+		if !isQueuedResult(applied.Outcome.Results[i]) && isExpected(&batch[i]) {
 			n++
 		}
 	}
-	for _, command := range applied.HandOffs {
-		if counts(&batch[command-1]) {
+	for _, command := range applied.HandoffCommands {
+		if isExpected(&batch[command-1]) {
 			n++
 		}
 	}
 	return n
 }
 
-func waits(result engine.Result) bool {
+func isQueuedResult(result engine.Result) bool {
 	_, queued := result.(*engine.Queued)
-	leased, is := result.(*engine.Leased)
-	return queued || is && leased.Waiter != 0
+	leased, ok := result.(*engine.Leased)
+	return queued || ok && leased.Waiter != 0
 }

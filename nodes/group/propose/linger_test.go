@@ -16,8 +16,8 @@ import (
 // replyFunc simulates a client that runs a function as soon as it receives its response.
 type replyFunc func()
 
-func (p replyFunc) Decided(engine.Result) { p() }
-func (replyFunc) Failed(error)            {}
+func (p replyFunc) OnResult(engine.Result) { p() }
+func (replyFunc) OnFailure(error)          {}
 
 func TestEntryWaitsForUnblockedClients(t *testing.T) {
 	done, queued := &engine.Done{}, &engine.Queued{}
@@ -41,45 +41,45 @@ func TestEntryWaitsForUnblockedClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock := clockwork.NewFakeClock()
-				p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-				submit(t, p, 1)
+				p, l, _ := setUpWithClock(t, propose.DefaultConfig(), clock)
+				submitTicks(t, p, 1)
 				first := <-l.entries
 				for range c.results {
-					require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, replyFunc(func() { submit(t, p, c.atOnce) })))
+					require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, replyFunc(func() { submitTicks(t, p, c.atOnce) })))
 				}
-				l.commit(first, term)
+				l.commit(first, leaderTerm)
 				second := <-l.entries
 				clock.Advance(time.Millisecond)
-				submit(t, p, c.before)
-				p.Responding()
-				submit(t, p, c.pushed)
-				second.settle(&replica.Applied{Outcome: engine.ApplyResult{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
+				submitTicks(t, p, c.before)
+				p.RecordQueueBaseline()
+				submitTicks(t, p, c.pushed)
+				second.complete(&replica.AppliedEntry{Outcome: engine.ApplyResult{Results: c.results}, HandoffCommands: c.handOffs}, 2, leaderTerm, nil)
 				for range c.later {
 					synctest.Wait()
 					require.Empty(t, l.entries)
-					submit(t, p, 1)
+					submitTicks(t, p, 1)
 				}
 				synctest.Wait()
 				require.Len(t, l.entries, 1)
-				l.commit(<-l.entries, term)
+				l.commit(<-l.entries, leaderTerm)
 			})
 		})
 	}
 }
 
-func TestEntryWaitsLongerForABurst(t *testing.T) {
+func TestLingerIsLongerForBurst(t *testing.T) {
 	for clients, wait := range map[int]time.Duration{31: time.Millisecond, 32: 3 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			clock := clockwork.NewFakeClock()
-			p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-			submit(t, p, 1)
+			p, l, _ := setUpWithClock(t, propose.DefaultConfig(), clock)
+			submitTicks(t, p, 1)
 			first := <-l.entries
-			submit(t, p, clients)
-			l.commit(first, term)
+			submitTicks(t, p, clients)
+			l.commit(first, leaderTerm)
 			second := <-l.entries
 			clock.Advance(time.Millisecond)
-			l.commit(second, term)
-			submit(t, p, 1)
+			l.commit(second, leaderTerm)
+			submitTicks(t, p, 1)
 			for _, step := range []time.Duration{wait - 1, 1} {
 				synctest.Wait()
 				require.Empty(t, l.entries)
@@ -87,7 +87,7 @@ func TestEntryWaitsLongerForABurst(t *testing.T) {
 			}
 			synctest.Wait()
 			require.Len(t, l.entries, 1)
-			l.commit(<-l.entries, term)
+			l.commit(<-l.entries, leaderTerm)
 		})
 	}
 }

@@ -19,69 +19,69 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-const term = 7
+const leaderTerm = 7
 
 func TestCommandsBatchedWhileEntryInFlight(t *testing.T) {
-	p, l, o := setUp(t, propose.DefaultConfig())
-	first := submit(t, p, 1)
+	p, l, o := setUpProposer(t, propose.DefaultConfig())
+	first := submitTicks(t, p, 1)
 	inFlight := <-l.entries
 	stamp := inFlight.Time
-	others := submit(t, p, 10)
+	others := submitTicks(t, p, 10)
 	require.Empty(t, l.entries, "one entry in flight")
-	l.commit(inFlight, term)
+	l.commit(inFlight, leaderTerm)
 	assert.Equal(t, uint32(1), (<-first[0]).result.(*engine.Done).Position.Ordinal)
 	next := <-l.entries
 	require.Len(t, next.Commands, 10)
 	assert.Greater(t, next.Time, stamp, "stamped when it was closed")
-	l.commit(next, term)
+	l.commit(next, leaderTerm)
 	for i, w := range others {
 		assert.Equal(t, uint32(i+1), (<-w).result.(*engine.Done).Position.Ordinal, "each gets its own response")
 	}
-	assert.Equal(t, []uint64{1, 2}, o.committed, "marks were taken before the entries were handed over")
-	assert.Equal(t, uint64(11), p.Stats().Commands)
+	assert.Equal(t, []uint64{1, 2}, o.committedSeqs, "marks were taken before the entries were handed over")
+	assert.Equal(t, uint64(11), p.Stats().CommittedCommands)
 }
 
 func TestEntryWaitsForFollowUpCommands(t *testing.T) {
 	clock := clockwork.NewFakeClock()
-	p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-	submit(t, p, 1)
+	p, l, _ := setUpWithClock(t, propose.DefaultConfig(), clock)
+	submitTicks(t, p, 1)
 	first := <-l.entries
-	submit(t, p, 10)
-	l.commit(first, term)
+	submitTicks(t, p, 10)
+	l.commit(first, leaderTerm)
 	second := <-l.entries
 	require.Len(t, second.Commands, 10, "no lingering after a single-command entry")
-	late := submit(t, p, 3)
+	late := submitTicks(t, p, 3)
 	const took = time.Millisecond
 	clock.Advance(took)
-	p.Responding()
-	l.commit(second, term)
+	p.RecordQueueBaseline()
+	l.commit(second, leaderTerm)
 	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
 	require.Empty(t, l.entries, "three are there, ten more may come")
-	submit(t, p, 10)
+	submitTicks(t, p, 10)
 	third := <-l.entries
 	require.Len(t, third.Commands, 13)
 	clock.Advance(took)
-	p.Responding()
-	l.commit(third, term)
+	p.RecordQueueBaseline()
+	l.commit(third, leaderTerm)
 	require.NotNil(t, (<-late[0]).result)
 
 	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-	submit(t, p, 2)
+	submitTicks(t, p, 2)
 	clock.Advance(took)
 	require.Len(t, (<-l.entries).Commands, 2, "they did not come in the time the last one took: it goes without them")
 }
 
-func TestEntriesAreBounded(t *testing.T) {
+func TestEntrySizeIsLimited(t *testing.T) {
 	for name, cfg := range map[string]propose.Config{
-		"by commands": {Queue: 1000, BatchCommands: 16, BatchBytes: 1 << 20},
-		"by bytes":    {Queue: 1000, BatchCommands: 1000, BatchBytes: 40},
+		"by commands": {MaxQueued: 1000, MaxBatchCommands: 16, MaxBatchBytes: 1 << 20},
+		"by bytes":    {MaxQueued: 1000, MaxBatchCommands: 1000, MaxBatchBytes: 40},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, l, _ := setUp(t, cfg)
-			first := submit(t, p, 1)
+			p, l, _ := setUpProposer(t, cfg)
+			first := submitTicks(t, p, 1)
 			inFlight := <-l.entries
-			waiters := append(first, submit(t, p, 100)...)
-			l.commit(inFlight, term)
+			waiters := append(first, submitTicks(t, p, 100)...)
+			l.commit(inFlight, leaderTerm)
 			for seen := 1; seen < 101; {
 				e := <-l.entries
 				require.LessOrEqual(t, len(e.Commands), 100)
@@ -90,7 +90,7 @@ func TestEntriesAreBounded(t *testing.T) {
 					require.Equal(t, uint64(seen-1), command.(*engine.Tick).Term, "in the order in which they came")
 					seen++
 				}
-				l.commit(e, term)
+				l.commit(e, leaderTerm)
 			}
 			for _, w := range waiters {
 				require.NotNil(t, (<-w).result)
@@ -100,15 +100,15 @@ func TestEntriesAreBounded(t *testing.T) {
 }
 
 func TestHeavyCommandsLimitBatchSize(t *testing.T) {
-	p, l, _ := setUp(t, propose.DefaultConfig())
-	submit(t, p, 1)
+	p, l, _ := setUpProposer(t, propose.DefaultConfig())
+	submitTicks(t, p, 1)
 	inFlight := <-l.entries
 	for range 1000 {
 		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"},
-			&engine.Acquire{Path: strings.Repeat("/deep", lockpath.MaxSegments)}, make(waiter, 1)))
+			&engine.Acquire{Path: strings.Repeat("/deep", lockpath.MaxSegments)}, make(outcomeWaiter, 1)))
 	}
 	for seen := 0; seen < 1000; seen += len(inFlight.Commands) {
-		l.commit(inFlight, term)
+		l.commit(inFlight, leaderTerm)
 		inFlight = <-l.entries
 		require.LessOrEqual(t, len(inFlight.Commands), 250)
 	}
@@ -116,84 +116,84 @@ func TestHeavyCommandsLimitBatchSize(t *testing.T) {
 
 func TestUncommittedCommandOutcome(t *testing.T) {
 	for name, c := range map[string]struct{ err, want error }{
-		"Raft took nothing":     {raftwire.ErrNotLeader, propose.ErrOver},
-		"too large":             {raftwire.ErrTooLarge, propose.ErrOver},
-		"leadership lost":       {raftwire.ErrUnknownOutcome, propose.ErrUnknown},
-		"something else":        {fmt.Errorf("surprise"), propose.ErrUnknown},
-		"stopped in mid-flight": {fmt.Errorf("%w: %w", raftwire.ErrUnknownOutcome, raftwire.ErrStopped), propose.ErrUnknown},
+		"Raft took nothing":     {raftwire.ErrNotLeader, propose.ErrNotProposed},
+		"too large":             {raftwire.ErrEntryTooLarge, propose.ErrNotProposed},
+		"leadership lost":       {raftwire.ErrUnknownOutcome, propose.ErrUnknownOutcome},
+		"something else":        {fmt.Errorf("surprise"), propose.ErrUnknownOutcome},
+		"stopped in mid-flight": {fmt.Errorf("%w: %w", raftwire.ErrUnknownOutcome, raftwire.ErrStopped), propose.ErrUnknownOutcome},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, l, o := setUp(t, propose.DefaultConfig())
-			waiters := submit(t, p, 1)
+			p, l, o := setUpProposer(t, propose.DefaultConfig())
+			waiters := submitTicks(t, p, 1)
 			e := <-l.entries
-			e.settle(nil, 0, 0, c.err)
+			e.complete(nil, 0, 0, c.err)
 			require.ErrorIs(t, (<-waiters[0]).err, c.want)
-			assert.Empty(t, o.committed)
+			assert.Empty(t, o.committedSeqs)
 		})
 	}
 }
 
-func TestLaterTermCommitDoesNotConfirm(t *testing.T) {
-	p, l, o := setUp(t, propose.DefaultConfig())
-	waiters := submit(t, p, 1)
-	l.commit(<-l.entries, term+1)
+func TestLaterTermCommitDoesNotConfirmLeadership(t *testing.T) {
+	p, l, o := setUpProposer(t, propose.DefaultConfig())
+	waiters := submitTicks(t, p, 1)
+	l.commit(<-l.entries, leaderTerm+1)
 	require.NotNil(t, (<-waiters[0]).result, "the log decided all the same")
-	assert.Empty(t, o.committed, "it says nothing about this leadership")
+	assert.Empty(t, o.committedSeqs, "it says nothing about this leadership")
 }
 
 func TestNoProposalsAfterLeadershipLoss(t *testing.T) {
-	p, l, o := setUp(t, propose.DefaultConfig())
-	o.end()
-	waiters := submit(t, p, 1)
-	require.ErrorIs(t, (<-waiters[0]).err, propose.ErrOver)
+	p, l, o := setUpProposer(t, propose.DefaultConfig())
+	o.loseLeadership()
+	waiters := submitTicks(t, p, 1)
+	require.ErrorIs(t, (<-waiters[0]).err, propose.ErrNotProposed)
 	assert.Empty(t, l.entries)
 }
 
 func TestCloseNotifiesWaiters(t *testing.T) {
-	p, l, _ := setUp(t, propose.DefaultConfig())
-	inFlight := submit(t, p, 1)
+	p, l, _ := setUpProposer(t, propose.DefaultConfig())
+	inFlight := submitTicks(t, p, 1)
 	e := <-l.entries
-	waiting := submit(t, p, 3)
+	waiting := submitTicks(t, p, 3)
 	p.Close()
-	require.ErrorIs(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(waiter, 1)), propose.ErrOver)
-	require.ErrorIs(t, p.SubmitOwn(&engine.Tick{}, make(waiter, 1)), propose.ErrOver)
-	e.settle(nil, 0, 0, raftwire.ErrUnknownOutcome)
-	require.ErrorIs(t, (<-inFlight[0]).err, propose.ErrUnknown)
+	require.ErrorIs(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(outcomeWaiter, 1)), propose.ErrNotProposed)
+	require.ErrorIs(t, p.SubmitInternal(&engine.Tick{}, make(outcomeWaiter, 1)), propose.ErrNotProposed)
+	e.complete(nil, 0, 0, raftwire.ErrUnknownOutcome)
+	require.ErrorIs(t, (<-inFlight[0]).err, propose.ErrUnknownOutcome)
 	for _, w := range waiting {
-		require.ErrorIs(t, (<-w).err, propose.ErrOver)
+		require.ErrorIs(t, (<-w).err, propose.ErrNotProposed)
 	}
 }
 
 func TestFullQueueAcceptsInternalCommands(t *testing.T) {
 	cfg := propose.DefaultConfig()
-	cfg.Queue = 2
-	p, l, _ := setUp(t, cfg)
-	submit(t, p, 1)
+	cfg.MaxQueued = 2
+	p, l, _ := setUpProposer(t, cfg)
+	submitTicks(t, p, 1)
 	e := <-l.entries
-	submit(t, p, 2)
-	require.ErrorIs(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(waiter, 1)), propose.ErrFull)
-	require.NoError(t, p.SubmitOwn(&engine.Tick{Term: 99}, make(waiter, 1)))
-	l.commit(e, term)
+	submitTicks(t, p, 2)
+	require.ErrorIs(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(outcomeWaiter, 1)), propose.ErrQueueFull)
+	require.NoError(t, p.SubmitInternal(&engine.Tick{Term: 99}, make(outcomeWaiter, 1)))
+	l.commit(e, leaderTerm)
 	assert.Len(t, (<-l.entries).Commands, 3)
 }
 
 func TestFullEntriesDoNotDelayExpiries(t *testing.T) {
 	for name, cfg := range map[string]propose.Config{
-		"by commands": {Queue: 100, BatchCommands: 1, BatchBytes: 1 << 20},
-		"by bytes":    {Queue: 100, BatchCommands: 100, BatchBytes: 1},
+		"by commands": {MaxQueued: 100, MaxBatchCommands: 1, MaxBatchBytes: 1 << 20},
+		"by bytes":    {MaxQueued: 100, MaxBatchCommands: 100, MaxBatchBytes: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, l, _ := setUp(t, cfg)
-			submit(t, p, 1)
+			p, l, _ := setUpProposer(t, cfg)
+			submitTicks(t, p, 1)
 			e := <-l.entries
-			submit(t, p, 50)
+			submitTicks(t, p, 50)
 			var expiries []engine.Command
 			for id := range engine.SessionID(1500) {
-				expiries = append(expiries, &engine.ExpireSession{Term: term, Session: id + 1})
-				require.NoError(t, p.SubmitOwn(expiries[id], make(waiter, 1)))
+				expiries = append(expiries, &engine.ExpireSession{Term: leaderTerm, Session: id + 1})
+				require.NoError(t, p.SubmitInternal(expiries[id], make(outcomeWaiter, 1)))
 			}
 			for i, want := range [][]engine.Command{expiries[:1024], expiries[1024:]} {
-				l.commit(e, term)
+				l.commit(e, leaderTerm)
 				e = <-l.entries
 				require.Len(t, e.Commands, len(want)+1)
 				assert.Equal(t, want, e.Commands[:len(want)])
@@ -206,45 +206,45 @@ func TestFullEntriesDoNotDelayExpiries(t *testing.T) {
 // Many principals together can fill the queue, but they cannot use the capacity reserved for operators.
 func TestFullQueueAcceptsOperators(t *testing.T) {
 	cfg := propose.DefaultConfig()
-	cfg.Queue = 100
-	p, l, _ := setUp(t, cfg)
-	submit(t, p, 1)
+	cfg.MaxQueued = 100
+	p, l, _ := setUpProposer(t, cfg)
+	submitTicks(t, p, 1)
 	<-l.entries
 	send := func(principal string) error {
-		return p.Submit(t.Context(), propose.Caller{Principal: principal}, &engine.Tick{}, make(waiter, 1))
+		return p.Submit(t.Context(), propose.Caller{Principal: principal}, &engine.Tick{}, make(outcomeWaiter, 1))
 	}
 	for i := 0; i < 20; { // each principal uses half of the remaining capacity
 		if send(fmt.Sprint(i)) != nil {
 			i++
 		}
 	}
-	require.ErrorIs(t, send("another"), propose.ErrFull)
+	require.ErrorIs(t, send("another"), propose.ErrQueueFull)
 	require.NoError(t, send("operator"))
 }
 
 func TestFloodDoesNotDelayOtherPrincipals(t *testing.T) {
-	small := propose.Config{Queue: 100, BatchCommands: 40, BatchBytes: 1 << 20}
+	small := propose.Config{MaxQueued: 100, MaxBatchCommands: 40, MaxBatchBytes: 1 << 20}
 	for name, cfg := range map[string]propose.Config{"as by default": propose.DefaultConfig(), "small": small} {
 		t.Run(name, func(t *testing.T) {
-			p, l, _ := setUp(t, cfg)
-			submit(t, p, 1)
+			p, l, _ := setUpProposer(t, cfg)
+			submitTicks(t, p, 1)
 			inFlight := <-l.entries
 			flood := 0
-			for ; p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(waiter, 1)) == nil; flood++ {
-				require.Less(t, flood, cfg.Queue)
+			for ; p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, make(outcomeWaiter, 1)) == nil; flood++ {
+				require.Less(t, flood, cfg.MaxQueued)
 			}
-			assert.Equal(t, cfg.Queue, flood)
+			assert.Equal(t, cfg.MaxQueued, flood)
 			for i := range 10 {
-				require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "q"}, &engine.Tick{Term: uint64(i + 1)}, make(waiter, 1)))
+				require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "q"}, &engine.Tick{Term: uint64(i + 1)}, make(outcomeWaiter, 1)))
 			}
-			l.commit(inFlight, term)
+			l.commit(inFlight, leaderTerm)
 			next := <-l.entries
-			assert.Len(t, next.Commands, cfg.BatchCommands)
+			assert.Len(t, next.Commands, cfg.MaxBatchCommands)
 			for i := range 10 {
 				assert.Equal(t, uint64(i+1), next.Commands[2*i+1].(*engine.Tick).Term)
 			}
 			for seen := len(next.Commands); seen < flood+10; seen += len(next.Commands) {
-				l.commit(next, term)
+				l.commit(next, leaderTerm)
 				next = <-l.entries
 			}
 		})
@@ -253,17 +253,17 @@ func TestFloodDoesNotDelayOtherPrincipals(t *testing.T) {
 
 // A principal that sends expensive commands gets fewer round-robin turns, and each entry includes only
 // a few of those commands.
-func TestHeavyCommandsDelayOthersLittle(t *testing.T) {
-	p, l, _ := setUp(t, propose.DefaultConfig())
-	submit(t, p, 1)
+func TestHeavyCommandsDoNotStarveOtherPrincipals(t *testing.T) {
+	p, l, _ := setUpProposer(t, propose.DefaultConfig())
+	submitTicks(t, p, 1)
 	inFlight := <-l.entries
 	for range 1000 {
-		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "heavy"}, &engine.SetRules{}, make(waiter, 1)))
+		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "heavy"}, &engine.SetRules{}, make(outcomeWaiter, 1)))
 	}
 	for range 100 {
-		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "plain"}, &engine.Tick{}, make(waiter, 1)))
+		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "plain"}, &engine.Tick{}, make(outcomeWaiter, 1)))
 	}
-	l.commit(inFlight, term)
+	l.commit(inFlight, leaderTerm)
 	next := <-l.entries
 	plain := 0
 	for _, command := range next.Commands {
@@ -277,62 +277,62 @@ func TestHeavyCommandsDelayOthersLittle(t *testing.T) {
 
 func TestAbandonedCommandIsNotProposed(t *testing.T) {
 	cfg := propose.DefaultConfig()
-	cfg.BatchCommands = 2
-	p, l, _ := setUp(t, cfg)
-	submit(t, p, 1)
+	cfg.MaxBatchCommands = 2
+	p, l, _ := setUpProposer(t, cfg)
+	submitTicks(t, p, 1)
 	inFlight := <-l.entries
 
-	client, leaves := context.WithCancel(t.Context())
-	gone := make(waiter, 5)
+	client, cancel := context.WithCancel(t.Context())
+	gone := make(outcomeWaiter, 5)
 	for range cap(gone) { // more commands than fit in one entry
 		require.NoError(t, p.Submit(client, propose.Caller{Principal: "p"}, &engine.Tick{Term: 7}, gone))
 	}
-	stays := make(waiter, 1)
+	stays := make(outcomeWaiter, 1)
 	require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{Term: 8}, stays))
-	leaves()
-	l.commit(inFlight, term)
+	cancel()
+	l.commit(inFlight, leaderTerm)
 
 	e := <-l.entries
 	require.Equal(t, []engine.Command{&engine.Tick{Term: 8}}, e.Commands)
 	for range cap(gone) {
-		require.ErrorIs(t, (<-gone).err, propose.ErrOver)
+		require.ErrorIs(t, (<-gone).err, propose.ErrNotProposed)
 	}
-	l.commit(e, term)
+	l.commit(e, leaderTerm)
 	require.NoError(t, (<-stays).err)
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestConfigValidate(t *testing.T) {
 	require.NoError(t, propose.DefaultConfig().Validate())
 	for name, cfg := range map[string]propose.Config{
 		"nothing":           {},
-		"too many commands": {Queue: 1, BatchCommands: engine.MaxBatchCommands + 1, BatchBytes: 1},
+		"too many commands": {MaxQueued: 1, MaxBatchCommands: engine.MaxBatchCommands + 1, MaxBatchBytes: 1},
 	} {
 		t.Run(name, func(t *testing.T) { require.Error(t, cfg.Validate()) })
 	}
 }
 
-// counter is a Completion that counts completed commands and ignores their results.
-type counter struct{ group *sync.WaitGroup }
+// countingCompletion is a Completion that counts completed commands and ignores their results.
+type countingCompletion struct{ wg *sync.WaitGroup }
 
-func (c counter) Decided(engine.Result) { c.group.Done() }
-func (c counter) Failed(error)          { c.group.Done() }
+func (c countingCompletion) OnResult(engine.Result) { c.wg.Done() }
+func (c countingCompletion) OnFailure(error)        { c.wg.Done() }
 
 func BenchmarkProposer(b *testing.B) {
-	for _, together := range []int{1, 16, 256} {
-		b.Run(fmt.Sprintf("together=%d", together), func(b *testing.B) {
-			p, l, _ := setUp(b, propose.DefaultConfig())
+	for _, concurrency := range []int{1, 16, 256} {
+		b.Run(fmt.Sprintf("together=%d", concurrency), func(b *testing.B) {
+			p, l, _ := setUpProposer(b, propose.DefaultConfig())
 			go func() {
 				for e := range l.entries {
-					l.commit(e, term)
+					l.commit(e, leaderTerm)
 				}
 			}()
 			command := &engine.Release{Request: engine.Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/orders/eu/42", Token: 1}
 			var group sync.WaitGroup
 			b.ReportAllocs()
-			for i := 0; i < b.N; i += together {
-				group.Add(together)
-				for range together {
-					if err := p.Submit(b.Context(), propose.Caller{Principal: "p"}, command, counter{&group}); err != nil {
+			for i := 0; i < b.N; i += concurrency {
+				group.Add(concurrency)
+				for range concurrency {
+					if err := p.Submit(b.Context(), propose.Caller{Principal: "p"}, command, countingCompletion{&group}); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -345,17 +345,17 @@ func BenchmarkProposer(b *testing.B) {
 func TestEntryDoesNotWaitForThrottledClients(t *testing.T) {
 	for quota, lingers := range map[uint32]bool{1000: false, 100_000: true} {
 		clock := clockwork.NewFakeClock()
-		p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-		submit(t, p, 1)
+		p, l, _ := setUpWithClock(t, propose.DefaultConfig(), clock)
+		submitTicks(t, p, 1)
 		first := <-l.entries
 		for range 10 {
-			require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "eager", Quota: quota}, &engine.Tick{}, make(waiter, 1)))
+			require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "eager", RateQuota: quota}, &engine.Tick{}, make(outcomeWaiter, 1)))
 		}
-		l.commit(first, term)
+		l.commit(first, leaderTerm)
 		second := <-l.entries
-		submit(t, p, 1)
+		submitTicks(t, p, 1)
 		clock.Advance(time.Millisecond)
-		l.commit(second, term)
+		l.commit(second, leaderTerm)
 		if lingers {
 			require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
 			require.Empty(t, l.entries)
@@ -374,21 +374,21 @@ func TestThrottledPrincipalsShareNextEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		cfg := propose.DefaultConfig()
-		cfg.BatchCommands = 8
-		p, l, _ := setUpOn(t, cfg, clock)
+		cfg.MaxBatchCommands = 8
+		p, l, _ := setUpWithClock(t, cfg, clock)
 		exhausted := func(n int) {
 			for range n {
-				from := propose.Caller{Principal: "eager", Quota: 1000, Exhausted: true}
-				require.NoError(t, p.Submit(t.Context(), from, &engine.Tick{}, make(waiter, 1)))
+				from := propose.Caller{Principal: "eager", RateQuota: 1000, IsThrottled: true}
+				require.NoError(t, p.Submit(t.Context(), from, &engine.Tick{}, make(outcomeWaiter, 1)))
 			}
 			synctest.Wait()
 		}
-		next := func(commands int, after time.Duration, why string) {
+		next := func(commands int, after time.Duration, msg string) {
 			began := clock.Now()
 			e := <-l.entries
-			assert.Len(t, e.Commands, commands, why)
-			assert.Equal(t, after, clock.Since(began), why)
-			l.commit(e, term)
+			assert.Len(t, e.Commands, commands, msg)
+			assert.Equal(t, after, clock.Since(began), msg)
+			l.commit(e, leaderTerm)
 			synctest.Wait()
 		}
 		exhausted(1)
@@ -396,7 +396,7 @@ func TestThrottledPrincipalsShareNextEntry(t *testing.T) {
 		exhausted(3)
 		next(3, 20*time.Millisecond, "nothing else needs an entry")
 		exhausted(3)
-		submit(t, p, 1)
+		submitTicks(t, p, 1)
 		next(4, 0, "another principal does not wait, and takes them along")
 		exhausted(8)
 		next(8, 0, "a full entry gains nothing by waiting")
@@ -407,16 +407,16 @@ func TestThrottledPrincipalsShareNextEntry(t *testing.T) {
 // the proposer must not wait for one.
 func TestNoLingerForInternalCommands(t *testing.T) {
 	clock := clockwork.NewFakeClock()
-	p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-	submit(t, p, 1)
+	p, l, _ := setUpWithClock(t, propose.DefaultConfig(), clock)
+	submitTicks(t, p, 1)
 	first := <-l.entries
-	submit(t, p, 1)
-	require.NoError(t, p.SubmitOwn(&engine.Tick{}, make(waiter, 1)))
-	l.commit(first, term)
+	submitTicks(t, p, 1)
+	require.NoError(t, p.SubmitInternal(&engine.Tick{}, make(outcomeWaiter, 1)))
+	l.commit(first, leaderTerm)
 	second := <-l.entries
-	submit(t, p, 1)
+	submitTicks(t, p, 1)
 	clock.Advance(time.Millisecond)
-	l.commit(second, term)
+	l.commit(second, leaderTerm)
 	select {
 	case <-l.entries:
 	case <-clockwork.NewRealClock().After(10 * time.Second):

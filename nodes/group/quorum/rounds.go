@@ -19,345 +19,345 @@ type Config struct {
 	RetryInterval time.Duration
 	// Timeout is how long a request may wait before it fails with ErrNoQuorum.
 	Timeout time.Duration
-	// Queue is the maximum number of waiting requests, beyond which they fail with ErrFull. Half of it
+	// MaxQueued is the maximum number of waiting requests, beyond which they fail with ErrQueueFull. Half of it
 	// is reserved for heartbeats, so that heavy read traffic cannot cause sessions to expire.
-	Queue int
+	MaxQueued int
 }
 
 // DefaultConfig returns a 50 ms linger, a 250 ms retry interval, a 750 ms timeout and a queue of
 // 65,536 requests.
 func DefaultConfig() Config {
-	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, Queue: 65536}
+	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, MaxQueued: 65536}
 }
 
-// Voters lists the voting members and sends them confirmation requests.
-type Voters interface {
+// VoterClient lists the voting members and sends them confirmation requests.
+type VoterClient interface {
 	// Term returns this node's current, durable term.
 	Term() uint64
-	// Voters returns the IDs of the voters in the latest configuration, committed or not.
-	Voters() []string
+	// VoterIDs returns the IDs of the voters in the latest configuration, committed or not.
+	VoterIDs() []string
 	// CommitIndex returns the highest log index that this node knows to be committed.
 	CommitIndex() uint64
-	// Ask asks node for its term. The reply goes to Checker.Response. Ask must not block, and may
+	// RequestTerm asks node for its term. The reply goes to Checker.RecordResponse. It must not block, and may
 	// drop a request that it cannot send.
-	Ask(node string, term, nonce uint64)
+	RequestTerm(node string, term, nonce uint64)
 }
 
-// Done receives the outcome of a request: the commit index at the start of the successful check, or
-// ErrOver, ErrNoQuorum or ErrFull. It is called once, without locks held.
-type Done func(readIndex uint64, err error)
+// ConfirmCallback receives the outcome of a request: the commit index at the start of the successful check, or
+// ErrLeadershipLost, ErrNoQuorum or ErrQueueFull. It is called once, without locks held.
+type ConfirmCallback func(readIndex uint64, err error)
 
 // Checker runs quorum checks for one leader term. It is safe for concurrent use.
 type Checker struct {
-	cfg   Config
-	self  string
-	term  uint64
-	with  Voters
-	clock clockwork.Clock
+	cfg    Config
+	selfID string
+	term   uint64
+	voters VoterClient
+	clock  clockwork.Clock
 
-	mu      sync.Mutex
-	over    bool
-	arrived uint64 // sequence number of the latest request
-	waiting []request
-	running []*round
-	nonce   uint64
-	urgent  bool // set if a request other than a heartbeat is waiting
-	timer   clockwork.Timer
+	mu               sync.Mutex
+	closed           bool
+	lastConfirmSeq   uint64 // sequence number of the latest request
+	waitingRequests  []confirmRequest
+	activeRounds     []*checkRound
+	lastNonce        uint64
+	hasUrgentRequest bool // set if a request other than a heartbeat is waiting
+	timer            clockwork.Timer
 }
 
-// request is a pending Confirm call.
-type request struct {
-	number uint64
-	since  time.Time
-	done   Done
+// confirmRequest is a pending ConfirmLeadership call.
+type confirmRequest struct {
+	seq       uint64
+	arrivedAt time.Time
+	onDone    ConfirmCallback
 }
 
-// round is a single quorum check, which queries all voters for their term in parallel.
-type round struct {
+// checkRound is a single quorum check, which queries all voters for their term in parallel.
+type checkRound struct {
 	nonce uint64
-	// through is the sequence number of the last request that arrived before the round started.
-	through   uint64
-	readIndex uint64
-	began     time.Time
-	voters    map[string]bool // true once the voter has responded
-	yes       int
+	// lastCoveredSeq is the sequence number of the last request that arrived before the round started.
+	lastCoveredSeq uint64
+	readIndex      uint64
+	startedAt      time.Time
+	ackedByVoter   map[string]bool // true once the voter has responded
+	ackCount       int
 }
 
 // New returns a Checker for node self, the leader of the given term.
-func New(cfg Config, self string, term uint64, with Voters, clock clockwork.Clock) *Checker {
-	return &Checker{cfg: cfg, self: self, term: term, with: with, clock: clock}
+func New(cfg Config, self string, term uint64, voters VoterClient, clock clockwork.Clock) *Checker {
+	return &Checker{cfg: cfg, selfID: self, term: term, voters: voters, clock: clock}
 }
 
-// Confirm calls done when a quorum check that started after this call succeeds. Non-urgent requests,
+// ConfirmLeadership calls done when a quorum check that started after this call succeeds. Non-urgent requests,
 // such as heartbeats, may be delayed by up to Config.Linger for batching.
-func (r *Checker) Confirm(urgent bool, done Done) {
+func (r *Checker) ConfirmLeadership(urgent bool, done ConfirmCallback) {
 	r.mu.Lock()
-	if r.over {
+	if r.closed {
 		r.mu.Unlock()
-		done(0, ErrOver)
+		done(0, ErrLeadershipLost)
 		return
 	}
-	room := r.cfg.Queue
+	limit := r.cfg.MaxQueued
 	if urgent {
-		room = r.urgentLimit()
+		limit = r.urgentQueueLimit()
 	}
-	if len(r.waiting) >= room {
+	if len(r.waitingRequests) >= limit {
 		r.mu.Unlock()
-		done(0, ErrFull)
+		done(0, ErrQueueFull)
 		return
 	}
-	r.arrived++
-	r.waiting = append(r.waiting, request{number: r.arrived, since: r.clock.Now(), done: done})
-	r.urgent = r.urgent || urgent
-	fire := r.advanceLocked()
+	r.lastConfirmSeq++
+	r.waitingRequests = append(r.waitingRequests, confirmRequest{seq: r.lastConfirmSeq, arrivedAt: r.clock.Now(), onDone: done})
+	r.hasUrgentRequest = r.hasUrgentRequest || urgent
+	callbacks := r.startRoundIfDueLocked()
 	r.mu.Unlock()
-	call(fire)
+	runCallbacks(callbacks)
 }
 
-// LastRequest returns the sequence number of the latest Confirm call, for use with Committed.
-func (r *Checker) LastRequest() uint64 {
+// LastConfirmSeq returns the sequence number of the latest ConfirmLeadership call, for use with RecordCommit.
+func (r *Checker) LastConfirmSeq() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.arrived
+	return r.lastConfirmSeq
 }
 
-// Committed records that an entry from this term was committed at index. lastRequest must have been read before
+// RecordCommit records that an entry from this term was committed at index. lastConfirmSeq must have been read before
 // the entry was proposed. The commit is equivalent to a successful round started at that time.
-func (r *Checker) Committed(lastRequest, index uint64) {
+func (r *Checker) RecordCommit(lastConfirmSeq, index uint64) {
 	r.mu.Lock()
-	var fire []func()
-	if !r.over && r.with.Term() == r.term {
-		if len(r.waiting) > 0 && r.waiting[0].number <= lastRequest {
+	var callbacks []func()
+	if !r.closed && r.voters.Term() == r.term {
+		if len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastConfirmSeq {
 			testprobe.Reached(testprobe.ConfirmServedByACommit)
 		}
-		fire = r.serveLocked(lastRequest, index)
+		callbacks = r.completeRequestsLocked(lastConfirmSeq, index)
 	}
 	r.mu.Unlock()
-	call(fire)
+	runCallbacks(callbacks)
 }
 
-// Response records a voter's reply. The voter must have read its term after receiving the request.
-func (r *Checker) Response(node string, term, nonce uint64) {
+// RecordResponse records a voter's reply. The voter must have read its term after receiving the request.
+func (r *Checker) RecordResponse(node string, term, nonce uint64) {
 	r.mu.Lock()
-	fire := r.respondLocked(node, term, nonce)
+	callbacks := r.recordResponseLocked(node, term, nonce)
 	r.mu.Unlock()
-	call(fire)
+	runCallbacks(callbacks)
 }
 
-func (r *Checker) respondLocked(node string, term, nonce uint64) []func() {
-	if r.over {
+func (r *Checker) recordResponseLocked(node string, term, nonce uint64) []func() {
+	if r.closed {
 		return nil
 	}
 	if term != r.term {
 		testprobe.Reached(testprobe.ConfirmHeardOfAnotherTerm)
 		return nil // Raft will discover the higher term on its own
 	}
-	for _, round := range r.running {
+	for _, round := range r.activeRounds {
 		if round.nonce != nonce {
 			continue
 		}
-		responded, voter := round.voters[node]
+		responded, voter := round.ackedByVoter[node]
 		if !voter || responded {
 			return nil
 		}
-		round.voters[node] = true
-		round.yes++
-		return r.countLocked(round)
+		round.ackedByVoter[node] = true
+		round.ackCount++
+		return r.completeIfMajorityLocked(round)
 	}
 	testprobe.Reached(testprobe.ConfirmAnsweredTooLate)
 	return nil
 }
 
-// Close stops the Checker. Waiting requests fail with ErrOver.
+// Close stops the Checker. Waiting requests fail with ErrLeadershipLost.
 func (r *Checker) Close() {
 	r.mu.Lock()
-	fire := r.closeLocked()
+	callbacks := r.closeLocked()
 	r.mu.Unlock()
-	call(fire)
+	runCallbacks(callbacks)
 }
 
 func (r *Checker) closeLocked() []func() {
-	if r.over {
+	if r.closed {
 		return nil
 	}
-	r.over = true
+	r.closed = true
 	if r.timer != nil {
 		r.timer.Stop()
 	}
-	waiting := r.waiting
-	r.waiting, r.running = nil, nil
-	return rejections(waiting, ErrOver)
+	waiting := r.waitingRequests
+	r.waitingRequests, r.activeRounds = nil, nil
+	return failureCallbacks(waiting, ErrLeadershipLost)
 }
 
-// beginLocked starts a round for all waiting requests.
-func (r *Checker) beginLocked() []func() {
-	if r.with.Term() != r.term {
+// startRoundLocked starts a round for all waiting requests.
+func (r *Checker) startRoundLocked() []func() {
+	if r.voters.Term() != r.term {
 		return r.closeLocked()
 	}
-	if len(r.running) > 0 {
+	if len(r.activeRounds) > 0 {
 		testprobe.Reached(testprobe.ConfirmAskedAgain)
 	}
-	r.nonce++
-	voters := r.with.Voters()
-	next := &round{
-		nonce: r.nonce, through: r.arrived, readIndex: r.with.CommitIndex(), began: r.clock.Now(),
-		voters: make(map[string]bool, len(voters)),
+	r.lastNonce++
+	voters := r.voters.VoterIDs()
+	next := &checkRound{
+		nonce: r.lastNonce, lastCoveredSeq: r.lastConfirmSeq, readIndex: r.voters.CommitIndex(), startedAt: r.clock.Now(),
+		ackedByVoter: make(map[string]bool, len(voters)),
 	}
 	for _, v := range voters {
-		next.voters[v] = false
+		next.ackedByVoter[v] = false
 	}
-	r.running = append(r.running, next)
-	r.urgent = false
+	r.activeRounds = append(r.activeRounds, next)
+	r.hasUrgentRequest = false
 	for _, v := range voters {
-		if v != r.self {
-			r.with.Ask(v, r.term, next.nonce)
+		if v != r.selfID {
+			r.voters.RequestTerm(v, r.term, next.nonce)
 			testprobe.Reached(testprobe.ConfirmAsked)
 		}
 	}
-	r.scheduleLocked()
-	if _, voter := next.voters[r.self]; voter {
-		next.voters[r.self] = true
-		next.yes++
-		return r.countLocked(next)
+	r.resetTimerLocked()
+	if _, voter := next.ackedByVoter[r.selfID]; voter {
+		next.ackedByVoter[r.selfID] = true
+		next.ackCount++
+		return r.completeIfMajorityLocked(next)
 	}
 	return nil
 }
 
-// countLocked completes the round's requests if a majority has replied and the local term is unchanged.
-func (r *Checker) countLocked(won *round) []func() {
-	if won.yes*2 <= len(won.voters) {
+// completeIfMajorityLocked completes the round's requests if a majority has replied and the local term is unchanged.
+func (r *Checker) completeIfMajorityLocked(round *checkRound) []func() {
+	if round.ackCount*2 <= len(round.ackedByVoter) {
 		return nil
 	}
-	if r.with.Term() != r.term {
+	if r.voters.Term() != r.term {
 		return r.closeLocked()
 	}
-	through := won.through
-	return r.serveLocked(through, won.readIndex)
+	lastSeq := round.lastCoveredSeq
+	return r.completeRequestsLocked(lastSeq, round.readIndex)
 }
 
-// serveLocked completes all requests up to and including the given sequence number. It starts another
+// completeRequestsLocked completes all requests up to and including the given sequence number. It starts another
 // round if urgent requests have arrived in the meantime.
-func (r *Checker) serveLocked(through, readIndex uint64) []func() {
-	var fire []func()
-	for len(r.waiting) > 0 && r.waiting[0].number <= through {
-		done := r.waiting[0].done
-		r.waiting[0] = request{}
-		r.waiting = r.waiting[1:]
-		fire = append(fire, func() { done(readIndex, nil) })
+func (r *Checker) completeRequestsLocked(lastSeq, readIndex uint64) []func() {
+	var callbacks []func()
+	for len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastSeq {
+		done := r.waitingRequests[0].onDone
+		r.waitingRequests[0] = confirmRequest{}
+		r.waitingRequests = r.waitingRequests[1:]
+		callbacks = append(callbacks, func() { done(readIndex, nil) })
 	}
-	kept := r.running[:0]
-	for _, round := range r.running {
-		if round.through > through {
+	kept := r.activeRounds[:0]
+	for _, round := range r.activeRounds {
+		if round.lastCoveredSeq > lastSeq {
 			kept = append(kept, round)
 		}
 	}
-	clear(r.running[len(kept):])
-	r.running = kept
-	if len(r.waiting) == 0 {
-		r.waiting = nil
+	clear(r.activeRounds[len(kept):])
+	r.activeRounds = kept
+	if len(r.waitingRequests) == 0 {
+		r.waitingRequests = nil
 	}
-	return append(fire, r.advanceLocked()...)
+	return append(callbacks, r.startRoundIfDueLocked()...)
 }
 
-// advanceLocked starts a round if one is due, and sets the timer.
-func (r *Checker) advanceLocked() []func() {
-	if len(r.waiting) > 0 && !r.clock.Now().Before(r.nextRoundLocked()) {
-		return r.beginLocked()
+// startRoundIfDueLocked starts a round if one is due, and sets the timer.
+func (r *Checker) startRoundIfDueLocked() []func() {
+	if len(r.waitingRequests) > 0 && !r.clock.Now().Before(r.nextRoundTimeLocked()) {
+		return r.startRoundLocked()
 	}
-	r.scheduleLocked()
+	r.resetTimerLocked()
 	return nil
 }
 
-// Rounds overlap, so that a request takes one round trip. They start minSpacing apart, or the age of
+// Rounds overlap, so that a request takes one round trip. They start minRoundSpacing apart, or the age of
 // the oldest round divided by roundsPerRoundTrip if that is longer, which limits their number.
 const (
-	minSpacing         = time.Millisecond
+	minRoundSpacing    = time.Millisecond
 	roundsPerRoundTrip = 16
 )
 
-// nextRoundLocked returns when the next round is due. A request must be waiting.
-func (r *Checker) nextRoundLocked() time.Time {
+// nextRoundTimeLocked returns when the next round is due. A request must be waiting.
+func (r *Checker) nextRoundTimeLocked() time.Time {
 	linger := r.cfg.Linger
-	if r.urgent {
+	if r.hasUrgentRequest {
 		linger = 0
 	}
-	first := r.waiting[0]
-	if len(r.running) == 0 {
-		return first.since.Add(linger)
+	first := r.waitingRequests[0]
+	if len(r.activeRounds) == 0 {
+		return first.arrivedAt.Add(linger)
 	}
-	oldest, newest := r.running[0], r.running[len(r.running)-1]
+	oldest, newest := r.activeRounds[0], r.activeRounds[len(r.activeRounds)-1]
 	gap := r.cfg.RetryInterval
-	if newest.through < r.arrived {
-		uncovered := r.waiting[max(newest.through+1, first.number)-first.number] // the numbers are consecutive
-		gap = min(gap, max(minSpacing, newest.began.Sub(oldest.began)/roundsPerRoundTrip, uncovered.since.Add(linger).Sub(newest.began)))
+	if newest.lastCoveredSeq < r.lastConfirmSeq {
+		uncovered := r.waitingRequests[max(newest.lastCoveredSeq+1, first.seq)-first.seq] // the numbers are consecutive
+		gap = min(gap, max(minRoundSpacing, newest.startedAt.Sub(oldest.startedAt)/roundsPerRoundTrip, uncovered.arrivedAt.Add(linger).Sub(newest.startedAt)))
 	}
-	return newest.began.Add(gap)
+	return newest.startedAt.Add(gap)
 }
 
-// scheduleLocked sets the timer for the next event: starting a round, or timing out the oldest request.
-func (r *Checker) scheduleLocked() {
+// resetTimerLocked sets the timer for the next event: starting a round, or timing out the oldest request.
+func (r *Checker) resetTimerLocked() {
 	if r.timer != nil {
 		r.timer.Stop()
 		r.timer = nil
 	}
-	if r.over || len(r.waiting) == 0 {
+	if r.closed || len(r.waitingRequests) == 0 {
 		return
 	}
 	now := r.clock.Now()
-	wait := min(r.waiting[0].since.Add(r.cfg.Timeout).Sub(now), r.nextRoundLocked().Sub(now))
-	r.timer = r.clock.AfterFunc(max(wait, 0), r.tick)
+	wait := min(r.waitingRequests[0].arrivedAt.Add(r.cfg.Timeout).Sub(now), r.nextRoundTimeLocked().Sub(now))
+	r.timer = r.clock.AfterFunc(max(wait, 0), r.onTimer)
 }
 
-func (r *Checker) tick() {
+func (r *Checker) onTimer() {
 	r.mu.Lock()
-	fire := r.tickLocked()
+	callbacks := r.onTimerLocked()
 	r.mu.Unlock()
-	call(fire)
+	runCallbacks(callbacks)
 }
 
-func (r *Checker) tickLocked() []func() {
-	if r.over {
+func (r *Checker) onTimerLocked() []func() {
+	if r.closed {
 		return nil
 	}
 	now := r.clock.Now()
-	var late []request
-	for len(r.waiting) > 0 && now.Sub(r.waiting[0].since) >= r.cfg.Timeout {
-		late = append(late, r.waiting[0])
-		r.waiting = r.waiting[1:]
+	var late []confirmRequest
+	for len(r.waitingRequests) > 0 && now.Sub(r.waitingRequests[0].arrivedAt) >= r.cfg.Timeout {
+		late = append(late, r.waitingRequests[0])
+		r.waitingRequests = r.waitingRequests[1:]
 	}
 	if len(late) > 0 {
 		testprobe.Reached(testprobe.ConfirmNoQuorum)
 	}
-	fire := rejections(late, ErrNoQuorum)
-	if len(r.waiting) == 0 {
-		r.waiting, r.running = nil, nil
-		return fire
+	callbacks := failureCallbacks(late, ErrNoQuorum)
+	if len(r.waitingRequests) == 0 {
+		r.waitingRequests, r.activeRounds = nil, nil
+		return callbacks
 	}
 	// Discard the rounds whose requests have all timed out.
-	r.running = slices.DeleteFunc(r.running, func(old *round) bool { return old.through < r.waiting[0].number })
-	return append(fire, r.advanceLocked()...)
+	r.activeRounds = slices.DeleteFunc(r.activeRounds, func(old *checkRound) bool { return old.lastCoveredSeq < r.waitingRequests[0].seq })
+	return append(callbacks, r.startRoundIfDueLocked()...)
 }
 
-func rejections(waiting []request, err error) []func() {
-	fire := make([]func(), 0, len(waiting))
+func failureCallbacks(waiting []confirmRequest, err error) []func() {
+	callbacks := make([]func(), 0, len(waiting))
 	for _, w := range waiting {
-		fire = append(fire, func() { w.done(0, err) })
+		callbacks = append(callbacks, func() { w.onDone(0, err) })
 	}
-	return fire
+	return callbacks
 }
 
-func call(fire []func()) {
-	for _, f := range fire {
+func runCallbacks(callbacks []func()) {
+	for _, f := range callbacks {
 		f()
 	}
 }
 
-// urgentLimit is the queue length at which urgent requests are rejected.
-func (r *Checker) urgentLimit() int { return (r.cfg.Queue + 1) / 2 }
+// urgentQueueLimit is the queue length at which urgent requests are rejected.
+func (r *Checker) urgentQueueLimit() int { return (r.cfg.MaxQueued + 1) / 2 }
 
-// Measure reports the usage of the queue.
-func (r *Checker) Measure(report capacity.Report) {
+// MeasureCapacity reports the usage of the queue.
+func (r *Checker) MeasureCapacity(report capacity.Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	report.Observe(capacity.QuorumChecks, capacity.Top{Used: int64(len(r.waiting))}, int64(r.urgentLimit()))
+	report.Observe(capacity.QuorumChecks, capacity.Top{Used: int64(len(r.waitingRequests))}, int64(r.urgentQueueLimit()))
 }

@@ -13,184 +13,184 @@ import (
 	"lockstep/nodes/group/quorum"
 )
 
-// cluster is a fake cluster. The test provides the voters' replies.
-type cluster struct {
-	term   uint64
-	commit uint64
-	voters []string
+// The test provides the voters' replies.
+type fakeCluster struct {
+	term        uint64
+	commitIndex uint64
+	voters      []string
 
-	mu    sync.Mutex
-	asked []call
+	mu           sync.Mutex
+	termRequests []termRequest
 }
 
-// count is safe to call while a timer is starting a quorum check.
-func (e *cluster) count() int {
+// requestCount is safe to call while a timer is starting a quorum check.
+func (e *fakeCluster) requestCount() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.asked)
+	return len(e.termRequests)
 }
 
-type call struct {
+type termRequest struct {
 	node        string
 	term, nonce uint64
 }
 
-func (e *cluster) Term() uint64        { return e.term }
-func (e *cluster) Voters() []string    { return e.voters }
-func (e *cluster) CommitIndex() uint64 { return e.commit }
-func (e *cluster) Ask(node string, term, nonce uint64) {
+func (e *fakeCluster) Term() uint64        { return e.term }
+func (e *fakeCluster) VoterIDs() []string  { return e.voters }
+func (e *fakeCluster) CommitIndex() uint64 { return e.commitIndex }
+func (e *fakeCluster) RequestTerm(node string, term, nonce uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.asked = append(e.asked, call{node, term, nonce})
+	e.termRequests = append(e.termRequests, termRequest{node, term, nonce})
 }
 
-type responses struct {
-	served []uint64
-	errs   []error
+type resultRecorder struct {
+	readIndexes []uint64
+	errs        []error
 }
 
-func (a *responses) done(index uint64, err error) {
+func (a *resultRecorder) record(index uint64, err error) {
 	if err != nil {
 		a.errs = append(a.errs, err)
 		return
 	}
-	a.served = append(a.served, index)
+	a.readIndexes = append(a.readIndexes, index)
 }
 
-func setUp(voters ...string) (*cluster, *quorum.Checker, *clockwork.FakeClock) {
-	return setUpWith(quorum.DefaultConfig(), voters...)
+func setUpChecker(voters ...string) (*fakeCluster, *quorum.Checker, *clockwork.FakeClock) {
+	return setUpWithConfig(quorum.DefaultConfig(), voters...)
 }
 
-func setUpWith(cfg quorum.Config, voters ...string) (*cluster, *quorum.Checker, *clockwork.FakeClock) {
-	e := &cluster{term: 7, commit: 40, voters: voters}
+func setUpWithConfig(cfg quorum.Config, voters ...string) (*fakeCluster, *quorum.Checker, *clockwork.FakeClock) {
+	e := &fakeCluster{term: 7, commitIndex: 40, voters: voters}
 	clock := clockwork.NewFakeClock()
 	return e, quorum.New(cfg, "n1", 7, e, clock), clock
 }
 
 func TestRoundUsesInitialCommitIndex(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(true, a.done)
-	e.commit = 50
-	require.Len(t, e.asked, 2)
-	assert.Empty(t, a.served)
-	rounds.Response("n2", 7, e.asked[0].nonce)
-	assert.Equal(t, []uint64{40}, a.served)
-	rounds.Response("n3", 7, e.asked[0].nonce)
-	assert.Len(t, a.served, 1)
+	e, checker, _ := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	e.commitIndex = 50
+	require.Len(t, e.termRequests, 2)
+	assert.Empty(t, a.readIndexes)
+	checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+	assert.Equal(t, []uint64{40}, a.readIndexes)
+	checker.RecordResponse("n3", 7, e.termRequests[0].nonce)
+	assert.Len(t, a.readIndexes, 1)
 }
 
 func TestStaleAckDoesNotConfirmLaterRequest(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3")
-	var first, second responses
-	rounds.Confirm(true, first.done)
-	rounds.Confirm(true, second.done)
-	rounds.Response("n2", 7, e.asked[0].nonce)
-	assert.Len(t, first.served, 1)
-	assert.Empty(t, second.served, "it arrived after the round began")
-	require.Len(t, e.asked, 4, "a round of its own begins")
-	rounds.Response("n3", 7, e.asked[0].nonce)
-	assert.Empty(t, second.served, "the response may predate the request")
-	rounds.Response("n3", 7, e.asked[2].nonce)
-	assert.Len(t, second.served, 1)
+	e, checker, _ := setUpChecker("n1", "n2", "n3")
+	var first, second resultRecorder
+	checker.ConfirmLeadership(true, first.record)
+	checker.ConfirmLeadership(true, second.record)
+	checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+	assert.Len(t, first.readIndexes, 1)
+	assert.Empty(t, second.readIndexes, "it arrived after the round began")
+	require.Len(t, e.termRequests, 4, "a round of its own begins")
+	checker.RecordResponse("n3", 7, e.termRequests[0].nonce)
+	assert.Empty(t, second.readIndexes, "the response may predate the request")
+	checker.RecordResponse("n3", 7, e.termRequests[2].nonce)
+	assert.Len(t, second.readIndexes, 1)
 }
 
-func TestHeartbeatLingersAfterReadRound(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(true, a.done)
-	rounds.Confirm(false, a.done)
-	rounds.Response("n2", 7, e.asked[0].nonce)
-	assert.Len(t, a.served, 1)
-	assert.Len(t, e.asked, 2, "a steady flow of heartbeats would start one round after another")
+func TestHeartbeatStillLingersAfterUrgentRound(t *testing.T) {
+	e, checker, _ := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	checker.ConfirmLeadership(false, a.record)
+	checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+	assert.Len(t, a.readIndexes, 1)
+	assert.Len(t, e.termRequests, 2, "a steady flow of heartbeats would start one round after another")
 }
 
-func TestIgnoredAcks(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3", "n4", "n5")
-	var a responses
-	rounds.Confirm(true, a.done)
-	nonce := e.asked[0].nonce
-	rounds.Response("n2", 7, nonce)
-	rounds.Response("n2", 7, nonce)
-	rounds.Response("n9", 7, nonce)
-	rounds.Response("n3", 6, nonce)
-	rounds.Response("n3", 8, nonce)
-	assert.Empty(t, a.served, "twice the same, a non-voter and other terms make no majority")
-	rounds.Response("n3", 7, nonce)
-	assert.Len(t, a.served, 1)
+func TestDuplicateNonVoterAndWrongTermAcksAreIgnored(t *testing.T) {
+	e, checker, _ := setUpChecker("n1", "n2", "n3", "n4", "n5")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	nonce := e.termRequests[0].nonce
+	checker.RecordResponse("n2", 7, nonce)
+	checker.RecordResponse("n2", 7, nonce)
+	checker.RecordResponse("n9", 7, nonce)
+	checker.RecordResponse("n3", 6, nonce)
+	checker.RecordResponse("n3", 8, nonce)
+	assert.Empty(t, a.readIndexes, "twice the same, a non-voter and other terms make no majority")
+	checker.RecordResponse("n3", 7, nonce)
+	assert.Len(t, a.readIndexes, 1)
 }
 
 func TestNonVotingLeaderNotInQuorum(t *testing.T) {
-	e, rounds, _ := setUp("n2", "n3")
-	var a responses
-	rounds.Confirm(true, a.done)
-	rounds.Response("n2", 7, e.asked[0].nonce)
-	assert.Empty(t, a.served)
-	rounds.Response("n3", 7, e.asked[0].nonce)
-	assert.Len(t, a.served, 1)
+	e, checker, _ := setUpChecker("n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+	assert.Empty(t, a.readIndexes)
+	checker.RecordResponse("n3", 7, e.termRequests[0].nonce)
+	assert.Len(t, a.readIndexes, 1)
 }
 
 func TestTermChangeDuringRound(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(true, a.done)
+	e, checker, _ := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
 	e.term = 8
-	rounds.Response("n2", 7, e.asked[0].nonce)
-	assert.Equal(t, []error{quorum.ErrOver}, a.errs)
-	rounds.Confirm(true, a.done)
+	checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+	assert.Equal(t, []error{quorum.ErrLeadershipLost}, a.errs)
+	checker.ConfirmLeadership(true, a.record)
 	assert.Len(t, a.errs, 2, "nothing is served by a leadership that is over")
 }
 
 func TestSingleVoterConfirmsItself(t *testing.T) {
-	_, rounds, _ := setUp("n1")
-	var a responses
-	rounds.Confirm(true, a.done)
-	assert.Len(t, a.served, 1)
+	_, checker, _ := setUpChecker("n1")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	assert.Len(t, a.readIndexes, 1)
 }
 
 func TestHeartbeatsWaitForLinger(t *testing.T) {
-	e, rounds, clock := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(false, a.done)
-	rounds.Confirm(false, a.done)
-	assert.Zero(t, e.count())
+	e, checker, clock := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(false, a.record)
+	checker.ConfirmLeadership(false, a.record)
+	assert.Zero(t, e.requestCount())
 	clock.Advance(50 * time.Millisecond)
-	require.Eventually(t, func() bool { return e.count() == 2 }, 10*time.Second, time.Millisecond)
-	rounds.Confirm(false, a.done)
-	rounds.Response("n2", 7, 1)
-	require.Len(t, a.served, 2, "the third came after the round began")
+	require.Eventually(t, func() bool { return e.requestCount() == 2 }, 10*time.Second, time.Millisecond)
+	checker.ConfirmLeadership(false, a.record)
+	checker.RecordResponse("n2", 7, 1)
+	require.Len(t, a.readIndexes, 2, "the third came after the round began")
 }
 
 func TestUrgentRequestFlushesHeartbeats(t *testing.T) {
-	e, rounds, _ := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(false, a.done)
-	rounds.Confirm(true, a.done)
-	require.Len(t, e.asked, 2)
-	rounds.Response("n3", 7, e.asked[0].nonce)
-	assert.Len(t, a.served, 2)
+	e, checker, _ := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(false, a.record)
+	checker.ConfirmLeadership(true, a.record)
+	require.Len(t, e.termRequests, 2)
+	checker.RecordResponse("n3", 7, e.termRequests[0].nonce)
+	assert.Len(t, a.readIndexes, 2)
 }
 
 func TestCommitConfirmsEarlierRequests(t *testing.T) {
-	_, rounds, _ := setUp("n1", "n2", "n3")
-	var before, after responses
-	rounds.Confirm(false, before.done)
-	lastRequest := rounds.LastRequest()
-	rounds.Confirm(false, after.done)
-	rounds.Committed(lastRequest, 41)
-	assert.Equal(t, []uint64{41}, before.served)
-	assert.Empty(t, after.served)
+	_, checker, _ := setUpChecker("n1", "n2", "n3")
+	var before, after resultRecorder
+	checker.ConfirmLeadership(false, before.record)
+	lastConfirmSeq := checker.LastConfirmSeq()
+	checker.ConfirmLeadership(false, after.record)
+	checker.RecordCommit(lastConfirmSeq, 41)
+	assert.Equal(t, []uint64{41}, before.readIndexes)
+	assert.Empty(t, after.readIndexes)
 }
 
 func TestRoundRetriesUntilTimeout(t *testing.T) {
 	cfg := quorum.DefaultConfig()
 	cfg.Timeout = 2 * time.Second
-	e, rounds, clock := setUpWith(cfg, "n1", "n2", "n3")
+	e, checker, clock := setUpWithConfig(cfg, "n1", "n2", "n3")
 	responded := make(chan error, 1)
-	rounds.Confirm(true, func(_ uint64, err error) { responded <- err })
+	checker.ConfirmLeadership(true, func(_ uint64, err error) { responded <- err })
 	for n := 2; n <= 14; n += 2 {
 		clock.Advance(250 * time.Millisecond)
-		require.Eventually(t, func() bool { return e.count() == n+2 }, 10*time.Second, time.Millisecond, "it is put again")
+		require.Eventually(t, func() bool { return e.requestCount() == n+2 }, 10*time.Second, time.Millisecond, "it is put again")
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1), "the next timer is set after the calls are put")
 	}
 	clock.Advance(250 * time.Millisecond)
@@ -198,41 +198,41 @@ func TestRoundRetriesUntilTimeout(t *testing.T) {
 }
 
 func TestLateAckForSameRequestCounts(t *testing.T) {
-	e, rounds, clock := setUp("n1", "n2", "n3")
+	e, checker, clock := setUpChecker("n1", "n2", "n3")
 	served := make(chan uint64, 1)
-	rounds.Confirm(true, func(index uint64, err error) {
+	checker.ConfirmLeadership(true, func(index uint64, err error) {
 		if err == nil {
 			served <- index
 		}
 	})
 	clock.Advance(250 * time.Millisecond)
-	require.Eventually(t, func() bool { return e.count() == 4 }, 10*time.Second, time.Millisecond)
-	rounds.Response("n2", 7, 1)
+	require.Eventually(t, func() bool { return e.requestCount() == 4 }, 10*time.Second, time.Millisecond)
+	checker.RecordResponse("n2", 7, 1)
 	assert.Equal(t, uint64(40), <-served)
 }
 
 func TestCloseFailsRequests(t *testing.T) {
-	_, rounds, _ := setUp("n1", "n2", "n3")
-	var a responses
-	rounds.Confirm(true, a.done)
-	rounds.Confirm(false, a.done)
-	rounds.Close()
-	rounds.Close()
-	assert.Equal(t, []error{quorum.ErrOver, quorum.ErrOver}, a.errs)
+	_, checker, _ := setUpChecker("n1", "n2", "n3")
+	var a resultRecorder
+	checker.ConfirmLeadership(true, a.record)
+	checker.ConfirmLeadership(false, a.record)
+	checker.Close()
+	checker.Close()
+	assert.Equal(t, []error{quorum.ErrLeadershipLost, quorum.ErrLeadershipLost}, a.errs)
 }
 
-func TestReadsLeaveRoomForHeartbeats(t *testing.T) {
+func TestQueueCapacityIsReservedForHeartbeats(t *testing.T) {
 	cfg := quorum.DefaultConfig()
-	cfg.Queue = 4
-	_, rounds, _ := setUpWith(cfg, "n1", "n2", "n3")
-	var reads, heartbeats responses
+	cfg.MaxQueued = 4
+	_, checker, _ := setUpWithConfig(cfg, "n1", "n2", "n3")
+	var reads, heartbeats resultRecorder
 	for range 10 {
-		rounds.Confirm(true, reads.done)
+		checker.ConfirmLeadership(true, reads.record)
 	}
 	require.Len(t, reads.errs, 8)
-	require.ErrorIs(t, reads.errs[0], quorum.ErrFull)
+	require.ErrorIs(t, reads.errs[0], quorum.ErrQueueFull)
 	for range 3 {
-		rounds.Confirm(false, heartbeats.done)
+		checker.ConfirmLeadership(false, heartbeats.record)
 	}
 	require.Len(t, heartbeats.errs, 1)
 }
@@ -244,18 +244,18 @@ func TestRoundsOverlap(t *testing.T) {
 	}{"read": {true, time.Millisecond}, "heartbeat": {false, quorum.DefaultConfig().Linger}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e, rounds, clock := setUp("n1", "n2", "n3")
-				var first, second responses
-				rounds.Confirm(true, first.done)
-				rounds.Confirm(c.isUrgent, second.done)
-				e.commit = 50
+				e, checker, clock := setUpChecker("n1", "n2", "n3")
+				var first, second resultRecorder
+				checker.ConfirmLeadership(true, first.record)
+				checker.ConfirmLeadership(c.isUrgent, second.record)
+				e.commitIndex = 50
 				clock.Advance(c.delay)
 				synctest.Wait()
-				require.Equal(t, 4, e.count(), "the second round starts without waiting for the first")
-				rounds.Response("n2", 7, e.asked[0].nonce)
-				assert.Empty(t, second.served)
-				rounds.Response("n2", 7, e.asked[2].nonce)
-				assert.Equal(t, []uint64{50}, second.served)
+				require.Equal(t, 4, e.requestCount(), "the second round starts without waiting for the first")
+				checker.RecordResponse("n2", 7, e.termRequests[0].nonce)
+				assert.Empty(t, second.readIndexes)
+				checker.RecordResponse("n2", 7, e.termRequests[2].nonce)
+				assert.Equal(t, []uint64{50}, second.readIndexes)
 			})
 		})
 	}
@@ -263,12 +263,12 @@ func TestRoundsOverlap(t *testing.T) {
 
 func TestUnresponsiveVotersGetFewRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, rounds, clock := setUp("n1", "n2")
+		e, checker, clock := setUpChecker("n1", "n2")
 		for range 700 {
-			rounds.Confirm(true, func(uint64, error) {})
+			checker.ConfirmLeadership(true, func(uint64, error) {})
 			clock.Advance(time.Millisecond)
 			synctest.Wait()
 		}
-		assert.Less(t, e.count(), 100)
+		assert.Less(t, e.requestCount(), 100)
 	})
 }

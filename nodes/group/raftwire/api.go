@@ -14,32 +14,32 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// Machine is the replicated state machine. Apply, NoteConfiguration, Snapshot and
+// StateMachine is the replicated state machine. Apply, ApplyConfiguration, Snapshot and
 // Restore are called from one goroutine at a time.
-type Machine interface {
+type StateMachine interface {
 	// Apply executes a committed entry. On the node that proposed the entry, Proposal.Wait returns
 	// Apply's result.
 	Apply(index, term uint64, data []byte) any
-	// NoteConfiguration is called when Raft applies a configuration entry at index.
-	NoteConfiguration(index uint64)
+	// ApplyConfiguration is called when Raft applies a configuration entry at index.
+	ApplyConfiguration(index uint64)
 	// Snapshot returns the current state in O(1). The image is encoded concurrently with later
 	// calls of Apply.
-	Snapshot() (Image, error)
+	Snapshot() (SnapshotImage, error)
 	// Restore replaces the state with a snapshot that was taken at the given index and written by
-	// Image.WriteSnapshot. If it returns an error, the node halts.
+	// SnapshotImage.WriteSnapshot. If it returns an error, the node halts.
 	Restore(index, term uint64, r io.Reader) error
 }
 
-// Timed is an optional interface for a Machine that needs proposal timestamps.
-type Timed interface {
-	// ProposedAt is called before each Apply with the leader's wall-clock time at proposal and the
-	// proposer's note. The time is zero if the entry has no timestamp; see Config.WallTime. Replicated
+// ProposalInfoReceiver is an optional interface for a StateMachine that needs proposal timestamps.
+type ProposalInfoReceiver interface {
+	// SetProposalInfo is called before each Apply with the leader's wall-clock time at proposal and the
+	// proposer's note. The time is zero if the entry has no timestamp; see Config.RecordWallTime. Replicated
 	// state must not depend on either value.
-	ProposedAt(wall time.Time, note []byte)
+	SetProposalInfo(wall time.Time, note []byte)
 }
 
-// Image is a point-in-time view of the state that can be encoded while the machine keeps applying entries.
-type Image interface {
+// SnapshotImage is a point-in-time view of the state that can be encoded while the machine keeps applying entries.
+type SnapshotImage interface {
 	WriteSnapshot(w io.Writer) error
 }
 
@@ -61,17 +61,17 @@ type Peers interface {
 
 var _ Peers = (*peers.Manager)(nil)
 
-// Deps are the dependencies of Open. All fields except Acknowledged are required.
+// Deps are the dependencies of Open. All fields except OnAppendAcked are required.
 type Deps struct {
 	// Peers must not have been started yet, because Open registers stream handlers with it.
-	Peers   Peers
-	Stores  Stores
-	Machine Machine
-	Clocks  clocks.Clocks
-	Logger  *slog.Logger
-	// Acknowledged, if not nil, is called on the leader whenever a follower acknowledges an append. It
+	Peers        Peers
+	Stores       Stores
+	StateMachine StateMachine
+	Clocks       clocks.Clocks
+	Logger       *slog.Logger
+	// OnAppendAcked, if not nil, is called on the leader whenever a follower acknowledges an append. It
 	// receives the term and the index of a committed entry that the follower has stored.
-	Acknowledged func(node string, term, index uint64)
+	OnAppendAcked func(node string, term, index uint64)
 	// Halt terminates the process immediately and must not return. For disk failures, reason is a *StoreError.
 	Halt func(reason error)
 }
@@ -80,12 +80,12 @@ type Deps struct {
 type Server struct {
 	Node    string
 	Address string
-	// Disk is the member's disk ID. It is empty until the disk is first seen by the cluster.
-	Disk string
+	// DiskID is the member's disk ID. It is empty until the disk is first seen by the cluster.
+	DiskID string
 	// Voter is true for voting members. Joining is true if the member will be promoted once its disk ID
 	// is known and it has caught up. If both are set, the member's disk is being replaced and it is
 	// demoted first. If neither is set, the member is a non-voting replica.
 	Voter, Joining bool
-	// Replaces optionally names a member to remove once this member has caught up.
-	Replaces string
+	// ReplacesNode optionally names a member to remove once this member has caught up.
+	ReplacesNode string
 }

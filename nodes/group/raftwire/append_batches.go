@@ -17,8 +17,8 @@ import (
 type queuedRequest struct {
 	request  any
 	isPadded bool
-	// frames and bytes describe the frames that were merged into the request. Each frame needs a response.
-	frames, bytes int
+	// frameCount and byteCount describe the frames that were merged into the request. Each frame needs a response.
+	frameCount, byteCount int
 }
 
 // mergeAppend adds next to q if both are appends from the same term and next continues q. The leader
@@ -26,21 +26,21 @@ type queuedRequest struct {
 func (q *queuedRequest) mergeAppend(next queuedRequest) (isMerged bool) {
 	a, isAppend := q.request.(*raft.AppendEntriesRequest)
 	b, isNextAppend := next.request.(*raft.AppendEntriesRequest)
-	if !isAppend || !isNextAppend || q.isPadded || next.isPadded || isHeartbeat(a) || q.bytes >= mergedAppendBytes {
+	if !isAppend || !isNextAppend || q.isPadded || next.isPadded || isHeartbeat(a) || q.byteCount >= maxMergedAppendBytes {
 		return false
 	}
-	end := position{a.PrevLogEntry, a.PrevLogTerm}
+	end := logPosition{a.PrevLogEntry, a.PrevLogTerm}
 	if n := len(a.Entries); n > 0 {
-		end = position{a.Entries[n-1].Index, a.Entries[n-1].Term}
+		end = logPosition{a.Entries[n-1].Index, a.Entries[n-1].Term}
 	}
-	if b.Term != a.Term || end != (position{b.PrevLogEntry, b.PrevLogTerm}) {
+	if b.Term != a.Term || end != (logPosition{b.PrevLogEntry, b.PrevLogTerm}) {
 		return false
 	}
 	testprobe.Reached(testprobe.RaftAppendsMerged)
 	a.Entries = append(a.Entries, b.Entries...)
 	a.LeaderCommitIndex = max(a.LeaderCommitIndex, b.LeaderCommitIndex)
-	q.frames += next.frames
-	q.bytes += next.bytes
+	q.frameCount += next.frameCount
+	q.byteCount += next.byteCount
 	return true
 }
 
@@ -64,12 +64,12 @@ func enqueueRequest(ctx context.Context, queue chan queuedRequest, next queuedRe
 	}
 }
 
-// fillAppend adds entries to a request that Raft has cut off at raftAppendEntries. Raft takes the
+// addEntriesToAppend adds entries to a request that Raft has cut off at libraryAppendEntries. Raft takes the
 // follower's progress from the request after the call, so it counts the added entries too. The caller
-// must check hasLeft afterward (rule U17).
-func (t *Transport) fillAppend(node string, request *raft.AppendEntriesRequest) {
-	running := t.dispatcher.voters.raft.Load()
-	if running == nil || len(request.Entries) < raftAppendEntries {
+// must check hasLeftTerm afterward (rule U17).
+func (t *Transport) addEntriesToAppend(node string, request *raft.AppendEntriesRequest) {
+	running := t.dispatcher.voteFilter.raft.Load()
+	if running == nil || len(request.Entries) < libraryAppendEntries {
 		return
 	}
 	bytes, maxBytes := payloadBytes(request.Entries...), t.appendLimits.maxBytes(node)
@@ -84,11 +84,11 @@ func (t *Transport) fillAppend(node string, request *raft.AppendEntriesRequest) 
 	}
 }
 
-// trimAppend removes the entries that exceed the reduced limit of a slow link, but never the first one.
+// trimAppendToLimit removes the entries that exceed the reduced limit of a slow link, but never the first one.
 // Raft sends the rest with its next request.
-func (t *Transport) trimAppend(node string, request *raft.AppendEntriesRequest) {
+func (t *Transport) trimAppendToLimit(node string, request *raft.AppendEntriesRequest) {
 	maxBytes := t.appendLimits.maxBytes(node)
-	if maxBytes == filledAppendBytes {
+	if maxBytes == targetAppendBytes {
 		return
 	}
 	count, bytes := 0, 0
@@ -110,22 +110,22 @@ func payloadBytes(entries ...*raft.Log) (bytes int) {
 // As in TCP slow start, the limit drops after a failure and doubles after each prompt response.
 type appendLimits struct {
 	mu sync.Mutex
-	// halvings is how often filledAppendBytes has been halved, for each follower with a reduced limit.
-	halvings map[string]int
+	// halvingsByNode is how often targetAppendBytes has been halved, for each follower with a reduced limit.
+	halvingsByNode map[string]int
 }
 
 func (l *appendLimits) maxBytes(node string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return filledAppendBytes >> l.halvings[node]
+	return targetAppendBytes >> l.halvingsByNode[node]
 }
 
 // recordFailure sets the smallest limit, unless the request was too small for its size to be the cause.
 func (l *appendLimits) recordFailure(node string, request *raft.AppendEntriesRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if payloadBytes(request.Entries...) > filledAppendBytes>>maxAppendHalvings {
-		l.halvings[node] = maxAppendHalvings
+	if payloadBytes(request.Entries...) > targetAppendBytes>>maxAppendHalvings {
+		l.halvingsByNode[node] = maxAppendHalvings
 	}
 }
 
@@ -135,21 +135,21 @@ func (l *appendLimits) recordResponse(node string, took, timeout time.Duration) 
 	defer l.mu.Unlock()
 	switch {
 	case took >= timeout/4:
-	case l.halvings[node] > 1:
-		l.halvings[node]--
+	case l.halvingsByNode[node] > 1:
+		l.halvingsByNode[node]--
 	default:
-		delete(l.halvings, node)
+		delete(l.halvingsByNode, node)
 	}
 }
 
-// skipConflicts makes the leader go back further after this node has rejected an append. Raft goes
+// skipConflictingEntries makes the leader go back further after this node has rejected an append. Raft goes
 // back one entry per round trip, and a former leader may have many uncommitted entries. Entries that
 // the node already has are ignored when they arrive again.
-func (g *dispatcher) skipConflicts(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
-	running := g.voters.raft.Load()
+func (g *rpcDispatcher) skipConflictingEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
+	running := g.voteFilter.raft.Load()
 	if running == nil || response.Success || response.LastLog < request.PrevLogEntry {
 		return
 	}
 	committed := max(running.CommitIndex(), g.snapshots.newest().index)
-	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, conflictSkip)))
+	response.LastLog = min(response.LastLog, max(committed, request.PrevLogEntry-min(request.PrevLogEntry, conflictSkipEntries)))
 }

@@ -6,26 +6,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cache keeps the newest entries in memory. Without it, the leader would read each entry back from
+// entryCache keeps the newest entries in memory. Without it, the leader would read each entry back from
 // disk once per follower, and once more as the predecessor of the next entry.
-type cache struct {
+type entryCache struct {
 	mu      sync.RWMutex
-	entries [cacheEntries]raft.Log
-	// last is the position of the newest entry, even if it is too large to keep.
-	last position
+	entries [entryCacheSize]raft.Log
+	// newest is the position of the newest entry, even if it is too large to keep.
+	newest logPosition
 }
 
 // lastPosition returns the position of the newest entry, or the zero value if it is unknown.
-func (c *cache) lastPosition() position {
+func (c *entryCache) lastPosition() logPosition {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.last
+	return c.newest
 }
 
-func (c *cache) get(index uint64, e *raft.Log) bool {
+func (c *entryCache) get(index uint64, e *raft.Log) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	kept := &c.entries[index%cacheEntries]
+	kept := &c.entries[index%entryCacheSize]
 	if kept.Index != index || index == 0 {
 		return false
 	}
@@ -33,13 +33,13 @@ func (c *cache) get(index uint64, e *raft.Log) bool {
 	return true
 }
 
-func (c *cache) put(entries []*raft.Log) {
+func (c *entryCache) put(entries []*raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range entries {
-		c.last = position{e.Index, e.Term}
-		slot := &c.entries[e.Index%cacheEntries]
-		if len(e.Data) > maxCachedEntry {
+		c.newest = logPosition{e.Index, e.Term}
+		slot := &c.entries[e.Index%entryCacheSize]
+		if len(e.Data) > maxCachedEntryBytes {
 			*slot = raft.Log{}
 			continue
 		}
@@ -47,11 +47,11 @@ func (c *cache) put(entries []*raft.Log) {
 	}
 }
 
-func (c *cache) drop(first, last uint64) {
+func (c *entryCache) dropRange(first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last.index >= first && c.last.index <= last {
-		c.last = position{}
+	if c.newest.index >= first && c.newest.index <= last {
+		c.newest = logPosition{}
 	}
 	for i := range c.entries {
 		if e := &c.entries[i]; e.Index >= first && e.Index <= last {

@@ -15,81 +15,82 @@ import (
 type streamClass uint8
 
 const (
-	classAppend    streamClass = 1
-	classHeartbeat streamClass = 2
-	classControl   streamClass = 3
+	streamClassAppend    streamClass = 1
+	streamClassHeartbeat streamClass = 2
+	streamClassControl   streamClass = 3
 )
 
-// call describes the destination and the timeout of a request.
-type call struct {
+// callSpec describes the destination and the timeout of a request.
+type callSpec struct {
 	node    string
 	class   streamClass
 	timeout time.Duration
 }
 
-// route is the key under which idle streams are pooled.
-type route struct {
+// streamPoolKey is the key under which idle streams are pooled.
+type streamPoolKey struct {
 	node  string
 	class streamClass
 }
 
-// pool caches idle streams. Each call has exclusive use of its stream. If a call fails, the stream is reset so
+// streamPool caches idle streams. Each call has exclusive use of its stream. If a call fails, the stream is reset so
 // that a delayed request cannot reach Raft and a delayed response cannot be read by the next call.
-type pool struct {
-	t *Transport
+type streamPool struct {
+	transport *Transport
 
-	mu     sync.Mutex
-	closed bool
-	idle   map[route][]*callStream
-	busy   map[*callStream]struct{}
+	mu          sync.Mutex
+	closed      bool
+	idleStreams map[streamPoolKey][]*callStream
+	busyStreams map[*callStream]struct{}
 }
 
 type callStream struct {
-	out   *peers.Outbound
-	frame []byte
+	outbound *peers.Outbound
+	frameBuf []byte
 }
 
 // call sends a request and decodes the response into response, on the caller's goroutine.
-func (p *pool) call(c call, encode func(dst []byte) []byte, response any) error {
-	s, err := p.take(c)
+func (p *streamPool) call(c callSpec, encode func(dst []byte) []byte, response any) error {
+	s, err := p.acquire(c)
 	if err != nil {
 		return err
 	}
 	if err := p.roundTrip(s, c, encode, response); err != nil {
-		p.drop(s)
+		p.discard(s)
 		return fmt.Errorf("raftwire: call to %s: %w", c.node, err)
 	}
-	p.put(s, c)
+	p.release(s, c)
 	return nil
 }
 
-func (p *pool) roundTrip(s *callStream, c call, encode func([]byte) []byte, response any) error {
-	deadline := p.t.after(c.timeout)
-	s.frame = endFrame(encode(beginFrame(s.frame[:0])))
-	if c.class != classAppend {
-		s.frame = pad(s.frame)
+func (p *streamPool) roundTrip(s *callStream, c callSpec, encode func([]byte) []byte, response any) error {
+	deadline := p.transport.deadlineAfter(c.timeout)
+	s.frameBuf = endFrame(encode(beginFrame(s.frameBuf[:0])))
+	if c.class != streamClassAppend {
+		s.frameBuf = prependPadding(s.frameBuf)
 	}
-	if err := write(s.out.Stream, s.frame, deadline); err != nil {
+	if err := writeFrame(s.outbound.Stream, s.frameBuf, deadline); err != nil {
 		return err
 	}
-	answer, err := read(s.out, deadline)
-	for err == nil && c.class == classControl && isPendingVote(answer) {
-		p.t.dispatcher.election.awaitPendingVote()
-		answer, err = read(s.out, p.t.after(c.timeout))
+	reply, err := readFrame(s.outbound, deadline)
+	for err == nil && c.class == streamClassControl && isPendingVote(reply) {
+		p.transport.dispatcher.electionTimer.extendForPendingVote()
+		reply, err = readFrame(s.outbound, p.transport.deadlineAfter(c.timeout))
 	}
-	if err == nil && peers.IsPadding(answer) {
-		answer, err = s.out.Read()
+	if err == nil && peers.IsPadding(reply) {
+		reply, err = s.outbound.Read()
 	}
 	if err != nil {
 		return err
 	}
-	return p.t.decode(answer, c.node, response)
+	return p.transport.decodeResponse(reply, c.node, response)
 }
 
-// pad prepends a peers.Padding frame.
-func pad(frame []byte) []byte { return append(transport.AppendFrame(nil, peers.Padding()), frame...) }
+func prependPadding(frame []byte) []byte {
+	return append(transport.AppendFrame(nil, peers.Padding()), frame...)
+}
 
-func write(stream transport.Stream, frame []byte, deadline time.Time) error {
+func writeFrame(stream transport.Stream, frame []byte, deadline time.Time) error {
 	if len(frame)-transport.FrameHeader > transport.MaxFrame {
 		return transport.ErrFrameTooLarge
 	}
@@ -100,92 +101,94 @@ func write(stream transport.Stream, frame []byte, deadline time.Time) error {
 	return err
 }
 
-func read(out *peers.Outbound, deadline time.Time) ([]byte, error) {
+func readFrame(out *peers.Outbound, deadline time.Time) ([]byte, error) {
 	if err := out.Stream.SetReadDeadline(deadline); err != nil {
 		return nil, err
 	}
 	return out.Read()
 }
 
-// take returns an idle stream, or opens a new one.
-func (p *pool) take(c call) (*callStream, error) {
-	if s, err := p.reuse(c); s != nil || err != nil {
+// acquire returns an idle stream, or opens a new one.
+func (p *streamPool) acquire(c callSpec) (*callStream, error) {
+	if s, err := p.acquireIdle(c); s != nil || err != nil {
 		return s, err
 	}
-	out, err := p.t.open(c.node, transport.PurposeRaft, c.timeout)
+	out, err := p.transport.openStream(c.node, transport.PurposeRaft, c.timeout)
 	if err != nil {
 		return nil, err
 	}
-	s := &callStream{out: out}
+	s := &callStream{outbound: out}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		out.Stream.Reset()
 		return nil, ErrStopped
 	}
-	p.busy[s] = struct{}{}
+	p.busyStreams[s] = struct{}{}
 	return s, nil
 }
 
-func (p *pool) reuse(c call) (*callStream, error) {
+func (p *streamPool) acquireIdle(c callSpec) (*callStream, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, ErrStopped
 	}
-	at := route{c.node, c.class}
-	for idle := p.idle[at]; len(idle) > 0; {
+	key := streamPoolKey{c.node, c.class}
+	for idle := p.idleStreams[key]; len(idle) > 0; {
 		s := idle[len(idle)-1]
 		idle = idle[:len(idle)-1]
-		p.idle[at] = idle
-		if s.out.Alive() {
-			p.busy[s] = struct{}{}
+		p.idleStreams[key] = idle
+		if s.outbound.Alive() {
+			p.busyStreams[s] = struct{}{}
 			return s, nil
 		}
 	}
 	return nil, nil
 }
 
-func (p *pool) put(s *callStream, c call) {
+func (p *streamPool) release(s *callStream, c callSpec) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.busy, s)
-	at := route{c.node, c.class}
-	if p.closed || len(p.idle[at]) >= maxIdleStreams {
-		s.out.Stream.Reset()
+	delete(p.busyStreams, s)
+	key := streamPoolKey{c.node, c.class}
+	if p.closed || len(p.idleStreams[key]) >= maxIdleStreams {
+		s.outbound.Stream.Reset()
 		return
 	}
-	p.idle[at] = append(p.idle[at], s)
+	p.idleStreams[key] = append(p.idleStreams[key], s)
 }
 
-func (p *pool) drop(s *callStream) {
-	s.out.Stream.Reset()
+func (p *streamPool) discard(s *callStream) {
+	s.outbound.Stream.Reset()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.busy, s)
+	delete(p.busyStreams, s)
 }
 
-func (p *pool) close() {
+func (p *streamPool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, idle := range p.idle {
+	for _, idle := range p.idleStreams {
 		for _, s := range idle {
-			s.out.Stream.Reset()
+			s.outbound.Stream.Reset()
 		}
 	}
-	p.idle = nil
-	for s := range p.busy {
-		s.out.Stream.Reset()
+	p.idleStreams = nil
+	for s := range p.busyStreams {
+		s.outbound.Stream.Reset()
 	}
 }
 
-// within returns a context that is canceled after d or when the transport closes.
-func (t *Transport) within(d time.Duration) (context.Context, context.CancelFunc) {
-	return clocks.WithTimeout(t.life, t.clock, d, lateError(d))
+// contextWithTimeout returns a context that is canceled after d or when the transport closes.
+func (t *Transport) contextWithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
+	return clocks.WithTimeout(t.ctx, t.clock, d, responseTimeoutError(d))
 }
 
-// lateError reports that a peer did not respond within the given time.
-type lateError time.Duration
+// responseTimeoutError reports that a peer did not respond within the given time.
+type responseTimeoutError time.Duration
 
-func (e lateError) Error() string { return fmt.Sprintf("no response within %v", time.Duration(e)) }
+func (e responseTimeoutError) Error() string {
+	return fmt.Sprintf("no response within %v", time.Duration(e))
+}

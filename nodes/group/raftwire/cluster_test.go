@@ -28,62 +28,62 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// cluster is a set of nodes on a simulated network, in virtual time. It checks that all nodes apply
+// testCluster is a set of nodes on a simulated network, in virtual time. It checks that all nodes apply
 // the same entry at each index.
-type cluster struct {
-	t     *testing.T
-	net   *simnet.Net
-	nodes map[string]*node
-	tune  func(*raftwire.Config)
+type testCluster struct {
+	t          *testing.T
+	net        *simnet.Net
+	nodes      map[string]*testNode
+	tuneConfig func(*raftwire.Config)
 }
 
-// node is a cluster member. Its disk persists across restarts.
-type node struct {
-	name string
-	c    *cluster
-	host *simnet.Host
-	// disk opens the stores at each start, and returns the function that closes them.
-	disk func() (raftwire.Stores, func())
+// testNode is a cluster member. Its disk persists across restarts.
+type testNode struct {
+	name    string
+	cluster *testCluster
+	host    *simnet.Host
+	// openStores opens the stores at each start, and returns the function that closes them.
+	openStores func() (raftwire.Stores, func())
 
-	raft    *raftwire.Raft
-	peers   *peers.Manager
-	machine *machine
-	end     func()
-	halted  chan string
+	raft        *raftwire.Raft
+	peers       *peers.Manager
+	machine     *recordingMachine
+	shutdown    func()
+	haltReasons chan string
 }
 
-// inCluster starts and bootstraps size nodes, then runs f.
-func inCluster(t *testing.T, size int, f func(t *testing.T, c *cluster)) {
+// withCluster starts and bootstraps size nodes, then runs f.
+func withCluster(t *testing.T, size int, f func(t *testing.T, c *testCluster)) {
 	t.Helper()
-	inTunedCluster(t, size, nil, f)
+	withTunedCluster(t, size, nil, f)
 }
 
-func inTunedCluster(t *testing.T, size int, tune func(*raftwire.Config), f func(t *testing.T, c *cluster)) {
+func withTunedCluster(t *testing.T, size int, tune func(*raftwire.Config), f func(t *testing.T, c *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, size)
-		c.tune = tune
+		c.tuneConfig = tune
 		defer c.stopAll()
 		c.startAll()
 		f(t, c)
 	})
 }
 
-func newCluster(t *testing.T, size int) *cluster {
+func newCluster(t *testing.T, size int) *testCluster {
 	t.Helper()
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = 200 * time.Microsecond
-	c := &cluster{t: t, net: simnet.New(clocks.Steady(), cfg), nodes: make(map[string]*node)}
+	c := &testCluster{t: t, net: simnet.New(clocks.Steady(), cfg), nodes: make(map[string]*testNode)}
 	t.Cleanup(c.net.Close)
 	for i := range size {
-		c.add(fmt.Sprintf("n%d", i+1))
+		c.addNode(fmt.Sprintf("n%d", i+1))
 	}
 	return c
 }
 
-func (c *cluster) add(name string) *node {
+func (c *testCluster) addNode(name string) *testNode {
 	store := memstore.New()
-	n := &node{name: name, c: c, host: c.net.Host(name, simnet.AsNode(name)), disk: func() (raftwire.Stores, func()) {
+	n := &testNode{name: name, cluster: c, host: c.net.Host(name, simnet.AsNode(name)), openStores: func() (raftwire.Stores, func()) {
 		return raftwire.Stores{Log: store, Stable: store, Snapshots: store}, func() {}
 	}}
 	c.nodes[name] = n
@@ -91,7 +91,7 @@ func (c *cluster) add(name string) *node {
 }
 
 // members returns the initial configuration and the address map for the existing nodes.
-func (c *cluster) members() (servers []raftwire.Server, addresses map[string]string) {
+func (c *testCluster) members() (servers []raftwire.Server, addresses map[string]string) {
 	addresses = make(map[string]string)
 	for name := range c.nodes {
 		servers = append(servers, raftwire.Server{Node: name, Address: name + ":1", Voter: true})
@@ -101,7 +101,7 @@ func (c *cluster) members() (servers []raftwire.Server, addresses map[string]str
 	return servers, addresses
 }
 
-func (c *cluster) startAll() {
+func (c *testCluster) startAll() {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		n.start()
@@ -114,28 +114,28 @@ func (c *cluster) startAll() {
 	}
 }
 
-func (c *cluster) stopAll() {
+func (c *testCluster) stopAll() {
 	for _, n := range c.nodes {
 		n.stop()
 	}
 }
 
-func (n *node) config() raftwire.Config {
+func (n *testNode) config() raftwire.Config {
 	cfg := raftwire.DefaultConfig()
 	cfg.Node, cfg.Address = n.name, n.name+":1"
-	if n.c.tune != nil {
-		n.c.tune(&cfg)
+	if n.cluster.tuneConfig != nil {
+		n.cluster.tuneConfig(&cfg)
 	}
 	return cfg
 }
 
-// mono runs in virtual time inside a synctest bubble.
-var mono = clockwork.NewRealClock()
+// monoClock runs in virtual time inside a synctest bubble.
+var monoClock = clockwork.NewRealClock()
 
-// clocksOf returns the machine's clocks, which are virtual inside a test.
-func clocksOf() clocks.Clocks { return clocks.Steady() }
+// testClocks returns the machine's clocks, which are virtual inside a test.
+func testClocks() clocks.Clocks { return clocks.Steady() }
 
-func logger() *slog.Logger {
+func newTestLogger() *slog.Logger {
 	if os.Getenv("RAFTWIRE_TEST_LOG") != "" {
 		return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
@@ -143,11 +143,11 @@ func logger() *slog.Logger {
 }
 
 // start starts a new process for the node.
-func (n *node) start() {
-	t := n.c.t
+func (n *testNode) start() {
+	t := n.cluster.t
 	t.Helper()
-	clocks := clocksOf()
-	log := logger().With("self", n.name)
+	clocks := testClocks()
+	log := newTestLogger().With("self", n.name)
 	pcfg := peers.DefaultConfig()
 	pcfg.Node, pcfg.Cluster, pcfg.Epoch = n.name, "c1", 1
 	m, err := peers.New(pcfg, peers.Deps{
@@ -156,11 +156,11 @@ func (n *node) start() {
 	})
 	require.NoError(t, err)
 	m.Identify(peerstest.AcceptAll(n.name))
-	stores, closeStores := n.disk()
+	stores, closeStores := n.openStores()
 	halted := make(chan string, 64)
-	machine := new(machine)
+	machine := new(recordingMachine)
 	r, err := raftwire.Open(n.config(), raftwire.Deps{
-		Peers: m, Stores: stores, Machine: machine, Clocks: clocks, Logger: log,
+		Peers: m, Stores: stores, StateMachine: machine, Clocks: clocks, Logger: log,
 		Halt: func(reason error) {
 			halted <- reason.Error()
 			runtime.Goexit()
@@ -174,10 +174,10 @@ func (n *node) start() {
 		defer close(served)
 		m.Serve(context.Background(), l)
 	}()
-	_, addresses := n.c.members()
+	_, addresses := n.cluster.members()
 	m.SetMembers(addresses)
-	n.raft, n.peers, n.machine, n.halted = r, m, machine, halted
-	n.end = func() {
+	n.raft, n.peers, n.machine, n.haltReasons = r, m, machine, halted
+	n.shutdown = func() {
 		r.Shutdown(context.Background())
 		m.Close()
 		<-served
@@ -186,52 +186,52 @@ func (n *node) start() {
 }
 
 // stop stops the node cleanly. A second call does nothing.
-func (n *node) stop() {
-	if n.end != nil {
-		n.end()
-		n.end, n.raft = nil, nil
+func (n *testNode) stop() {
+	if n.shutdown != nil {
+		n.shutdown()
+		n.shutdown, n.raft = nil, nil
 	}
 }
 
 // crash kills the process without notifying the other nodes.
-func (n *node) crash() {
-	n.c.net.Crash(n.name)
+func (n *testNode) crash() {
+	n.cluster.net.Crash(n.name)
 	n.stop()
 }
 
-func (c *cluster) up() []*node {
-	var up []*node
+func (c *testCluster) runningNodes() []*testNode {
+	var up []*testNode
 	for _, n := range c.nodes {
 		if n.raft != nil {
 			up = append(up, n)
 		}
 	}
-	slices.SortFunc(up, func(a, b *node) int { return len(a.name)*1000 + int(a.name[1]) - len(b.name)*1000 - int(b.name[1]) })
+	slices.SortFunc(up, func(a, b *testNode) int { return len(a.name)*1000 + int(a.name[1]) - len(b.name)*1000 - int(b.name[1]) })
 	return up
 }
 
-// until waits for a condition, for at most two minutes of virtual time.
-func (c *cluster) until(what string, condition func() bool) {
+// waitUntil waits for a condition, for at most two minutes of virtual time.
+func (c *testCluster) waitUntil(what string, condition func() bool) {
 	c.t.Helper()
 	for range 12000 {
 		if condition() {
 			return
 		}
-		pass(10 * time.Millisecond)
+		sleep(10 * time.Millisecond)
 	}
 	require.FailNow(c.t, "waited two minutes until "+what)
 }
 
-// pass advances virtual time by d.
-func pass(d time.Duration) { <-mono.After(d) }
+// sleep advances virtual time by d.
+func sleep(d time.Duration) { <-monoClock.After(d) }
 
-// leader waits for a leader that a majority follows and that commits entries.
-func (c *cluster) leader() *node {
+// waitForLeader waits for a leader that a majority follows and that commits entries.
+func (c *testCluster) waitForLeader() *testNode {
 	c.t.Helper()
-	var found *node
-	c.until("there is a leader", func() bool {
-		for _, n := range c.up() {
-			if !n.raft.Leading() {
+	var found *testNode
+	c.waitUntil("there is a leader", func() bool {
+		for _, n := range c.runningNodes() {
+			if !n.raft.IsLeader() {
 				continue
 			}
 			if _, _, err := n.raft.Propose([]byte("lead")).Wait(); err == nil {
@@ -244,10 +244,10 @@ func (c *cluster) leader() *node {
 	return found
 }
 
-func (c *cluster) follower() *node {
+func (c *testCluster) anyFollower() *testNode {
 	c.t.Helper()
-	leader := c.leader()
-	for _, n := range c.up() {
+	leader := c.waitForLeader()
+	for _, n := range c.runningNodes() {
 		if n != leader {
 			return n
 		}
@@ -257,10 +257,10 @@ func (c *cluster) follower() *node {
 }
 
 // propose commits data through the current leader.
-func (c *cluster) propose(data string) uint64 {
+func (c *testCluster) propose(data string) uint64 {
 	c.t.Helper()
 	for range 100 {
-		if _, index, err := c.leader().raft.Propose([]byte(data)).Wait(); err == nil {
+		if _, index, err := c.waitForLeader().raft.Propose([]byte(data)).Wait(); err == nil {
 			return index
 		}
 	}
@@ -268,14 +268,14 @@ func (c *cluster) propose(data string) uint64 {
 	return 0
 }
 
-// agreed waits until all running nodes have applied index, then compares their state machines.
-func (c *cluster) agreed(index uint64) {
+// requireConverged waits until all running nodes have applied index, then compares their state machines.
+func (c *testCluster) requireConverged(index uint64) {
 	c.t.Helper()
-	for _, n := range c.up() {
-		c.until(fmt.Sprintf("%s has applied %d", n.name, index), func() bool { return n.machine.last() >= index })
+	for _, n := range c.runningNodes() {
+		c.waitUntil(fmt.Sprintf("%s has applied %d", n.name, index), func() bool { return n.machine.lastIndex() >= index })
 	}
-	seen := make(map[uint64]entry)
-	for _, n := range c.up() {
+	seen := make(map[uint64]appliedEntry)
+	for _, n := range c.runningNodes() {
 		for _, e := range n.machine.state().Entries {
 			if other, ok := seen[e.Index]; ok {
 				require.Equal(c.t, other, e, "%s applied something else at %d", n.name, e.Index)
@@ -286,126 +286,126 @@ func (c *cluster) agreed(index uint64) {
 }
 
 // isolate disconnects a node from all others.
-func (c *cluster) isolate(alone *node) {
+func (c *testCluster) isolate(isolated *testNode) {
 	for name := range c.nodes {
-		if name != alone.name {
-			c.net.Partition(alone.name, name)
+		if name != isolated.name {
+			c.net.Partition(isolated.name, name)
 		}
 	}
 }
 
-// machine is a state machine that records every applied entry.
-type machine struct {
-	mu       sync.Mutex
-	now      state
-	restores int
-	// held is closed by the test to unblock Apply.
-	held chan struct{}
-	// at is the proposal time of the next entry to be applied.
-	at int64
+// recordingMachine records every applied entry.
+type recordingMachine struct {
+	mu           sync.Mutex
+	current      machineState
+	restoreCount int
+	// unblockApplyCh is closed by the test to unblock Apply.
+	unblockApplyCh chan struct{}
+	// nextProposedAt is the proposal time of the next entry to be applied.
+	nextProposedAt int64
 }
 
-type state struct {
-	Last    uint64
-	Entries []entry
-	Notes   int
+type machineState struct {
+	LastIndex   uint64
+	Entries     []appliedEntry
+	ConfigCount int
 }
 
-type entry struct {
+type appliedEntry struct {
 	Index, Term uint64
 	Data        string
-	// At is the proposal time in Unix nanoseconds, or 0 if it was not recorded.
-	At int64
+	// ProposedAt is the proposal time in Unix nanoseconds, or 0 if it was not recorded.
+	ProposedAt int64
 }
 
 const (
-	// halting is an entry that simulates a crash during Apply.
-	halting = "halting"
-	// holding is an entry whose Apply blocks until machine.held is closed.
-	holding = "holding"
+	// haltingEntry is an entry that simulates a crash during Apply.
+	haltingEntry = "halting"
+	// blockingEntry is an entry whose Apply blocks until recordingMachine.unblockApplyCh is closed.
+	blockingEntry = "holding"
 )
 
-func (m *machine) ProposedAt(wall time.Time, _ []byte) {
-	m.at = 0
+func (m *recordingMachine) SetProposalInfo(wall time.Time, _ []byte) {
+	m.nextProposedAt = 0
 	if !wall.IsZero() {
-		m.at = wall.UnixNano()
+		m.nextProposedAt = wall.UnixNano()
 	}
 }
 
-func (m *machine) Apply(index, term uint64, data []byte) any {
+func (m *recordingMachine) Apply(index, term uint64, data []byte) any {
 	switch string(data) {
-	case halting:
+	case haltingEntry:
 		runtime.Goexit()
-	case holding:
-		<-m.held
+	case blockingEntry:
+		<-m.unblockApplyCh
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.advance(index)
-	m.now.Entries = append(m.now.Entries, entry{index, term, string(data), m.at})
+	m.advanceIndex(index)
+	m.current.Entries = append(m.current.Entries, appliedEntry{index, term, string(data), m.nextProposedAt})
 	return "applied " + string(data)
 }
 
-func (m *machine) NoteConfiguration(index uint64) {
+func (m *recordingMachine) ApplyConfiguration(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.advance(index)
-	m.now.Notes++
+	m.advanceIndex(index)
+	m.current.ConfigCount++
 }
 
-func (m *machine) advance(index uint64) {
-	if index <= m.now.Last {
-		panic(fmt.Sprintf("index %d after %d", index, m.now.Last))
+func (m *recordingMachine) advanceIndex(index uint64) {
+	if index <= m.current.LastIndex {
+		panic(fmt.Sprintf("index %d after %d", index, m.current.LastIndex))
 	}
-	m.now.Last = index
+	m.current.LastIndex = index
 }
 
-func (m *machine) Snapshot() (raftwire.Image, error) {
+func (m *recordingMachine) Snapshot() (raftwire.SnapshotImage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// Entries are only appended, so the contents of this slice never change.
-	return image(m.now), nil
+	return machineImage(m.current), nil
 }
 
-func (m *machine) Restore(index, _ uint64, r io.Reader) error {
-	var restored state
+func (m *recordingMachine) Restore(index, _ uint64, r io.Reader) error {
+	var restored machineState
 	if err := json.NewDecoder(r).Decode(&restored); err != nil {
 		return err
 	}
-	if restored.Last > index {
-		return fmt.Errorf("image of %d in a snapshot of %d", restored.Last, index)
+	if restored.LastIndex > index {
+		return fmt.Errorf("image of %d in a snapshot of %d", restored.LastIndex, index)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if index < m.now.Last {
-		panic(fmt.Sprintf("moved back from %d to %d", m.now.Last, index))
+	if index < m.current.LastIndex {
+		panic(fmt.Sprintf("moved back from %d to %d", m.current.LastIndex, index))
 	}
-	m.now = restored
-	m.restores++
+	m.current = restored
+	m.restoreCount++
 	return nil
 }
 
-func (m *machine) state() state {
+func (m *recordingMachine) state() machineState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now
+	return m.current
 }
 
-func (m *machine) last() uint64 { return m.state().Last }
+func (m *recordingMachine) lastIndex() uint64 { return m.state().LastIndex }
 
-func (m *machine) has(data string) bool {
-	return slices.ContainsFunc(m.state().Entries, func(e entry) bool { return e.Data == data })
+func (m *recordingMachine) hasApplied(data string) bool {
+	return slices.ContainsFunc(m.state().Entries, func(e appliedEntry) bool { return e.Data == data })
 }
 
-type image state
+type machineImage machineState
 
-func (i image) WriteSnapshot(w io.Writer) error { return json.NewEncoder(w).Encode(i) }
+func (i machineImage) WriteSnapshot(w io.Writer) error { return json.NewEncoder(w).Encode(i) }
 
 var _ raftwire.Peers = (*peers.Manager)(nil)
 
-// speak opens a raft stream from one node to another and sends frames on it.
-func (n *node) speak(to string, purpose transport.Purpose, frames ...[]byte) *peers.Outbound {
-	t := n.c.t
+// sendFrames opens a raft stream from one node to another and sends frames on it.
+func (n *testNode) sendFrames(to string, purpose transport.Purpose, frames ...[]byte) *peers.Outbound {
+	t := n.cluster.t
 	t.Helper()
 	out, err := n.peers.Open(t.Context(), to, lockstepv1.Hello_KIND_PEER, purpose, nil)
 	require.NoError(t, err)

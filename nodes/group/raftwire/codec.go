@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// message identifies the type of a Raft message. Each frame contains a type byte followed by the
+// messageType identifies the type of a Raft message. Each frame contains a type byte followed by the
 // fields listed below. Integers are uvarints unless stated otherwise.
 //
 //	append       term prevIndex prevTerm commit count, then the entries:
@@ -24,68 +24,68 @@ import (
 //	failure      length, text
 //
 // Entries are contiguous: the index of the first one is prevIndex+1. A message does not name its
-// sender, because the stream belongs to a known node. Any number of pendingVote frames may precede a voteReply.
-type message byte
+// sender, because the stream belongs to a known node. Any number of pending-vote frames may precede a voteReply.
+type messageType byte
 
 const (
-	msgAppend          message = 1
-	msgAppendReply     message = 2
-	msgVote            message = 3
-	msgVoteReply       message = 4
-	msgPreVote         message = 5
-	msgPreVoteReply    message = 6
-	msgTimeoutNow      message = 7
-	msgTimeoutNowReply message = 8
-	msgInstall         message = 9
-	msgInstallReply    message = 10
-	msgFailure         message = 11
+	msgAppend          messageType = 1
+	msgAppendReply     messageType = 2
+	msgVote            messageType = 3
+	msgVoteReply       messageType = 4
+	msgPreVote         messageType = 5
+	msgPreVoteReply    messageType = 6
+	msgTimeoutNow      messageType = 7
+	msgTimeoutNowReply messageType = 8
+	msgInstall         messageType = 9
+	msgInstallReply    messageType = 10
+	msgFailure         messageType = 11
 )
 
 const (
-	flagSuccess        = 1
-	flagNoRetryBackoff = 2
-	flagTransfer       = 1
+	flagSuccess            = 1
+	flagNoRetryBackoff     = 2
+	flagLeadershipTransfer = 1
 )
 
 // errMalformed is wrapped by every decoding error.
 var errMalformed = errors.New("raftwire: malformed message on a raft stream")
 
-// cursor decodes the fields of a frame in order. After the first error, its methods return zero values.
-type cursor struct {
-	rest []byte
-	err  error
+// frameDecoder decodes the fields of a frame in order. After the first error, its methods return zero values.
+type frameDecoder struct {
+	remaining []byte
+	err       error
 }
 
-func (c *cursor) fail(format string, args ...any) {
+func (c *frameDecoder) fail(format string, args ...any) {
 	if c.err == nil {
 		c.err = fmt.Errorf("%w: "+format, append([]any{errMalformed}, args...)...)
-		c.rest = nil
+		c.remaining = nil
 	}
 }
 
-func (c *cursor) uint() uint64 {
-	v, n := binary.Uvarint(c.rest)
+func (c *frameDecoder) readUvarint() uint64 {
+	v, n := binary.Uvarint(c.remaining)
 	if n <= 0 {
 		c.fail("truncated or overlong integer")
 		return 0
 	}
-	c.rest = c.rest[n:]
+	c.remaining = c.remaining[n:]
 	return v
 }
 
-func (c *cursor) byte() byte {
-	if len(c.rest) == 0 {
+func (c *frameDecoder) readByte() byte {
+	if len(c.remaining) == 0 {
 		c.fail("truncated")
 		return 0
 	}
-	b := c.rest[0]
-	c.rest = c.rest[1:]
+	b := c.remaining[0]
+	c.remaining = c.remaining[1:]
 	return b
 }
 
-// flags reads a flags byte and fails if any bit outside the known mask is set.
-func (c *cursor) flags(known byte) byte {
-	b := c.byte()
+// readFlags reads a flags byte and fails if any bit outside the known mask is set.
+func (c *frameDecoder) readFlags(known byte) byte {
+	b := c.readByte()
 	if b&^known != 0 {
 		c.fail("unknown flags %#x", b)
 		return 0
@@ -93,51 +93,51 @@ func (c *cursor) flags(known byte) byte {
 	return b
 }
 
-// bytes reads a length-prefixed byte string. It returns nil if the length is zero.
-func (c *cursor) bytes() []byte {
-	n := c.uint()
-	if n > uint64(len(c.rest)) {
-		c.fail("length %d, %d bytes left", n, len(c.rest))
+// readBytes reads a length-prefixed byte string. It returns nil if the length is zero.
+func (c *frameDecoder) readBytes() []byte {
+	n := c.readUvarint()
+	if n > uint64(len(c.remaining)) {
+		c.fail("length %d, %d bytes left", n, len(c.remaining))
 		return nil
 	}
 	if n == 0 {
 		return nil
 	}
-	b := c.rest[:n:n]
-	c.rest = c.rest[n:]
+	b := c.remaining[:n:n]
+	c.remaining = c.remaining[n:]
 	return b
 }
 
-// end returns the first decoding error, or an error if the frame has trailing bytes.
-func (c *cursor) end() error {
-	if len(c.rest) > 0 {
-		c.fail("%d trailing bytes", len(c.rest))
+// finish returns the first decoding error, or an error if the frame has trailing bytes.
+func (c *frameDecoder) finish() error {
+	if len(c.remaining) > 0 {
+		c.fail("%d trailing bytes", len(c.remaining))
 	}
 	return c.err
 }
 
-func bit(on bool, flag byte) byte {
+func flagIf(on bool, flag byte) byte {
 	if on {
 		return flag
 	}
 	return 0
 }
 
-func appendUints(dst []byte, values ...uint64) []byte {
+func appendUvarints(dst []byte, values ...uint64) []byte {
 	for _, v := range values {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	return dst
 }
 
-func appendBytes(dst, data []byte) []byte {
+func appendLengthPrefixed(dst, data []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(data))), data...)
 }
 
-// header returns the RPC header that names the sender. Raft reads the sender's address from it.
+// newRPCHeader returns the RPC header that names the sender. Raft reads the sender's address from it.
 // Within Raft a node's ID serves as its address, so that a vote is bound to the node and not to its
 // network address.
-func header(node []byte) raft.RPCHeader {
+func newRPCHeader(node []byte) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: node, Addr: node}
 }
 

@@ -14,16 +14,16 @@ func encodeReply(dst []byte, response raft.RPCResponse) []byte {
 	}
 	switch r := response.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		dst = appendUints(append(dst, byte(msgAppendReply)), r.Term, r.LastLog)
-		return append(dst, bit(r.Success, flagSuccess)|bit(r.NoRetryBackoff, flagNoRetryBackoff))
+		dst = appendUvarints(append(dst, byte(msgAppendReply)), r.Term, r.LastLog)
+		return append(dst, flagIf(r.Success, flagSuccess)|flagIf(r.NoRetryBackoff, flagNoRetryBackoff))
 	case *raft.RequestVoteResponse:
-		return append(appendUints(append(dst, byte(msgVoteReply)), r.Term), bit(r.Granted, flagSuccess))
+		return append(appendUvarints(append(dst, byte(msgVoteReply)), r.Term), flagIf(r.Granted, flagSuccess))
 	case *raft.RequestPreVoteResponse:
-		return append(appendUints(append(dst, byte(msgPreVoteReply)), r.Term), bit(r.Granted, flagSuccess))
+		return append(appendUvarints(append(dst, byte(msgPreVoteReply)), r.Term), flagIf(r.Granted, flagSuccess))
 	case *raft.TimeoutNowResponse:
 		return append(dst, byte(msgTimeoutNowReply))
 	case *raft.InstallSnapshotResponse:
-		return append(appendUints(append(dst, byte(msgInstallReply)), r.Term), bit(r.Success, flagSuccess))
+		return append(appendUvarints(append(dst, byte(msgInstallReply)), r.Term), flagIf(r.Success, flagSuccess))
 	default:
 		panic(fmt.Sprintf("raftwire: cannot encode response type %T", r))
 	}
@@ -31,7 +31,7 @@ func encodeReply(dst []byte, response raft.RPCResponse) []byte {
 
 func encodeFailure(dst []byte, err error) []byte {
 	text := err.Error()
-	return appendBytes(append(dst, byte(msgFailure)), []byte(text[:min(len(text), maxFailure)]))
+	return appendLengthPrefixed(append(dst, byte(msgFailure)), []byte(text[:min(len(text), maxFailureTextBytes)]))
 }
 
 // remoteError is an error that the other node returned.
@@ -43,13 +43,13 @@ func (e *remoteError) Error() string { return "raftwire: peer returned an error:
 // decodeReply decodes frame into response and returns the reply's term, if any. It panics on an
 // unknown response type.
 func decodeReply(frame []byte, response any) (term uint64, err error) {
-	c := cursor{rest: frame}
-	kind := message(c.byte())
+	c := frameDecoder{remaining: frame}
+	kind := messageType(c.readByte())
 	if kind == msgFailure {
-		text := string(c.bytes())
-		return 0, cmp.Or(c.end(), error(&remoteError{text}))
+		text := string(c.readBytes())
+		return 0, cmp.Or(c.finish(), error(&remoteError{text}))
 	}
-	want := func(expected message) {
+	want := func(expected messageType) {
 		if kind != expected {
 			c.fail("got reply type %d, expected %d", kind, expected)
 		}
@@ -57,27 +57,27 @@ func decodeReply(frame []byte, response any) (term uint64, err error) {
 	switch r := response.(type) {
 	case *raft.AppendEntriesResponse:
 		want(msgAppendReply)
-		r.Term, r.LastLog = c.uint(), c.uint()
-		flags := c.flags(flagSuccess | flagNoRetryBackoff)
+		r.Term, r.LastLog = c.readUvarint(), c.readUvarint()
+		flags := c.readFlags(flagSuccess | flagNoRetryBackoff)
 		term = r.Term
 		r.Success = flags&flagSuccess != 0
 		r.NoRetryBackoff = flags&flagNoRetryBackoff != 0
 	case *raft.RequestVoteResponse:
 		want(msgVoteReply)
-		term = c.uint()
-		r.Term, r.Granted = term, c.flags(flagSuccess) != 0
+		term = c.readUvarint()
+		r.Term, r.Granted = term, c.readFlags(flagSuccess) != 0
 	case *raft.RequestPreVoteResponse:
 		want(msgPreVoteReply)
-		term = c.uint()
-		r.Term, r.Granted = term, c.flags(flagSuccess) != 0
+		term = c.readUvarint()
+		r.Term, r.Granted = term, c.readFlags(flagSuccess) != 0
 	case *raft.TimeoutNowResponse:
 		want(msgTimeoutNowReply)
 	case *raft.InstallSnapshotResponse:
 		want(msgInstallReply)
-		term = c.uint()
-		r.Term, r.Success = term, c.flags(flagSuccess) != 0
+		term = c.readUvarint()
+		r.Term, r.Success = term, c.readFlags(flagSuccess) != 0
 	default:
 		panic(fmt.Sprintf("raftwire: cannot decode response type %T", r))
 	}
-	return term, c.end()
+	return term, c.finish()
 }

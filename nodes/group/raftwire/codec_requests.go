@@ -9,13 +9,13 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// clampCommit caps the request's commit index at its last entry (rule U7). The two logs are only known
+// clampCommitIndex caps the request's commit index at its last entry (rule U7). The two logs are only known
 // to match up to that entry, so the follower must not commit anything after it.
-func clampCommit(a *raft.AppendEntriesRequest) {
+func clampCommitIndex(a *raft.AppendEntriesRequest) {
 	a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 }
 
-// encodeAppend encodes an append request, capping its commit index as clampCommit does. It does not
+// encodeAppend encodes an append request, capping its commit index as clampCommitIndex does. It does not
 // modify the request, which Raft is still using.
 func encodeAppend(dst []byte, a *raft.AppendEntriesRequest) []byte {
 	dst = append(dst, byte(msgAppend))
@@ -23,48 +23,48 @@ func encodeAppend(dst []byte, a *raft.AppendEntriesRequest) []byte {
 	if commit < a.LeaderCommitIndex {
 		testprobe.Reached(testprobe.RaftCommitClamped)
 	}
-	dst = appendUints(dst, a.Term, a.PrevLogEntry, a.PrevLogTerm, commit, uint64(len(a.Entries)))
+	dst = appendUvarints(dst, a.Term, a.PrevLogEntry, a.PrevLogTerm, commit, uint64(len(a.Entries)))
 	for _, e := range a.Entries {
-		dst = appendUints(dst, e.Term)
+		dst = appendUvarints(dst, e.Term)
 		dst = append(dst, byte(e.Type))
-		dst = appendBytes(dst, e.Data)
-		dst = appendBytes(dst, e.Extensions)
+		dst = appendLengthPrefixed(dst, e.Data)
+		dst = appendLengthPrefixed(dst, e.Extensions)
 	}
 	return dst
 }
 
 // decodeAppend decodes an append request. The result does not alias frame.
 func decodeAppend(frame, node []byte) (*raft.AppendEntriesRequest, error) {
-	c := cursor{rest: frame}
-	a := &raft.AppendEntriesRequest{RPCHeader: header(node)}
-	a.Term = c.uint()
-	a.PrevLogEntry = c.uint()
-	a.PrevLogTerm = c.uint()
-	a.LeaderCommitIndex = c.uint()
-	count := c.uint()
+	c := frameDecoder{remaining: frame}
+	a := &raft.AppendEntriesRequest{RPCHeader: newRPCHeader(node)}
+	a.Term = c.readUvarint()
+	a.PrevLogEntry = c.readUvarint()
+	a.PrevLogTerm = c.readUvarint()
+	a.LeaderCommitIndex = c.readUvarint()
+	count := c.readUvarint()
 	switch {
 	case c.err != nil:
 		return nil, c.err
-	case count > maxEntries:
-		c.fail("%d entries exceed the limit of %d", count, maxEntries)
+	case count > maxEntriesPerAppend:
+		c.fail("%d entries exceed the limit of %d", count, maxEntriesPerAppend)
 	case a.PrevLogEntry+count < a.PrevLogEntry:
 		c.fail("index overflow")
 	case count > 0:
-		c.rest = bytes.Clone(c.rest)
+		c.remaining = bytes.Clone(c.remaining)
 		decodeEntries(&c, a, int(count))
 	}
-	if err := c.end(); err != nil {
+	if err := c.finish(); err != nil {
 		return nil, err
 	}
-	clampCommit(a)
+	clampCommitIndex(a)
 	return a, nil
 }
 
-func decodeEntries(c *cursor, a *raft.AppendEntriesRequest, count int) {
+func decodeEntries(c *frameDecoder, a *raft.AppendEntriesRequest, count int) {
 	// An entry takes at least four bytes. This check bounds the allocation by a multiple of the
 	// received bytes.
-	if count > len(c.rest)/4 {
-		c.fail("%d entries cannot fit in %d bytes", count, len(c.rest))
+	if count > len(c.remaining)/4 {
+		c.fail("%d entries cannot fit in %d bytes", count, len(c.remaining))
 		return
 	}
 	entries := make([]raft.Log, count)
@@ -72,10 +72,10 @@ func decodeEntries(c *cursor, a *raft.AppendEntriesRequest, count int) {
 	for i := range entries {
 		e := &entries[i]
 		e.Index = a.PrevLogEntry + uint64(i) + 1
-		e.Term = c.uint()
-		e.Type = raft.LogType(c.byte())
-		e.Data = c.bytes()
-		e.Extensions = c.bytes()
+		e.Term = c.readUvarint()
+		e.Type = raft.LogType(c.readByte())
+		e.Data = c.readBytes()
+		e.Extensions = c.readBytes()
 		if c.err != nil {
 			return
 		}
@@ -101,31 +101,31 @@ func checkEntry(e *raft.Log) error {
 }
 
 func encodeVote(dst []byte, r *raft.RequestVoteRequest) []byte {
-	dst = appendUints(append(dst, byte(msgVote)), r.Term, r.LastLogIndex, r.LastLogTerm)
-	return append(dst, bit(r.LeadershipTransfer, flagTransfer))
+	dst = appendUvarints(append(dst, byte(msgVote)), r.Term, r.LastLogIndex, r.LastLogTerm)
+	return append(dst, flagIf(r.LeadershipTransfer, flagLeadershipTransfer))
 }
 
 func decodeVote(frame, node []byte) (*raft.RequestVoteRequest, error) {
-	c := cursor{rest: frame}
-	r := &raft.RequestVoteRequest{RPCHeader: header(node)}
-	r.Term = c.uint()
-	r.LastLogIndex = c.uint()
-	r.LastLogTerm = c.uint()
-	r.LeadershipTransfer = c.flags(flagTransfer) != 0
-	return r, c.end()
+	c := frameDecoder{remaining: frame}
+	r := &raft.RequestVoteRequest{RPCHeader: newRPCHeader(node)}
+	r.Term = c.readUvarint()
+	r.LastLogIndex = c.readUvarint()
+	r.LastLogTerm = c.readUvarint()
+	r.LeadershipTransfer = c.readFlags(flagLeadershipTransfer) != 0
+	return r, c.finish()
 }
 
 func encodePreVote(dst []byte, r *raft.RequestPreVoteRequest) []byte {
-	return appendUints(append(dst, byte(msgPreVote)), r.Term, r.LastLogIndex, r.LastLogTerm)
+	return appendUvarints(append(dst, byte(msgPreVote)), r.Term, r.LastLogIndex, r.LastLogTerm)
 }
 
 func decodePreVote(frame, node []byte) (*raft.RequestPreVoteRequest, error) {
-	c := cursor{rest: frame}
-	r := &raft.RequestPreVoteRequest{RPCHeader: header(node)}
-	r.Term = c.uint()
-	r.LastLogIndex = c.uint()
-	r.LastLogTerm = c.uint()
-	return r, c.end()
+	c := frameDecoder{remaining: frame}
+	r := &raft.RequestPreVoteRequest{RPCHeader: newRPCHeader(node)}
+	r.Term = c.readUvarint()
+	r.LastLogIndex = c.readUvarint()
+	r.LastLogTerm = c.readUvarint()
+	return r, c.finish()
 }
 
 func encodeTimeoutNow(dst []byte, _ *raft.TimeoutNowRequest) []byte {
@@ -133,26 +133,26 @@ func encodeTimeoutNow(dst []byte, _ *raft.TimeoutNowRequest) []byte {
 }
 
 func decodeTimeoutNow(frame, node []byte) (*raft.TimeoutNowRequest, error) {
-	c := cursor{rest: frame}
-	return &raft.TimeoutNowRequest{RPCHeader: header(node)}, c.end()
+	c := frameDecoder{remaining: frame}
+	return &raft.TimeoutNowRequest{RPCHeader: newRPCHeader(node)}, c.finish()
 }
 
 func encodeInstall(dst []byte, r *raft.InstallSnapshotRequest) []byte {
-	dst = appendUints(append(dst, byte(msgInstall)), uint64(r.SnapshotVersion), r.Term,
+	dst = appendUvarints(append(dst, byte(msgInstall)), uint64(r.SnapshotVersion), r.Term,
 		r.LastLogIndex, r.LastLogTerm, r.ConfigurationIndex, uint64(r.Size))
-	return appendBytes(dst, r.Configuration)
+	return appendLengthPrefixed(dst, r.Configuration)
 }
 
 func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
-	c := cursor{rest: frame}
-	r := &raft.InstallSnapshotRequest{RPCHeader: header(node)}
-	version := c.uint()
-	r.Term = c.uint()
-	r.LastLogIndex = c.uint()
-	r.LastLogTerm = c.uint()
-	r.ConfigurationIndex = c.uint()
-	size := c.uint()
-	r.Configuration = bytes.Clone(c.bytes())
+	c := frameDecoder{remaining: frame}
+	r := &raft.InstallSnapshotRequest{RPCHeader: newRPCHeader(node)}
+	version := c.readUvarint()
+	r.Term = c.readUvarint()
+	r.LastLogIndex = c.readUvarint()
+	r.LastLogTerm = c.readUvarint()
+	r.ConfigurationIndex = c.readUvarint()
+	size := c.readUvarint()
+	r.Configuration = bytes.Clone(c.readBytes())
 	r.SnapshotVersion, r.Size = raft.SnapshotVersion(version), int64(size)
 	switch {
 	case c.err != nil:
@@ -162,14 +162,14 @@ func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
 		c.fail("invalid snapshot size %d", size)
 	case r.LastLogIndex == 0 || r.LastLogTerm == 0:
 		c.fail("empty snapshot")
-	case len(r.Configuration) > maxConfiguration:
+	case len(r.Configuration) > maxConfigurationBytes:
 		c.fail("configuration too large (%d bytes)", len(r.Configuration))
 	default:
 		if err := checkConfiguration(r.Configuration); err != nil {
 			c.fail("%v", err)
 		}
 	}
-	return r, c.end()
+	return r, c.finish()
 }
 
 // decodeRequest decodes any request except a snapshot installation.
@@ -177,7 +177,7 @@ func decodeRequest(frame, node []byte) (any, error) {
 	if len(frame) == 0 {
 		return nil, fmt.Errorf("%w: empty frame", errMalformed)
 	}
-	switch kind, body := message(frame[0]), frame[1:]; kind {
+	switch kind, body := messageType(frame[0]), frame[1:]; kind {
 	case msgAppend:
 		return decodeAppend(body, node)
 	case msgVote:

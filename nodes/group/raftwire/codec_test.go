@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var testNode = []byte("n1")
+var testNodeID = []byte("n1")
 
 func generateEntries(t *rapid.T, prev uint64) []*raft.Log {
 	kinds := []raft.LogType{raft.LogCommand, raft.LogNoop, raft.LogBarrier}
@@ -36,12 +36,12 @@ func TestProp_AppendRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		prev := rapid.Uint64Range(0, 1<<62).Draw(t, "prev")
 		sent := &raft.AppendEntriesRequest{
-			RPCHeader: header(testNode), Term: rapid.Uint64().Draw(t, "term"),
+			RPCHeader: newRPCHeader(testNodeID), Term: rapid.Uint64().Draw(t, "term"),
 			PrevLogEntry: prev, PrevLogTerm: rapid.Uint64().Draw(t, "prevTerm"),
 			LeaderCommitIndex: rapid.Uint64Range(0, prev).Draw(t, "commit"),
 			Entries:           generateEntries(t, prev),
 		}
-		got, err := decodeRequest(encodeAppend(nil, sent), testNode)
+		got, err := decodeRequest(encodeAppend(nil, sent), testNodeID)
 		require.NoError(t, err)
 		require.Equal(t, sent, got)
 	})
@@ -51,39 +51,39 @@ func TestProp_OtherRequestsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := rapid.Uint64()
 		vote := &raft.RequestVoteRequest{
-			RPCHeader: header(testNode), Term: number.Draw(t, "term"), LastLogIndex: number.Draw(t, "index"),
+			RPCHeader: newRPCHeader(testNodeID), Term: number.Draw(t, "term"), LastLogIndex: number.Draw(t, "index"),
 			LastLogTerm: number.Draw(t, "last"), LeadershipTransfer: rapid.Bool().Draw(t, "transfer"),
 		}
-		got, err := decodeRequest(encodeVote(nil, vote), testNode)
+		got, err := decodeRequest(encodeVote(nil, vote), testNodeID)
 		require.NoError(t, err)
 		require.Equal(t, vote, got)
 
 		pre := &raft.RequestPreVoteRequest{
-			RPCHeader: header(testNode), Term: vote.Term, LastLogIndex: vote.LastLogIndex, LastLogTerm: vote.LastLogTerm,
+			RPCHeader: newRPCHeader(testNodeID), Term: vote.Term, LastLogIndex: vote.LastLogIndex, LastLogTerm: vote.LastLogTerm,
 		}
-		got, err = decodeRequest(encodePreVote(nil, pre), testNode)
+		got, err = decodeRequest(encodePreVote(nil, pre), testNodeID)
 		require.NoError(t, err)
 		require.Equal(t, pre, got)
 
-		now := &raft.TimeoutNowRequest{RPCHeader: header(testNode)}
-		got, err = decodeRequest(encodeTimeoutNow(nil, now), testNode)
+		now := &raft.TimeoutNowRequest{RPCHeader: newRPCHeader(testNodeID)}
+		got, err = decodeRequest(encodeTimeoutNow(nil, now), testNodeID)
 		require.NoError(t, err)
 		require.Equal(t, now, got)
 	})
 }
 
 func TestInstallRoundTrip(t *testing.T) {
-	sent := installRequest(7, 100, 6, 1234)
+	sent := newInstallRequest(7, 100, 6, 1234)
 	frame := encodeInstall(nil, sent)
-	got, err := decodeInstall(frame[1:], testNode)
+	got, err := decodeInstall(frame[1:], testNodeID)
 	require.NoError(t, err)
 	require.Equal(t, sent, got)
 }
 
-func installRequest(term, index, lastTerm uint64, size int64) *raft.InstallSnapshotRequest {
+func newInstallRequest(term, index, lastTerm uint64, size int64) *raft.InstallSnapshotRequest {
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a"}, {ID: "n2", Address: "b"}}}
 	return &raft.InstallSnapshotRequest{
-		RPCHeader: header(testNode), SnapshotVersion: raft.SnapshotVersionMax, Term: term,
+		RPCHeader: newRPCHeader(testNodeID), SnapshotVersion: raft.SnapshotVersionMax, Term: term,
 		LastLogIndex: index, LastLogTerm: lastTerm, Size: size,
 		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
 	}
@@ -94,31 +94,31 @@ func TestProp_RepliesRoundTrip(t *testing.T) {
 		term, yes, other := rapid.Uint64().Draw(t, "term"), rapid.Bool().Draw(t, "yes"), rapid.Bool().Draw(t, "other")
 		appended := &raft.AppendEntriesResponse{Term: term, LastLog: rapid.Uint64().Draw(t, "last"), Success: yes, NoRetryBackoff: other}
 		var gotAppended raft.AppendEntriesResponse
-		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: appended}), &gotAppended))
+		require.NoError(t, decodeReplyCheckingTerm(encodeReply(nil, raft.RPCResponse{Response: appended}), &gotAppended))
 		require.Equal(t, *appended, gotAppended)
 
 		vote := &raft.RequestVoteResponse{Term: term, Granted: yes}
 		var gotVote raft.RequestVoteResponse
-		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: vote}), &gotVote))
+		require.NoError(t, decodeReplyCheckingTerm(encodeReply(nil, raft.RPCResponse{Response: vote}), &gotVote))
 		require.Equal(t, *vote, gotVote)
 
 		pre := &raft.RequestPreVoteResponse{Term: term, Granted: yes}
 		var gotPre raft.RequestPreVoteResponse
-		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: pre}), &gotPre))
+		require.NoError(t, decodeReplyCheckingTerm(encodeReply(nil, raft.RPCResponse{Response: pre}), &gotPre))
 		require.Equal(t, *pre, gotPre)
 
 		installed := &raft.InstallSnapshotResponse{Term: term, Success: yes}
 		var gotInstalled raft.InstallSnapshotResponse
-		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: installed}), &gotInstalled))
+		require.NoError(t, decodeReplyCheckingTerm(encodeReply(nil, raft.RPCResponse{Response: installed}), &gotInstalled))
 		require.Equal(t, *installed, gotInstalled)
 
 		var gotNow raft.TimeoutNowResponse
-		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}), &gotNow))
+		require.NoError(t, decodeReplyCheckingTerm(encodeReply(nil, raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}), &gotNow))
 	})
 }
 
-// decoded decodes a reply, and checks that decodeReply returns its term.
-func decoded(frame []byte, response any) error {
+// decodeReplyCheckingTerm decodes a reply, and checks that decodeReply returns its term.
+func decodeReplyCheckingTerm(frame []byte, response any) error {
 	term, err := decodeReply(frame, response)
 	if field := reflect.ValueOf(response).Elem().FieldByName("Term"); err == nil && field.IsValid() && field.Uint() != term {
 		return fmt.Errorf("term %d instead of %d", term, field.Uint())
@@ -129,17 +129,17 @@ func decoded(frame []byte, response any) error {
 func TestFailureBecomesARemoteError(t *testing.T) {
 	frame := encodeReply(nil, raft.RPCResponse{Error: errDisk})
 	var response raft.RequestVoteResponse
-	err := decoded(frame, &response)
+	err := decodeReplyCheckingTerm(frame, &response)
 	var remote *remoteError
 	require.ErrorAs(t, err, &remote)
 	require.Equal(t, errDisk.Error(), remote.text)
 }
 
-func TestGarbageIsRejected(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	entry := func(kind byte, data string) []byte {
-		frame := appendUints([]byte{byte(msgAppend)}, 1, 0, 0, 0, 1)
-		frame = append(appendUints(frame, 1), kind)
-		return appendBytes(appendBytes(frame, []byte(data)), nil)
+		frame := appendUvarints([]byte{byte(msgAppend)}, 1, 0, 0, 0, 1)
+		frame = append(appendUvarints(frame, 1), kind)
+		return appendLengthPrefixed(appendLengthPrefixed(frame, []byte(data)), nil)
 	}
 	for name, frame := range map[string][]byte{
 		"empty":                    {},
@@ -148,16 +148,16 @@ func TestGarbageIsRejected(t *testing.T) {
 		"truncated":                {byte(msgVote), 1},
 		"too long":                 append(encodeTimeoutNow(nil, nil), 0),
 		"unknown flags":            {byte(msgVote), 1, 1, 1, 0x80},
-		"more entries than bytes":  appendUints([]byte{byte(msgAppend)}, 1, 1, 1, 1, 1000),
-		"absurdly many entries":    appendUints([]byte{byte(msgAppend)}, 1, 1, 1, 1, 1<<60),
-		"indices overflow":         appendUints([]byte{byte(msgAppend)}, 1, ^uint64(0), 1, 1, 2),
+		"more entries than bytes":  appendUvarints([]byte{byte(msgAppend)}, 1, 1, 1, 1, 1000),
+		"absurdly many entries":    appendUvarints([]byte{byte(msgAppend)}, 1, 1, 1, 1, 1<<60),
+		"indices overflow":         appendUvarints([]byte{byte(msgAppend)}, 1, ^uint64(0), 1, 1, 2),
 		"unknown entry type":       entry(77, "x"),
 		"deprecated entry type":    entry(byte(raft.LogAddPeerDeprecated), "x"),
 		"configuration of garbage": entry(byte(raft.LogConfiguration), "\xc1 not msgpack"),
 		"overlong integer":         append([]byte{byte(msgPreVote)}, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff),
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := decodeRequest(frame, testNode)
+			_, err := decodeRequest(frame, testNodeID)
 			require.ErrorIs(t, err, errMalformed)
 		})
 	}
@@ -165,20 +165,20 @@ func TestGarbageIsRejected(t *testing.T) {
 
 func TestU7_CommitIndexIsClamped(t *testing.T) {
 	request := &raft.AppendEntriesRequest{
-		RPCHeader: header(testNode), Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 500,
+		RPCHeader: newRPCHeader(testNodeID), Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 500,
 		Entries: []*raft.Log{{Index: 11, Term: 3}, {Index: 12, Term: 3}},
 	}
 	t.Run("by the sender", func(t *testing.T) {
-		c := cursor{rest: encodeAppend(nil, request)[1:]}
-		c.uint()
-		c.uint()
-		c.uint()
-		require.EqualValues(t, 12, c.uint())
+		c := frameDecoder{remaining: encodeAppend(nil, request)[1:]}
+		c.readUvarint()
+		c.readUvarint()
+		c.readUvarint()
+		require.EqualValues(t, 12, c.readUvarint())
 		require.EqualValues(t, 500, request.LeaderCommitIndex, "Raft's own request is left alone")
 	})
 	t.Run("by the receiver", func(t *testing.T) {
-		frame := appendUints([]byte{byte(msgAppend)}, 3, 10, 2, 500, 0)
-		got, err := decodeRequest(frame, testNode)
+		frame := appendUvarints([]byte{byte(msgAppend)}, 3, 10, 2, 500, 0)
+		got, err := decodeRequest(frame, testNodeID)
 		require.NoError(t, err)
 		require.EqualValues(t, 10, got.(*raft.AppendEntriesRequest).LeaderCommitIndex)
 	})
@@ -187,17 +187,17 @@ func TestU7_CommitIndexIsClamped(t *testing.T) {
 func FuzzDecodeRequest(f *testing.F) {
 	f.Add(encodeAppend(nil, &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1, Data: []byte("x")}}}))
 	f.Add(encodeVote(nil, &raft.RequestVoteRequest{Term: 1}))
-	f.Add(encodeInstall(nil, installRequest(1, 2, 1, 3)))
+	f.Add(encodeInstall(nil, newInstallRequest(1, 2, 1, 3)))
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		request, err := decodeRequest(frame, testNode)
+		request, err := decodeRequest(frame, testNodeID)
 		if len(frame) > 0 {
-			decodeInstall(frame[1:], testNode)
+			decodeInstall(frame[1:], testNodeID)
 		}
 		if err != nil {
 			return
 		}
 		if a, ok := request.(*raft.AppendEntriesRequest); ok {
-			again, err := decodeRequest(encodeAppend(nil, a), testNode)
+			again, err := decodeRequest(encodeAppend(nil, a), testNodeID)
 			require.NoError(t, err)
 			require.Equal(t, a, again)
 		}
@@ -208,11 +208,11 @@ func FuzzDecodeReply(f *testing.F) {
 	f.Add(encodeReply(nil, raft.RPCResponse{Error: errDisk}))
 	f.Add(encodeReply(nil, raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: 1, Success: true}}))
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		decoded(frame, new(raft.AppendEntriesResponse))
-		decoded(frame, new(raft.RequestVoteResponse))
-		decoded(frame, new(raft.RequestPreVoteResponse))
-		decoded(frame, new(raft.TimeoutNowResponse))
-		decoded(frame, new(raft.InstallSnapshotResponse))
+		decodeReplyCheckingTerm(frame, new(raft.AppendEntriesResponse))
+		decodeReplyCheckingTerm(frame, new(raft.RequestVoteResponse))
+		decodeReplyCheckingTerm(frame, new(raft.RequestPreVoteResponse))
+		decodeReplyCheckingTerm(frame, new(raft.TimeoutNowResponse))
+		decodeReplyCheckingTerm(frame, new(raft.InstallSnapshotResponse))
 	})
 }
 
@@ -225,7 +225,7 @@ func BenchmarkAppend20KB(b *testing.B) {
 	var frame []byte
 	for b.Loop() {
 		frame = encodeAppend(frame[:0], request)
-		if _, err := decodeRequest(frame, testNode); err != nil {
+		if _, err := decodeRequest(frame, testNodeID); err != nil {
 			b.Fatal(err)
 		}
 	}

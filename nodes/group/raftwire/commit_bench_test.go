@@ -26,7 +26,7 @@ import (
 // loopback. It commits one entry at a time, as the proposer does there, and for comparison several at a
 // time.
 func BenchmarkCommit(b *testing.B) {
-	leader := startReal(b)
+	leader := startClusterOnDisk(b)
 	for _, size := range []int{200, 5 << 10, 20 << 10} {
 		b.Run(fmt.Sprintf("latency/%dB", size), func(b *testing.B) {
 			data := make([]byte, size)
@@ -34,11 +34,11 @@ func BenchmarkCommit(b *testing.B) {
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			for b.Loop() {
-				begun := mono.Now()
+				begun := monoClock.Now()
 				if _, _, err := leader.Propose(data).Wait(); err != nil {
 					b.Fatal(err)
 				}
-				took = append(took, mono.Since(begun))
+				took = append(took, monoClock.Since(begun))
 			}
 			slices.Sort(took)
 			b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-us")
@@ -60,18 +60,17 @@ func BenchmarkCommit(b *testing.B) {
 	})
 }
 
-// idle is a state machine that does nothing.
-type idle struct{}
+type noopMachine struct{}
 
-func (idle) Apply(index, _ uint64, _ []byte) any    { return index }
-func (idle) NoteConfiguration(uint64)               {}
-func (idle) Snapshot() (raftwire.Image, error)      { return nil, nil }
-func (idle) Restore(_, _ uint64, _ io.Reader) error { return nil }
+func (noopMachine) Apply(index, _ uint64, _ []byte) any       { return index }
+func (noopMachine) ApplyConfiguration(uint64)                 {}
+func (noopMachine) Snapshot() (raftwire.SnapshotImage, error) { return nil, nil }
+func (noopMachine) Restore(_, _ uint64, _ io.Reader) error    { return nil }
 
-// startReal starts three nodes and returns the leader.
-func startReal(b *testing.B) *raftwire.Raft {
+// startClusterOnDisk starts three nodes and returns the leader.
+func startClusterOnDisk(b *testing.B) *raftwire.Raft {
 	b.Helper()
-	validity := certs.Validity{Now: mono.Now(), For: time.Hour}
+	validity := certs.Validity{Now: monoClock.Now(), For: time.Hour}
 	ca, err := certs.NewCA("c1", validity)
 	require.NoError(b, err)
 	pair, err := ca.Pair()
@@ -83,7 +82,7 @@ func startReal(b *testing.B) *raftwire.Raft {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		own, err := ca.IssueNode(name, []string{"127.0.0.1"}, validity)
 		require.NoError(b, err)
-		credentials, err := certs.Load(pair.Cert, own, mono.Now)
+		credentials, err := certs.Load(pair.Cert, own, monoClock.Now)
 		require.NoError(b, err)
 		network, err := quic.New(quic.DefaultConfig(), quic.Deps{
 			Sockets: func(address string) (net.PacketConn, error) { return quic.UDP(address) },
@@ -95,19 +94,19 @@ func startReal(b *testing.B) *raftwire.Raft {
 		pcfg := peers.DefaultConfig()
 		pcfg.Node, pcfg.Cluster, pcfg.Epoch = name, "c1", 1
 		m, err := peers.New(pcfg, peers.Deps{
-			Network: network, Clocks: clocksOf(), Rand: rand.New(rand.NewPCG(1, 1)), Logger: logger(),
+			Network: network, Clocks: testClocks(), Rand: rand.New(rand.NewPCG(1, 1)), Logger: newTestLogger(),
 			Welcome: func() *lockstepv1.Welcome { return nil },
 		})
 		require.NoError(b, err)
 		m.Identify(peerstest.AcceptAll(name))
 		dcfg := disk.DefaultConfig()
 		dcfg.Directory, dcfg.Identity, dcfg.MinFree = b.TempDir(), disk.Identity{Cluster: "c1", Node: name}, 0
-		d, err := disk.Open(dcfg, logger())
+		d, err := disk.Open(dcfg, newTestLogger())
 		require.NoError(b, err)
 		cfg := raftwire.DefaultConfig()
 		cfg.Node, cfg.Address = name, l.Addr()
 		r, err := raftwire.Open(cfg, raftwire.Deps{
-			Peers: m, Stores: d.Stores(), Machine: idle{}, Clocks: clocksOf(), Logger: logger(),
+			Peers: m, Stores: d.Stores(), StateMachine: noopMachine{}, Clocks: testClocks(), Logger: newTestLogger(),
 			Halt: func(reason error) { panic(reason) },
 		})
 		require.NoError(b, err)

@@ -26,9 +26,9 @@ type Config struct {
 	CommitTimeout time.Duration
 	// MaxAppendEntries is the maximum number of entries in one request, 1 to 1024.
 	MaxAppendEntries int
-	// MaxEntry is the maximum entry size in bytes. MaxAppendEntries entries of this size, or 32 if that
+	// MaxEntryBytes is the maximum entry size in bytes. MaxAppendEntries entries of this size, or 32 if that
 	// is fewer, must fit in one frame.
-	MaxEntry int
+	MaxEntryBytes int
 	// SnapshotThreshold is the number of new log entries that triggers a snapshot. SnapshotInterval is
 	// how often the node checks whether the threshold has been reached.
 	SnapshotThreshold uint64
@@ -43,36 +43,36 @@ type Config struct {
 	RestoreTimeout time.Duration
 	// WriteDeadline is how long a disk write may take before the node halts.
 	WriteDeadline time.Duration
-	// TransferBound is how long a leadership transfer may cause proposals to be rejected before the
+	// MaxTransferTime is how long a leadership transfer may cause proposals to be rejected before the
 	// node halts.
-	TransferBound time.Duration
-	// MaxInstalls is how many times the node may receive the same snapshot without making progress
+	MaxTransferTime time.Duration
+	// MaxRepeatedInstalls is how many times the node may receive the same snapshot without making progress
 	// before it halts.
-	MaxInstalls int
-	// WallTime adds the leader's wall-clock time to each entry, for use by the audit log (see Timed).
+	MaxRepeatedInstalls int
+	// RecordWallTime adds the leader's wall-clock time to each entry, for use by the audit log (see ProposalInfoReceiver).
 	// The setting may differ between nodes.
-	WallTime bool
+	RecordWallTime bool
 }
 
 // DefaultConfig returns a Config with all fields set except Node and Address.
 func DefaultConfig() Config {
 	return Config{
-		HeartbeatTimeout:  750 * time.Millisecond,
-		ElectionTimeout:   750 * time.Millisecond,
-		LeaderLease:       750 * time.Millisecond,
-		CommitTimeout:     25 * time.Millisecond,
-		MaxAppendEntries:  maxEntries,
-		MaxEntry:          1 << 20,
-		SnapshotThreshold: 16384,
-		SnapshotInterval:  30 * time.Second,
-		TrailingLogs:      8192,
-		CallTimeout:       2 * time.Second,
-		AppendTimeout:     10 * time.Second,
-		ChunkTimeout:      10 * time.Second,
-		RestoreTimeout:    time.Minute,
-		WriteDeadline:     10 * time.Second,
-		TransferBound:     15 * time.Second,
-		MaxInstalls:       8,
+		HeartbeatTimeout:    750 * time.Millisecond,
+		ElectionTimeout:     750 * time.Millisecond,
+		LeaderLease:         750 * time.Millisecond,
+		CommitTimeout:       25 * time.Millisecond,
+		MaxAppendEntries:    maxEntriesPerAppend,
+		MaxEntryBytes:       1 << 20,
+		SnapshotThreshold:   16384,
+		SnapshotInterval:    30 * time.Second,
+		TrailingLogs:        8192,
+		CallTimeout:         2 * time.Second,
+		AppendTimeout:       10 * time.Second,
+		ChunkTimeout:        10 * time.Second,
+		RestoreTimeout:      time.Minute,
+		WriteDeadline:       10 * time.Second,
+		MaxTransferTime:     15 * time.Second,
+		MaxRepeatedInstalls: 8,
 	}
 }
 
@@ -85,28 +85,28 @@ func (c Config) Validate() error {
 		}
 	}
 	reject(c.Node == "", "Node is empty")
-	reject(c.HeartbeatTimeout < minTimeout, "HeartbeatTimeout %v must be at least %v", c.HeartbeatTimeout, minTimeout)
+	reject(c.HeartbeatTimeout < minRaftTimeout, "HeartbeatTimeout %v must be at least %v", c.HeartbeatTimeout, minRaftTimeout)
 	reject(c.ElectionTimeout < c.HeartbeatTimeout,
 		"ElectionTimeout %v must be at least HeartbeatTimeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
-	reject(c.LeaderLease < minTimeout, "LeaderLease %v must be at least %v", c.LeaderLease, minTimeout)
+	reject(c.LeaderLease < minRaftTimeout, "LeaderLease %v must be at least %v", c.LeaderLease, minRaftTimeout)
 	reject(c.LeaderLease > c.HeartbeatTimeout, "LeaderLease %v must not exceed HeartbeatTimeout %v", c.LeaderLease, c.HeartbeatTimeout)
 	reject(c.CommitTimeout < time.Millisecond, "CommitTimeout %v must be at least 1ms", c.CommitTimeout)
-	reject(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntries,
-		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntries)
-	reject(c.MaxEntry < 1, "MaxEntry %d must be at least 1", c.MaxEntry)
-	entries := min(c.MaxAppendEntries, raftAppendEntries)
-	reject(entries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
-		"%d entries of MaxEntry %d do not fit into a frame of %d bytes", entries, c.MaxEntry, transport.MaxFrame)
+	reject(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntriesPerAppend,
+		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntriesPerAppend)
+	reject(c.MaxEntryBytes < 1, "MaxEntryBytes %d must be at least 1", c.MaxEntryBytes)
+	entries := min(c.MaxAppendEntries, libraryAppendEntries)
+	reject(entries*(c.MaxEntryBytes+entryOverheadBytes)+entryOverheadBytes > transport.MaxFrame,
+		"%d entries of MaxEntryBytes %d do not fit into a frame of %d bytes", entries, c.MaxEntryBytes, transport.MaxFrame)
 	reject(c.SnapshotThreshold < 1, "SnapshotThreshold must be at least 1")
-	reject(c.SnapshotInterval < minTimeout, "SnapshotInterval %v must be at least %v", c.SnapshotInterval, minTimeout)
+	reject(c.SnapshotInterval < minRaftTimeout, "SnapshotInterval %v must be at least %v", c.SnapshotInterval, minRaftTimeout)
 	reject(c.TrailingLogs < 1, "TrailingLogs must be at least 1, to retain the snapshot's last entry")
 	reject(c.CallTimeout <= 0, "CallTimeout %v must be positive", c.CallTimeout)
 	reject(c.AppendTimeout <= 0, "AppendTimeout %v must be positive", c.AppendTimeout)
 	reject(c.ChunkTimeout <= 0, "ChunkTimeout %v must be positive", c.ChunkTimeout)
 	reject(c.RestoreTimeout <= 0, "RestoreTimeout %v must be positive", c.RestoreTimeout)
 	reject(c.WriteDeadline <= 0, "WriteDeadline %v must be positive", c.WriteDeadline)
-	reject(c.TransferBound < 2*c.ElectionTimeout+c.CallTimeout,
-		"TransferBound %v must be at least 2*ElectionTimeout + CallTimeout", c.TransferBound)
-	reject(c.MaxInstalls < 2, "MaxInstalls %d must be at least 2", c.MaxInstalls)
+	reject(c.MaxTransferTime < 2*c.ElectionTimeout+c.CallTimeout,
+		"MaxTransferTime %v must be at least 2*ElectionTimeout + CallTimeout", c.MaxTransferTime)
+	reject(c.MaxRepeatedInstalls < 2, "MaxRepeatedInstalls %d must be at least 2", c.MaxRepeatedInstalls)
 	return errors.Join(problems...)
 }

@@ -15,127 +15,126 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// dispatcher passes requests from other nodes to Raft and waits for the responses. Ordinary requests
+// rpcDispatcher passes requests from other nodes to Raft and waits for the responses. Ordinary requests
 // run concurrently. Installing a snapshot blocks other requests (rule U9), so that they cannot change
 // the log between the dispatcher's checks and the installation.
-type dispatcher struct {
-	consumer  chan raft.RPC
-	log       *logStore
-	snapshots *snapshotStore
-	stable    *stableStore
-	guard     *guard
-	clock     clockwork.Clock
-	timeouts  queueTimeouts
+type rpcDispatcher struct {
+	consumerCh chan raft.RPC
+	log        *logStore
+	snapshots  *snapshotStore
+	stable     *stableStore
+	guard      *storeGuard
+	clock      clockwork.Clock
+	timeouts   queueTimeouts
 
-	voters   voters
-	election *electionTimer
-	// announce, if not nil, is called for each append before it is queued for Raft.
-	announce func(*raft.AppendEntriesRequest)
-	// pulse is the channel returned by Raft.Pulse.
-	pulse chan struct{}
-	// delay is set by Raft.DelayAppends.
-	delay atomic.Pointer[appendDelay]
+	voteFilter    voteFilter
+	electionTimer *electionTimer
+	// onAppend, if not nil, is called for each append before it is queued for Raft.
+	onAppend         func(*raft.AppendEntriesRequest)
+	leaderActivityCh chan struct{}
+	// appendDelay is set by Raft.DelayAppends.
+	appendDelay atomic.Pointer[appendDelay]
 
-	// passing is read-locked by an ordinary request from the moment it is handed to Raft until Raft
+	// installMu is read-locked by an ordinary request from the moment it is handed to Raft until Raft
 	// has responded. An installation write-locks it.
-	passing sync.RWMutex
-	// installing counts the snapshot installs that are holding or waiting for the mutex named passing.
-	installing atomic.Int64
-	repeats    repeats
+	installMu sync.RWMutex
+	// pendingInstalls counts the snapshot installs that are holding or waiting for installMu.
+	pendingInstalls atomic.Int64
+	installLoop     installLoopDetector
 }
 
 // queueTimeouts limits how long requests wait for Raft to accept them, matching the sender's timeouts.
 // Otherwise a node blocked on a write or a snapshot would accumulate abandoned requests and process
 // them all when it resumed.
 type queueTimeouts struct {
-	call, vote, appends, install time.Duration
-	// disk is how long a heartbeat waits for a write to the log; see handHeartbeat.
-	disk time.Duration
+	otherCall, vote, appendEntries, snapshotInstall time.Duration
+	// heartbeatDiskWait is how long a heartbeat waits for a write to the log; see deliverHeartbeat.
+	heartbeatDiskWait time.Duration
 }
 
-func (p queueTimeouts) of(request any) time.Duration {
+func (p queueTimeouts) forRequest(request any) time.Duration {
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && !isHeartbeat(a) {
-		return p.appends
+		return p.appendEntries
 	}
 	if _, isVote := request.(*raft.RequestVoteRequest); isVote {
 		return p.vote
 	}
-	return p.call
+	return p.otherCall
 }
 
-// errLate is returned for a request that timed out in the queue. Its stream is reset.
-var errLate = errors.New("raftwire: timed out waiting for Raft to accept the request")
+// errQueueTimeout is returned for a request that timed out in the queue. Its stream is reset.
+var errQueueTimeout = errors.New("raftwire: timed out waiting for Raft to accept the request")
 
-// pass delivers any request other than a snapshot to Raft. responses must be a buffered channel owned
+// dispatch delivers any request other than a snapshot to Raft. responses must be a buffered channel owned
 // by the caller. ctx is the stream's context; if it is canceled before Raft accepts the request, the
 // request is dropped.
-func (g *dispatcher) pass(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
-	until := g.clock.Now().Add(g.timeouts.of(request))
+func (g *rpcDispatcher) dispatch(ctx context.Context, request any, responses chan raft.RPCResponse) (raft.RPCResponse, error) {
+	until := g.clock.Now().Add(g.timeouts.forRequest(request))
 	a, isAppend := request.(*raft.AppendEntriesRequest)
-	if isAppend && g.announce != nil {
-		g.announce(a)
+	if isAppend && g.onAppend != nil {
+		g.onAppend(a)
 	}
 	if isAppend {
-		g.awaitDelay(ctx, a)
+		g.awaitAppendDelay(ctx, a)
 	}
-	if isAppend && isHeartbeat(a) && g.installing.Load() > 0 && g.inTerm(a.Term) {
-		return heartbeatAck(a.Term), nil // respond without waiting for the snapshot install (rule U16)
+	if isAppend && isHeartbeat(a) && g.pendingInstalls.Load() > 0 && g.isCurrentTerm(a.Term) {
+		return newHeartbeatAck(a.Term), nil // respond without waiting for the snapshot install (rule U16)
 	}
-	g.passing.RLock()
-	defer g.passing.RUnlock()
-	var proven uint64
-	hand := g.handOff
+	g.installMu.RLock()
+	defer g.installMu.RUnlock()
+	var matchedIndex uint64
+	deliver := g.deliverToRaft
 	if isAppend {
 		if isHeartbeat(a) { // check first, because a trimmed append can look like a heartbeat
-			hand = g.handHeartbeat
+			deliver = g.deliverHeartbeat
 		}
-		proven = a.PrevLogEntry + uint64(len(a.Entries))
-		g.trim(a)
+		matchedIndex = a.PrevLogEntry + uint64(len(a.Entries))
+		g.trimSnapshottedEntries(a)
 	} else {
-		if response := g.abstains(request); response != nil {
+		if response := g.rejectIfAbstaining(request); response != nil {
 			return raft.RPCResponse{Response: response}, nil
 		}
-		if preVote, isPreVote := request.(*raft.RequestPreVoteRequest); isPreVote && g.election.winsTie(preVote) {
+		if preVote, isPreVote := request.(*raft.RequestPreVoteRequest); isPreVote && g.electionTimer.winsPreVoteTie(preVote) {
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{Term: preVote.Term}}, nil
 		}
-		g.voters.admit(request)
+		g.voteFilter.rewriteVoteRequest(request)
 	}
-	response, err := hand(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)
+	response, err := deliver(ctx, until, raft.RPC{Command: request, RespChan: responses}, responses)
 	switch r := response.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		g.skipConflicts(a, r)
+		g.skipConflictingEntries(a, r)
 		if r.Success {
-			g.repeats.progress(proven)
-			if proven == 0 { // the request was a heartbeat
-				wake(g.pulse)
+			g.installLoop.recordProgress(matchedIndex)
+			if matchedIndex == 0 { // the request was a heartbeat
+				trySignal(g.leaderActivityCh)
 			}
 		}
 	case *raft.RequestPreVoteResponse:
-		r.Granted = r.Granted && !g.election.isInProgress()
+		r.Granted = r.Granted && !g.electionTimer.isSlowElectionActive()
 	}
 	return response, err
 }
 
 // appendDelay holds back entries from the leader of one term until a deadline.
 type appendDelay struct {
-	term  uint64
-	until time.Time
+	term     uint64
+	deadline time.Time
 }
 
 // DelayAppends holds back entries from the leader of term for the given time. Heartbeats, other terms
 // and appends that Raft has already received are not affected. It does not block.
 func (r *Raft) DelayAppends(term uint64, delay time.Duration) {
-	r.transport.dispatcher.delay.Store(&appendDelay{term, r.deps.Clocks.Mono.Now().Add(delay)})
+	r.transport.dispatcher.appendDelay.Store(&appendDelay{term, r.deps.Clocks.Mono.Now().Add(delay)})
 }
 
-// awaitDelay waits until the current delay ends or ctx is canceled. It ignores later calls to
+// awaitAppendDelay waits until the current delay ends or ctx is canceled. It ignores later calls to
 // DelayAppends, so that they cannot stop replication indefinitely.
-func (g *dispatcher) awaitDelay(ctx context.Context, a *raft.AppendEntriesRequest) {
-	delay := g.delay.Load()
+func (g *rpcDispatcher) awaitAppendDelay(ctx context.Context, a *raft.AppendEntriesRequest) {
+	delay := g.appendDelay.Load()
 	if delay == nil || delay.term != a.Term || len(a.Entries) == 0 {
 		return
 	}
-	if left := g.clock.Until(delay.until); left > 0 {
+	if left := g.clock.Until(delay.deadline); left > 0 {
 		select {
 		case <-g.clock.After(left):
 		case <-ctx.Done():
@@ -143,21 +142,21 @@ func (g *dispatcher) awaitDelay(ctx context.Context, a *raft.AppendEntriesReques
 	}
 }
 
-func (g *dispatcher) handOff(
+func (g *rpcDispatcher) deliverToRaft(
 	ctx context.Context, until time.Time, rpc raft.RPC, responses chan raft.RPCResponse,
 ) (raft.RPCResponse, error) {
 	left := until.Sub(g.clock.Now())
 	if left <= 0 {
 		testprobe.Reached(testprobe.RaftRequestTooLate)
-		return raft.RPCResponse{}, errLate
+		return raft.RPCResponse{}, errQueueTimeout
 	}
 	if ctx.Err() != nil { // may have been canceled while waiting for a snapshot install
 		return raft.RPCResponse{}, context.Cause(ctx)
 	}
 	select {
-	case g.consumer <- rpc:
+	case g.consumerCh <- rpc:
 	default:
-		if err := g.queue(ctx, left, rpc); err != nil {
+		if err := g.awaitRaftAccept(ctx, left, rpc); err != nil {
 			return raft.RPCResponse{}, err
 		}
 	}
@@ -165,26 +164,25 @@ func (g *dispatcher) handOff(
 	return <-responses, nil
 }
 
-// queue blocks until Raft accepts the request.
-func (g *dispatcher) queue(ctx context.Context, left time.Duration, rpc raft.RPC) error {
+func (g *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration, rpc raft.RPC) error {
 	timer := g.clock.NewTimer(left)
 	defer timer.Stop()
 	select {
-	case g.consumer <- rpc:
+	case g.consumerCh <- rpc:
 		return nil
 	case <-timer.Chan():
 		testprobe.Reached(testprobe.RaftRequestTooLate)
-		return errLate
+		return errQueueTimeout
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// trim drops the entries in an append that the newest snapshot already covers. Raft rejects an append
+// trimSnapshottedEntries drops the entries in an append that the newest snapshot already covers. Raft rejects an append
 // whose previous entry is missing from the log, even if a snapshot covers it. The leader would then
 // resend the snapshot, this node would discard it, and the two would loop forever. Trimming is safe
 // because snapshots only contain committed entries, which every valid leader has.
-func (g *dispatcher) trim(a *raft.AppendEntriesRequest) {
+func (g *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
 	newest := g.snapshots.newest()
 	if newest.index == 0 || a.PrevLogEntry > newest.index || a.PrevLogEntry+uint64(len(a.Entries)) == 0 {
 		return
@@ -204,83 +202,83 @@ func (g *dispatcher) trim(a *raft.AppendEntriesRequest) {
 	a.PrevLogEntry, a.PrevLogTerm = 0, 0
 }
 
-// install hands a snapshot installation to Raft. If the node already has everything in the
-// snapshot, install discards the data and responds with success.
-func (g *dispatcher) install(
+// installSnapshot hands a snapshot installation to Raft. If the node already has everything in the
+// snapshot, it discards the data and responds with success.
+func (g *rpcDispatcher) installSnapshot(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
-) (response raft.RPCResponse, drained bool, err error) {
-	until := g.clock.Now().Add(g.timeouts.install)
-	g.log.syncBeforeFollowing() // the response below does not pass through Raft
-	g.installing.Add(1)
-	defer g.installing.Add(-1)
-	g.passing.Lock()
-	defer g.passing.Unlock()
-	at := position{request.LastLogIndex, request.LastLogTerm}
+) (response raft.RPCResponse, discarded bool, err error) {
+	until := g.clock.Now().Add(g.timeouts.snapshotInstall)
+	g.log.syncBeforeNewTerm() // the response below does not pass through Raft
+	g.pendingInstalls.Add(1)
+	defer g.pendingInstalls.Add(-1)
+	g.installMu.Lock()
+	defer g.installMu.Unlock()
+	pos := logPosition{request.LastLogIndex, request.LastLogTerm}
 	term, _ := g.stable.GetUint64([]byte(keyCurrentTerm))
 	// Requests from older terms are passed on, so that Raft can reject them.
-	if request.Term >= term && g.holds(at) {
+	if request.Term >= term && g.hasEntriesThrough(pos) {
 		testprobe.Reached(testprobe.RaftSnapshotNotNeeded)
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: failed to discard snapshot: %w", err)
 		}
-		g.noteInstall(at)
+		g.recordInstall(pos)
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: true}}, true, nil
 	}
 	responses := make(chan raft.RPCResponse, 1)
-	response, err = g.handOff(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
+	response, err = g.deliverToRaft(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: responses}, responses)
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
-		g.log.changes.index.Store(0) // Raft now uses the snapshot's configuration
-		g.log.changed.notify()
-		g.noteInstall(at)
+		g.log.configs.latestIndex.Store(0) // Raft now uses the snapshot's configuration
+		g.log.changeNotifier.notify()
+		g.recordInstall(pos)
 	}
 	return response, false, err
 }
 
-// holds reports whether the node has all entries up to the given position. This is the case if a
+// hasEntriesThrough reports whether the node has all entries up to the given position. This is the case if a
 // snapshot includes that position or, by Raft's log matching property, if the log contains that entry.
-func (g *dispatcher) holds(at position) bool {
-	if g.snapshots.newest().index >= at.index {
+func (g *rpcDispatcher) hasEntriesThrough(pos logPosition) bool {
+	if g.snapshots.newest().index >= pos.index {
 		return true
 	}
-	term, ok := g.log.term(at.index)
-	return ok && term == at.term
+	term, ok := g.log.termAt(pos.index)
+	return ok && term == pos.term
 }
 
-func (g *dispatcher) noteInstall(at position) {
-	if g.repeats.arrived(at) {
-		g.guard.fatal("received the snapshot (index %d) %d times %w because of "+
-			"conflicting log entries; restart the node to discard them", at.index, g.repeats.bound, ErrSnapshotLoop)
+func (g *rpcDispatcher) recordInstall(pos logPosition) {
+	if g.installLoop.recordInstall(pos) {
+		g.guard.haltf("received the snapshot (index %d) %d times %w because of "+
+			"conflicting log entries; restart the node to discard them", pos.index, g.installLoop.maxInstalls, ErrSnapshotLoop)
 	}
 }
 
-// repeats detects a loop in which the leader keeps sending the same snapshot (rule U4).
-type repeats struct {
-	bound int
+// installLoopDetector detects a loop in which the leader keeps sending the same snapshot (rule U4).
+type installLoopDetector struct {
+	maxInstalls int
 
-	mu    sync.Mutex
-	at    position
-	count int
+	mu               sync.Mutex
+	snapshotPosition logPosition
+	installCount     int
 }
 
-// arrived counts a received snapshot and reports whether it has now been received Config.MaxInstalls times.
-func (r *repeats) arrived(at position) bool {
+// recordInstall counts a received snapshot and reports whether it has now been received Config.MaxRepeatedInstalls times.
+func (r *installLoopDetector) recordInstall(pos logPosition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at != r.at {
-		r.at, r.count = at, 0
+	if pos != r.snapshotPosition {
+		r.snapshotPosition, r.installCount = pos, 0
 	}
-	if r.count > 0 {
+	if r.installCount > 0 {
 		testprobe.Reached(testprobe.RaftSnapshotAgain)
 	}
-	r.count++
-	return r.count >= r.bound
+	r.installCount++
+	return r.installCount >= r.maxInstalls
 }
 
-// progress records that the log matches the leader's up to index.
-func (r *repeats) progress(index uint64) {
+// recordProgress records that the log matches the leader's up to index.
+func (r *installLoopDetector) recordProgress(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.count > 0 && index >= r.at.index {
-		r.count = 0
+	if r.installCount > 0 && index >= r.snapshotPosition.index {
+		r.installCount = 0
 	}
 }

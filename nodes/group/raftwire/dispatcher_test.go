@@ -15,31 +15,31 @@ import (
 	"lockstep/nodes/group/raftwire/memstore"
 )
 
-// gateOf returns a dispatcher whose stores contain the given log and snapshot.
-func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest position) *dispatcher {
+// newTestDispatcher returns a dispatcher whose stores contain the given log and snapshot.
+func newTestDispatcher(t *testing.T, h *haltRecorder, first uint64, terms []uint64, newest logPosition) *rpcDispatcher {
 	t.Helper()
-	g := testGuard(h)
+	g := newTestGuard(h)
 	disk := memstore.New()
-	stable, err := openStable(disk, g)
+	stable, err := openStableStore(disk, g)
 	require.NoError(t, err)
 	require.NoError(t, stable.SetUint64([]byte(keyCurrentTerm), 5))
-	snapshots, err := openSnapshots(disk, g)
+	snapshots, err := openSnapshotStore(disk, g)
 	require.NoError(t, err)
 	if newest.index > 0 {
 		sink, err := snapshots.Create(1, newest.index, newest.term, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		require.NoError(t, sink.Close())
 	}
-	return &dispatcher{
-		consumer: make(chan raft.RPC), log: logOf(t, h, disk, first, terms...),
+	return &rpcDispatcher{
+		consumerCh: make(chan raft.RPC), log: newLogWithEntries(t, h, disk, first, terms...),
 		snapshots: snapshots, stable: stable, guard: g,
-		clock: g.clock, repeats: repeats{bound: 3}, election: &electionTimer{clock: g.clock, stable: stable},
-		timeouts: queueTimeouts{call: time.Minute, vote: time.Minute, appends: time.Hour, install: time.Hour},
+		clock: g.clock, installLoop: installLoopDetector{maxInstalls: 3}, electionTimer: &electionTimer{clock: g.clock, stable: stable},
+		timeouts: queueTimeouts{otherCall: time.Minute, vote: time.Minute, appendEntries: time.Hour, snapshotInstall: time.Hour},
 	}
 }
 
-// responseAll simulates a Raft that accepts every request. It returns the requests on a channel.
-func responseAll(t *testing.T, g *dispatcher) <-chan any {
+// acceptAllRPCs simulates a Raft that accepts every request. It returns the requests on a channel.
+func acceptAllRPCs(t *testing.T, g *rpcDispatcher) <-chan any {
 	t.Helper()
 	seen := make(chan any, 16)
 	stop := make(chan struct{})
@@ -47,7 +47,7 @@ func responseAll(t *testing.T, g *dispatcher) <-chan any {
 	go func() {
 		for {
 			select {
-			case rpc := <-g.consumer:
+			case rpc := <-g.consumerCh:
 				seen <- rpc.Command
 				switch rpc.Command.(type) {
 				case *raft.InstallSnapshotRequest:
@@ -68,26 +68,26 @@ func TestU9_RedundantInstallIsDropped(t *testing.T) {
 	for name, c := range map[string]struct {
 		first   uint64
 		terms   []uint64
-		newest  position
+		newest  logPosition
 		request *raft.InstallSnapshotRequest
 		dropped bool
 	}{
-		"empty node":                       {request: installRequest(5, 8, 2, 4)},
-		"log ends before":                  {first: 1, terms: []uint64{1, 1}, request: installRequest(5, 8, 2, 4)},
-		"log holds its last entry":         {first: 6, terms: []uint64{2, 2, 2, 3, 3}, request: installRequest(5, 8, 2, 4), dropped: true},
-		"log holds another entry there":    {first: 6, terms: []uint64{1, 1, 1, 1}, request: installRequest(5, 8, 2, 4)},
-		"a newer snapshot":                 {newest: position{9, 3}, request: installRequest(5, 8, 2, 4), dropped: true},
-		"the same snapshot":                {newest: position{8, 2}, request: installRequest(5, 8, 2, 4), dropped: true},
-		"an older snapshot":                {newest: position{7, 2}, request: installRequest(5, 8, 2, 4)},
-		"a leader of the past is for Raft": {newest: position{9, 3}, request: installRequest(4, 8, 2, 4)},
-		"a leader of the future, needless": {newest: position{9, 3}, request: installRequest(6, 8, 2, 4), dropped: true},
+		"empty node":                       {request: newInstallRequest(5, 8, 2, 4)},
+		"log ends before":                  {first: 1, terms: []uint64{1, 1}, request: newInstallRequest(5, 8, 2, 4)},
+		"log holds its last entry":         {first: 6, terms: []uint64{2, 2, 2, 3, 3}, request: newInstallRequest(5, 8, 2, 4), dropped: true},
+		"log holds another entry there":    {first: 6, terms: []uint64{1, 1, 1, 1}, request: newInstallRequest(5, 8, 2, 4)},
+		"a newer snapshot":                 {newest: logPosition{9, 3}, request: newInstallRequest(5, 8, 2, 4), dropped: true},
+		"the same snapshot":                {newest: logPosition{8, 2}, request: newInstallRequest(5, 8, 2, 4), dropped: true},
+		"an older snapshot":                {newest: logPosition{7, 2}, request: newInstallRequest(5, 8, 2, 4)},
+		"a leader of the past is for Raft": {newest: logPosition{9, 3}, request: newInstallRequest(4, 8, 2, 4)},
+		"a leader of the future, needless": {newest: logPosition{9, 3}, request: newInstallRequest(6, 8, 2, 4), dropped: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHalts()
-			g := gateOf(t, h, c.first, c.terms, c.newest)
-			seen := responseAll(t, g)
+			h := newHaltRecorder()
+			g := newTestDispatcher(t, h, c.first, c.terms, c.newest)
+			seen := acceptAllRPCs(t, g)
 			data := strings.NewReader("data")
-			response, dropped, err := g.install(t.Context(), c.request, data)
+			response, dropped, err := g.installSnapshot(t.Context(), c.request, data)
 			require.NoError(t, err)
 			require.Equal(t, c.dropped, dropped)
 			require.Zero(t, data.Len(), "the data is read in any case")
@@ -102,110 +102,110 @@ func TestU9_RedundantInstallIsDropped(t *testing.T) {
 }
 
 func TestU9_InstallBlocksOtherRequests(t *testing.T) {
-	g := gateOf(t, newHalts(), 0, nil, position{})
+	g := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{})
 	heartbeat := &raft.AppendEntriesRequest{Term: 5}
 	// Raft is handling an ordinary request, so the installation must wait for its response.
 	ordinary := make(chan error, 2)
 	go func() {
-		_, err := g.pass(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
+		_, err := g.dispatch(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
 		ordinary <- err
 	}()
-	first := <-g.consumer
+	first := <-g.consumerCh
 	require.Equal(t, any(heartbeat), first.Command)
 	installed := make(chan error, 1)
 	go func() {
-		_, _, err := g.install(t.Context(), installRequest(5, 8, 2, 0), strings.NewReader(""))
+		_, _, err := g.installSnapshot(t.Context(), newInstallRequest(5, 8, 2, 0), strings.NewReader(""))
 		installed <- err
 	}()
-	require.Eventually(t, func() bool { return !g.passing.TryRLock() || unlockRead(g) }, waitLong, waitStep)
+	require.Eventually(t, func() bool { return !g.installMu.TryRLock() || releaseReadLock(g) }, waitTimeout, pollInterval)
 	select {
-	case rpc := <-g.consumer:
+	case rpc := <-g.consumerCh:
 		t.Fatalf("%T was passed to Raft before the previous RPC got its response", rpc.Command)
 	default:
 	}
 	first.Respond(&raft.AppendEntriesResponse{}, nil)
 	require.NoError(t, <-ordinary)
 	// Now Raft is handling the installation, so no other request may reach it.
-	second := <-g.consumer
+	second := <-g.consumerCh
 	require.IsType(t, &raft.InstallSnapshotRequest{}, second.Command)
-	require.False(t, g.passing.TryRLock())
+	require.False(t, g.installMu.TryRLock())
 	go func() {
-		_, err := g.pass(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
+		_, err := g.dispatch(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
 		ordinary <- err
 	}()
 	second.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
 	require.NoError(t, <-installed)
-	third := <-g.consumer
+	third := <-g.consumerCh
 	require.Equal(t, any(heartbeat), third.Command)
 	third.Respond(&raft.AppendEntriesResponse{}, nil)
 	require.NoError(t, <-ordinary)
 }
 
-// unlockRead releases the read lock after a successful TryRLock.
-func unlockRead(g *dispatcher) bool {
-	g.passing.RUnlock()
+// releaseReadLock releases the read lock after a successful TryRLock.
+func releaseReadLock(g *rpcDispatcher) bool {
+	g.installMu.RUnlock()
 	return false
 }
 
 func TestU9_TruncatedSnapshotFails(t *testing.T) {
-	g := gateOf(t, newHalts(), 0, nil, position{9, 3})
-	_, dropped, err := g.install(t.Context(), installRequest(5, 8, 2, 4), io.MultiReader(strings.NewReader("da"), broken{}))
+	g := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{9, 3})
+	_, dropped, err := g.installSnapshot(t.Context(), newInstallRequest(5, 8, 2, 4), io.MultiReader(strings.NewReader("da"), failingReader{}))
 	require.True(t, dropped)
 	require.ErrorIs(t, err, errDisk)
 }
 
-type broken struct{}
+type failingReader struct{}
 
-func (broken) Read([]byte) (int, error) { return 0, errDisk }
+func (failingReader) Read([]byte) (int, error) { return 0, errDisk }
 
 func TestU9_RequestOnClosedStreamIsDropped(t *testing.T) {
-	g := gateOf(t, newHalts(), 0, nil, position{})
+	g := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{})
 	ctx, cancel := context.WithCancelCause(t.Context())
 	gone := errors.New("stream reset")
 	cancel(gone)
-	_, err := g.pass(ctx, &raft.AppendEntriesRequest{Term: 5}, make(chan raft.RPCResponse, 1))
+	_, err := g.dispatch(ctx, &raft.AppendEntriesRequest{Term: 5}, make(chan raft.RPCResponse, 1))
 	require.ErrorIs(t, err, gone)
 }
 
 func TestU4_SnapshottedEntriesAreTrimmed(t *testing.T) {
-	newest := position{8, 2}
+	newest := logPosition{8, 2}
 	for name, c := range map[string]struct {
 		first      uint64
 		terms      []uint64
-		prev       position
+		prev       logPosition
 		entries    []*raft.Log
-		wantPrev   position
+		wantPrev   logPosition
 		wantFirst  uint64
 		wantNumber int
 	}{
-		"previous entry is the snapshot's last": {prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2},
+		"previous entry is the snapshot's last": {prev: newest, entries: makeEntries(9, 3, 3), wantFirst: 9, wantNumber: 2},
 		"the same, log goes on after it": {
-			first: 9, terms: []uint64{4}, prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2,
+			first: 9, terms: []uint64{4}, prev: newest, entries: makeEntries(9, 3, 3), wantFirst: 9, wantNumber: 2,
 		},
 		"Raft can look it up": {
-			first: 7, terms: []uint64{2, 2}, prev: newest, entries: entries(9, 3), wantPrev: newest, wantFirst: 9, wantNumber: 1,
+			first: 7, terms: []uint64{2, 2}, prev: newest, entries: makeEntries(9, 3), wantPrev: newest, wantFirst: 9, wantNumber: 1,
 		},
-		"behind the snapshot": {prev: position{9, 3}, entries: entries(10, 3), wantPrev: position{9, 3}, wantFirst: 10, wantNumber: 1},
-		"partly covered":      {prev: position{6, 2}, entries: entries(7, 2, 2, 3), wantFirst: 9, wantNumber: 1},
-		"from the beginning":  {prev: position{}, entries: entries(1, 1, 1, 1, 1, 1, 1, 1, 2, 3), wantFirst: 9, wantNumber: 1},
-		"all covered":         {prev: position{4, 1}, entries: entries(5, 1, 1), wantNumber: 0},
-		"no entries, covered": {prev: position{4, 1}, wantNumber: 0},
+		"behind the snapshot": {prev: logPosition{9, 3}, entries: makeEntries(10, 3), wantPrev: logPosition{9, 3}, wantFirst: 10, wantNumber: 1},
+		"partly covered":      {prev: logPosition{6, 2}, entries: makeEntries(7, 2, 2, 3), wantFirst: 9, wantNumber: 1},
+		"from the beginning":  {prev: logPosition{}, entries: makeEntries(1, 1, 1, 1, 1, 1, 1, 1, 2, 3), wantFirst: 9, wantNumber: 1},
+		"all covered":         {prev: logPosition{4, 1}, entries: makeEntries(5, 1, 1), wantNumber: 0},
+		"no entries, covered": {prev: logPosition{4, 1}, wantNumber: 0},
 		"another entry at the snapshot's end": {
-			prev: position{6, 2}, entries: entries(7, 1, 1, 1), wantPrev: position{6, 2}, wantFirst: 7, wantNumber: 3,
+			prev: logPosition{6, 2}, entries: makeEntries(7, 1, 1, 1), wantPrev: logPosition{6, 2}, wantFirst: 7, wantNumber: 3,
 		},
 		"another previous at the snapshot's end": {
-			prev: position{8, 1}, entries: entries(9, 3), wantPrev: position{8, 1}, wantFirst: 9, wantNumber: 1,
+			prev: logPosition{8, 1}, entries: makeEntries(9, 3), wantPrev: logPosition{8, 1}, wantFirst: 9, wantNumber: 1,
 		},
 		"heartbeat": {wantNumber: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := gateOf(t, newHalts(), c.first, c.terms, newest)
-			seen := responseAll(t, g)
+			g := newTestDispatcher(t, newHaltRecorder(), c.first, c.terms, newest)
+			seen := acceptAllRPCs(t, g)
 			request := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: c.prev.index, PrevLogTerm: c.prev.term, Entries: c.entries}
-			_, err := g.pass(t.Context(), request, make(chan raft.RPCResponse, 1))
+			_, err := g.dispatch(t.Context(), request, make(chan raft.RPCResponse, 1))
 			require.NoError(t, err)
 			got := (<-seen).(*raft.AppendEntriesRequest)
-			require.Equal(t, c.wantPrev, position{got.PrevLogEntry, got.PrevLogTerm})
+			require.Equal(t, c.wantPrev, logPosition{got.PrevLogEntry, got.PrevLogTerm})
 			require.Len(t, got.Entries, c.wantNumber)
 			if c.wantNumber > 0 {
 				require.Equal(t, c.wantFirst, got.Entries[0].Index)
@@ -215,23 +215,23 @@ func TestU4_SnapshottedEntriesAreTrimmed(t *testing.T) {
 }
 
 func TestU4_RepeatedInstallationsHalt(t *testing.T) {
-	install := func(g *dispatcher, index uint64) {
-		_, _, err := g.install(context.Background(), installRequest(5, index, 2, 0), strings.NewReader(""))
+	install := func(g *rpcDispatcher, index uint64) {
+		_, _, err := g.installSnapshot(context.Background(), newInstallRequest(5, index, 2, 0), strings.NewReader(""))
 		if err != nil {
 			panic(err)
 		}
 	}
 	t.Run("the same one without progress", func(t *testing.T) {
-		h := newHalts()
-		g := gateOf(t, h, 0, nil, position{})
-		responseAll(t, g)
+		h := newHaltRecorder()
+		g := newTestDispatcher(t, h, 0, nil, logPosition{})
+		acceptAllRPCs(t, g)
 		mustNotHalt(t, h, func() { install(g, 8); install(g, 8) })
 		mustHalt(t, h, "the snapshot (index 8) 3 times", func() { install(g, 8) })
 	})
 	t.Run("different ones", func(t *testing.T) {
-		h := newHalts()
-		g := gateOf(t, h, 0, nil, position{})
-		responseAll(t, g)
+		h := newHaltRecorder()
+		g := newTestDispatcher(t, h, 0, nil, logPosition{})
+		acceptAllRPCs(t, g)
 		mustNotHalt(t, h, func() {
 			for range 5 {
 				install(g, 8)
@@ -240,40 +240,40 @@ func TestU4_RepeatedInstallationsHalt(t *testing.T) {
 		})
 	})
 	t.Run("with entries accepted in between", func(t *testing.T) {
-		h := newHalts()
-		g := gateOf(t, h, 0, nil, position{})
-		responseAll(t, g)
+		h := newHaltRecorder()
+		g := newTestDispatcher(t, h, 0, nil, logPosition{})
+		acceptAllRPCs(t, g)
 		mustNotHalt(t, h, func() {
 			for range 5 {
 				install(g, 8)
-				g.pass(context.Background(), &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 8, PrevLogTerm: 2}, make(chan raft.RPCResponse, 1))
+				g.dispatch(context.Background(), &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 8, PrevLogTerm: 2}, make(chan raft.RPCResponse, 1))
 			}
 		})
 	})
 	t.Run("heartbeats are no progress", func(t *testing.T) {
-		h := newHalts()
-		g := gateOf(t, h, 0, nil, position{})
-		responseAll(t, g)
+		h := newHaltRecorder()
+		g := newTestDispatcher(t, h, 0, nil, logPosition{})
+		acceptAllRPCs(t, g)
 		mustHalt(t, h, "the snapshot (index 8)", func() {
 			for range 3 {
 				install(g, 8)
-				g.pass(context.Background(), &raft.AppendEntriesRequest{Term: 5}, make(chan raft.RPCResponse, 1))
+				g.dispatch(context.Background(), &raft.AppendEntriesRequest{Term: 5}, make(chan raft.RPCResponse, 1))
 			}
 		})
 	})
 }
 
 func TestU1_HeartbeatsHaveNoFastPath(t *testing.T) {
-	g := gateOf(t, newHalts(), 0, nil, position{})
+	g := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{})
 	transport := &Transport{dispatcher: g}
 	transport.SetHeartbeatHandler(func(raft.RPC) { t.Error("the fast path was used") })
-	heartbeat := &raft.AppendEntriesRequest{RPCHeader: header(testNode), Term: 5}
+	heartbeat := &raft.AppendEntriesRequest{RPCHeader: newRPCHeader(testNodeID), Term: 5}
 	require.True(t, isHeartbeat(heartbeat))
 	require.False(t, isHeartbeat(&raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 1}))
-	require.False(t, isHeartbeat(&raft.AppendEntriesRequest{Term: 5, Entries: entries(1, 1)}))
-	got, err := decodeRequest(encodeAppend(nil, heartbeat), testNode)
+	require.False(t, isHeartbeat(&raft.AppendEntriesRequest{Term: 5, Entries: makeEntries(1, 1)}))
+	got, err := decodeRequest(encodeAppend(nil, heartbeat), testNodeID)
 	require.NoError(t, err)
-	go g.pass(t.Context(), got, make(chan raft.RPCResponse, 1))
+	go g.dispatch(t.Context(), got, make(chan raft.RPCResponse, 1))
 	rpc := <-transport.Consumer()
 	require.Equal(t, heartbeat, rpc.Command)
 	rpc.Respond(&raft.AppendEntriesResponse{}, nil)
@@ -281,47 +281,47 @@ func TestU1_HeartbeatsHaveNoFastPath(t *testing.T) {
 
 func TestU9_TimedOutRequestIsDropped(t *testing.T) {
 	heartbeat := &raft.AppendEntriesRequest{Term: 5}
-	g, clock := gateOf(t, newHalts(), 0, nil, position{}), clockwork.NewFakeClock()
+	g, clock := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{}), clockwork.NewFakeClock()
 	g.clock = clock
 	t.Run("for Raft", func(t *testing.T) {
 		passed := make(chan error, 1)
 		go func() {
-			_, err := g.pass(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
+			_, err := g.dispatch(t.Context(), heartbeat, make(chan raft.RPCResponse, 1))
 			passed <- err
 		}()
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-		clock.Advance(g.timeouts.call)
-		require.ErrorIs(t, <-passed, errLate)
+		clock.Advance(g.timeouts.otherCall)
+		require.ErrorIs(t, <-passed, errQueueTimeout)
 	})
 	t.Run("for an installation", func(t *testing.T) {
-		_, err := g.handOff(t.Context(), clock.Now(), raft.RPC{Command: heartbeat}, nil)
-		require.ErrorIs(t, err, errLate)
+		_, err := g.deliverToRaft(t.Context(), clock.Now(), raft.RPC{Command: heartbeat}, nil)
+		require.ErrorIs(t, err, errQueueTimeout)
 	})
-	require.Equal(t, g.timeouts.appends, g.timeouts.of(&raft.AppendEntriesRequest{Entries: entries(1, 1)}))
-	require.Equal(t, g.timeouts.call, g.timeouts.of(&raft.RequestVoteRequest{}))
+	require.Equal(t, g.timeouts.appendEntries, g.timeouts.forRequest(&raft.AppendEntriesRequest{Entries: makeEntries(1, 1)}))
+	require.Equal(t, g.timeouts.otherCall, g.timeouts.forRequest(&raft.RequestVoteRequest{}))
 }
 
 // A disk that was restored from an old copy may have forgotten votes and committed entries.
 func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
-	h := new(halts)
-	g := gateOf(t, h, 1, []uint64{1, 2}, position{})
-	past := Past{}.With(7, 3, 3).With(4, 2, 9)
-	past.until = g.clock.Now().Add(time.Minute)
+	h := new(haltRecorder)
+	g := newTestDispatcher(t, h, 1, []uint64{1, 2}, logPosition{})
+	bounds := AbstainBounds{}.WithPeerState(7, 3, 3).WithPeerState(4, 2, 9)
+	bounds.lastEntryDeadline = g.clock.Now().Add(time.Minute)
 	vote := func(term, lastTerm, lastIndex uint64) bool {
-		return g.abstains(&raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
+		return g.rejectIfAbstaining(&raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
 	}
 	preVote := func(term, lastTerm, lastIndex uint64) bool {
-		return g.abstains(&raft.RequestPreVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
+		return g.rejectIfAbstaining(&raft.RequestPreVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}) == nil
 	}
 	require.True(t, vote(1, 1, 1), "it knows of no past")
-	g.voters.past.Store(&past)
+	g.voteFilter.abstainBounds.Store(&bounds)
 	require.False(t, vote(7, 3, 3), "it may have voted")
 	require.True(t, preVote(7, 3, 3), "the candidate must get to a later term")
 	require.True(t, vote(8, 3, 3))
 	require.False(t, vote(8, 2, 9), "that log may lack a committed entry")
 	require.False(t, preVote(8, 2, 9))
 
-	response, err := g.pass(t.Context(), &raft.RequestVoteRequest{Term: 7}, nil)
+	response, err := g.dispatch(t.Context(), &raft.RequestVoteRequest{Term: 7}, nil)
 	require.NoError(t, err)
 	require.Equal(t, &raft.RequestVoteResponse{Term: 7}, response.Response)
 
@@ -329,25 +329,25 @@ func TestNodeAbstainsAfterPossibleStateLoss(t *testing.T) {
 	require.True(t, vote(8, 2, 9), "Raft sees that this log is the longer one")
 	require.False(t, vote(7, 3, 3), "a vote is never given twice")
 	require.NoError(t, g.log.DeleteRange(3, 3))
-	past.until = g.clock.Now()
+	bounds.lastEntryDeadline = g.clock.Now()
 	require.True(t, vote(8, 2, 9), "whoever has the entry may be gone forever")
 }
 
 // A request that is canceled while waiting for a snapshot install must be dropped. Otherwise a delayed
 // Campaign call could trigger an unnecessary election.
 func TestRequestCanceledDuringInstallIsDropped(t *testing.T) {
-	g := gateOf(t, newHalts(), 0, nil, position{})
-	seen := responseAll(t, g)
+	g := newTestDispatcher(t, newHaltRecorder(), 0, nil, logPosition{})
+	seen := acceptAllRPCs(t, g)
 	for range 100 { // Raft may not be ready immediately
 		ctx, cancel := context.WithCancel(t.Context())
-		g.passing.Lock()
+		g.installMu.Lock()
 		passed := make(chan error, 1)
 		go func() {
-			_, err := g.pass(ctx, &raft.TimeoutNowRequest{}, make(chan raft.RPCResponse, 1))
+			_, err := g.dispatch(ctx, &raft.TimeoutNowRequest{}, make(chan raft.RPCResponse, 1))
 			passed <- err
 		}()
 		cancel()
-		g.passing.Unlock()
+		g.installMu.Unlock()
 		require.ErrorIs(t, <-passed, context.Canceled)
 	}
 	require.Empty(t, seen)

@@ -16,56 +16,56 @@ import (
 
 const distantRoundTrip = 200 * time.Millisecond
 
-// rejoinFromAfar reconnects a node over slow links, and returns how many round trips it takes to apply index.
-func (c *cluster) rejoinFromAfar(n *node, index uint64) int {
+// rejoinOverSlowLinks reconnects a node over slow links, and returns how many round trips it takes to apply index.
+func (c *testCluster) rejoinOverSlowLinks(n *testNode, index uint64) int {
 	for other := range c.nodes {
 		c.net.SetLatency(n.name, other, distantRoundTrip/2)
 		c.net.SetLatency(other, n.name, distantRoundTrip/2)
 	}
 	n.start()
-	c.until("it hears from a leader", func() bool {
+	c.waitUntil("it hears from a leader", func() bool {
 		leader, _ := n.raft.Leader()
 		return leader != ""
 	})
-	began := mono.Now()
-	c.until("it has caught up", func() bool { return n.machine.last() >= index })
-	return int(mono.Since(began) / distantRoundTrip)
+	began := monoClock.Now()
+	c.waitUntil("it has caught up", func() bool { return n.machine.lastIndex() >= index })
+	return int(monoClock.Since(began) / distantRoundTrip)
 }
 
 func TestU19_FollowerCatchesUpInFewRoundTrips(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		behind := c.follower()
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		behind := c.anyFollower()
 		behind.stop()
-		leader := c.leader()
-		drive(leader, 2000, 0)
-		assert.Less(t, c.rejoinFromAfar(behind, leader.machine.last()), 10)
+		leader := c.waitForLeader()
+		commitEntries(leader, 2000, 0)
+		assert.Less(t, c.rejoinOverSlowLinks(behind, leader.machine.lastIndex()), 10)
 	})
 }
 
 func TestU19_FormerLeaderDropsConflictsInFewRoundTrips(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		former := c.leader()
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		former := c.waitForLeader()
 		c.isolate(former)
 		for range 60 {
 			former.raft.Propose([]byte("lost"))
 		}
 		former.stop()
 		c.net.HealAll()
-		drive(c.leader(), 60, 0)
+		commitEntries(c.waitForLeader(), 60, 0)
 		// The next leader starts looking for a match at the end of its own log.
-		require.NoError(t, c.leader().raft.Transfer(t.Context(), c.follower().name))
-		assert.Less(t, c.rejoinFromAfar(former, c.propose("last")), 10)
-		assert.False(t, former.machine.has("lost"))
+		require.NoError(t, c.waitForLeader().raft.TransferLeadership(t.Context(), c.anyFollower().name))
+		assert.Less(t, c.rejoinOverSlowLinks(former, c.propose("last")), 10)
+		assert.False(t, former.machine.hasApplied("lost"))
 	})
 }
 
-// countedStable counts the writes of terms and votes.
-type countedStable struct {
+// countingStableStore counts the writes of terms and votes.
+type countingStableStore struct {
 	*memstore.Store
 	writes, votes atomic.Int64
 }
 
-func (s *countedStable) Set(key, value []byte) error {
+func (s *countingStableStore) Set(key, value []byte) error {
 	switch string(key) {
 	case "lockstep.vote":
 		s.votes.Add(1)
@@ -76,20 +76,20 @@ func (s *countedStable) Set(key, value []byte) error {
 	return s.Store.Set(key, value)
 }
 
-func withCountedStables(t *testing.T, f func(*testing.T, *cluster, map[*node]*countedStable)) {
+func withCountingStableStores(t *testing.T, f func(*testing.T, *testCluster, map[*testNode]*countingStableStore)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c, stables := newCluster(t, 3), map[*node]*countedStable{}
+		c, stables := newCluster(t, 3), map[*testNode]*countingStableStore{}
 		for _, n := range c.nodes {
-			s := &countedStable{Store: memstore.New()}
+			s := &countingStableStore{Store: memstore.New()}
 			stables[n] = s
-			n.disk = func() (raftwire.Stores, func()) {
+			n.openStores = func() (raftwire.Stores, func()) {
 				return raftwire.Stores{Log: s.Store, Stable: s, Snapshots: s.Store}, func() {}
 			}
 		}
 		defer c.stopAll()
 		c.startAll()
-		c.agreed(c.propose("first"))
+		c.requireConverged(c.propose("first"))
 		for _, s := range stables {
 			s.writes.Store(0)
 			s.votes.Store(0)
@@ -99,10 +99,10 @@ func withCountedStables(t *testing.T, f func(*testing.T, *cluster, map[*node]*co
 }
 
 func TestU18_TermAndVoteShareOneWrite(t *testing.T) {
-	withCountedStables(t, func(t *testing.T, c *cluster, stables map[*node]*countedStable) {
-		require.NoError(t, c.leader().raft.Transfer(t.Context(), c.follower().name))
-		c.agreed(c.propose("second"))
-		term := c.leader().raft.Term()
+	withCountingStableStores(t, func(t *testing.T, c *testCluster, stables map[*testNode]*countingStableStore) {
+		require.NoError(t, c.waitForLeader().raft.TransferLeadership(t.Context(), c.anyFollower().name))
+		c.requireConverged(c.propose("second"))
+		term := c.waitForLeader().raft.Term()
 		for n, s := range stables {
 			assert.Equal(t, int64(1), s.writes.Load(), n.name)
 			n.stop()
@@ -115,8 +115,8 @@ func TestU18_TermAndVoteShareOneWrite(t *testing.T) {
 }
 
 func TestU18_NoVoteIsStoredForAShorterLog(t *testing.T) {
-	withCountedStables(t, func(t *testing.T, c *cluster, stables map[*node]*countedStable) {
-		voter, candidate := c.follower(), c.leader()
+	withCountingStableStores(t, func(t *testing.T, c *testCluster, stables map[*testNode]*countingStableStore) {
+		voter, candidate := c.anyFollower(), c.waitForLeader()
 		request := &raft.RequestVoteRequest{
 			Term: voter.raft.Term() + 1, LastLogTerm: voter.raft.LastTerm(), LastLogIndex: voter.raft.LastIndex() - 1, LeadershipTransfer: true,
 		}

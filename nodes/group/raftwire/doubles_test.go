@@ -14,26 +14,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// halts records calls to Halt, which simulates a crash by terminating the calling goroutine.
-type halts struct {
-	mu      sync.Mutex
-	reasons []string
-	first   chan struct{}
+// haltRecorder records calls to Halt, which simulates a crash by terminating the calling goroutine.
+type haltRecorder struct {
+	mu          sync.Mutex
+	reasons     []string
+	firstHaltCh chan struct{}
 }
 
-func newHalts() *halts { return &halts{first: make(chan struct{})} }
+func newHaltRecorder() *haltRecorder { return &haltRecorder{firstHaltCh: make(chan struct{})} }
 
-func (h *halts) halt(reason error) {
+func (h *haltRecorder) halt(reason error) {
 	h.mu.Lock()
 	h.reasons = append(h.reasons, reason.Error())
 	if len(h.reasons) == 1 {
-		close(h.first)
+		close(h.firstHaltCh)
 	}
 	h.mu.Unlock()
 	runtime.Goexit()
 }
 
-func (h *halts) reason() string {
+func (h *haltRecorder) firstReason() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.reasons) == 0 {
@@ -43,7 +43,7 @@ func (h *halts) reason() string {
 }
 
 // mustHalt requires that f halts with a reason that contains text.
-func mustHalt(t *testing.T, h *halts, text string, f func()) {
+func mustHalt(t *testing.T, h *haltRecorder, text string, f func()) {
 	t.Helper()
 	returned := false
 	done := make(chan struct{})
@@ -54,11 +54,11 @@ func mustHalt(t *testing.T, h *halts, text string, f func()) {
 	}()
 	<-done
 	require.False(t, returned, "the call returned although it should have halted")
-	require.Contains(t, h.reason(), text)
+	require.Contains(t, h.firstReason(), text)
 }
 
 // mustNotHalt requires that f returns.
-func mustNotHalt(t *testing.T, h *halts, f func()) {
+func mustNotHalt(t *testing.T, h *haltRecorder, f func()) {
 	t.Helper()
 	returned := false
 	done := make(chan struct{})
@@ -68,138 +68,138 @@ func mustNotHalt(t *testing.T, h *halts, f func()) {
 		returned = true
 	}()
 	<-done
-	require.True(t, returned, "halted: %s", h.reason())
+	require.True(t, returned, "halted: %s", h.firstReason())
 }
 
-func testGuard(h *halts) *guard {
-	return &guard{clock: clockwork.NewRealClock(), deadline: time.Minute, halt: h.halt}
+func newTestGuard(h *haltRecorder) *storeGuard {
+	return &storeGuard{clock: clockwork.NewRealClock(), operationTimeout: time.Minute, halt: h.halt}
 }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// waitLong and waitStep are the timeout and the polling interval for events on other goroutines.
+// waitTimeout and pollInterval are the timeout and the polling interval for events on other goroutines.
 const (
-	waitLong = 20 * time.Second
-	waitStep = 2 * time.Millisecond
+	waitTimeout  = 20 * time.Second
+	pollInterval = 2 * time.Millisecond
 )
 
 // errDisk is returned by the broken stores.
 var errDisk = errors.New("input/output error")
 
-// brokenLog has hooks that make calls fail or block. Calls with a nil hook are passed through.
-type brokenLog struct {
+// faultyLogStore has hooks that make calls fail or block. Calls with a nil hook are passed through.
+type faultyLogStore struct {
 	raft.LogStore
-	store, get, bounds, remove func() error
+	onStore, onGet, onFirstOrLastIndex, onDelete func() error
 }
 
-func try(f func() error) error {
+func runHook(f func() error) error {
 	if f == nil {
 		return nil
 	}
 	return f()
 }
 
-func (b *brokenLog) IsMonotonic() bool { return true }
+func (b *faultyLogStore) IsMonotonic() bool { return true }
 
-func (b *brokenLog) FirstIndex() (uint64, error) {
-	if err := try(b.bounds); err != nil {
+func (b *faultyLogStore) FirstIndex() (uint64, error) {
+	if err := runHook(b.onFirstOrLastIndex); err != nil {
 		return 0, err
 	}
 	return b.LogStore.FirstIndex()
 }
 
-func (b *brokenLog) LastIndex() (uint64, error) {
-	if err := try(b.bounds); err != nil {
+func (b *faultyLogStore) LastIndex() (uint64, error) {
+	if err := runHook(b.onFirstOrLastIndex); err != nil {
 		return 0, err
 	}
 	return b.LogStore.LastIndex()
 }
 
-func (b *brokenLog) GetLog(index uint64, e *raft.Log) error {
-	if err := try(b.get); err != nil {
+func (b *faultyLogStore) GetLog(index uint64, e *raft.Log) error {
+	if err := runHook(b.onGet); err != nil {
 		return err
 	}
 	return b.LogStore.GetLog(index, e)
 }
 
-func (b *brokenLog) StoreLogs(entries []*raft.Log) error {
-	if err := try(b.store); err != nil {
+func (b *faultyLogStore) StoreLogs(entries []*raft.Log) error {
+	if err := runHook(b.onStore); err != nil {
 		return err
 	}
 	return b.LogStore.StoreLogs(entries)
 }
 
-func (b *brokenLog) DeleteRange(first, last uint64) error {
-	if err := try(b.remove); err != nil {
+func (b *faultyLogStore) DeleteRange(first, last uint64) error {
+	if err := runHook(b.onDelete); err != nil {
 		return err
 	}
 	return b.LogStore.DeleteRange(first, last)
 }
 
-// brokenStable fails on demand and records the keys that are used.
-type brokenStable struct {
+// faultyStableStore fails on demand and records the keys that are used.
+type faultyStableStore struct {
 	raft.StableStore
-	set  func(key string) error
-	keys sync.Map
+	onSet       func(key string) error
+	writtenKeys sync.Map
 }
 
-func (b *brokenStable) Set(key, value []byte) error {
-	b.keys.Store(string(key), true)
-	if b.set != nil {
-		if err := b.set(string(key)); err != nil {
+func (b *faultyStableStore) Set(key, value []byte) error {
+	b.writtenKeys.Store(string(key), true)
+	if b.onSet != nil {
+		if err := b.onSet(string(key)); err != nil {
 			return err
 		}
 	}
 	return b.StableStore.Set(key, value)
 }
 
-// brokenSnapshots fails on demand.
-type brokenSnapshots struct {
+// faultySnapshotStore fails on demand.
+type faultySnapshotStore struct {
 	raft.SnapshotStore
-	create, write, finish, list, open func() error
+	onCreate, onWrite, onClose, onList, onOpen func() error
 }
 
-func (b *brokenSnapshots) Create(
+func (b *faultySnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	if err := try(b.create); err != nil {
+	if err := runHook(b.onCreate); err != nil {
 		return nil, err
 	}
 	sink, err := b.SnapshotStore.Create(version, index, term, c, ci, trans)
-	return &brokenSink{sink, b}, err
+	return &faultySnapshotSink{sink, b}, err
 }
 
-func (b *brokenSnapshots) List() ([]*raft.SnapshotMeta, error) {
-	if err := try(b.list); err != nil {
+func (b *faultySnapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	if err := runHook(b.onList); err != nil {
 		return nil, err
 	}
 	return b.SnapshotStore.List()
 }
 
-func (b *brokenSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if err := try(b.open); err != nil {
+func (b *faultySnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if err := runHook(b.onOpen); err != nil {
 		return nil, nil, err
 	}
 	return b.SnapshotStore.Open(id)
 }
 
-type brokenSink struct {
+type faultySnapshotSink struct {
 	raft.SnapshotSink
-	b *brokenSnapshots
+	store *faultySnapshotStore
 }
 
-func (s *brokenSink) Write(p []byte) (int, error) {
-	if err := try(s.b.write); err != nil {
+func (s *faultySnapshotSink) Write(p []byte) (int, error) {
+	if err := runHook(s.store.onWrite); err != nil {
 		return 0, err
 	}
 	return s.SnapshotSink.Write(p)
 }
 
-func (s *brokenSink) Close() error {
-	if err := try(s.b.finish); err != nil {
+func (s *faultySnapshotSink) Close() error {
+	if err := runHook(s.store.onClose); err != nil {
 		return err
 	}
 	return s.SnapshotSink.Close()
 }
 
-func fails() error { return errDisk }
+func failWithDiskError() error { return errDisk }

@@ -11,18 +11,18 @@ var (
 	// ErrUnknownOutcome is returned by Proposal.Wait when the entry may already be committed, or
 	// may be committed later.
 	ErrUnknownOutcome = errors.New("raftwire: outcome unknown")
-	// ErrTooLarge is returned by Proposal.Wait for an entry larger than Config.MaxEntry.
-	ErrTooLarge = errors.New("raftwire: entry too large")
+	// ErrEntryTooLarge is returned by Proposal.Wait for an entry larger than Config.MaxEntryBytes.
+	ErrEntryTooLarge = errors.New("raftwire: entry too large")
 	// ErrHasState is returned by Bootstrap on a node that already has a term, a log or a snapshot.
 	ErrHasState = errors.New("raftwire: node already has state")
-	// ErrNothingNew is returned by Snapshot when no entry was applied since the last snapshot.
-	ErrNothingNew = errors.New("raftwire: nothing new since the last snapshot")
-	// ErrNotNewer is returned by the snapshot store if it already has a snapshot at the same or a later
+	// ErrNothingToSnapshot is returned by Snapshot when no entry was applied since the last snapshot.
+	ErrNothingToSnapshot = errors.New("raftwire: nothing new since the last snapshot")
+	// ErrStaleSnapshot is returned by the snapshot store if it already has a snapshot at the same or a later
 	// index. It is only returned to Raft, which logs it.
-	ErrNotNewer = errors.New("raftwire: snapshot is not newer")
-	// ErrGap is returned by Open when the log begins after the end of the newest snapshot. Entries
+	ErrStaleSnapshot = errors.New("raftwire: snapshot is not newer")
+	// ErrLogGap is returned by Open when the log begins after the end of the newest snapshot. Entries
 	// are lost, and the node must not rejoin the cluster.
-	ErrGap = errors.New("raftwire: entries are missing between snapshot and log")
+	ErrLogGap = errors.New("raftwire: entries are missing between snapshot and log")
 	// ErrStopped is returned by calls after Shutdown.
 	ErrStopped = errors.New("raftwire: stopped")
 )

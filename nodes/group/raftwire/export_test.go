@@ -7,8 +7,8 @@ var (
 	EncodeVote    = encodeVote
 )
 
-// CacheEntries is the number of entries that are kept in memory.
-const CacheEntries = cacheEntries
+// EntryCacheSize is the number of entries that are kept in memory.
+const EntryCacheSize = entryCacheSize
 
 // Transport exposes the node's transport to tests.
 func (r *Raft) Transport() *Transport { return r.transport }

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// If Config.WallTime is set, an entry's Extensions field records when the leader proposed it. The
+// If Config.RecordWallTime is set, an entry's Extensions field records when the leader proposed it. The
 // format is a version (1 byte), the Unix time in nanoseconds (8 bytes, big endian) and an optional
 // note from the proposer. Nodes ignore unknown versions, so the format can be extended.
 const (
-	extensionsVersion = 1
-	extensionsBytes   = 1 + 8
+	extensionsVersion     = 1
+	extensionsHeaderBytes = 1 + 8
 )
 
-func (r *Raft) extensions(note []byte) []byte {
-	if !r.cfg.WallTime {
+func (r *Raft) encodeExtensions(note []byte) []byte {
+	if !r.cfg.RecordWallTime {
 		return nil
 	}
-	data := append(make([]byte, 0, extensionsBytes+len(note)), extensionsVersion)
+	data := append(make([]byte, 0, extensionsHeaderBytes+len(note)), extensionsVersion)
 	data = binary.BigEndian.AppendUint64(data, uint64(r.deps.Clocks.Wall().UnixNano()))
 	return append(data, note...)
 }
 
-// proposedAt decodes the timestamp and note from an entry's extensions. It returns the zero time if
+// decodeExtensions decodes the timestamp and note from an entry's extensions. It returns the zero time if
 // there is no timestamp.
-func proposedAt(extensions []byte) (at time.Time, note []byte) {
-	if len(extensions) < extensionsBytes || extensions[0] != extensionsVersion {
+func decodeExtensions(extensions []byte) (at time.Time, note []byte) {
+	if len(extensions) < extensionsHeaderBytes || extensions[0] != extensionsVersion {
 		return time.Time{}, nil
 	}
-	return time.Unix(0, int64(binary.BigEndian.Uint64(extensions[1:]))), extensions[extensionsBytes:]
+	return time.Unix(0, int64(binary.BigEndian.Uint64(extensions[1:]))), extensions[extensionsHeaderBytes:]
 }

@@ -11,28 +11,28 @@ import (
 
 // The test cluster checks that all nodes apply identical entries, including their timestamps.
 func TestEntryTimeIsReplicated(t *testing.T) {
-	tune := func(cfg *raftwire.Config) { cfg.WallTime = true }
-	inTunedCluster(t, 3, tune, func(t *testing.T, c *cluster) {
-		late := c.follower()
+	tune := func(cfg *raftwire.Config) { cfg.RecordWallTime = true }
+	withTunedCluster(t, 3, tune, func(t *testing.T, c *testCluster) {
+		late := c.anyFollower()
 		late.crash()
-		begun := clocksOf().Wall()
+		begun := testClocks().Wall()
 		last := c.propose("x")
-		ended := clocksOf().Wall()
-		pass(time.Hour)
+		ended := testClocks().Wall()
+		sleep(time.Hour)
 		late.start() // this node receives the entry an hour late
-		c.agreed(last)
+		c.requireConverged(last)
 		entries := late.machine.state().Entries
-		at := entries[len(entries)-1].At
+		at := entries[len(entries)-1].ProposedAt
 		require.GreaterOrEqual(t, at, begun.UnixNano())
 		require.LessOrEqual(t, at, ended.UnixNano())
 	})
 }
 
 func TestEntryTimeIsOptional(t *testing.T) {
-	inCluster(t, 1, func(t *testing.T, c *cluster) {
+	withCluster(t, 1, func(t *testing.T, c *testCluster) {
 		c.propose("x")
-		for _, e := range c.leader().machine.state().Entries {
-			require.Zero(t, e.At)
+		for _, e := range c.waitForLeader().machine.state().Entries {
+			require.Zero(t, e.ProposedAt)
 		}
 	})
 }

@@ -22,56 +22,56 @@ import (
 // faultyStore is a disk that breaks on demand.
 type faultyStore struct {
 	*memstore.Store
-	fail  atomic.Pointer[error]
-	stall atomic.Pointer[chan struct{}]
+	writeErr atomic.Pointer[error]
+	stallCh  atomic.Pointer[chan struct{}]
 }
 
 func (s *faultyStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
 func (s *faultyStore) StoreLogs(entries []*raft.Log) error {
-	if stall := s.stall.Load(); stall != nil {
+	if stall := s.stallCh.Load(); stall != nil {
 		<-*stall
 	}
-	if err := s.fail.Load(); err != nil {
+	if err := s.writeErr.Load(); err != nil {
 		return *err
 	}
 	return s.Store.StoreLogs(entries)
 }
 
-// breakable gives a node a disk that breaks on demand. It takes effect at the node's next start.
-func (n *node) breakable() *faultyStore {
+// useFaultyStore gives a node a disk that breaks on demand. It takes effect at the node's next start.
+func (n *testNode) useFaultyStore() *faultyStore {
 	s := &faultyStore{Store: memstore.New()}
-	n.disk = func() (raftwire.Stores, func()) {
+	n.openStores = func() (raftwire.Stores, func()) {
 		return raftwire.Stores{Log: s, Stable: s, Snapshots: s}, func() {}
 	}
 	return s
 }
 
-// inBreakableCluster is like inCluster, but lets the test inject disk failures.
-func inBreakableCluster(t *testing.T, f func(t *testing.T, c *cluster, disks map[*node]*faultyStore)) {
+// withFaultyDisks is like withCluster, but lets the test inject disk failures.
+func withFaultyDisks(t *testing.T, f func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore)) {
 	t.Helper()
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		disks := make(map[*node]*faultyStore)
-		for _, n := range c.up() {
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		disks := make(map[*testNode]*faultyStore)
+		for _, n := range c.runningNodes() {
 			n.stop()
-			disks[n] = n.breakable()
+			disks[n] = n.useFaultyStore()
 		}
 		c.startAll()
 		f(t, c, disks)
 	})
 }
 
-func TestU8_BrokenDiskHaltsAndLosesNothing(t *testing.T) {
+func TestU8_DiskFailureHaltsWithoutDataLoss(t *testing.T) {
 	for name, broken := range map[string]error{"full": syscall.ENOSPC, "sync failed": syscall.EIO} {
-		for role, pick := range map[string]func(c *cluster) *node{"leader": (*cluster).leader, "follower": (*cluster).follower} {
+		for role, pick := range map[string]func(c *testCluster) *testNode{"leader": (*testCluster).waitForLeader, "follower": (*testCluster).anyFollower} {
 			t.Run(name+" at the "+role, func(t *testing.T) {
-				inBreakableCluster(t, func(t *testing.T, c *cluster, disks map[*node]*faultyStore) {
+				withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
 					c.proposeMany("kept", 10)
 					victim := pick(c)
-					leader := c.leader()
-					disks[victim].fail.Store(&broken)
+					leader := c.waitForLeader()
+					disks[victim].writeErr.Store(&broken)
 					p := leader.raft.Propose([]byte("perhaps"))
-					reason := <-victim.halted
+					reason := <-victim.haltReasons
 					require.Contains(t, reason, broken.Error())
 					require.Contains(t, reason, "outcome is unknown")
 					victim.crash()
@@ -80,12 +80,12 @@ func TestU8_BrokenDiskHaltsAndLosesNothing(t *testing.T) {
 					} else {
 						require.NoError(t, err, "the other two are a majority")
 					}
-					disks[victim].fail.Store(nil)
+					disks[victim].writeErr.Store(nil)
 					c.propose("meanwhile")
 					victim.start()
-					c.agreed(c.propose("after"))
-					require.True(t, victim.machine.has("kept 9"))
-					require.True(t, victim.machine.has("meanwhile"))
+					c.requireConverged(c.propose("after"))
+					require.True(t, victim.machine.hasApplied("kept 9"))
+					require.True(t, victim.machine.hasApplied("meanwhile"))
 				})
 			})
 		}
@@ -93,82 +93,82 @@ func TestU8_BrokenDiskHaltsAndLosesNothing(t *testing.T) {
 }
 
 func TestU5_DiskStallEndsLeadership(t *testing.T) {
-	inBreakableCluster(t, func(t *testing.T, c *cluster, disks map[*node]*faultyStore) {
+	withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
 		c.propose("kept")
-		victim := c.leader()
+		victim := c.waitForLeader()
 		stall := make(chan struct{})
-		disks[victim].stall.Store(&stall)
-		begun := mono.Now()
+		disks[victim].stallCh.Store(&stall)
+		begun := monoClock.Now()
 		p := victim.raft.Propose([]byte("perhaps"))
-		require.Contains(t, <-victim.halted, "disk is stalled")
-		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, mono.Since(begun))
+		require.Contains(t, <-victim.haltReasons, "disk is stalled")
+		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, monoClock.Since(begun))
 		// Simulate the process exiting, so that the write never completes and cannot commit the entry.
 		c.net.Crash(victim.name)
-		disks[victim].fail.Store(new(error(syscall.EIO)))
-		disks[victim].stall.Store(nil)
+		disks[victim].writeErr.Store(new(error(syscall.EIO)))
+		disks[victim].stallCh.Store(nil)
 		close(stall)
 		victim.stop()
 		_, _, err := p.Wait()
 		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
-		disks[victim].fail.Store(nil)
+		disks[victim].writeErr.Store(nil)
 		c.propose("meanwhile")
 		victim.start()
-		c.agreed(c.propose("after"))
-		require.True(t, victim.machine.has("kept"))
+		c.requireConverged(c.propose("after"))
+		require.True(t, victim.machine.hasApplied("kept"))
 	})
 }
 
 func TestU9_AbandonedStreamsAreReset(t *testing.T) {
-	inBreakableCluster(t, func(t *testing.T, c *cluster, disks map[*node]*faultyStore) {
-		follower, leader := c.follower(), c.leader()
+	withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
+		follower, leader := c.anyFollower(), c.waitForLeader()
 		usual := follower.peers.Stats().Streams
 		stall := make(chan struct{})
-		disks[follower].stall.Store(&stall)
+		disks[follower].stallCh.Store(&stall)
 		c.propose("x")
 		// Wait long enough for several heartbeats to time out.
-		pass(8 * time.Second)
-		require.True(t, leader.raft.Leading())
-		disks[follower].stall.Store(nil)
+		sleep(8 * time.Second)
+		require.True(t, leader.raft.IsLeader())
+		disks[follower].stallCh.Store(nil)
 		close(stall)
-		c.agreed(c.propose("y"))
-		pass(time.Second)
+		c.requireConverged(c.propose("y"))
+		sleep(time.Second)
 		require.LessOrEqual(t, follower.peers.Stats().Streams, usual+2)
 	})
 }
 
 func TestU5_ShortStallIsSurvived(t *testing.T) {
-	inBreakableCluster(t, func(t *testing.T, c *cluster, disks map[*node]*faultyStore) {
-		follower := c.follower()
+	withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
+		follower := c.anyFollower()
 		stall := make(chan struct{})
-		disks[follower].stall.Store(&stall)
+		disks[follower].stallCh.Store(&stall)
 		c.propose("x")
-		pass(5 * time.Second)
-		disks[follower].stall.Store(nil)
+		sleep(5 * time.Second)
+		disks[follower].stallCh.Store(nil)
 		close(stall)
-		c.agreed(c.propose("y"))
-		require.Empty(t, follower.halted)
+		c.requireConverged(c.propose("y"))
+		require.Empty(t, follower.haltReasons)
 	})
 }
 
 func TestU8_CorruptEntryHaltsOnRead(t *testing.T) {
-	inBreakableCluster(t, func(t *testing.T, c *cluster, disks map[*node]*faultyStore) {
-		behind := c.follower()
-		rotten := c.propose("rotten")
-		c.agreed(rotten)
+	withFaultyDisks(t, func(t *testing.T, c *testCluster, disks map[*testNode]*faultyStore) {
+		behind := c.anyFollower()
+		corruptIndex := c.propose("rotten")
+		c.requireConverged(corruptIndex)
 		behind.crash()
-		c.proposeMany("more than memory keeps", raftwire.CacheEntries+10)
-		leader := c.leader()
-		for _, n := range c.up() {
-			require.True(t, disks[n].Corrupt(rotten+1, func(e *raft.Log) { e.Data[0] ^= 0x40 }))
+		c.proposeMany("more than memory keeps", raftwire.EntryCacheSize+10)
+		leader := c.waitForLeader()
+		for _, n := range c.runningNodes() {
+			require.True(t, disks[n].CorruptEntry(corruptIndex+1, func(e *raft.Log) { e.Data[0] ^= 0x40 }))
 		}
 		behind.start()
-		require.Contains(t, <-leader.halted, fmt.Sprintf("entry %d is damaged", rotten+1))
+		require.Contains(t, <-leader.haltReasons, fmt.Sprintf("entry %d is damaged", corruptIndex+1))
 	})
 }
 
-func TestGarbageClosesOnlyStream(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		follower, leader := c.follower(), c.leader()
+func TestMalformedFrameClosesOnlyItsStream(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		follower, leader := c.anyFollower(), c.waitForLeader()
 		for i, c := range []struct {
 			purpose transport.Purpose
 			frame   []byte
@@ -183,10 +183,10 @@ func TestGarbageClosesOnlyStream(t *testing.T) {
 			{transport.PurposeBulk, []byte("no head")},
 			{transport.PurposeBulk, nil},
 		} {
-			out := follower.speak(leader.name, c.purpose, c.frame)
+			out := follower.sendFrames(leader.name, c.purpose, c.frame)
 			_, err := out.Read()
 			require.ErrorIs(t, err, transport.ErrReset)
-			require.EqualValues(t, i+1, leader.raft.Stats().Malformed)
+			require.EqualValues(t, i+1, leader.raft.Stats().MalformedStreams)
 		}
 		snapshot := &raft.InstallSnapshotRequest{
 			SnapshotVersion: 1, Term: leader.raft.Term() + 1, LastLogIndex: 1 << 40, LastLogTerm: 1, Size: 3,
@@ -194,25 +194,25 @@ func TestGarbageClosesOnlyStream(t *testing.T) {
 		}
 		// The first snapshot is longer than announced, the second one shorter.
 		for _, data := range []string{"four", "2"} {
-			out := follower.speak(leader.name, transport.PurposeBulk, raftwire.EncodeInstall(nil, snapshot), []byte(data), nil)
+			out := follower.sendFrames(leader.name, transport.PurposeBulk, raftwire.EncodeInstall(nil, snapshot), []byte(data), nil)
 			out.Read()
 		}
-		c.agreed(c.propose("after"))
-		for _, n := range c.up() {
-			require.Empty(t, n.halted)
+		c.requireConverged(c.propose("after"))
+		for _, n := range c.runningNodes() {
+			require.Empty(t, n.haltReasons)
 		}
 	})
 }
 
-// onDisk makes all nodes store their data on disk instead of in memory.
-func (c *cluster) onDisk() {
+// useRealDisks makes all nodes store their data on disk instead of in memory.
+func (c *testCluster) useRealDisks() {
 	for _, n := range c.nodes {
 		directory := c.t.TempDir()
-		n.disk = func() (raftwire.Stores, func()) {
+		n.openStores = func() (raftwire.Stores, func()) {
 			cfg := disk.DefaultConfig()
 			cfg.Directory, cfg.SegmentSize, cfg.MinFree = directory, 64<<10, 0
 			cfg.Identity = disk.Identity{Cluster: "c1", Node: n.name}
-			d, err := disk.Open(cfg, logger())
+			d, err := disk.Open(cfg, newTestLogger())
 			require.NoError(c.t, err)
 			return d.Stores(), func() { require.NoError(c.t, d.Close()) }
 		}
@@ -220,53 +220,53 @@ func (c *cluster) onDisk() {
 }
 
 func TestRestartFromDisk(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.stopAll()
-		c.onDisk()
+		c.useRealDisks()
 		c.startAll()
 		big := strings.Repeat("x", 3000)
 		for round := range 3 {
-			victim := c.leader()
+			victim := c.waitForLeader()
 			if round == 1 {
-				victim = c.follower()
+				victim = c.anyFollower()
 			}
 			victim.crash()
 			last := c.proposeMany(fmt.Sprintf("%s round %d", big, round), 60)
-			pass(5 * time.Second)
+			sleep(5 * time.Second)
 			victim.start()
-			c.agreed(last)
+			c.requireConverged(last)
 		}
-		for _, n := range c.up() {
+		for _, n := range c.runningNodes() {
 			n.crash()
 		}
 		c.startAll()
-		c.agreed(c.propose("again"))
-		for _, n := range c.up() {
+		c.requireConverged(c.propose("again"))
+		for _, n := range c.runningNodes() {
 			for round := range 3 {
-				require.True(t, n.machine.has(fmt.Sprintf("%s round %d 59", big, round)))
+				require.True(t, n.machine.hasApplied(fmt.Sprintf("%s round %d 59", big, round)))
 			}
 			require.Positive(t, n.raft.Stats().SnapshotIndex)
 		}
 	})
 }
 
-func TestLostSnapshotKeepsTheNodeOut(t *testing.T) {
-	inTunedCluster(t, 1, snapshotOften, func(t *testing.T, c *cluster) {
+func TestOpenFailsAfterSnapshotIsLost(t *testing.T) {
+	withTunedCluster(t, 1, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.proposeMany("x", 60)
-		n := c.leader()
-		c.until("the log begins later", func() bool { return n.raft.Stats().FirstIndex > 1 })
+		n := c.waitForLeader()
+		c.waitUntil("the log begins later", func() bool { return n.raft.Stats().FirstIndex > 1 })
 		n.stop()
-		stores, _ := n.disk()
+		stores, _ := n.openStores()
 		stores.Snapshots = memstore.New()
 		_, err := raftwire.Open(n.config(), raftwire.Deps{
-			Peers: n.peers, Stores: stores, Machine: new(machine), Clocks: clocksOf(), Logger: logger(), Halt: func(error) {},
+			Peers: n.peers, Stores: stores, StateMachine: new(recordingMachine), Clocks: testClocks(), Logger: newTestLogger(), Halt: func(error) {},
 		})
-		require.ErrorIs(t, err, raftwire.ErrGap)
+		require.ErrorIs(t, err, raftwire.ErrLogGap)
 		require.ErrorContains(t, err, "lockstep members replace")
 	})
 }
 
-func TestOpenRejects(t *testing.T) {
+func TestOpenRejectsInvalidConfigAndDeps(t *testing.T) {
 	_, err := raftwire.Open(raftwire.DefaultConfig(), raftwire.Deps{})
 	require.ErrorContains(t, err, "Node is empty")
 	cfg := raftwire.DefaultConfig()
@@ -280,8 +280,8 @@ func TestOpenRejects(t *testing.T) {
 		"no lease":        func(c *raftwire.Config) { c.LeaderLease = 0 },
 		"commit":          func(c *raftwire.Config) { c.CommitTimeout = 0 },
 		"entries":         func(c *raftwire.Config) { c.MaxAppendEntries = 0 },
-		"entry":           func(c *raftwire.Config) { c.MaxEntry = 0 },
-		"frame":           func(c *raftwire.Config) { c.MaxEntry = transport.MaxFrame },
+		"entry":           func(c *raftwire.Config) { c.MaxEntryBytes = 0 },
+		"frame":           func(c *raftwire.Config) { c.MaxEntryBytes = transport.MaxFrame },
 		"threshold":       func(c *raftwire.Config) { c.SnapshotThreshold = 0 },
 		"interval":        func(c *raftwire.Config) { c.SnapshotInterval = 0 },
 		"trailing":        func(c *raftwire.Config) { c.TrailingLogs = 0 },
@@ -290,8 +290,8 @@ func TestOpenRejects(t *testing.T) {
 		"chunk timeout":   func(c *raftwire.Config) { c.ChunkTimeout = 0 },
 		"restore timeout": func(c *raftwire.Config) { c.RestoreTimeout = 0 },
 		"write deadline":  func(c *raftwire.Config) { c.WriteDeadline = 0 },
-		"transfer bound":  func(c *raftwire.Config) { c.TransferBound = time.Second },
-		"installs":        func(c *raftwire.Config) { c.MaxInstalls = 1 },
+		"transfer bound":  func(c *raftwire.Config) { c.MaxTransferTime = time.Second },
+		"installs":        func(c *raftwire.Config) { c.MaxRepeatedInstalls = 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := cfg
@@ -300,5 +300,5 @@ func TestOpenRejects(t *testing.T) {
 			require.Error(t, cfg.Validate())
 		})
 	}
-	require.False(t, errors.Is(err, raftwire.ErrGap))
+	require.False(t, errors.Is(err, raftwire.ErrLogGap))
 }

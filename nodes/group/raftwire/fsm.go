@@ -13,58 +13,58 @@ import (
 var (
 	_ raft.FSM                = (*fsm)(nil)
 	_ raft.ConfigurationStore = (*fsm)(nil)
-	_ raft.FSMSnapshot        = fsmImage{}
+	_ raft.FSMSnapshot        = fsmSnapshot{}
 )
 
-// fsm adapts Machine to Raft's interface.
+// fsm adapts StateMachine to Raft's interface.
 type fsm struct {
-	machine   Machine
-	guard     *guard
-	snapshots *snapshotStore
-	applied   atomic.Uint64
-	work      replayWork
-	// agreed is called with the index of each configuration that is committed.
-	agreed func(index uint64)
+	machine      StateMachine
+	guard        *storeGuard
+	snapshots    *snapshotStore
+	appliedIndex atomic.Uint64
+	replayCost   replayCostTracker
+	// onConfigCommit is called with the index of each configuration that is committed.
+	onConfigCommit func(index uint64)
 }
 
-// applied pairs the state machine's result with the entry's term.
-type applied struct {
+// applyResult pairs the state machine's result with the entry's term.
+type applyResult struct {
 	term     uint64
 	response any
 }
 
 // Apply executes a committed entry.
 func (f *fsm) Apply(e *raft.Log) any {
-	if m, timed := f.machine.(Timed); timed {
-		m.ProposedAt(proposedAt(e.Extensions))
+	if m, timed := f.machine.(ProposalInfoReceiver); timed {
+		m.SetProposalInfo(decodeExtensions(e.Extensions))
 	}
 	began := f.guard.clock.Now()
 	response := f.machine.Apply(e.Index, e.Term, e.Data)
-	f.work.applied(f.guard.clock.Since(began))
-	f.applied.Store(e.Index)
-	return applied{term: e.Term, response: response}
+	f.replayCost.recordApplyTime(f.guard.clock.Since(began))
+	f.appliedIndex.Store(e.Index)
+	return applyResult{term: e.Term, response: response}
 }
 
 // StoreConfiguration reports a configuration entry to the machine.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
-	f.agreed(index)
-	f.machine.NoteConfiguration(index)
-	f.applied.Store(index)
+	f.onConfigCommit(index)
+	f.machine.ApplyConfiguration(index)
+	f.appliedIndex.Store(index)
 }
 
 // Snapshot captures the state, which Persist then encodes concurrently with Apply. It fails if nothing
 // has been applied since the last snapshot. This check is needed because Raft miscalculates the log
 // length after installing a snapshot, and calls Snapshot repeatedly.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	f.work.applying = 0
-	if f.applied.Load() <= f.snapshots.newest().index {
+	f.replayCost.totalApplyTime = 0
+	if f.appliedIndex.Load() <= f.snapshots.newest().index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
 	image, err := f.machine.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	return fsmImage{f, image}, nil
+	return fsmSnapshot{f, image}, nil
 }
 
 // Restore replaces the state. A failure leaves the state undefined, so it halts the process.
@@ -73,26 +73,26 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		if err := f.machine.Restore(index, term, image); err != nil {
 			return fmt.Errorf("index %d: %w", index, err)
 		}
-		f.applied.Store(index)
+		f.appliedIndex.Store(index)
 		return nil
 	})
 	if err != nil {
-		f.guard.fatal("%w: %w", ErrRestoreSnapshot, err)
+		f.guard.haltf("%w: %w", ErrRestoreSnapshot, err)
 	}
 	return nil
 }
 
-type fsmImage struct {
+type fsmSnapshot struct {
 	fsm   *fsm
-	image Image
+	image SnapshotImage
 }
 
 // Persist writes the image to sink, which must have been created by snapshotStore.
-func (s fsmImage) Persist(sink raft.SnapshotSink) error {
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	clock := s.fsm.guard.clock
 	began := clock.Now()
-	defer func() { s.fsm.work.writing.Store(int64(clock.Since(began))) }()
-	at := sink.(*snapshotSink).at
+	defer func() { s.fsm.replayCost.lastSnapshotNanos.Store(int64(clock.Since(began))) }()
+	at := sink.(*snapshotSink).position
 	if err := snapshotfile.Write(sink, at.index, at.term, s.image); err != nil {
 		sink.Cancel()
 		return err
@@ -101,4 +101,4 @@ func (s fsmImage) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release does nothing, because images are garbage collected.
-func (fsmImage) Release() {}
+func (fsmSnapshot) Release() {}

@@ -10,24 +10,23 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// guard halts the process when a store fails or stalls (rules U5 and U8). Raft cannot handle store
+// storeGuard halts the process when a store fails or stalls (rules U5 and U8). Raft cannot handle store
 // errors safely: it either panics or continues without knowing whether the write succeeded. A restart
 // recovers the true state from disk.
-type guard struct {
-	clock    clockwork.Clock
-	deadline time.Duration
-	halt     func(reason error)
+type storeGuard struct {
+	clock            clockwork.Clock
+	operationTimeout time.Duration
+	halt             func(reason error)
 }
 
-// fatal stops the process. It does not return, even if halt returns.
-func (g *guard) fatal(format string, args ...any) {
+// haltf stops the process. It does not return, even if halt returns.
+func (g *storeGuard) haltf(format string, args ...any) {
 	g.halt(fmt.Errorf(format, args...))
 	select {}
 }
 
-// failed halts the process with a StoreError.
-func (g *guard) failed(format string, args ...any) {
-	g.fatal("%w", &StoreError{fmt.Errorf(format, args...)})
+func (g *storeGuard) haltWithStoreError(format string, args ...any) {
+	g.haltf("%w", &StoreError{fmt.Errorf(format, args...)})
 }
 
 // watchdog enforces the deadline for a single disk operation.
@@ -42,24 +41,24 @@ func (w *watchdog) Stop() {
 	w.timer.Stop()
 }
 
-// watch halts the process unless the caller stops the watchdog within the deadline, even if the call blocks forever.
+// startWatchdog halts the process unless the caller stops the watchdog within the deadline, even if the call blocks forever.
 //
 // If the process or VM is paused, a single timer could fire on resume before a completed call gets to
 // return. To avoid this, the last quarter of the deadline uses a second timer that is only started
 // once the first has fired.
-func (g *guard) watch(operation string) *watchdog {
-	w, last := new(watchdog), g.deadline/4
-	w.timer = g.clock.AfterFunc(g.deadline-last, func() {
+func (g *storeGuard) startWatchdog(operation string) *watchdog {
+	w, last := new(watchdog), g.operationTimeout/4
+	w.timer = g.clock.AfterFunc(g.operationTimeout-last, func() {
 		g.clock.AfterFunc(last, func() {
 			if !w.stopped.Load() {
-				g.stalled(operation)
+				g.haltOnStall(operation)
 			}
 		})
 	})
 	return w
 }
 
-func (g *guard) stalled(operation string) {
+func (g *storeGuard) haltOnStall(operation string) {
 	testprobe.Reached(testprobe.RaftStoreStalled)
-	g.failed("%s took longer than %v: %w; check the disk and restart the node", operation, g.deadline, ErrDiskStalled)
+	g.haltWithStoreError("%s took longer than %v: %w; check the disk and restart the node", operation, g.operationTimeout, ErrDiskStalled)
 }

@@ -6,40 +6,39 @@ import (
 )
 
 const (
-	// beatsPerTimeout is the number of heartbeats per HeartbeatTimeout. Package detector relies on this value.
-	beatsPerTimeout = 4
-	// beatsPerLease is the minimum number of heartbeats per leader lease period when there are no
+	// heartbeatsPerTimeout is the number of heartbeats per HeartbeatTimeout. Package detector relies on this value.
+	heartbeatsPerTimeout = 4
+	// minHeartbeatsPerLease is the minimum number of heartbeats per leader lease period when there are no
 	// appends to renew the lease.
-	beatsPerLease = 3
+	minHeartbeatsPerLease = 3
 )
 
 // heartbeatSchedule aligns the heartbeats to all followers to reduce wakeups on the leader. By
 // default, Raft sends each one at a random 10-20% of HeartbeatTimeout after the previous response.
 type heartbeatSchedule struct {
-	origin time.Time
+	startTime time.Time
 
-	mu sync.Mutex
-	// due holds the next scheduled heartbeat time for each node.
-	due map[string]time.Time
+	mu             sync.Mutex
+	nextTimeByNode map[string]time.Time
 }
 
-// delay returns how long to delay a heartbeat to node. A heartbeat that is already late is sent immediately.
-func (r *heartbeatSchedule) delay(node string, now time.Time, period time.Duration) time.Duration {
+// reserveNextSlot returns how long to delay a heartbeat to node. A heartbeat that is already late is sent immediately.
+func (r *heartbeatSchedule) reserveNextSlot(node string, now time.Time, period time.Duration) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wait := min(max(r.due[node].Sub(now), 0), period)
-	r.due[node] = r.origin.Add(now.Add(wait).Sub(r.origin).Truncate(period) + period)
+	wait := min(max(r.nextTimeByNode[node].Sub(now), 0), period)
+	r.nextTimeByNode[node] = r.startTime.Add(now.Add(wait).Sub(r.startTime).Truncate(period) + period)
 	return wait
 }
 
-// awaitBeat blocks until the next heartbeat to node is due.
-func (t *Transport) awaitBeat(node string) {
-	period := t.cfg.HeartbeatTimeout / beatsPerTimeout
-	if period > t.cfg.LeaderLease/beatsPerLease {
+// awaitHeartbeatSlot blocks until the next heartbeat to node is due.
+func (t *Transport) awaitHeartbeatSlot(node string) {
+	period := t.cfg.HeartbeatTimeout / heartbeatsPerTimeout
+	if period > t.cfg.LeaderLease/minHeartbeatsPerLease {
 		return
 	}
-	if wait := t.heartbeats.delay(node, t.clock.Now(), period); wait > 0 {
-		ctx, cancel := t.within(wait)
+	if wait := t.heartbeatSchedule.reserveNextSlot(node, t.clock.Now(), period); wait > 0 {
+		ctx, cancel := t.contextWithTimeout(wait)
 		defer cancel()
 		<-ctx.Done()
 	}

@@ -11,14 +11,14 @@ import (
 	"lockstep/transport"
 )
 
-// contacts idles for three seconds and counts the milliseconds in which the leader contacts any follower.
-func (c *cluster) contacts() int {
-	c.agreed(c.propose("before"))
-	leader := c.leader() // this proposes an entry
-	pass(2 * time.Second)
-	began, count := mono.Now(), 0
-	for last := began; mono.Since(began) < 3*time.Second; pass(time.Millisecond) {
-		for _, n := range c.up() {
+// countIdleContacts idles for three seconds and counts the milliseconds in which the leader contacts any follower.
+func (c *testCluster) countIdleContacts() int {
+	c.requireConverged(c.propose("before"))
+	leader := c.waitForLeader() // this proposes an entry
+	sleep(2 * time.Second)
+	began, count := monoClock.Now(), 0
+	for last := began; monoClock.Since(began) < 3*time.Second; sleep(time.Millisecond) {
+		for _, n := range c.runningNodes() {
 			if at := n.raft.LastContact(); n != leader && at.Sub(last) > time.Millisecond {
 				count, last = count+1, at
 			}
@@ -28,48 +28,48 @@ func (c *cluster) contacts() int {
 }
 
 func TestIdleLeaderSendsOnlyAlignedHeartbeats(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		assert.InDelta(t, 16, c.contacts(), 1)
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		assert.InDelta(t, 16, c.countIdleContacts(), 1)
 	})
 }
 
-func TestShortLeaseIsRenewedByMoreThanHeartbeats(t *testing.T) {
-	inTunedCluster(t, 3, func(cfg *raftwire.Config) { cfg.LeaderLease = cfg.HeartbeatTimeout / 5 }, func(t *testing.T, c *cluster) {
-		assert.Greater(t, c.contacts(), 100)
+func TestShortLeaderLeaseDisablesIdling(t *testing.T) {
+	withTunedCluster(t, 3, func(cfg *raftwire.Config) { cfg.LeaderLease = cfg.HeartbeatTimeout / 5 }, func(t *testing.T, c *testCluster) {
+		assert.Greater(t, c.countIdleContacts(), 100)
 	})
 }
 
 func TestIdleEndsOnNewEntry(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.contacts()
-		began := mono.Now()
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.countIdleContacts()
+		began := monoClock.Now()
 		index := c.propose("after")
-		assert.Less(t, mono.Since(began), 5*time.Millisecond)
-		pass(55 * time.Millisecond)
-		for _, n := range c.up() {
+		assert.Less(t, monoClock.Since(began), 5*time.Millisecond)
+		sleep(55 * time.Millisecond)
+		for _, n := range c.runningNodes() {
 			assert.Equal(t, index, n.raft.CommitIndex(), n.name)
 		}
 	})
 }
 
 func TestIdleEndsOnFollowerRestart(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		follower := c.follower()
-		c.contacts()
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		follower := c.anyFollower()
+		c.countIdleContacts()
 		follower.crash()
 		follower.start()
-		pass(time.Second)
-		assert.True(t, follower.machine.has("before"))
+		sleep(time.Second)
+		assert.True(t, follower.machine.hasApplied("before"))
 	})
 }
 
 func TestIdleEndsOnHigherTerm(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		leader, follower := c.leader(), c.follower()
-		c.contacts()
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		leader, follower := c.waitForLeader(), c.anyFollower()
+		c.countIdleContacts()
 		term := leader.raft.Term()
-		leader.speak(follower.name, transport.PurposeRaft, raftwire.EncodeAppend(nil, &raft.AppendEntriesRequest{Term: term + 1}))
-		pass(300 * time.Millisecond)
-		assert.False(t, leader.raft.Leading())
+		leader.sendFrames(follower.name, transport.PurposeRaft, raftwire.EncodeAppend(nil, &raft.AppendEntriesRequest{Term: term + 1}))
+		sleep(300 * time.Millisecond)
+		assert.False(t, leader.raft.IsLeader())
 	})
 }

@@ -14,25 +14,25 @@ import (
 	"lockstep/transport"
 )
 
-// handler adapts serve to a peers.Handler. Closing the transport resets the stream and cancels the context.
-func (t *Transport) handler(serve func(context.Context, *peers.Inbound) error) peers.Handler {
+// newStreamHandler adapts serve to a peers.Handler. Closing the transport resets the stream and cancels the context.
+func (t *Transport) newStreamHandler(serve func(context.Context, *peers.Inbound) error) peers.Handler {
 	return func(ctx context.Context, in *peers.Inbound) {
 		defer in.Stream.Reset()
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		defer context.AfterFunc(t.life, func() {
+		defer context.AfterFunc(t.ctx, func() {
 			cancel(ErrStopped)
 			in.Stream.Reset()
 		})()
 		if err := serve(ctx, in); err != nil {
-			t.ended(in, err)
+			t.logStreamError(in, err)
 		}
 	}
 }
 
-// serveRaft serves the requests of a stream in order. It keeps reading while Raft is busy, so that the
+// serveRaftStream serves the requests of a stream in order. It keeps reading while Raft is busy, so that the
 // appends that arrive during one sync share the next.
-func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
+func (t *Transport) serveRaftStream(ctx context.Context, in *peers.Inbound) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	queue := make(chan queuedRequest, 1)
@@ -48,19 +48,19 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 			return context.Cause(ctx)
 		}
 		stopReports := t.reportPendingVote(in.Stream, next.request)
-		response, err := t.dispatcher.pass(ctx, next.request, responses)
+		response, err := t.dispatcher.dispatch(ctx, next.request, responses)
 		stopReports()
 		if err != nil {
 			return context.Cause(ctx) // nil if the request was too late, which is routine
 		}
 		frame = endFrame(encodeReply(beginFrame(frame[:0]), response))
 		if next.isPadded {
-			frame = pad(frame)
+			frame = prependPadding(frame)
 		}
-		if next.frames > 1 {
-			frame = bytes.Repeat(frame, next.frames)
+		if next.frameCount > 1 {
+			frame = bytes.Repeat(frame, next.frameCount)
 		}
-		if err := write(in.Stream, frame, t.after(t.cfg.CallTimeout)); err != nil {
+		if err := writeFrame(in.Stream, frame, t.deadlineAfter(t.cfg.CallTimeout)); err != nil {
 			return err
 		}
 	}
@@ -80,10 +80,10 @@ func (t *Transport) readRequests(ctx context.Context, in *peers.Inbound, queue c
 		}
 		request, err := decodeRequest(received, node)
 		if err == nil {
-			err = t.possible(in.Hello.GetFromNode(), termOf(request))
+			err = t.checkTermPlausible(in.Hello.GetFromNode(), requestTerm(request))
 		}
 		if err == nil {
-			err = enqueueRequest(ctx, queue, queuedRequest{request: request, isPadded: isPadded, frames: 1, bytes: len(received)})
+			err = enqueueRequest(ctx, queue, queuedRequest{request: request, isPadded: isPadded, frameCount: 1, byteCount: len(received)})
 		}
 		if err != nil {
 			return err
@@ -91,44 +91,44 @@ func (t *Transport) readRequests(ctx context.Context, in *peers.Inbound, queue c
 	}
 }
 
-// serveBulk serves one snapshot installation.
-func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
+// serveSnapshotStream serves one snapshot installation.
+func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.Inbound) error {
 	received, err := in.Frames.Read()
 	if err != nil {
 		return err
 	}
-	if len(received) == 0 || message(received[0]) != msgInstall {
+	if len(received) == 0 || messageType(received[0]) != msgInstall {
 		return fmt.Errorf("%w: a bulk stream must begin with a snapshot header", errMalformed)
 	}
 	request, err := decodeInstall(received[1:], []byte(in.Hello.GetFromNode()))
 	if err == nil {
-		err = t.possible(in.Hello.GetFromNode(), request.Term)
+		err = t.checkTermPlausible(in.Hello.GetFromNode(), request.Term)
 	}
 	if err != nil {
 		return err
 	}
-	data := &chunks{stream: in.Stream, frames: in.Frames, left: request.Size, t: t}
-	response, drained, err := t.dispatcher.install(ctx, request, data)
+	data := &snapshotReader{stream: in.Stream, frames: in.Frames, remainingBytes: request.Size, transport: t}
+	response, discarded, err := t.dispatcher.installSnapshot(ctx, request, data)
 	if err != nil {
 		return err
 	}
-	t.counts.installs.Add(1)
-	if drained {
-		t.counts.drained.Add(1)
+	t.counters.snapshotsReceived.Add(1)
+	if discarded {
+		t.counters.snapshotsDiscarded.Add(1)
 	}
-	if err := write(in.Stream, endFrame(encodeReply(beginFrame(nil), response)), t.after(t.cfg.CallTimeout)); err != nil {
+	if err := writeFrame(in.Stream, endFrame(encodeReply(beginFrame(nil), response)), t.deadlineAfter(t.cfg.CallTimeout)); err != nil {
 		return err
 	}
 	// Resetting the stream now could discard the response. The sender resets it after reading the response.
-	in.Stream.SetReadDeadline(t.after(t.cfg.CallTimeout))
+	in.Stream.SetReadDeadline(t.deadlineAfter(t.cfg.CallTimeout))
 	in.Frames.Read()
 	return nil
 }
 
-// ended logs why a peer's stream was closed, unless the reason is routine.
-func (t *Transport) ended(in *peers.Inbound, err error) {
+// logStreamError logs why a peer's stream was closed, unless the reason is routine.
+func (t *Transport) logStreamError(in *peers.Inbound, err error) {
 	if errors.Is(err, errMalformed) || errors.Is(err, transport.ErrFrameTooLarge) {
-		t.counts.garbage.Add(1)
+		t.counters.malformedStreams.Add(1)
 		t.logger.Error("received a malformed message from peer; closing stream",
 			"peer", in.Hello.GetFromNode(), "purpose", in.Stream.Purpose(), "error", err)
 		return
@@ -138,21 +138,21 @@ func (t *Transport) ended(in *peers.Inbound, err error) {
 	}
 }
 
-// chunks reads a snapshot's data: a sequence of frames that ends with an empty one.
-type chunks struct {
-	t      *Transport
-	stream transport.Stream
-	frames *transport.FrameReader
-	left   int64
-	chunk  []byte
-	err    error
+// snapshotReader reads a snapshot's data: a sequence of frames that ends with an empty one.
+type snapshotReader struct {
+	transport      *Transport
+	stream         transport.Stream
+	frames         *transport.FrameReader
+	remainingBytes int64
+	chunk          []byte
+	err            error
 }
 
 // Read implements io.Reader. It returns io.EOF after the terminating empty frame, and a different
 // error if the snapshot is truncated.
-func (c *chunks) Read(p []byte) (int, error) {
+func (c *snapshotReader) Read(p []byte) (int, error) {
 	for len(c.chunk) == 0 && c.err == nil {
-		c.chunk, c.err = c.next()
+		c.chunk, c.err = c.readChunk()
 	}
 	if len(c.chunk) == 0 {
 		return 0, c.err
@@ -162,8 +162,8 @@ func (c *chunks) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (c *chunks) next() ([]byte, error) {
-	if err := c.stream.SetReadDeadline(c.t.after(c.t.cfg.ChunkTimeout)); err != nil {
+func (c *snapshotReader) readChunk() ([]byte, error) {
+	if err := c.stream.SetReadDeadline(c.transport.deadlineAfter(c.transport.cfg.ChunkTimeout)); err != nil {
 		return nil, err
 	}
 	chunk, err := c.frames.Read()
@@ -172,16 +172,15 @@ func (c *chunks) next() ([]byte, error) {
 		return nil, io.ErrUnexpectedEOF
 	case err != nil:
 		return nil, err
-	case len(chunk) == 0 && c.left == 0:
+	case len(chunk) == 0 && c.remainingBytes == 0:
 		return nil, io.EOF
 	case len(chunk) == 0:
-		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errMalformed, c.left)
-	case int64(len(chunk)) > c.left:
+		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errMalformed, c.remainingBytes)
+	case int64(len(chunk)) > c.remainingBytes:
 		return nil, fmt.Errorf("%w: the snapshot is longer than announced", errMalformed)
 	}
-	c.left -= int64(len(chunk))
+	c.remainingBytes -= int64(len(chunk))
 	return chunk, nil
 }
 
-// after returns the time d from now.
-func (t *Transport) after(d time.Duration) time.Time { return t.clock.Now().Add(d) }
+func (t *Transport) deadlineAfter(d time.Duration) time.Time { return t.clock.Now().Add(d) }

@@ -17,10 +17,10 @@ type noDeadlineStream struct{ transport.Stream }
 
 func (noDeadlineStream) SetReadDeadline(time.Time) error { return nil }
 
-func TestSnapshotOnABrokenStreamIsNeitherCompleteNorMalformed(t *testing.T) {
+func TestSnapshotReaderReturnsStreamResetError(t *testing.T) {
 	for _, left := range []int64{0, 1} {
-		_, err := io.ReadAll(&chunks{
-			t: &Transport{clock: clockwork.NewFakeClock()}, stream: noDeadlineStream{}, left: left,
+		_, err := io.ReadAll(&snapshotReader{
+			transport: &Transport{clock: clockwork.NewFakeClock()}, stream: noDeadlineStream{}, remainingBytes: left,
 			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrReset), transport.MaxFrame),
 		})
 		require.ErrorIs(t, err, transport.ErrReset, "%d bytes are left", left)
@@ -29,6 +29,6 @@ func TestSnapshotOnABrokenStreamIsNeitherCompleteNorMalformed(t *testing.T) {
 
 // Open registers the stream handlers before it starts Raft.
 func TestRequestMayArriveBeforeRaftRuns(t *testing.T) {
-	starting := &Transport{dispatcher: new(dispatcher)}
-	require.NoError(t, starting.possible("n2", 7))
+	starting := &Transport{dispatcher: new(rpcDispatcher)}
+	require.NoError(t, starting.checkTermPlausible("n2", 7))
 }

@@ -19,7 +19,7 @@ func snapshotOften(cfg *raftwire.Config) {
 	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 20, time.Second, 5
 }
 
-func (c *cluster) proposeMany(text string, count int) uint64 {
+func (c *testCluster) proposeMany(text string, count int) uint64 {
 	c.t.Helper()
 	var last uint64
 	for i := range count {
@@ -29,55 +29,55 @@ func (c *cluster) proposeMany(text string, count int) uint64 {
 }
 
 func TestLaggingFollowerGetsASnapshot(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
-		lagging := c.follower()
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
+		lagging := c.anyFollower()
 		behind := c.propose("before")
 		lagging.crash()
 		c.proposeMany("meanwhile", 100)
-		leader := c.leader()
-		c.until("the log begins later", func() bool { return leader.raft.Stats().FirstIndex > behind+1 })
+		leader := c.waitForLeader()
+		c.waitUntil("the log begins later", func() bool { return leader.raft.Stats().FirstIndex > behind+1 })
 		lagging.start()
-		c.agreed(c.propose("after"))
-		require.Equal(t, 1, lagging.machine.restores)
-		require.True(t, lagging.machine.has("meanwhile 99"))
-		require.True(t, lagging.machine.has("before"), "a snapshot replaces, it does not add")
+		c.requireConverged(c.propose("after"))
+		require.Equal(t, 1, lagging.machine.restoreCount)
+		require.True(t, lagging.machine.hasApplied("meanwhile 99"))
+		require.True(t, lagging.machine.hasApplied("before"), "a snapshot replaces, it does not add")
 		stats := lagging.raft.Stats()
-		require.EqualValues(t, 1, stats.Installs)
-		require.Zero(t, stats.InstallsDrained)
+		require.EqualValues(t, 1, stats.SnapshotsReceived)
+		require.Zero(t, stats.SnapshotsDiscarded)
 		require.NotZero(t, stats.SnapshotIndex)
 
 		// The node must restart from that snapshot and continue.
 		lagging.crash()
 		lagging.start()
-		c.agreed(c.propose("once more"))
-		require.True(t, lagging.machine.has("before"))
+		c.requireConverged(c.propose("once more"))
+		require.True(t, lagging.machine.hasApplied("before"))
 	})
 }
 
 func TestClusterRestartFromSnapshots(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.proposeMany("value", 90)
-		for _, n := range c.up() {
-			c.until("a snapshot is there", func() bool { return n.raft.Stats().SnapshotIndex > 0 })
+		for _, n := range c.runningNodes() {
+			c.waitUntil("a snapshot is there", func() bool { return n.raft.Stats().SnapshotIndex > 0 })
 		}
 		c.propose("last")
-		for _, n := range c.up() {
+		for _, n := range c.runningNodes() {
 			n.crash()
 		}
 		c.startAll()
-		c.agreed(c.propose("again"))
-		for _, n := range c.up() {
-			require.Positive(t, n.machine.restores)
-			require.True(t, n.machine.has("value 0"))
-			require.True(t, n.machine.has("last"))
+		c.requireConverged(c.propose("again"))
+		for _, n := range c.runningNodes() {
+			require.Positive(t, n.machine.restoreCount)
+			require.True(t, n.machine.hasApplied("value 0"))
+			require.True(t, n.machine.hasApplied("last"))
 		}
 	})
 }
 
 func TestSnapshotOnDemand(t *testing.T) {
-	inCluster(t, 1, func(t *testing.T, c *cluster) {
+	withCluster(t, 1, func(t *testing.T, c *testCluster) {
 		c.propose("x")
-		r := c.leader().raft
+		r := c.waitForLeader().raft
 		require.NoError(t, r.Snapshot(t.Context()))
 		require.NotZero(t, r.Stats().SnapshotIndex)
 	})
@@ -85,62 +85,62 @@ func TestSnapshotOnDemand(t *testing.T) {
 
 // A slow network can deliver a snapshot long after the follower has moved past it. Without the dispatcher, Raft
 // would roll back the follower's state and, with this kind of log store, delete acknowledged entries.
-func TestU9_DelayedInstallationChangesNothing(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+func TestU9_DelayedSnapshotInstallIsIgnored(t *testing.T) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.proposeMany("old", 40)
-		leader := c.leader()
-		c.until("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
+		leader := c.waitForLeader()
+		c.waitUntil("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
 		meta, data := newestSnapshot(t, leader)
 		last := c.proposeMany("acknowledged", 10)
-		c.agreed(last)
+		c.requireConverged(last)
 		// Let the follower take any snapshot that is due, because that also truncates its log.
 		clocks.Steady().Mono.Sleep(3 * time.Second)
-		follower := c.follower()
+		follower := c.anyFollower()
 		before := follower.raft.Stats()
 		require.Greater(t, before.LastIndex, meta.Index)
 
-		out := leader.install(follower.name, leader.raft.Term(), meta, data)
+		out := leader.sendSnapshot(follower.name, leader.raft.Term(), meta, data)
 		_, err := out.Read()
 		require.NoError(t, err, "the request gets a response")
 		after := follower.raft.Stats()
-		require.EqualValues(t, 1, after.Installs)
-		require.EqualValues(t, 1, after.InstallsDrained)
+		require.EqualValues(t, 1, after.SnapshotsReceived)
+		require.EqualValues(t, 1, after.SnapshotsDiscarded)
 		require.GreaterOrEqual(t, after.LastIndex, before.LastIndex)
 		require.Equal(t, before.FirstIndex, after.FirstIndex)
-		require.GreaterOrEqual(t, follower.machine.last(), last)
-		require.Zero(t, follower.machine.restores)
+		require.GreaterOrEqual(t, follower.machine.lastIndex(), last)
+		require.Zero(t, follower.machine.restoreCount)
 
 		// The two followers must still have all entries after the leader crashes.
 		leader.crash()
-		for _, n := range c.up() {
+		for _, n := range c.runningNodes() {
 			n.crash()
 			n.start()
 		}
-		c.agreed(c.propose("after"))
-		for _, n := range c.up() {
+		c.requireConverged(c.propose("after"))
+		for _, n := range c.runningNodes() {
 			for i := range 10 {
-				require.True(t, n.machine.has(fmt.Sprintf("acknowledged %d", i)))
+				require.True(t, n.machine.hasApplied(fmt.Sprintf("acknowledged %d", i)))
 			}
 		}
 	})
 }
 
 // startBehindSnapshot starts a disconnected follower that is behind the leader's newest snapshot.
-func (c *cluster) startBehindSnapshot() (leader, lagging *node, meta *raft.SnapshotMeta, data []byte) {
+func (c *testCluster) startBehindSnapshot() (leader, lagging *testNode, meta *raft.SnapshotMeta, data []byte) {
 	c.t.Helper()
-	lagging = c.follower()
+	lagging = c.anyFollower()
 	lagging.crash()
 	c.proposeMany("meanwhile", 40)
-	leader = c.leader()
-	c.until("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
+	leader = c.waitForLeader()
+	c.waitUntil("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
 	meta, data = newestSnapshot(c.t, leader)
 	c.isolate(lagging)
 	lagging.start()
 	return leader, lagging, meta, data
 }
 
-// requireBrokenOff checks that a truncated install fails with either Raft's error or a stream reset.
-func requireBrokenOff(t *testing.T, read func() ([]byte, error)) {
+// requireInstallAborted checks that a truncated install fails with either Raft's error or a stream reset.
+func requireInstallAborted(t *testing.T, read func() ([]byte, error)) {
 	t.Helper()
 	response, err := read()
 	if err == nil {
@@ -151,29 +151,29 @@ func requireBrokenOff(t *testing.T, read func() ([]byte, error)) {
 }
 
 func TestU9_InterruptedInstallHasNoEffect(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		leader, lagging, meta, data := c.startBehindSnapshot()
 		clocks.Steady().Mono.Sleep(10 * time.Second) // wait for the leader to drop its half-open connection
 		c.net.Heal(leader.name, lagging.name)
 		require.NoError(t, leader.peers.Await(t.Context(), lagging.name))
-		requireBrokenOff(t, leader.install(lagging.name, leader.raft.Term(), meta, data[:len(data)/2]).Read)
+		requireInstallAborted(t, leader.sendSnapshot(lagging.name, leader.raft.Term(), meta, data[:len(data)/2]).Read)
 		c.net.HealAll()
-		c.agreed(c.propose("after"))
+		c.requireConverged(c.propose("after"))
 	})
 }
 
 // A candidate starts receiving a snapshot, but both the sender and the leader disappear mid-transfer.
 // The other two nodes must elect a new leader.
 func TestU13_CandidateHasNoLeaderAfterSnapshot(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		leader, lagging, meta, data := c.startBehindSnapshot()
 		term := leader.raft.Term()
-		sender := c.add("n4")
+		sender := c.addNode("n4")
 		sender.start()
 		lagging.peers.SetMembers(map[string]string{sender.name: sender.name + ":1"})
-		c.until("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.Candidate })
+		c.waitUntil("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.StateCandidate })
 		require.NoError(t, sender.peers.Await(t.Context(), lagging.name))
-		requireBrokenOff(t, sender.install(lagging.name, term, meta, data[:len(data)/2]).Read)
+		requireInstallAborted(t, sender.sendSnapshot(lagging.name, term, meta, data[:len(data)/2]).Read)
 		node, _ := lagging.raft.Leader()
 		require.Empty(t, node)
 		sender.crash()
@@ -181,21 +181,21 @@ func TestU13_CandidateHasNoLeaderAfterSnapshot(t *testing.T) {
 		_, addresses := c.members()
 		lagging.peers.SetMembers(addresses)
 		c.net.HealAll()
-		require.Equal(t, term+1, c.leader().raft.Term(), "by the first vote")
-		c.agreed(c.propose("after"))
+		require.Equal(t, term+1, c.waitForLeader().raft.Term(), "by the first vote")
+		c.requireConverged(c.propose("after"))
 	})
 }
 
 func TestU16_HeartbeatsDoNotWaitForASnapshot(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		leader, lagging, meta, _ := c.startBehindSnapshot()
 		term := leader.raft.Term()
-		sender := c.add("n4")
+		sender := c.addNode("n4")
 		sender.start()
 		lagging.peers.SetMembers(map[string]string{sender.name: sender.name + ":1"})
-		c.until("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.Candidate })
+		c.waitUntil("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.StateCandidate })
 		require.NoError(t, sender.peers.Await(t.Context(), lagging.name))
-		unfinished := sender.speak(lagging.name, transport.PurposeBulk, installHeader(term, meta))
+		unfinished := sender.sendFrames(lagging.name, transport.PurposeBulk, encodeInstallHeader(term, meta))
 		defer unfinished.Stream.Reset()
 		clocks.Steady().Mono.Sleep(time.Second)
 		var response raft.AppendEntriesResponse
@@ -206,9 +206,9 @@ func TestU16_HeartbeatsDoNotWaitForASnapshot(t *testing.T) {
 }
 
 // newestSnapshot reads a node's newest snapshot from its disk.
-func newestSnapshot(t *testing.T, n *node) (*raft.SnapshotMeta, []byte) {
+func newestSnapshot(t *testing.T, n *testNode) (*raft.SnapshotMeta, []byte) {
 	t.Helper()
-	stores, closeStores := n.disk()
+	stores, closeStores := n.openStores()
 	defer closeStores()
 	kept, err := stores.Snapshots.List()
 	require.NoError(t, err)
@@ -220,23 +220,23 @@ func newestSnapshot(t *testing.T, n *node) (*raft.SnapshotMeta, []byte) {
 	return meta, data
 }
 
-func installHeader(term uint64, meta *raft.SnapshotMeta) []byte {
+func encodeInstallHeader(term uint64, meta *raft.SnapshotMeta) []byte {
 	return raftwire.EncodeInstall(nil, &raft.InstallSnapshotRequest{
 		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
 	})
 }
 
-// install sends a snapshot directly, bypassing the sender's Raft. If data is shorter than meta.Size,
+// sendSnapshot sends a snapshot directly, bypassing the sender's Raft. If data is shorter than meta.Size,
 // it omits the terminating empty frame.
-func (n *node) install(to string, term uint64, meta *raft.SnapshotMeta, data []byte) interface{ Read() ([]byte, error) } {
-	frames := [][]byte{installHeader(term, meta), data}
+func (n *testNode) sendSnapshot(to string, term uint64, meta *raft.SnapshotMeta, data []byte) interface{ Read() ([]byte, error) } {
+	frames := [][]byte{encodeInstallHeader(term, meta), data}
 	if int64(len(data)) == meta.Size {
 		frames = append(frames, nil)
 	}
-	out := n.speak(to, transport.PurposeBulk, frames...)
+	out := n.sendFrames(to, transport.PurposeBulk, frames...)
 	if int64(len(data)) < meta.Size {
-		require.NoError(n.c.t, out.Stream.CloseWrite())
+		require.NoError(n.cluster.t, out.Stream.CloseWrite())
 	}
 	return out
 }
@@ -244,10 +244,10 @@ func (n *node) install(to string, term uint64, meta *raft.SnapshotMeta, data []b
 // An isolated leader appends entries beyond the index at which the other nodes take a snapshot. Raft
 // installs that snapshot over the conflicting log but keeps the old last index, so the node receives
 // the same snapshot repeatedly.
-func TestU4_ConflictWithASnapshotIsHealedByARestart(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+func TestU4_RestartResolvesLogConflictWithSnapshot(t *testing.T) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
 		c.propose("common")
-		old := c.leader()
+		old := c.waitForLeader()
 		c.isolate(old)
 		var lost []*raftwire.Proposal
 		for i := range 200 {
@@ -258,14 +258,14 @@ func TestU4_ConflictWithASnapshotIsHealedByARestart(t *testing.T) {
 			require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
 		}
 		c.proposeMany("kept", 60)
-		leader := c.leader()
-		for _, n := range c.up() {
-			c.until("the log begins later", func() bool { return n == old || n.raft.Stats().FirstIndex > 30 })
+		leader := c.waitForLeader()
+		for _, n := range c.runningNodes() {
+			c.waitUntil("the log begins later", func() bool { return n == old || n.raft.Stats().FirstIndex > 30 })
 		}
 		require.Less(t, leader.raft.Stats().LastIndex, old.raft.Stats().LastIndex)
 		// Restart so that the leader only has the compacted log. The previous leader would keep retrying
 		// its original append to the isolated node.
-		for _, n := range c.up() {
+		for _, n := range c.runningNodes() {
 			if n != old {
 				n.crash()
 				n.start()
@@ -273,30 +273,30 @@ func TestU4_ConflictWithASnapshotIsHealedByARestart(t *testing.T) {
 		}
 		c.net.HealAll()
 		select {
-		case reason := <-old.halted:
+		case reason := <-old.haltReasons:
 			require.Contains(t, reason, "restart the node to discard them")
 			old.crash()
 			old.start()
-		case <-mono.After(time.Minute):
+		case <-monoClock.After(time.Minute):
 			require.FailNow(t, "neither healed nor halted", "%+v", old.raft.Stats())
 		}
-		c.agreed(c.propose("after"))
-		require.True(t, old.machine.has("kept 0"))
-		require.False(t, old.machine.has("lost 0"))
+		c.requireConverged(c.propose("after"))
+		require.True(t, old.machine.hasApplied("kept 0"))
+		require.False(t, old.machine.hasApplied("lost 0"))
 	})
 }
 
-// TestU4_ConflictBehindASnapshotIsResolved creates a follower whose log begins right after its
+// TestU4_LogConflictAfterSnapshotIsResolved creates a follower whose log begins right after its
 // snapshot, with entries that the next leader does not have. Raft cannot find the snapshot's last
 // entry in that log.
-func TestU4_ConflictBehindASnapshotIsResolved(t *testing.T) {
-	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
-		lagging := c.follower()
+func TestU4_LogConflictAfterSnapshotIsResolved(t *testing.T) {
+	withTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *testCluster) {
+		lagging := c.anyFollower()
 		lagging.crash()
 		c.proposeMany("kept", 60)
-		leader := c.leader()
-		for _, n := range c.up() {
-			c.until("there is a snapshot of nearly all", func() bool { return n.raft.Stats().FirstIndex > 100 })
+		leader := c.waitForLeader()
+		for _, n := range c.runningNodes() {
+			c.waitUntil("there is a snapshot of nearly all", func() bool { return n.raft.Stats().FirstIndex > 100 })
 		}
 		meta, data := newestSnapshot(t, leader)
 
@@ -304,28 +304,28 @@ func TestU4_ConflictBehindASnapshotIsResolved(t *testing.T) {
 		// outside the configuration acts as that leader.
 		c.isolate(lagging)
 		lagging.start()
-		outsider := c.add("n4")
+		outsider := c.addNode("n4")
 		outsider.start()
 		delete(c.nodes, outsider.name)
 		defer outsider.stop()
 		require.NoError(t, outsider.peers.Await(t.Context(), lagging.name))
 		term := leader.raft.Term()
-		_, err := outsider.install(lagging.name, term, meta, data).Read()
+		_, err := outsider.sendSnapshot(lagging.name, term, meta, data).Read()
 		require.NoError(t, err)
 		append1 := raftwire.EncodeAppend(nil, &raft.AppendEntriesRequest{
 			Term: term, PrevLogEntry: meta.Index, PrevLogTerm: meta.Term,
 			Entries: []*raft.Log{{Index: meta.Index + 1, Term: term, Data: []byte("never committed")}},
 		})
-		_, err = outsider.speak(lagging.name, transport.PurposeRaft, append1).Read()
+		_, err = outsider.sendFrames(lagging.name, transport.PurposeRaft, append1).Read()
 		require.NoError(t, err)
 		require.Equal(t, meta.Index+1, lagging.raft.Stats().LastIndex)
 		leader.crash()
 		leader.start()
 		c.propose("of a later term")
 		c.net.HealAll()
-		c.agreed(c.propose("after"))
-		require.True(t, lagging.machine.has("kept 59"))
-		require.False(t, lagging.machine.has("never committed"))
-		require.Empty(t, lagging.halted)
+		c.requireConverged(c.propose("after"))
+		require.True(t, lagging.machine.hasApplied("kept 59"))
+		require.False(t, lagging.machine.hasApplied("never committed"))
+		require.Empty(t, lagging.haltReasons)
 	})
 }

@@ -17,36 +17,36 @@ var _ hclog.Logger = (*raftLogger)(nil)
 type raftLogger struct {
 	// Logger is a null logger. It provides the methods that Raft does not call.
 	hclog.Logger
-	to     *slog.Logger
-	repeat *repeatedLines
+	target  *slog.Logger
+	limiter *logRateLimiter
 }
 
-// repeatedLines records when each message was last logged.
-type repeatedLines struct {
-	clock clockwork.Clock
-	mu    sync.Mutex
-	last  map[string]time.Time
+// logRateLimiter records when each message was last logged.
+type logRateLimiter struct {
+	clock        clockwork.Clock
+	mu           sync.Mutex
+	lastLoggedAt map[string]time.Time
 }
 
 // NewLogger returns a logger for hashicorp's libraries that writes to l.
 func NewLogger(l *slog.Logger, clock clockwork.Clock) hclog.Logger {
 	return &raftLogger{
-		Logger: hclog.NewNullLogger(),
-		to:     l,
-		repeat: &repeatedLines{clock: clock, last: make(map[string]time.Time)},
+		Logger:  hclog.NewNullLogger(),
+		target:  l,
+		limiter: &logRateLimiter{clock: clock, lastLoggedAt: make(map[string]time.Time)},
 	}
 }
 
-// due reports whether a message may be logged again. The map stays small because the library only uses
+// allow reports whether a message may be logged again. The map stays small because the library only uses
 // constant messages.
-func (r *repeatedLines) due(text string) bool {
+func (r *logRateLimiter) allow(text string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now()
-	if last, ok := r.last[text]; ok && now.Sub(last) < logPause {
+	if last, ok := r.lastLoggedAt[text]; ok && now.Sub(last) < repeatedLogInterval {
 		return false
 	}
-	r.last[text] = now
+	r.lastLoggedAt[text] = now
 	return true
 }
 
@@ -58,8 +58,8 @@ func (l *raftLogger) Debug(string, ...any) {}
 
 // Info logs the message at debug level.
 func (l *raftLogger) Info(text string, args ...any) {
-	if l.to.Enabled(nil, slog.LevelDebug) { //nolint:staticcheck // handlers take a nil context
-		l.to.Debug(text, plain(args)...)
+	if l.target.Enabled(nil, slog.LevelDebug) { //nolint:staticcheck // handlers take a nil context
+		l.target.Debug(text, formatLazyArgs(args)...)
 	}
 }
 
@@ -68,8 +68,8 @@ func (l *raftLogger) Warn(text string, args ...any) { l.Info(text, args...) }
 
 // Error logs a warning, unless the same message was logged recently.
 func (l *raftLogger) Error(text string, args ...any) {
-	if l.repeat.due(text) {
-		l.to.Warn(text, plain(args)...)
+	if l.limiter.allow(text) {
+		l.target.Warn(text, formatLazyArgs(args)...)
 	}
 }
 
@@ -86,14 +86,14 @@ func (l *raftLogger) Log(level hclog.Level, text string, args ...any) {
 
 // With returns a logger that adds the given attributes to every message.
 func (l *raftLogger) With(args ...any) hclog.Logger {
-	return &raftLogger{Logger: l.Logger, to: l.to.With(plain(args)...), repeat: l.repeat}
+	return &raftLogger{Logger: l.Logger, target: l.target.With(formatLazyArgs(args)...), limiter: l.limiter}
 }
 
 // Named returns the logger unchanged, because the slog attributes already identify the component.
 func (l *raftLogger) Named(string) hclog.Logger { return l }
 
-// plain converts hclog's lazily formatted values to text.
-func plain(args []any) []any {
+// formatLazyArgs converts hclog's lazily formatted values to text.
+func formatLazyArgs(args []any) []any {
 	for i, arg := range args {
 		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)

@@ -22,24 +22,24 @@ var (
 // process instead of returning an error.
 type logStore struct {
 	inner   raft.LogStore
-	guard   *guard
-	cache   cache
-	changes changes
-	// early is the background write in progress, or nil if all entries are durable.
-	early  atomic.Pointer[earlyWrite]
-	writer transport.WorkerPool
+	guard   *storeGuard
+	cache   entryCache
+	configs configTracker
+	// pendingWrite is the background write in progress, or nil if all entries are durable.
+	pendingWrite atomic.Pointer[backgroundWrite]
+	writerPool   transport.WorkerPool
 
-	times writeTimes
-	// overdue receives a value when consecutive slow writes have lasted for overdueAfter.
-	overdue      chan struct{}
-	overdueAfter time.Duration
+	writeTimes writeTimeTracker
+	// overdueCh receives a value when consecutive slow writes have lasted for overdueThreshold.
+	overdueCh        chan struct{}
+	overdueThreshold time.Duration
 
-	bytes   atomic.Uint64
-	changed notifier
+	bytesWritten   atomic.Uint64
+	changeNotifier changeNotifier
 }
 
-func newLogStore(inner raft.LogStore, g *guard) *logStore {
-	return &logStore{inner: inner, guard: g, overdue: make(chan struct{}, 1), overdueAfter: g.deadline}
+func newLogStore(inner raft.LogStore, g *storeGuard) *logStore {
+	return &logStore{inner: inner, guard: g, overdueCh: make(chan struct{}, 1), overdueThreshold: g.operationTimeout}
 }
 
 // IsMonotonic reports whether the wrapped store forbids gaps. If it does, Raft must empty the store
@@ -53,50 +53,50 @@ func (s *logStore) IsMonotonic() bool {
 func (s *logStore) FirstIndex() (uint64, error) {
 	index, err := s.inner.FirstIndex()
 	if err != nil {
-		s.guard.failed("log store: failed to read first index: %w", err)
+		s.guard.haltWithStoreError("log store: failed to read first index: %w", err)
 	}
 	return index, nil
 }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
 func (s *logStore) LastIndex() (uint64, error) {
-	if w := s.early.Load(); w != nil {
-		return w.last, nil
+	if w := s.pendingWrite.Load(); w != nil {
+		return w.lastIndex, nil
 	}
 	index, err := s.inner.LastIndex()
 	if err != nil {
-		s.guard.failed("log store: failed to read last index: %w", err)
+		s.guard.haltWithStoreError("log store: failed to read last index: %w", err)
 	}
 	return index, nil
 }
 
 // GetLog reads an entry. Its only error is raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, e *raft.Log) error {
-	if w := s.early.Load(); w != nil && index >= w.first && index <= w.last {
-		*e = *w.entries[index-w.first]
+	if w := s.pendingWrite.Load(); w != nil && index >= w.firstIndex && index <= w.lastIndex {
+		*e = *w.entries[index-w.firstIndex]
 		return nil
 	}
 	if s.cache.get(index, e) {
 		return nil
 	}
-	watch := s.guard.watch("reading from the log store")
+	watchdog := s.guard.startWatchdog("reading from the log store")
 	err := s.inner.GetLog(index, e)
-	watch.Stop()
+	watchdog.Stop()
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return raft.ErrLogNotFound
 	case err != nil:
-		s.guard.failed("log store: %w %d: %w", ErrReadEntry, index, err)
+		s.guard.haltWithStoreError("log store: %w %d: %w", ErrReadEntry, index, err)
 	}
-	if err := unsealEntry(e, index); err != nil {
-		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
+	if err := verifyAndStripEntryTrailer(e, index); err != nil {
+		s.guard.haltWithStoreError("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, ReplaceDiskAdvice("NODE"))
 	}
-	s.changes.read(e)
+	s.configs.recordScanned(e)
 	return nil
 }
 
-// term returns the term of the entry at index, or false if the log does not have that entry.
-func (s *logStore) term(index uint64) (uint64, bool) {
+// termAt returns the term of the entry at index, or false if the log does not have that entry.
+func (s *logStore) termAt(index uint64) (uint64, bool) {
 	if last := s.cache.lastPosition(); last.index == index && index != 0 {
 		return last.term, true // LastTerm is called with locks held, and must not wait for a stalled disk
 	}
@@ -111,60 +111,60 @@ func (s *logStore) term(index uint64) (uint64, bool) {
 func (s *logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs appends entries to the log and normally waits until they are durable. On the leader,
-// command entries may be written in the background instead; see earlyWrite.
+// command entries may be written in the background instead; see backgroundWrite.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	s.sync() // finish any background write first (rule E6)
-	s.changes.stored(entries)
-	if s.mayReturnEarly(entries) {
-		s.writeEarly(entries)
+	s.configs.recordAppended(entries)
+	if s.canWriteInBackground(entries) {
+		s.startBackgroundWrite(entries)
 	} else {
-		s.write(entries)
+		s.writeSync(entries)
 	}
-	s.changed.notify()
+	s.changeNotifier.notify()
 	return nil
 }
 
-// write stores entries and blocks until they are durable.
-func (s *logStore) write(entries []*raft.Log) {
+// writeSync stores entries and blocks until they are durable.
+func (s *logStore) writeSync(entries []*raft.Log) {
 	size := 0
 	for _, e := range entries {
-		size += len(e.Data) + entryTrailer
+		size += len(e.Data) + entryTrailerBytes
 	}
 	slab := make([]byte, 0, size)
-	sealed := make([]raft.Log, len(entries))
+	withTrailer := make([]raft.Log, len(entries))
 	pointers := make([]*raft.Log, len(entries))
 	for i, e := range entries {
 		begin := len(slab)
-		slab = sealEntry(slab, e)
-		sealed[i] = *e
-		sealed[i].Data = slab[begin:len(slab):len(slab)]
-		pointers[i] = &sealed[i]
+		slab = appendEntryWithTrailer(slab, e)
+		withTrailer[i] = *e
+		withTrailer[i].Data = slab[begin:len(slab):len(slab)]
+		pointers[i] = &withTrailer[i]
 	}
-	watch := s.guard.watch("writing to the log store")
-	s.times.begin(s.guard.clock.Now())
-	overdue := s.guard.clock.AfterFunc(s.times.budget(s.overdueAfter), func() { wake(s.overdue) })
+	watchdog := s.guard.startWatchdog("writing to the log store")
+	s.writeTimes.beginWrite(s.guard.clock.Now())
+	overdue := s.guard.clock.AfterFunc(s.writeTimes.overdueTimeout(s.overdueThreshold), func() { trySignal(s.overdueCh) })
 	err := s.inner.StoreLogs(pointers)
 	overdue.Stop()
-	s.times.end(s.guard.clock.Now())
-	watch.Stop()
+	s.writeTimes.endWrite(s.guard.clock.Now())
+	watchdog.Stop()
 	if err != nil {
 		testprobe.Reached(testprobe.RaftStoreFailed)
-		s.guard.failed("log store: failed to write %d entries: %w (the outcome is unknown); check the disk and restart the node",
+		s.guard.haltWithStoreError("log store: failed to write %d entries: %w (the outcome is unknown); check the disk and restart the node",
 			len(entries), err)
 	}
-	s.bytes.Add(uint64(size))
+	s.bytesWritten.Add(uint64(size))
 	s.cache.put(entries)
 }
 
 // DeleteRange deletes the entries from first to last, inclusive.
 func (s *logStore) DeleteRange(first, last uint64) error {
 	s.sync() // finish any background write first (rule E6)
-	s.cache.drop(first, last)
-	watch := s.guard.watch("deleting from the log store")
+	s.cache.dropRange(first, last)
+	watchdog := s.guard.startWatchdog("deleting from the log store")
 	err := s.inner.DeleteRange(first, last)
-	watch.Stop()
+	watchdog.Stop()
 	if err != nil {
-		s.guard.failed("log store: failed to delete entries %d to %d: %w", first, last, err)
+		s.guard.haltWithStoreError("log store: failed to delete entries %d to %d: %w", first, last, err)
 	}
 	return nil
 }

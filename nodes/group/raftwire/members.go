@@ -13,38 +13,38 @@ import (
 // address and change atomically with it. The disk ID follows a "#", as in "10.0.0.1:7411#6b1f...". A
 // trailing "+" marks a joining member, and "=n3" means that it replaces n3.
 const (
-	diskMark     = "#"
-	joiningMark  = "+"
-	replacesMark = "="
+	diskIDSeparator   = "#"
+	joiningSuffix     = "+"
+	replacesSeparator = "="
 )
 
-// place encodes the member's address and attributes for the Raft configuration.
-func (s Server) place() raft.ServerAddress {
-	place := s.Address
-	if s.Disk != "" || s.Joining || s.Replaces != "" {
-		place += diskMark + s.Disk
+// encodeAddress encodes the member's address and attributes for the Raft configuration.
+func (s Server) encodeAddress() raft.ServerAddress {
+	encoded := s.Address
+	if s.DiskID != "" || s.Joining || s.ReplacesNode != "" {
+		encoded += diskIDSeparator + s.DiskID
 	}
 	if s.Joining {
-		place += joiningMark
+		encoded += joiningSuffix
 	}
-	if s.Replaces != "" {
-		place += replacesMark + s.Replaces
+	if s.ReplacesNode != "" {
+		encoded += replacesSeparator + s.ReplacesNode
 	}
-	return raft.ServerAddress(place)
+	return raft.ServerAddress(encoded)
 }
 
-func serverOf(s raft.Server) Server {
-	address, disk, _ := strings.Cut(string(s.Address), diskMark)
-	disk, replaces, _ := strings.Cut(disk, replacesMark)
-	disk, joining := strings.CutSuffix(disk, joiningMark)
-	return Server{Node: string(s.ID), Address: address, Disk: disk, Voter: s.Suffrage == raft.Voter, Joining: joining, Replaces: replaces}
+func decodeServer(s raft.Server) Server {
+	address, disk, _ := strings.Cut(string(s.Address), diskIDSeparator)
+	disk, replaces, _ := strings.Cut(disk, replacesSeparator)
+	disk, joining := strings.CutSuffix(disk, joiningSuffix)
+	return Server{Node: string(s.ID), Address: address, DiskID: disk, Voter: s.Suffrage == raft.Voter, Joining: joining, ReplacesNode: replaces}
 }
 
 // CheckAddress returns an error if address is not in host:port form, or if it contains the reserved
 // characters "#" or "+".
 func CheckAddress(address string) error {
-	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskMark+joiningMark) {
-		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters", address, diskMark, joiningMark)
+	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskIDSeparator+joiningSuffix) {
+		return fmt.Errorf("raftwire: invalid address %q: use host:port with no %s or %s characters", address, diskIDSeparator, joiningSuffix)
 	}
 	return nil
 }
@@ -52,12 +52,12 @@ func CheckAddress(address string) error {
 // Bootstrap writes the first configuration of a new cluster. Every voter may call it, with the same
 // servers. It returns ErrHasState if the node already has state.
 func (r *Raft) Bootstrap(servers []Server) error {
-	return r.ask(context.Background(), func() raft.Future { return r.raft.BootstrapCluster(configurationOf(servers)) })
+	return r.awaitFuture(context.Background(), func() raft.Future { return r.raft.BootstrapCluster(encodeConfiguration(servers)) })
 }
 
 // Members returns the voters and non-voters of the latest configuration, which may be uncommitted.
 func (r *Raft) Members() []Server {
-	return serversOf(r.raft.GetConfiguration().Configuration())
+	return decodeServers(r.raft.GetConfiguration().Configuration())
 }
 
 // Voters returns the voting members.
@@ -67,7 +67,7 @@ func (r *Raft) Voters() []Server {
 
 type membersIndexKey struct{}
 
-// WithMembersIndex returns a context in which Put, Demote and Remove fail with ErrMembersChanged
+// WithMembersIndex returns a context in which PutMember, DemoteVoter and RemoveMember fail with ErrMembersChanged
 // unless the latest membership change has the given index. An index of 0 sets no condition.
 func WithMembersIndex(ctx context.Context, index uint64) context.Context {
 	return context.WithValue(ctx, membersIndexKey{}, index)
@@ -88,40 +88,40 @@ func (r *Raft) changeMembers(ctx context.Context, begin func(expected uint64) ra
 		return err
 	}
 	expected, _ := ctx.Value(membersIndexKey{}).(uint64)
-	err := r.ask(ctx, func() raft.Future { return begin(expected) })
-	if IsRejection(err) && expected != 0 && r.log.changes.index.Load() > expected { // Raft's own error is untyped
+	err := r.awaitFuture(ctx, func() raft.Future { return begin(expected) })
+	if IsRejection(err) && expected != 0 && r.log.configs.latestIndex.Load() > expected { // Raft's own error is untyped
 		return ErrMembersChanged
 	}
 	return err
 }
 
-// Put adds a member, updates its address or disk, or promotes it. It never demotes a voter. Put,
-// Demote and Remove return ErrNotLeader if this node is not the leader, and ErrUnknownOutcome if the
+// PutMember adds a member, updates its address or disk, or promotes it. It never demotes a voter. PutMember,
+// DemoteVoter and RemoveMember return ErrNotLeader if this node is not the leader, and ErrUnknownOutcome if the
 // change may or may not have committed.
-func (r *Raft) Put(ctx context.Context, s Server) error {
+func (r *Raft) PutMember(ctx context.Context, s Server) error {
 	return r.changeMembers(ctx, func(expected uint64) raft.Future {
 		if s.Voter {
-			return r.raft.AddVoter(raft.ServerID(s.Node), s.place(), expected, 0)
+			return r.raft.AddVoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
 		}
-		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.place(), expected, 0)
+		return r.raft.AddNonvoter(raft.ServerID(s.Node), s.encodeAddress(), expected, 0)
 	})
 }
 
-// Demote turns a voter into a non-voter. A leader must not demote itself.
-func (r *Raft) Demote(ctx context.Context, node string) error {
+// DemoteVoter turns a voter into a non-voter. A leader must not demote itself.
+func (r *Raft) DemoteVoter(ctx context.Context, node string) error {
 	return r.changeMembers(ctx, func(expected uint64) raft.Future { return r.raft.DemoteVoter(raft.ServerID(node), expected, 0) })
 }
 
-// Remove removes a member. If the leader is asked to remove itself, it transfers leadership first
+// RemoveMember removes a member. If the leader is asked to remove itself, it transfers leadership first
 // and returns ErrNotLeader, and the caller can ask the next leader.
 //
 // Self-removal could deadlock the cluster. If the leader failed before replicating the entry, it could
 // never be elected again, yet the others would need its vote, which it would deny because their logs
 // are shorter. Ongaro allows the removed node to campaign in this case (Consensus: Bridging Theory and
 // Practice, section 4.2.2), but hashicorp/raft does not.
-func (r *Raft) Remove(ctx context.Context, node string) error {
-	if node == r.cfg.Node && r.Leading() {
-		if err := r.Transfer(ctx, ""); err != nil {
+func (r *Raft) RemoveMember(ctx context.Context, node string) error {
+	if node == r.cfg.Node && r.IsLeader() {
+		if err := r.TransferLeadership(ctx, ""); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w: %s transferred leadership because it is being removed", ErrNotLeader, node)
@@ -136,28 +136,28 @@ func (r *Raft) Campaign() error {
 	if r.raft.State() != raft.Follower {
 		return nil
 	}
-	ctx, cancel := r.transport.within(campaignWait)
+	ctx, cancel := r.transport.contextWithTimeout(campaignTimeout)
 	defer cancel()
-	_, err := r.transport.dispatcher.pass(ctx,
-		&raft.TimeoutNowRequest{RPCHeader: header([]byte(r.transport.cfg.Node))}, make(chan raft.RPCResponse, 1))
+	_, err := r.transport.dispatcher.dispatch(ctx,
+		&raft.TimeoutNowRequest{RPCHeader: newRPCHeader([]byte(r.transport.cfg.Node))}, make(chan raft.RPCResponse, 1))
 	return err
 }
 
-// Transfer transfers leadership to node. If node is empty, the most up-to-date member becomes
+// TransferLeadership transfers leadership to node. If node is empty, the most up-to-date member becomes
 // leader. It returns when this node is no longer the leader.
-func (r *Raft) Transfer(ctx context.Context, node string) error {
-	r.transport.transferring.Add(1)
-	defer r.transport.transferring.Add(-1)
+func (r *Raft) TransferLeadership(ctx context.Context, node string) error {
+	r.transport.activeTransfers.Add(1)
+	defer r.transport.activeTransfers.Add(-1)
 	if r.raft.State() == raft.Leader {
-		r.transport.dispatcher.election.endPause()
+		r.transport.dispatcher.electionTimer.endPause()
 	}
 	if node == "" {
-		return r.ask(ctx, func() raft.Future { return r.raft.LeadershipTransfer() })
+		return r.awaitFuture(ctx, func() raft.Future { return r.raft.LeadershipTransfer() })
 	}
 	for _, s := range r.Voters() {
 		if s.Node == node {
-			return r.ask(ctx, func() raft.Future {
-				return r.raft.LeadershipTransferToServer(raft.ServerID(s.Node), s.place())
+			return r.awaitFuture(ctx, func() raft.Future {
+				return r.raft.LeadershipTransferToServer(raft.ServerID(s.Node), s.encodeAddress())
 			})
 		}
 	}

@@ -8,27 +8,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMembersInTheConfiguration(t *testing.T) {
-	for place, want := range map[string]Server{
+func TestMemberAddressEncoding(t *testing.T) {
+	for encoded, want := range map[string]Server{
 		"10.0.0.1:7411":          {},
-		"10.0.0.1:7411#6b1f":     {Disk: "6b1f"},
+		"10.0.0.1:7411#6b1f":     {DiskID: "6b1f"},
 		"10.0.0.1:7411#+":        {Joining: true},
-		"10.0.0.1:7411#6b1f+":    {Disk: "6b1f", Joining: true},
-		"10.0.0.1:7411#+=n3":     {Joining: true, Replaces: "n3"},
-		"10.0.0.1:7411#6b1f+=n3": {Disk: "6b1f", Joining: true, Replaces: "n3"},
-		"10.0.0.1:7411#6b1f=a+b": {Disk: "6b1f", Replaces: "a+b"},
+		"10.0.0.1:7411#6b1f+":    {DiskID: "6b1f", Joining: true},
+		"10.0.0.1:7411#+=n3":     {Joining: true, ReplacesNode: "n3"},
+		"10.0.0.1:7411#6b1f+=n3": {DiskID: "6b1f", Joining: true, ReplacesNode: "n3"},
+		"10.0.0.1:7411#6b1f=a+b": {DiskID: "6b1f", ReplacesNode: "a+b"},
 	} {
 		want.Node, want.Address = "n1", "10.0.0.1:7411"
-		assert.Equal(t, place, string(want.place()))
-		assert.Equal(t, want, serverOf(raft.Server{ID: "n1", Address: raft.ServerAddress(place), Suffrage: raft.Nonvoter}))
+		assert.Equal(t, encoded, string(want.encodeAddress()))
+		assert.Equal(t, want, decodeServer(raft.Server{ID: "n1", Address: raft.ServerAddress(encoded), Suffrage: raft.Nonvoter}))
 	}
 }
 
 // Any member decoded from a configuration must survive a round trip.
 func FuzzMember(f *testing.F) {
 	f.Add("10.0.0.1:7411#6b1f+=n3")
-	f.Fuzz(func(t *testing.T, place string) {
-		once := serverOf(raft.Server{ID: "n1", Address: raft.ServerAddress(place)})
-		require.Equal(t, once, serverOf(raft.Server{ID: "n1", Address: once.place()}))
+	f.Fuzz(func(t *testing.T, encoded string) {
+		once := decodeServer(raft.Server{ID: "n1", Address: raft.ServerAddress(encoded)})
+		require.Equal(t, once, decodeServer(raft.Server{ID: "n1", Address: once.encodeAddress()}))
 	})
 }

@@ -14,141 +14,141 @@ import (
 )
 
 var (
-	_ raft.AppendPipeline = (*pipeline)(nil)
+	_ raft.AppendPipeline = (*appendPipeline)(nil)
 	_ raft.AppendFuture   = (*appendFuture)(nil)
 )
 
 // AppendEntriesPipeline opens a stream on which the leader sends appends without waiting for
 // earlier responses.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
-	out, err := t.open(string(id), transport.PurposeRaft, t.cfg.CallTimeout)
+	out, err := t.openStream(string(id), transport.PurposeRaft, t.cfg.CallTimeout)
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{
-		t: t, out: out, failed: make(chan struct{}),
-		flight: make(chan *appendFuture, pipelineDepth),
-		ready:  make(chan raft.AppendFuture, pipelineDepth),
+	p := &appendPipeline{
+		transport: t, outbound: out, failedCh: make(chan struct{}),
+		inFlight:    make(chan *appendFuture, pipelineDepth),
+		completedCh: make(chan raft.AppendFuture, pipelineDepth),
 	}
-	p.life, p.end = context.WithCancelCause(t.life)
-	context.AfterFunc(p.life, out.Stream.Reset)
-	go p.receive()
+	p.ctx, p.cancel = context.WithCancelCause(t.ctx)
+	context.AfterFunc(p.ctx, out.Stream.Reset)
+	go p.receiveResponses()
 	return p, nil
 }
 
-// pipeline sends requests on Raft's goroutine and reads responses on a separate one. Closing it resets
+// appendPipeline sends requests on Raft's goroutine and reads responses on a separate one. Closing it resets
 // the stream, so that outstanding requests are not delivered later.
-type pipeline struct {
-	t   *Transport
-	out *peers.Outbound
-	// flight holds the in-flight requests in send order.
-	flight chan *appendFuture
-	ready  chan raft.AppendFuture
-	// failed is closed when a request fails.
-	failed chan struct{}
-	life   context.Context
-	end    context.CancelCauseFunc
-	frame  []byte
-	// known is a commit index that the follower has confirmed, or 0; see waitWhileIdle.
-	known atomic.Uint64
+type appendPipeline struct {
+	transport *Transport
+	outbound  *peers.Outbound
+	// inFlight holds the in-flight requests in send order.
+	inFlight    chan *appendFuture
+	completedCh chan raft.AppendFuture
+	// failedCh is closed when a request fails.
+	failedCh chan struct{}
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	frameBuf []byte
+	// ackedCommitIndex is a commit index that the follower has confirmed, or 0; see waitWhileIdle.
+	ackedCommitIndex atomic.Uint64
 }
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
-// dropPause is how long AppendEntries sleeps when it drops a request. This keeps Raft from retrying in
+// droppedRequestDelay is how long AppendEntries sleeps when it drops a request. This keeps Raft from retrying in
 // a busy loop during a leadership transfer.
-const dropPause = time.Millisecond
+const droppedRequestDelay = time.Millisecond
 
 // AppendEntries sends a request. It blocks while the pipeline is full or idle.
 //
 // Stream errors are reported through Consumer instead of being returned. This avoids a data race: on
 // an error, Raft logs the member without locking it (hashicorp/raft v1.8.0, replication.go:521), and a
 // disk ID change may be writing to it.
-func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.t.fillAppend(p.out.Node, request)
-	f := &appendFuture{start: p.t.clock.Now(), request: counted(request), response: response, done: make(chan struct{})}
-	if p.t.hasLeft(request.Term) {
-		p.t.clock.Sleep(dropPause)
+func (p *appendPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.transport.addEntriesToAppend(p.outbound.Node, request)
+	f := &appendFuture{sentAt: p.transport.clock.Now(), request: requestForAck(request), response: response, done: make(chan struct{})}
+	if p.transport.hasLeftTerm(request.Term) {
+		p.transport.clock.Sleep(droppedRequestDelay)
 		return f, nil
 	}
 	if p.waitWhileIdle(request) {
 		return f, nil
 	}
 	select {
-	case p.flight <- f:
-	case <-p.failed:
+	case p.inFlight <- f:
+	case <-p.failedCh:
 		return f, nil
-	case <-p.life.Done():
-		return nil, context.Cause(p.life)
+	case <-p.ctx.Done():
+		return nil, context.Cause(p.ctx)
 	}
-	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
-	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
-		p.out.Stream.Reset() // the receive goroutine reports the failure
+	p.frameBuf = endFrame(encodeAppend(beginFrame(p.frameBuf[:0]), request))
+	if err := writeFrame(p.outbound.Stream, p.frameBuf, f.sentAt.Add(p.transport.cfg.AppendTimeout)); err != nil {
+		p.outbound.Stream.Reset() // the receive goroutine reports the failure
 	}
 	return f, nil
 }
 
-// counted returns the request to report back to Raft with the response. Raft ignores a successful
+// requestForAck returns the request to report back to Raft with the response. Raft ignores a successful
 // empty append, even though it proves that the follower has the previous entry. If that entry is still
-// uncommitted, counted makes the append appear to contain it (rule U15).
-func counted(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+// uncommitted, requestForAck makes the append appear to contain it (rule U15).
+func requestForAck(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if len(request.Entries) > 0 || request.PrevLogEntry <= request.LeaderCommitIndex {
 		return request
 	}
-	again := *request
-	again.PrevLogEntry, again.Entries = request.PrevLogEntry-1, []*raft.Log{{Index: request.PrevLogEntry}}
-	return &again
+	rewritten := *request
+	rewritten.PrevLogEntry, rewritten.Entries = request.PrevLogEntry-1, []*raft.Log{{Index: request.PrevLogEntry}}
+	return &rewritten
 }
 
-// receive resolves the futures in order until the first error.
-func (p *pipeline) receive() {
+// receiveResponses resolves the futures in order until the first error.
+func (p *appendPipeline) receiveResponses() {
 	for {
 		select {
-		case f := <-p.flight:
-			err := p.await(f)
+		case f := <-p.inFlight:
+			err := p.awaitResponse(f)
 			f.resolve(err)
 			select {
-			case p.ready <- f:
-			case <-p.life.Done():
+			case p.completedCh <- f:
+			case <-p.ctx.Done():
 				return
 			}
 			if err != nil {
-				close(p.failed)
-				p.out.Stream.Reset()
+				close(p.failedCh)
+				p.outbound.Stream.Reset()
 				return
 			}
-		case <-p.life.Done():
+		case <-p.ctx.Done():
 			return
 		}
 	}
 }
 
-func (p *pipeline) await(f *appendFuture) error {
-	frame, err := read(p.out, f.start.Add(p.t.cfg.AppendTimeout))
+func (p *appendPipeline) awaitResponse(f *appendFuture) error {
+	frame, err := readFrame(p.outbound, f.sentAt.Add(p.transport.cfg.AppendTimeout))
 	if err != nil {
-		return fmt.Errorf("raftwire: append to %s: %w", p.out.Node, err)
+		return fmt.Errorf("raftwire: append to %s: %w", p.outbound.Node, err)
 	}
-	if err := p.t.decode(frame, p.out.Node, f.response); err != nil {
+	if err := p.transport.decodeResponse(frame, p.outbound.Node, f.response); err != nil {
 		return err
 	}
-	p.t.appendLimits.recordResponse(p.out.Node, p.t.clock.Since(f.start), p.t.cfg.AppendTimeout)
-	p.t.stored(p.out.Node, f.request, f.response)
-	p.responded(f)
+	p.transport.appendLimits.recordResponse(p.outbound.Node, p.transport.clock.Since(f.sentAt), p.transport.cfg.AppendTimeout)
+	p.transport.handleAppendResponse(p.outbound.Node, f.request, f.response)
+	p.allowIdleIfCaughtUp(f)
 	return nil
 }
 
 // Consumer returns the channel of completed requests. Nothing is delivered after the first failure.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.ready }
+func (p *appendPipeline) Consumer() <-chan raft.AppendFuture { return p.completedCh }
 
 // Close closes the pipeline and abandons in-flight requests.
-func (p *pipeline) Close() error {
-	p.end(errPipelineClosed)
+func (p *appendPipeline) Close() error {
+	p.cancel(errPipelineClosed)
 	return nil
 }
 
 // appendFuture tracks an in-flight append request.
 type appendFuture struct {
-	start    time.Time
+	sentAt   time.Time
 	request  *raft.AppendEntriesRequest
 	response *raft.AppendEntriesResponse
 	done     chan struct{}
@@ -171,7 +171,7 @@ func (f *appendFuture) Error() error {
 }
 
 // Start returns the time at which the request was sent.
-func (f *appendFuture) Start() time.Time { return f.start }
+func (f *appendFuture) Start() time.Time { return f.sentAt }
 
 // Request returns the request.
 func (f *appendFuture) Request() *raft.AppendEntriesRequest { return f.request }

@@ -10,51 +10,51 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// drive commits n entries with a pause before each. It returns how long the slowest commit took.
-func drive(leader *node, n int, pause time.Duration) (slowest time.Duration) {
+// commitEntries commits n entries with a pause before each. It returns how long the slowest commit took.
+func commitEntries(leader *testNode, n int, pause time.Duration) (slowest time.Duration) {
 	for range n {
-		pass(pause)
-		began := mono.Now()
+		sleep(pause)
+		began := monoClock.Now()
 		_, _, err := leader.raft.Propose([]byte("x")).Wait()
-		require.NoError(leader.c.t, err)
-		slowest = max(slowest, mono.Since(began))
+		require.NoError(leader.cluster.t, err)
+		slowest = max(slowest, monoClock.Since(began))
 	}
 	return slowest
 }
 
 // withBusyLeader runs f with followers ordered from the fastest disk to the slowest.
-func withBusyLeader(t *testing.T, f func(t *testing.T, leader *node, others []*node)) {
+func withBusyLeader(t *testing.T, f func(t *testing.T, leader *testNode, others []*testNode)) {
 	t.Helper()
-	withSlowLogs(t, 3, func(t *testing.T, leader *node, others []*node, _ uint64) {
+	withSlowLogs(t, 3, func(t *testing.T, leader *testNode, others []*testNode, _ uint64) {
 		for i, o := range others {
-			o.slowLog().usual.Store(int64(i+1) * int64(50*time.Microsecond))
+			o.slowLog().baseLatencyNanos.Store(int64(i+1) * int64(50*time.Microsecond))
 		}
-		drive(leader, 100, 0)
+		commitEntries(leader, 100, 0)
 		f(t, leader, others)
 	})
 }
 
-func TestLeaderSendsEachEntryToAll(t *testing.T) {
-	withBusyLeader(t, func(t *testing.T, leader *node, others []*node) {
-		drive(leader, 3, 30*time.Millisecond)
+func TestLeaderSendsEachEntryToAllFollowers(t *testing.T) {
+	withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
+		commitEntries(leader, 3, 30*time.Millisecond)
 		for range 40 {
-			drive(leader, 2, 0)
-			pass(time.Millisecond)
-			require.Equal(t, leader.durable(), min(others[0].durable(), others[1].durable()))
-			pass(30 * time.Millisecond)
+			commitEntries(leader, 2, 0)
+			sleep(time.Millisecond)
+			require.Equal(t, leader.lastDurableIndex(), min(others[0].lastDurableIndex(), others[1].lastDurableIndex()))
+			sleep(30 * time.Millisecond)
 		}
 	})
 }
 
 func TestFailedFollowerDelaysNoCommit(t *testing.T) {
-	for name, fault := range map[string]func(*node){"crash": (*node).crash, "stall": func(n *node) { n.slowLog().slow.Store(true) }} {
+	for name, fault := range map[string]func(*testNode){"crash": (*testNode).crash, "stall": func(n *testNode) { n.slowLog().delayNextWrite.Store(true) }} {
 		for phase := range 8 {
-			withBusyLeader(t, func(t *testing.T, leader *node, others []*node) {
-				drive(leader, 4*phase, 0)
+			withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
+				commitEntries(leader, 4*phase, 0)
 				fault(others[0])
-				slowest := drive(leader, 1, 0)
+				slowest := commitEntries(leader, 1, 0)
 				require.Less(t, slowest, time.Millisecond, name)
-				slowest = drive(leader, 100, 0)
+				slowest = commitEntries(leader, 100, 0)
 				require.Less(t, slowest, time.Millisecond, name)
 			})
 		}
@@ -63,32 +63,32 @@ func TestFailedFollowerDelaysNoCommit(t *testing.T) {
 
 func TestFollowerLagBoundedUnderLoad(t *testing.T) {
 	for _, pause := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond} {
-		withBusyLeader(t, func(t *testing.T, leader *node, others []*node) {
+		withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
 			behind := func() uint64 {
-				return slices.MinFunc(others, func(a, b *node) int { return cmp.Compare(a.machine.last(), b.machine.last()) }).machine.last()
+				return slices.MinFunc(others, func(a, b *testNode) int { return cmp.Compare(a.machine.lastIndex(), b.machine.lastIndex()) }).machine.lastIndex()
 			}
 			for range 20 {
-				for index, began := leader.machine.last(), mono.Now(); behind() < index; drive(leader, 1, pause) {
-					require.Less(t, mono.Since(began), 2*time.Millisecond+pause)
+				for index, began := leader.machine.lastIndex(), monoClock.Now(); behind() < index; commitEntries(leader, 1, pause) {
+					require.Less(t, monoClock.Since(began), 2*time.Millisecond+pause)
 				}
 			}
-			pass(51 * time.Millisecond)
-			require.Equal(t, leader.machine.last(), behind())
+			sleep(51 * time.Millisecond)
+			require.Equal(t, leader.machine.lastIndex(), behind())
 		})
 	}
 }
 
 func TestTransferToSlowFollower(t *testing.T) {
-	withBusyLeader(t, func(t *testing.T, leader *node, others []*node) {
-		began := mono.Now()
-		require.NoError(t, leader.raft.Transfer(t.Context(), others[1].name))
-		require.Less(t, mono.Since(began), 10*time.Millisecond)
+	withBusyLeader(t, func(t *testing.T, leader *testNode, others []*testNode) {
+		began := monoClock.Now()
+		require.NoError(t, leader.raft.TransferLeadership(t.Context(), others[1].name))
+		require.Less(t, monoClock.Since(began), 10*time.Millisecond)
 	})
 }
 
-func TestUnansweredAppendFails(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		leader, follower := c.leader(), c.follower()
+func TestAppendWithoutResponseFails(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		leader, follower := c.waitForLeader(), c.anyFollower()
 		pipeline, err := leader.raft.Transport().AppendEntriesPipeline(raft.ServerID(follower.name), "")
 		require.NoError(t, err)
 		defer pipeline.Close()
@@ -101,16 +101,16 @@ func TestUnansweredAppendFails(t *testing.T) {
 }
 
 func TestU9_ClosedPipelineResetsItsStream(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		leader, follower := c.leader(), c.follower()
-		pass(time.Second)
+	withCluster(t, 3, func(t *testing.T, c *testCluster) {
+		leader, follower := c.waitForLeader(), c.anyFollower()
+		sleep(time.Second)
 		usual := follower.peers.Stats().Streams
 		pipeline, err := leader.raft.Transport().AppendEntriesPipeline(raft.ServerID(follower.name), "")
 		require.NoError(t, err)
-		pass(time.Second)
+		sleep(time.Second)
 		require.Equal(t, usual+1, follower.peers.Stats().Streams)
 		require.NoError(t, pipeline.Close())
-		pass(time.Second)
+		sleep(time.Second)
 		require.Equal(t, usual, follower.peers.Stats().Streams)
 	})
 }

@@ -24,27 +24,27 @@ type Proposal struct {
 }
 
 // NewProposal returns a proposal and a function that completes it, for use in fake Raft implementations.
-func NewProposal() (p *Proposal, settle func(response any, index, term uint64, err error)) {
+func NewProposal() (p *Proposal, complete func(response any, index, term uint64, err error)) {
 	p = &Proposal{done: make(chan struct{})}
-	return p, p.settle
+	return p, p.complete
 }
 
 // Propose submits data to Raft as one entry, blocking until the main loop accepts it. The caller must
 // not modify data afterward. Entries from the same goroutine are appended in order. The optional note
-// is passed to Timed.ProposedAt.
+// is passed to ProposalInfoReceiver.SetProposalInfo.
 func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 	p, _ := NewProposal()
-	if size := len(data) + len(note); size > r.cfg.MaxEntry {
-		p.settle(nil, 0, 0, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, size, r.cfg.MaxEntry))
+	if size := len(data) + len(note); size > r.cfg.MaxEntryBytes {
+		p.complete(nil, 0, 0, fmt.Errorf("%w: %d bytes, limit %d", ErrEntryTooLarge, size, r.cfg.MaxEntryBytes))
 		return p
 	}
-	if !r.pending.add(p, r.deps.Clocks.Mono.Now()) {
-		p.settle(nil, 0, 0, fmt.Errorf("%w: %w", ErrNotLeader, ErrStopped))
+	if !r.proposals.add(p, r.deps.Clocks.Mono.Now()) {
+		p.complete(nil, 0, 0, fmt.Errorf("%w: %w", ErrNotLeader, ErrStopped))
 		return p
 	}
-	future := r.raft.ApplyLog(raft.Log{Data: data, Extensions: r.extensions(note)}, 0 /* no timeout */)
-	endWith(future, r.pending.ended)
-	go r.await(p, future)
+	future := r.raft.ApplyLog(raft.Log{Data: data, Extensions: r.encodeExtensions(note)}, 0 /* no timeout */)
+	setFutureShutdownCh(future, r.proposals.raftStoppedCh)
+	go r.awaitProposal(p, future)
 	return p
 }
 
@@ -55,43 +55,43 @@ const minNetworkWait = time.Millisecond
 // and commits spend more time waiting for followers than for that disk. Otherwise, proposing another
 // entry now would only move it from one queue to another, and split the batch that is building up.
 func (r *Raft) IsWaitingForNetwork() bool {
-	writeTime, isWriting := r.log.times.latestWrite()
+	writeTime, isWriting := r.log.writeTimes.latestWrite()
 	if isWriting {
 		return false
 	}
-	age := r.pending.longestWait(r.deps.Clocks.Mono.Now())
-	r.pending.mu.Lock()
-	defer r.pending.mu.Unlock()
-	return r.CommitIndex()+uint64(len(r.pending.all)) <= r.LastIndex() && max(age, r.pending.lastLatency) >= 2*writeTime+minNetworkWait
+	age := r.proposals.oldestAge(r.deps.Clocks.Mono.Now())
+	r.proposals.mu.Lock()
+	defer r.proposals.mu.Unlock()
+	return r.CommitIndex()+uint64(len(r.proposals.submitTimes)) <= r.LastIndex() && max(age, r.proposals.lastProposalLatency) >= 2*writeTime+minNetworkWait
 }
 
-// endWith makes future return when ended is closed. If Raft shuts down just as an entry commits, it never
+// setFutureShutdownCh makes future return when ended is closed. If Raft shuts down just as an entry commits, it never
 // resolves the future. Futures have a shutdown channel for this case, but Raft only sets it on internal ones.
-func endWith(future raft.Future, ended chan struct{}) {
+func setFutureShutdownCh(future raft.Future, ended chan struct{}) {
 	if f := reflect.ValueOf(future); f.Kind() == reflect.Pointer {
 		f.Elem().FieldByName("deferError").FieldByName("ShutdownCh").Set(reflect.ValueOf(ended)) // looking up the promoted field allocates
 	}
 }
 
-// await completes p when the future resolves.
-func (r *Raft) await(p *Proposal, future raft.ApplyFuture) {
+// awaitProposal completes p when the future resolves.
+func (r *Raft) awaitProposal(p *Proposal, future raft.ApplyFuture) {
 	err := future.Error()
-	answer, responded := future.Response().(applied)
+	result, responded := future.Response().(applyResult)
 	if err == nil && !responded {
 		return // no response means that the process is halting in Apply
 	}
-	r.transfers.note(errors.Is(err, raft.ErrLeadershipTransferInProgress))
-	r.pending.remove(p, r.deps.Clocks.Mono.Now())
+	r.transferWatchdog.recordProposal(errors.Is(err, raft.ErrLeadershipTransferInProgress))
+	r.proposals.remove(p, r.deps.Clocks.Mono.Now())
 	if err != nil {
-		p.settle(nil, 0, 0, proposalError(err))
+		p.complete(nil, 0, 0, translateProposalError(err))
 		return
 	}
-	p.settle(answer.response, future.Index(), answer.term, nil)
+	p.complete(result.response, future.Index(), result.term, nil)
 }
 
-// proposalError maps a Raft error to ErrNotLeader if the entry is definitely not in the log, and to
+// translateProposalError maps a Raft error to ErrNotLeader if the entry is definitely not in the log, and to
 // ErrUnknownOutcome otherwise.
-func proposalError(err error) error {
+func translateProposalError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
@@ -104,7 +104,7 @@ func proposalError(err error) error {
 	}
 }
 
-func (p *Proposal) settle(response any, index, term uint64, err error) {
+func (p *Proposal) complete(response any, index, term uint64, err error) {
 	p.once.Do(func() {
 		p.response = response
 		p.index = index
@@ -117,7 +117,7 @@ func (p *Proposal) settle(response any, index, term uint64, err error) {
 // Done returns a channel that is closed when the proposal completes.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
-// Wait returns the result of Machine.Apply and the entry's index. ErrNotLeader and ErrTooLarge
+// Wait returns the result of StateMachine.Apply and the entry's index. ErrNotLeader and ErrEntryTooLarge
 // guarantee that the entry will never be in the log, while ErrUnknownOutcome means that it may be.
 // Wait can be called more than once.
 func (p *Proposal) Wait() (response any, index uint64, err error) {
@@ -132,57 +132,53 @@ func (p *Proposal) Term() uint64 {
 	return p.term
 }
 
-// pending tracks outstanding proposals.
-type pending struct {
-	mu     sync.Mutex
-	closed bool
-	// all maps each proposal to the time it was submitted.
-	all map[*Proposal]time.Time
-	// lastLatency is how long the last completed proposal took.
-	lastLatency time.Duration
-	// ended is closed when Raft has stopped.
-	ended chan struct{}
+type pendingProposals struct {
+	mu                  sync.Mutex
+	closed              bool
+	submitTimes         map[*Proposal]time.Time
+	lastProposalLatency time.Duration
+	raftStoppedCh       chan struct{}
 }
 
-func (p *pending) add(one *Proposal, now time.Time) bool {
+func (p *pendingProposals) add(proposal *Proposal, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return false
 	}
-	if p.all == nil {
-		p.all = make(map[*Proposal]time.Time)
+	if p.submitTimes == nil {
+		p.submitTimes = make(map[*Proposal]time.Time)
 	}
-	p.all[one] = now
+	p.submitTimes[proposal] = now
 	return true
 }
 
-func (p *pending) remove(one *Proposal, now time.Time) {
+func (p *pendingProposals) remove(proposal *Proposal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lastLatency = now.Sub(p.all[one])
-	delete(p.all, one)
+	p.lastProposalLatency = now.Sub(p.submitTimes[proposal])
+	delete(p.submitTimes, proposal)
 }
 
-// longestWait returns the age of the oldest proposal, or 0 if there is none.
-func (p *pending) longestWait(now time.Time) (longest time.Duration) {
+// oldestAge returns the age of the oldest proposal, or 0 if there is none.
+func (p *pendingProposals) oldestAge(now time.Time) (longest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, submitted := range p.all {
+	for _, submitted := range p.submitTimes {
 		longest = max(longest, now.Sub(submitted))
 	}
 	return longest
 }
 
-func (p *pending) close() {
+func (p *pendingProposals) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.closed {
-		close(p.ended)
+		close(p.raftStoppedCh)
 	}
 	p.closed = true
-	for one := range p.all {
-		one.settle(nil, 0, 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped))
+	for proposal := range p.submitTimes {
+		proposal.complete(nil, 0, 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped))
 	}
-	p.all = nil
+	p.submitTimes = nil
 }

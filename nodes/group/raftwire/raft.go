@@ -13,29 +13,28 @@ import (
 
 // Raft is a running Raft node. It is safe for concurrent use.
 type Raft struct {
-	cfg       Config
-	deps      Deps
-	raft      *raft.Raft
-	transport *Transport
-	fsm       *fsm
-	log       *logStore
-	stable    *stableStore
-	snapshots *snapshotStore
-	transfers *transfers
-	pending   pending
-	commits   *commitTimes
-	changes   chan struct{}
-	// announced is set when a new leader contacts this node while its disk is slow.
-	announced atomic.Pointer[announcement]
-	// settled is signaled when a membership change commits.
-	settled chan struct{}
-	// stopped is closed by Shutdown to stop the background goroutines.
-	stopped  chan struct{}
+	cfg              Config
+	deps             Deps
+	raft             *raft.Raft
+	transport        *Transport
+	fsm              *fsm
+	log              *logStore
+	stable           *stableStore
+	snapshots        *snapshotStore
+	transferWatchdog *transferWatchdog
+	proposals        pendingProposals
+	slowCommits      *slowCommitDetector
+	leaderChangeCh   chan struct{}
+	// unpersistedLeader is set when a new leader contacts this node while its disk is slow.
+	unpersistedLeader  atomic.Pointer[unpersistedLeader]
+	membershipCommitCh chan struct{}
+	// stopCh is closed by Shutdown to stop the background goroutines.
+	stopCh   chan struct{}
 	stopOnce sync.Once
 }
 
 // Open starts Raft with the given stores and transport, and returns once the term, vote, snapshot and log are
-// loaded. It fails if cfg is invalid, the term or vote is corrupt, or entries are missing (ErrGap).
+// loaded. It fails if cfg is invalid, the term or vote is corrupt, or entries are missing (ErrLogGap).
 func Open(cfg Config, deps Deps) (*Raft, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -43,75 +42,75 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	if err := deps.validate(); err != nil {
 		return nil, err
 	}
-	g := &guard{clock: deps.Clocks.Mono, deadline: cfg.WriteDeadline, halt: deps.Halt}
+	g := &storeGuard{clock: deps.Clocks.Mono, operationTimeout: cfg.WriteDeadline, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
-		fsm:       &fsm{machine: deps.Machine, guard: g, work: replayWork{due: make(chan struct{}, 1)}},
-		log:       newLogStore(deps.Stores.Log, g),
-		transfers: &transfers{clock: deps.Clocks.Mono, bound: cfg.TransferBound, guard: g},
-		changes:   make(chan struct{}, 1),
-		settled:   make(chan struct{}, 1),
-		stopped:   make(chan struct{}),
-		pending:   pending{ended: make(chan struct{})},
-		commits:   newCommitTimes(cfg.HeartbeatTimeout),
+		fsm:                &fsm{machine: deps.StateMachine, guard: g, replayCost: replayCostTracker{snapshotDueCh: make(chan struct{}, 1)}},
+		log:                newLogStore(deps.Stores.Log, g),
+		transferWatchdog:   &transferWatchdog{clock: deps.Clocks.Mono, maxTransferTime: cfg.MaxTransferTime, guard: g},
+		leaderChangeCh:     make(chan struct{}, 1),
+		membershipCommitCh: make(chan struct{}, 1),
+		stopCh:             make(chan struct{}),
+		proposals:          pendingProposals{raftStoppedCh: make(chan struct{})},
+		slowCommits:        newSlowCommitDetector(cfg.HeartbeatTimeout),
 	}
-	r.log.overdueAfter = cfg.HeartbeatTimeout
+	r.log.overdueThreshold = cfg.HeartbeatTimeout
 	var err error
-	r.stable, err = openStable(deps.Stores.Stable, g)
+	r.stable, err = openStableStore(deps.Stores.Stable, g)
 	if err != nil {
 		return nil, err
 	}
-	r.stable.beforeTerm, r.stable.plannedVote = r.log.syncBeforeFollowing, r.plannedVote
-	r.snapshots, err = openSnapshots(deps.Stores.Snapshots, g)
+	r.stable.beforeTermWrite, r.stable.plannedVote = r.log.syncBeforeNewTerm, r.plannedVote
+	r.snapshots, err = openSnapshotStore(deps.Stores.Snapshots, g)
 	if err != nil {
 		return nil, err
 	}
-	r.fsm.snapshots, r.fsm.agreed = r.snapshots, r.agree
-	if err := joinLog(r.log, r.snapshots.newest(), deps.Logger); err != nil {
+	r.fsm.snapshots, r.fsm.onConfigCommit = r.snapshots, r.recordConfigCommit
+	if err := reconcileLogWithSnapshot(r.log, r.snapshots.newest(), deps.Logger); err != nil {
 		return nil, err
 	}
 	last, _ := r.log.LastIndex()
 	if last == 0 && r.snapshots.newest().index == 0 {
-		r.stable.forgetHalfBootstrap()
+		r.stable.resetIncompleteBootstrap()
 	}
-	if err := r.log.changes.resume(r.stable, r.snapshots); err != nil {
+	if err := r.log.configs.loadPersisted(r.stable, r.snapshots); err != nil {
 		return nil, err
 	}
-	r.transport = newTransport(cfg, deps, &dispatcher{
-		consumer: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
-		clock:    deps.Clocks.Mono,
-		announce: r.announce,
-		pulse:    make(chan struct{}, 1),
-		election: &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
+	r.transport = newTransport(cfg, deps, &rpcDispatcher{
+		consumerCh: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
+		clock:            deps.Clocks.Mono,
+		onAppend:         r.recordUnpersistedLeader,
+		leaderActivityCh: make(chan struct{}, 1),
+		electionTimer:    &electionTimer{cfg: cfg, clock: deps.Clocks.Mono, stable: r.stable},
 		timeouts: queueTimeouts{
-			call: cfg.CallTimeout, vote: cfg.maxVoteWait(), appends: cfg.AppendTimeout, install: cfg.RestoreTimeout, disk: cfg.LeaderLease / 8,
+			otherCall: cfg.CallTimeout, vote: cfg.maxVoteWait(), appendEntries: cfg.AppendTimeout, snapshotInstall: cfg.RestoreTimeout, heartbeatDiskWait: cfg.LeaderLease / 8,
 		},
-		repeats: repeats{bound: cfg.MaxInstalls},
+		installLoop: installLoopDetector{maxInstalls: cfg.MaxRepeatedInstalls},
 	})
-	r.transport.onHeartbeat = r.sampleCommits
-	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
+	r.transport.onHeartbeat = r.sampleCommitLatency
+	r.raft, err = raft.NewRaft(cfg.libraryConfig(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
 	if err != nil {
 		r.transport.Close()
 		return nil, fmt.Errorf("raftwire: %w", err)
 	}
-	r.log.changes.running.Store(r.raft)
-	r.transport.dispatcher.voters.raft.Store(r.raft)
-	r.transport.dispatcher.election.raft.Store(r.raft)
-	r.observe()
+	r.log.configs.raft.Store(r.raft)
+	r.transport.dispatcher.voteFilter.raft.Store(r.raft)
+	r.transport.dispatcher.electionTimer.raft.Store(r.raft)
+	r.observeStateChanges()
 	go r.snapshotWhenDue()
 	return r, nil
 }
 
 func (d Deps) validate() error {
 	if d.Peers == nil || d.Stores.Log == nil || d.Stores.Stable == nil || d.Stores.Snapshots == nil ||
-		d.Machine == nil || d.Clocks.Mono == nil || d.Logger == nil || d.Halt == nil {
+		d.StateMachine == nil || d.Clocks.Mono == nil || d.Logger == nil || d.Halt == nil {
 		return errors.New("raftwire: a dependency is missing")
 	}
 	return nil
 }
 
-// raft returns the configuration for hashicorp/raft.
-func (c Config) raft(deps Deps) *raft.Config {
+// libraryConfig returns the configuration for hashicorp/raft.
+func (c Config) libraryConfig(deps Deps) *raft.Config {
 	return &raft.Config{
 		ProtocolVersion:    raft.ProtocolVersionMax,
 		LocalID:            raft.ServerID(c.Node),
@@ -119,7 +118,7 @@ func (c Config) raft(deps Deps) *raft.Config {
 		ElectionTimeout:    c.ElectionTimeout,
 		LeaderLeaseTimeout: c.LeaderLease,
 		CommitTimeout:      c.CommitTimeout,
-		MaxAppendEntries:   min(c.MaxAppendEntries, raftAppendEntries),
+		MaxAppendEntries:   min(c.MaxAppendEntries, libraryAppendEntries),
 		SnapshotThreshold:  c.SnapshotThreshold,
 		SnapshotInterval:   c.SnapshotInterval,
 		TrailingLogs:       c.TrailingLogs,
@@ -128,30 +127,30 @@ func (c Config) raft(deps Deps) *raft.Config {
 	}
 }
 
-// observe logs Raft state changes and notifies subscribers.
-func (r *Raft) observe() {
-	seen := make(chan raft.Observation, observations)
-	r.raft.RegisterObserver(raft.NewObserver(seen, false /* blocking */, func(o *raft.Observation) bool {
+// observeStateChanges logs Raft state changes and notifies subscribers.
+func (r *Raft) observeStateChanges() {
+	observations := make(chan raft.Observation, observationBufferSize)
+	r.raft.RegisterObserver(raft.NewObserver(observations, false /* blocking */, func(o *raft.Observation) bool {
 		switch data := o.Data.(type) {
 		case raft.RequestVoteRequest: // the filter runs on the main loop, before Raft handles the request
-			r.stable.voteRequest.Store(&data)
+			r.stable.lastVoteRequest.Store(&data)
 		case raft.RaftState, raft.LeaderObservation, raft.RequestPreVoteRequest:
 			return true
 		}
 		return false
 	}))
-	standing := make(chan struct{}, 1) // allows only one standIn call at a time
+	campaignSlot := make(chan struct{}, 1) // allows only one campaignToCommitDemotion call at a time
 	go func() {
 		var leader string
 		for {
 			select {
-			case o := <-seen:
-				if asked, ok := o.Data.(raft.RequestPreVoteRequest); ok {
+			case o := <-observations:
+				if request, ok := o.Data.(raft.RequestPreVoteRequest); ok {
 					select {
-					case standing <- struct{}{}:
+					case campaignSlot <- struct{}{}:
 						go func() {
-							r.standIn(asked)
-							<-standing
+							r.campaignToCommitDemotion(request)
+							<-campaignSlot
 						}()
 					default:
 					}
@@ -165,23 +164,23 @@ func (r *Raft) observe() {
 						r.deps.Logger.Info("leader changed", "leader", leader, "term", r.Term())
 					}
 				}
-				r.leaderChanged()
-			case <-r.stopped:
+				r.notifyLeaderChange()
+			case <-r.stopCh:
 				return
 			}
 		}
 	}()
 }
 
-// leaderChanged signals that Leading or Leader has changed.
-func (r *Raft) leaderChanged() {
-	wake(r.changes)
-	wake(r.transport.dispatcher.pulse)
-	r.log.changed.notify()
+// notifyLeaderChange signals that IsLeader or Leader has changed.
+func (r *Raft) notifyLeaderChange() {
+	trySignal(r.leaderChangeCh)
+	trySignal(r.transport.dispatcher.leaderActivityCh)
+	r.log.changeNotifier.notify()
 }
 
-// wake does a non-blocking send on c.
-func wake(c chan<- struct{}) {
+// trySignal does a non-blocking send on c.
+func trySignal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -191,9 +190,9 @@ func wake(c chan<- struct{}) {
 // Term returns the node's current term, which is already durable.
 func (r *Raft) Term() uint64 { return r.raft.CurrentTerm() }
 
-// Leading reports whether Raft considers this node the leader. The result may be stale, so use package
+// IsLeader reports whether Raft considers this node the leader. The result may be stale, so use package
 // leadership to decide whether the node may act as leader.
-func (r *Raft) Leading() bool { return r.state() == Leader }
+func (r *Raft) IsLeader() bool { return r.state() == StateLeader }
 
 // Leader returns the node that this node considers the leader, or "" if it knows of no leader. The
 // address is empty if the latest configuration does not contain the leader.
@@ -204,15 +203,15 @@ func (r *Raft) Leader() (node, address string) {
 	}
 	for _, s := range r.raft.GetConfiguration().Configuration().Servers { // hot path: avoid the copy in Members
 		if s.ID == id {
-			leader := serverOf(s)
+			leader := decodeServer(s)
 			return leader.Node, leader.Address
 		}
 	}
 	return string(id), ""
 }
 
-// LeaderChanges returns a channel that is signaled whenever Leading or Leader changes. Signals are coalesced.
-func (r *Raft) LeaderChanges() <-chan struct{} { return r.changes }
+// LeaderChanges returns a channel that is signaled whenever IsLeader or Leader changes. Signals are coalesced.
+func (r *Raft) LeaderChanges() <-chan struct{} { return r.leaderChangeCh }
 
 // LastContact returns when Raft last processed a message from the leader. The value does not come from
 // Deps.Clocks, so only compare it with other LastContact results.
@@ -226,7 +225,7 @@ func (r *Raft) LastIndex() uint64 { return r.raft.LastIndex() }
 func (r *Raft) LastTerm() uint64 {
 	newest := r.snapshots.newest()
 	if last := r.LastIndex(); last > newest.index {
-		if term, found := r.log.term(last); found {
+		if term, found := r.log.termAt(last); found {
 			return term
 		}
 	}
@@ -236,24 +235,24 @@ func (r *Raft) LastTerm() uint64 {
 // CommitIndex returns the highest index that this node knows to be committed.
 func (r *Raft) CommitIndex() uint64 { return r.raft.CommitIndex() }
 
-// Snapshot takes a snapshot now. It returns ErrNothingNew if the last snapshot is still current.
+// Snapshot takes a snapshot now. It returns ErrNothingToSnapshot if the last snapshot is still current.
 func (r *Raft) Snapshot(ctx context.Context) error {
-	return r.ask(ctx, func() raft.Future { return r.raft.Snapshot() })
+	return r.awaitFuture(ctx, func() raft.Future { return r.raft.Snapshot() })
 }
 
 // Shutdown stops Raft and its transport, and waits until they exit or ctx is canceled. The caller must
 // close the stores.
 func (r *Raft) Shutdown(ctx context.Context) error {
-	r.stopOnce.Do(func() { close(r.stopped) })
+	r.stopOnce.Do(func() { close(r.stopCh) })
 	r.transport.Close()
 	ended := make(chan error, 1)
 	future := r.raft.Shutdown()
 	go func() {
 		err := future.Error()
-		r.log.drain() // wait for any background write (rule E6)
+		r.log.drainWrites() // wait for any background write (rule E6)
 		ended <- err
 	}()
-	defer r.pending.close()
+	defer r.proposals.close()
 	select {
 	case err := <-ended:
 		return err
@@ -262,25 +261,25 @@ func (r *Raft) Shutdown(ctx context.Context) error {
 	}
 }
 
-// ask calls begin and waits until the future resolves or ctx is canceled.
-func (r *Raft) ask(ctx context.Context, begin func() raft.Future) error {
+// awaitFuture calls begin and waits until the future resolves or ctx is canceled.
+func (r *Raft) awaitFuture(ctx context.Context, begin func() raft.Future) error {
 	ended := make(chan error, 1)
 	go func() {
 		future := begin()
-		endWith(future, r.pending.ended)
+		setFutureShutdownCh(future, r.proposals.raftStoppedCh)
 		ended <- future.Error()
 	}()
 	select {
 	case err := <-ended:
-		return askError(err)
-	case <-r.stopped:
+		return translateFutureError(err)
+	case <-r.stopCh:
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped)
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 
-func askError(err error) error {
+func translateFutureError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -291,7 +290,7 @@ func askError(err error) error {
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped)
 	case errors.Is(err, raft.ErrNothingNewToSnapshot):
-		return ErrNothingNew
+		return ErrNothingToSnapshot
 	case errors.Is(err, raft.ErrCantBootstrap):
 		return ErrHasState
 	default:

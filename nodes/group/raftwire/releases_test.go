@@ -24,7 +24,7 @@ func TestRaftFramesOfEveryRelease(t *testing.T) {
 // sampleFrames uses a distinct value for every field, so that swapped fields are detected.
 func sampleFrames(*testing.T) map[string][]byte {
 	reply := func(response any) []byte { return encodeReply(nil, raft.RPCResponse{Response: response}) }
-	install := installRequest(7, 300, 6, 1234)
+	install := newInstallRequest(7, 300, 6, 1234)
 	return map[string][]byte{
 		"append": encodeAppend(nil, &raft.AppendEntriesRequest{
 			Term: 7, PrevLogEntry: 300, PrevLogTerm: 5, LeaderCommitIndex: 299,

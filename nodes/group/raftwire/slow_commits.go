@@ -6,63 +6,63 @@ import (
 )
 
 const (
-	// minSlowCommit is the lowest latency that makes a commit slow. A longer HeartbeatTimeout replaces it.
-	minSlowCommit = time.Second
-	// slowCommitBudget is how much delay a leader may accumulate, in multiples of that latency.
-	slowCommitBudget = 8
+	// minSlowCommitLatency is the lowest latency that makes a commit slow. A longer HeartbeatTimeout replaces it.
+	minSlowCommitLatency = time.Second
+	// slowCommitBudgetFactor is how much delay a leader may accumulate, in multiples of that latency.
+	slowCommitBudgetFactor = 8
 	// The budget doubles each time the node resigns, at most maxBudgetDoublings times. This limits
-	// elections when every leader is slow. It is reset after budgetResetAfter without a slow commit.
-	maxBudgetDoublings = 6
-	budgetResetAfter   = time.Hour
+	// elections when every leader is slow. It is reset after budgetResetInterval without a slow commit.
+	maxBudgetDoublings  = 6
+	budgetResetInterval = time.Hour
 )
 
-// commitTimes detects a leader whose commits stay slow even though its heartbeats arrive. It is a
+// slowCommitDetector detects a leader whose commits stay slow even though its heartbeats arrive. It is a
 // leaky bucket: time spent waiting for slow commits fills it, and it drains at a third of that rate.
 // It is safe for concurrent use.
-type commitTimes struct {
-	threshold time.Duration
-	// exceeded is signaled by each sample that finds the bucket full.
-	exceeded chan struct{}
+type slowCommitDetector struct {
+	latencyThreshold time.Duration
+	// budgetExceededCh is signaled by each sample that finds the bucket full.
+	budgetExceededCh chan struct{}
 
 	mu sync.Mutex
-	// term and last identify the latest sample that found a slow commit.
-	term uint64
-	last time.Time
-	// delay is the level of the bucket.
-	delay     time.Duration
-	doublings int
+	// term and lastSlowSampleAt identify the latest sample that found a slow commit.
+	term             uint64
+	lastSlowSampleAt time.Time
+	// accumulatedDelay is the level of the bucket.
+	accumulatedDelay time.Duration
+	budgetDoublings  int
 }
 
-func newCommitTimes(heartbeatTimeout time.Duration) *commitTimes {
-	return &commitTimes{threshold: max(heartbeatTimeout, minSlowCommit), exceeded: make(chan struct{}, 1)}
+func newSlowCommitDetector(heartbeatTimeout time.Duration) *slowCommitDetector {
+	return &slowCommitDetector{latencyThreshold: max(heartbeatTimeout, minSlowCommitLatency), budgetExceededCh: make(chan struct{}, 1)}
 }
 
-// sampleCommits checks the oldest pending proposal. The leader of term calls it for each heartbeat,
+// sampleCommitLatency checks the oldest pending proposal. The leader of term calls it for each heartbeat,
 // so it needs no timer and also notices entries that never commit.
-func (r *Raft) sampleCommits(term uint64) {
-	c := r.commits
+func (r *Raft) sampleCommitLatency(term uint64) {
+	c := r.slowCommits
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := r.deps.Clocks.Mono.Now()
-	if term < c.term || r.pending.longestWait(now) < c.threshold {
+	if term < c.term || r.proposals.oldestAge(now) < c.latencyThreshold {
 		return
 	}
 	if term > c.term {
 		if r.transport.hasResigned(c.term) {
-			c.doublings = min(c.doublings+1, maxBudgetDoublings)
+			c.budgetDoublings = min(c.budgetDoublings+1, maxBudgetDoublings)
 		}
-		c.term, c.delay = term, 0
+		c.term, c.accumulatedDelay = term, 0
 	}
-	elapsed := now.Sub(c.last)
-	if elapsed > budgetResetAfter {
-		c.doublings = 0
+	elapsed := now.Sub(c.lastSlowSampleAt)
+	if elapsed > budgetResetInterval {
+		c.budgetDoublings = 0
 	}
-	budget := slowCommitBudget * c.threshold << c.doublings
-	c.delay = min(max(c.delay+min(elapsed, c.threshold)-elapsed/3, 0), budget)
-	c.last = now
-	if c.delay == budget {
+	budget := slowCommitBudgetFactor * c.latencyThreshold << c.budgetDoublings
+	c.accumulatedDelay = min(max(c.accumulatedDelay+min(elapsed, c.latencyThreshold)-elapsed/3, 0), budget)
+	c.lastSlowSampleAt = now
+	if c.accumulatedDelay == budget {
 		select {
-		case c.exceeded <- struct{}{}:
+		case c.budgetExceededCh <- struct{}{}:
 		default:
 		}
 	}
@@ -70,4 +70,4 @@ func (r *Raft) sampleCommits(term uint64) {
 
 // SlowCommits returns a channel that receives a value when this node's proposals have been
 // persistently slow to commit and apply. With default timeouts, that takes at least 12 seconds.
-func (r *Raft) SlowCommits() <-chan struct{} { return r.commits.exceeded }
+func (r *Raft) SlowCommits() <-chan struct{} { return r.slowCommits.budgetExceededCh }

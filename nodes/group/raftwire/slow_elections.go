@@ -17,12 +17,12 @@ import (
 // election timeout. The timeout therefore restarts while either of them is writing (rule U18). Unlike a
 // longer timeout, this does not delay the retry of an election that has really failed.
 
-// pendingVote is the payload of a frame that tells a candidate to keep waiting for a vote. It cannot be
+// pendingVotePayload is the payload of a frame that tells a candidate to keep waiting for a vote. It cannot be
 // mistaken for a response, because no message begins with a zero byte.
-var pendingVote = []byte{0}
+var pendingVotePayload = []byte{0}
 
-// pausedTimeout is Raft's election timeout while the timer is paused.
-const pausedTimeout = time.Hour
+// pausedElectionTimeout is Raft's election timeout while the timer is paused.
+const pausedElectionTimeout = time.Hour
 
 // electionTimer controls Raft's election timer. It is safe for concurrent use.
 type electionTimer struct {
@@ -33,35 +33,35 @@ type electionTimer struct {
 
 	mu       sync.Mutex
 	isPaused bool
-	// lastReport is when a voter last reported a pending vote.
-	lastReport time.Time
-	// preVotes holds the pre-vote request that is in flight to each node.
-	preVotes map[string]*raft.RequestPreVoteRequest
+	// lastPendingVoteAt is when a voter last reported a pending vote.
+	lastPendingVoteAt time.Time
+	// inFlightPreVotes holds the pre-vote request that is in flight to each node.
+	inFlightPreVotes map[string]*raft.RequestPreVoteRequest
 }
 
 // trackPreVote records that a pre-vote request to node is in flight, until done is called.
 func (e *electionTimer) trackPreVote(node string, request *raft.RequestPreVoteRequest) (done func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.preVotes == nil {
-		e.preVotes = map[string]*raft.RequestPreVoteRequest{}
+	if e.inFlightPreVotes == nil {
+		e.inFlightPreVotes = map[string]*raft.RequestPreVoteRequest{}
 	}
-	e.preVotes[node] = request
+	e.inFlightPreVotes[node] = request
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if e.preVotes[node] == request {
-			delete(e.preVotes, node)
+		if e.inFlightPreVotes[node] == request {
+			delete(e.inFlightPreVotes, node)
 		}
 	}
 }
 
-// winsTie reports whether an incoming pre-vote request has crossed an equal one from this node, and this
+// winsPreVoteTie reports whether an incoming pre-vote request has crossed an equal one from this node, and this
 // node has the lower ID. If both were granted, the two nodes would split the vote after a slow write each.
-func (e *electionTimer) winsTie(other *raft.RequestPreVoteRequest) bool {
+func (e *electionTimer) winsPreVoteTie(other *raft.RequestPreVoteRequest) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	own := e.preVotes[string(other.ID)]
+	own := e.inFlightPreVotes[string(other.ID)]
 	return own != nil && e.cfg.Node < string(other.ID) &&
 		own.Term == other.Term && own.LastLogTerm == other.LastLogTerm && own.LastLogIndex == other.LastLogIndex
 }
@@ -76,7 +76,7 @@ func (e *electionTimer) restartTimeout() {
 	}
 	if !e.isPaused {
 		e.isPaused = true
-		e.setTimeout(pausedTimeout)
+		e.setTimeout(pausedElectionTimeout)
 		e.scheduleResume()
 	}
 }
@@ -101,7 +101,7 @@ func (e *electionTimer) pauseForOwnVote() {
 // scheduleResume ends the pause after a delay that lets Raft see it and begin writing its vote.
 func (e *electionTimer) scheduleResume() {
 	e.clock.AfterFunc(e.cfg.ElectionTimeout/32, func() {
-		if _, isWriting := e.stable.times.latestWrite(); isWriting {
+		if _, isWriting := e.stable.writeTimes.latestWrite(); isWriting {
 			e.scheduleResume()
 			return
 		}
@@ -128,30 +128,30 @@ func (e *electionTimer) setTimeout(timeout time.Duration) {
 	}
 }
 
-// awaitPendingVote keeps the election open for a voter that is still waiting for its disk.
-func (e *electionTimer) awaitPendingVote() {
+// extendForPendingVote keeps the election open for a voter that is still waiting for its disk.
+func (e *electionTimer) extendForPendingVote() {
 	testprobe.Reached(testprobe.RaftVoteAwaited)
 	e.mu.Lock()
-	e.lastReport = e.clock.Now()
+	e.lastPendingVoteAt = e.clock.Now()
 	e.mu.Unlock()
 	e.restartTimeout()
 }
 
-// isInProgress reports whether this node has just been busy with a slow election, as the candidate or as a
+// isSlowElectionActive reports whether this node has just been busy with a slow election, as the candidate or as a
 // voter. It then rejects pre-votes, because the nodes that timed out meanwhile would depose the winner.
-func (e *electionTimer) isInProgress() bool {
+func (e *electionTimer) isSlowElectionActive() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := e.clock.Now()
-	return now.Sub(e.lastReport) < e.cfg.ElectionTimeout || e.stable.times.slowest(now, e.cfg.ElectionTimeout) >= slowWrite
+	return now.Sub(e.lastPendingVoteAt) < e.cfg.ElectionTimeout || e.stable.writeTimes.slowestRecentWrite(now, e.cfg.ElectionTimeout) >= slowWriteThreshold
 }
 
-func isPendingVote(payload []byte) bool { return bytes.Equal(payload, pendingVote) }
+func isPendingVote(payload []byte) bool { return bytes.Equal(payload, pendingVotePayload) }
 
 // maxVoteWait returns how long a voter keeps a candidate waiting.
 func (c Config) maxVoteWait() time.Duration { return max(c.WriteDeadline/2, c.CallTimeout) }
 
-// reportPendingVote sends pendingVote frames until stop is called, if request is a vote request. It
+// reportPendingVote sends pending-vote frames until stop is called, if request is a vote request. It
 // gives up on a stalled disk, which must not delay an election among the other nodes.
 func (t *Transport) reportPendingVote(stream transport.Stream, request any) (stop func()) {
 	if _, isVote := request.(*raft.RequestVoteRequest); !isVote {
@@ -162,7 +162,7 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 		defer close(stopped)
 		ticker := t.clock.NewTicker(t.cfg.ElectionTimeout / 4)
 		defer ticker.Stop()
-		deadline := t.after(t.cfg.maxVoteWait())
+		deadline := t.deadlineAfter(t.cfg.maxVoteWait())
 		for {
 			select {
 			case <-stopping:
@@ -170,8 +170,8 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 			case <-ticker.Chan():
 			}
 			now := t.clock.Now()
-			isStalled := now.After(deadline) || t.dispatcher.log.times.slowest(now, 0) > t.cfg.maxVoteWait()/2
-			if isStalled || write(stream, transport.AppendFrame(nil, pendingVote), t.after(t.cfg.CallTimeout)) != nil {
+			isStalled := now.After(deadline) || t.dispatcher.log.writeTimes.slowestRecentWrite(now, 0) > t.cfg.maxVoteWait()/2
+			if isStalled || writeFrame(stream, transport.AppendFrame(nil, pendingVotePayload), t.deadlineAfter(t.cfg.CallTimeout)) != nil {
 				return
 			}
 		}
@@ -185,7 +185,7 @@ func (t *Transport) reportPendingVote(stream transport.Stream, request any) (sto
 // plannedVote returns the candidate that Raft is about to vote for in a term that it is entering, or nil.
 // It runs on Raft's main loop, so the log cannot change concurrently.
 func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte {
-	running := r.log.changes.running.Load()
+	running := r.log.configs.raft.Load()
 	if running == nil {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (r *Raft) plannedVote(term uint64, request *raft.RequestVoteRequest) []byte
 		return []byte(r.cfg.Node)
 	case request == nil || request.Term != term:
 		return nil
-	case (position{request.LastLogIndex, request.LastLogTerm}).before(position{r.LastIndex(), r.LastTerm()}):
+	case (logPosition{request.LastLogIndex, request.LastLogTerm}).isOlderThan(logPosition{r.LastIndex(), r.LastTerm()}):
 		return nil
 	default:
 		return request.Addr

@@ -15,11 +15,11 @@ var (
 	_ raft.SnapshotSink  = (*snapshotSink)(nil)
 )
 
-// position identifies the last entry that a snapshot or a log contains.
-type position struct{ index, term uint64 }
+// logPosition identifies the last entry that a snapshot or a log contains.
+type logPosition struct{ index, term uint64 }
 
-// before reports whether a log that ends at p is older than one that ends at q.
-func (p position) before(q position) bool {
+// isOlderThan reports whether a log that ends at p is older than one that ends at q.
+func (p logPosition) isOlderThan(q logPosition) bool {
 	return p.term < q.term || p.term == q.term && p.index < q.index
 }
 
@@ -27,24 +27,24 @@ func (p position) before(q position) bool {
 // on storage errors.
 type snapshotStore struct {
 	inner raft.SnapshotStore
-	guard *guard
-	// publish serializes snapshot completion.
-	publish sync.Mutex
-	last    atomic.Pointer[position]
+	guard *storeGuard
+	// publishMu serializes snapshot completion.
+	publishMu      sync.Mutex
+	newestPosition atomic.Pointer[logPosition]
 	// membersIndex is the index of the last membership change in the newest snapshot.
 	membersIndex atomic.Uint64
 }
 
-func openSnapshots(inner raft.SnapshotStore, g *guard) (*snapshotStore, error) {
+func openSnapshotStore(inner raft.SnapshotStore, g *storeGuard) (*snapshotStore, error) {
 	s := &snapshotStore{inner: inner, guard: g}
-	s.last.Store(&position{})
+	s.newestPosition.Store(&logPosition{})
 	kept, err := inner.List()
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: snapshot store: %w", err)
 	}
 	for _, meta := range kept {
 		if meta.Index > s.newest().index {
-			s.last.Store(&position{meta.Index, meta.Term})
+			s.newestPosition.Store(&logPosition{meta.Index, meta.Term})
 			s.membersIndex.Store(meta.ConfigurationIndex)
 		}
 	}
@@ -53,58 +53,58 @@ func openSnapshots(inner raft.SnapshotStore, g *guard) (*snapshotStore, error) {
 
 // newest returns the last entry of the newest durable snapshot, or the zero position if the store
 // is empty.
-func (s *snapshotStore) newest() position { return *s.last.Load() }
+func (s *snapshotStore) newest() logPosition { return *s.newestPosition.Load() }
 
-// Create begins a snapshot. Its only error is ErrNotNewer.
+// Create begins a snapshot. Its only error is ErrStaleSnapshot.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	if have := s.newest(); index <= have.index {
-		return nil, fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrNotNewer, index, have.index)
+	if newest := s.newest(); index <= newest.index {
+		return nil, fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, index, newest.index)
 	}
-	watch := s.guard.watch("creating a snapshot")
+	watchdog := s.guard.startWatchdog("creating a snapshot")
 	inner, err := s.inner.Create(version, index, term, configuration, configurationIndex, trans)
-	watch.Stop()
+	watchdog.Stop()
 	if err != nil {
-		s.guard.failed("snapshot store: failed to create snapshot at index %d: %w", index, err)
+		s.guard.haltWithStoreError("snapshot store: failed to create snapshot at index %d: %w", index, err)
 	}
-	return &snapshotSink{store: s, inner: inner, at: position{index, term}, membersIndex: configurationIndex}, nil
+	return &snapshotSink{store: s, inner: inner, position: logPosition{index, term}, membersIndex: configurationIndex}, nil
 }
 
 // List returns the snapshots, newest first.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	kept, err := s.inner.List()
 	if err != nil {
-		s.guard.failed("snapshot store: %w", err)
+		s.guard.haltWithStoreError("snapshot store: %w", err)
 	}
 	return kept, nil
 }
 
 // Open opens a snapshot. It fails only if a newer snapshot has replaced this one in the meantime.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	watch := s.guard.watch("opening a snapshot")
+	watchdog := s.guard.startWatchdog("opening a snapshot")
 	meta, source, err := s.inner.Open(id)
-	watch.Stop()
+	watchdog.Stop()
 	if err == nil {
 		return meta, source, nil
 	}
 	kept, _ := s.List()
 	if slices.ContainsFunc(kept, func(m *raft.SnapshotMeta) bool { return m.ID == id }) {
-		s.guard.failed("snapshot store: failed to open %s: %w", id, err)
+		s.guard.haltWithStoreError("snapshot store: failed to open %s: %w", id, err)
 	}
 	return nil, nil, fmt.Errorf("raftwire: snapshot %s was replaced by a newer one: %w", id, err)
 }
 
 // snapshotSink is a snapshot being written.
 type snapshotSink struct {
-	store *snapshotStore
-	inner raft.SnapshotSink
-	at    position
+	store    *snapshotStore
+	inner    raft.SnapshotSink
+	position logPosition
 	// membersIndex is the index of the last membership change in the snapshot.
 	membersIndex uint64
-	// ended is set by the first call to Close or Cancel, so that Raft's later calls have no effect.
-	ended  bool
-	result error
+	// closed is set by the first call to Close or Cancel, so that Raft's later calls have no effect.
+	closed   bool
+	closeErr error
 }
 
 // ID returns the snapshot's ID.
@@ -112,51 +112,51 @@ func (s *snapshotSink) ID() string { return s.inner.ID() }
 
 // Write appends to the snapshot. It halts the process instead of returning an error.
 func (s *snapshotSink) Write(p []byte) (int, error) {
-	watch := s.store.guard.watch("writing a snapshot")
+	watchdog := s.store.guard.startWatchdog("writing a snapshot")
 	n, err := s.inner.Write(p)
-	watch.Stop()
+	watchdog.Stop()
 	if err != nil {
-		s.store.guard.failed("snapshot store: failed to write snapshot at index %d: %w", s.at.index, err)
+		s.store.guard.haltWithStoreError("snapshot store: failed to write snapshot at index %d: %w", s.position.index, err)
 	}
 	return n, nil
 }
 
-// Close persists and publishes the snapshot. It returns ErrNotNewer if a newer snapshot was published
+// Close persists and publishes the snapshot. It returns ErrStaleSnapshot if a newer snapshot was published
 // first. It is idempotent, because Raft calls it twice.
 func (s *snapshotSink) Close() error {
-	if !s.ended {
-		s.result = s.finish()
-		s.ended = true
+	if !s.closed {
+		s.closeErr = s.publish()
+		s.closed = true
 	}
-	return s.result
+	return s.closeErr
 }
 
-func (s *snapshotSink) finish() error {
-	s.store.publish.Lock()
-	defer s.store.publish.Unlock()
-	if have := s.store.newest(); s.at.index <= have.index {
+func (s *snapshotSink) publish() error {
+	s.store.publishMu.Lock()
+	defer s.store.publishMu.Unlock()
+	if newest := s.store.newest(); s.position.index <= newest.index {
 		s.Cancel()
-		return fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrNotNewer, s.at.index, have.index)
+		return fmt.Errorf("%w: index %d, existing snapshot at index %d", ErrStaleSnapshot, s.position.index, newest.index)
 	}
-	watch := s.store.guard.watch("finishing a snapshot")
+	watchdog := s.store.guard.startWatchdog("finishing a snapshot")
 	err := s.inner.Close()
-	watch.Stop()
+	watchdog.Stop()
 	if err != nil {
-		s.store.guard.failed("snapshot store: failed to finalize snapshot at index %d: %w", s.at.index, err)
+		s.store.guard.haltWithStoreError("snapshot store: failed to finalize snapshot at index %d: %w", s.position.index, err)
 	}
-	s.store.last.Store(&s.at)
+	s.store.newestPosition.Store(&s.position)
 	s.store.membersIndex.Store(s.membersIndex)
 	return nil
 }
 
 // Cancel discards the snapshot. It does nothing after Close.
 func (s *snapshotSink) Cancel() error {
-	if s.ended {
+	if s.closed {
 		return nil
 	}
-	s.ended = true
+	s.closed = true
 	if err := s.inner.Cancel(); err != nil {
-		s.store.guard.failed("snapshot store: failed to discard snapshot at index %d: %w", s.at.index, err)
+		s.store.guard.haltWithStoreError("snapshot store: failed to discard snapshot at index %d: %w", s.position.index, err)
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 )
 
 func TestU9_SnapshotStoreRejectsStaleSnapshot(t *testing.T) {
-	h := newHalts()
-	s, err := openSnapshots(memstore.New(), testGuard(h))
+	h := newHaltRecorder()
+	s, err := openSnapshotStore(memstore.New(), newTestGuard(h))
 	require.NoError(t, err)
 	begin := func(index uint64) (raft.SnapshotSink, error) {
 		return s.Create(1, index, 2, raft.Configuration{}, 1, nil)
@@ -24,18 +24,18 @@ func TestU9_SnapshotStoreRejectsStaleSnapshot(t *testing.T) {
 	fast, err := begin(100)
 	require.NoError(t, err)
 	require.NoError(t, fast.Close())
-	require.ErrorIs(t, slow.Close(), ErrNotNewer, "one that was overtaken while it was written")
+	require.ErrorIs(t, slow.Close(), ErrStaleSnapshot, "one that was overtaken while it was written")
 	for _, index := range []uint64{50, 100} {
 		_, err := begin(index)
-		require.ErrorIs(t, err, ErrNotNewer)
+		require.ErrorIs(t, err, ErrStaleSnapshot)
 	}
-	require.Equal(t, position{100, 2}, s.newest())
+	require.Equal(t, logPosition{100, 2}, s.newest())
 	kept, err := s.List()
 	require.NoError(t, err)
 	require.Len(t, kept, 1)
 	_, _, err = s.Open("gone")
 	require.Error(t, err, "one that is not there any more is no reason to halt")
-	require.Empty(t, h.reason())
+	require.Empty(t, h.firstReason())
 }
 
 // pruningStore keeps only the newest snapshot.
@@ -54,8 +54,8 @@ func (s pruningStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error)
 }
 
 func TestReplacedSnapshotIsNotDiskFailure(t *testing.T) {
-	h := newHalts()
-	s, err := openSnapshots(pruningStore{memstore.New()}, testGuard(h))
+	h := newHaltRecorder()
+	s, err := openSnapshotStore(pruningStore{memstore.New()}, newTestGuard(h))
 	require.NoError(t, err)
 	var ids []string
 	for _, index := range []uint64{50, 100} {

@@ -13,15 +13,15 @@ var _ raft.StableStore = (*stableStore)(nil)
 
 // These are the only keys that Raft uses. A test verifies this.
 const (
-	keyCurrentTerm = "CurrentTerm"
-	keyVoteTerm    = "LastVoteTerm"
-	keyVoteFor     = "LastVoteCand"
-	// keyVote stores a vote as a single record: the term (8 bytes, big endian) followed by the
+	keyCurrentTerm   = "CurrentTerm"
+	keyVoteTerm      = "LastVoteTerm"
+	keyVoteCandidate = "LastVoteCand"
+	// keyVoteRecord stores a vote as a single record: the term (8 bytes, big endian) followed by the
 	// candidate. Raft does not access this key directly. The current term is the higher of that term
 	// and keyCurrentTerm.
-	keyVote = "lockstep.vote"
-	// ownPrefix is the prefix of keys written by Save.
-	ownPrefix = "lockstep.own."
+	keyVoteRecord = "lockstep.vote"
+	// localKeyPrefix is the prefix of keys written by SaveLocal.
+	localKeyPrefix = "lockstep.own."
 )
 
 // stableStore wraps the stable store to make votes atomic (rule U2). Raft writes a vote's term and candidate
@@ -32,49 +32,49 @@ const (
 // term. This halves the syncs in an election (rule U18).
 type stableStore struct {
 	inner raft.StableStore
-	guard *guard
-	// beforeTerm, if not nil, is called before a term is written.
-	beforeTerm func()
+	guard *storeGuard
+	// beforeTermWrite, if not nil, is called before a term is written.
+	beforeTermWrite func()
 	// plannedVote, if not nil, returns the candidate to vote for when entering a term, or nil.
 	plannedVote func(term uint64, request *raft.RequestVoteRequest) []byte
-	// voteRequest is the request that Raft is handling, or handled last.
-	voteRequest atomic.Pointer[raft.RequestVoteRequest]
-	times       writeTimes
+	// lastVoteRequest is the request that Raft is handling, or handled last.
+	lastVoteRequest atomic.Pointer[raft.RequestVoteRequest]
+	writeTimes      writeTimeTracker
 
-	// busy is the lock for writes and the fields below. A channel lets virtual time advance while a test waits for it.
-	busy   chan struct{}
-	term   uint64
-	vote   vote
-	begun  uint64
-	begins bool
+	// lockCh is the lock for writes and the fields below. A channel lets virtual time advance while a test waits for it.
+	lockCh              chan struct{}
+	term                uint64
+	vote                voteRecord
+	bufferedVoteTerm    uint64
+	hasBufferedVoteTerm bool
 }
 
-type vote struct {
+type voteRecord struct {
 	term      uint64
 	candidate []byte
 }
 
-func (v vote) equals(other vote) bool {
+func (v voteRecord) equals(other voteRecord) bool {
 	return v.term == other.term && bytes.Equal(v.candidate, other.candidate)
 }
 
 func (s *stableStore) lock() (unlock func()) {
-	s.busy <- struct{}{}
-	return func() { <-s.busy }
+	s.lockCh <- struct{}{}
+	return func() { <-s.lockCh }
 }
 
-// forgetHalfBootstrap resets the term of a node that stopped during Bootstrap, after it wrote the
+// resetIncompleteBootstrap resets the term of a node that stopped during Bootstrap, after it wrote the
 // term but before it wrote the first configuration. No node votes in the first term, so this is
 // safe. Otherwise Bootstrap would reject the node with ErrHasState although it has no entries.
-func (s *stableStore) forgetHalfBootstrap() {
+func (s *stableStore) resetIncompleteBootstrap() {
 	if s.term == 1 && s.vote.term == 0 {
 		s.term = 0
 	}
 }
 
-// openStable reads the term and the vote.
-func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
-	s := &stableStore{inner: inner, guard: g, busy: make(chan struct{}, 1)}
+// openStableStore reads the term and the vote.
+func openStableStore(inner raft.StableStore, g *storeGuard) (*stableStore, error) {
+	s := &stableStore{inner: inner, guard: g, lockCh: make(chan struct{}, 1)}
 	term, err := s.load(keyCurrentTerm, 8)
 	if err != nil {
 		return nil, err
@@ -82,12 +82,12 @@ func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
 	if term != nil {
 		s.term = binary.BigEndian.Uint64(term)
 	}
-	record, err := s.load(keyVote, 9)
+	record, err := s.load(keyVoteRecord, 9)
 	if err != nil {
 		return nil, err
 	}
 	if record != nil {
-		s.vote = vote{term: binary.BigEndian.Uint64(record), candidate: record[8:]}
+		s.vote = voteRecord{term: binary.BigEndian.Uint64(record), candidate: record[8:]}
 	}
 	s.term = max(s.term, s.vote.term)
 	return s, nil
@@ -96,15 +96,15 @@ func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
 // load returns the value stored under key, or nil if the key is missing. It fails if the value is
 // corrupt or shorter than minBytes.
 func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
-	sealed, err := s.inner.Get([]byte(key))
+	withTrailer, err := s.inner.Get([]byte(key))
 	// Some stores return an error for a missing key, others an empty value.
-	if (err != nil && err.Error() == "not found") || (err == nil && len(sealed) == 0) {
+	if (err != nil && err.Error() == "not found") || (err == nil && len(withTrailer) == 0) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: stable store: failed to read %s: %w", key, err)
 	}
-	data, err := unsealValue(key, sealed)
+	data, err := verifyAndStripValueTrailer(key, withTrailer)
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w", key, err)
 	}
@@ -116,23 +116,23 @@ func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
 
 // SetUint64 writes the current term, or buffers a vote's term until Set is called.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
-	if s.beforeTerm != nil && string(key) == keyCurrentTerm {
-		s.beforeTerm()
+	if s.beforeTermWrite != nil && string(key) == keyCurrentTerm {
+		s.beforeTermWrite()
 	}
 	defer s.lock()()
 	switch string(key) {
 	case keyCurrentTerm:
 		if value < s.term {
-			s.guard.fatal("stable store: refusing to decrease the term from %d to %d", s.term, value)
+			s.guard.haltf("stable store: refusing to decrease the term from %d to %d", s.term, value)
 		}
 		if value == s.term {
 			return nil
 		}
 		s.saveTerm(value)
 	case keyVoteTerm:
-		s.begun, s.begins = value, true
+		s.bufferedVoteTerm, s.hasBufferedVoteTerm = value, true
 	default:
-		s.guard.fatal("stable store: write to unknown key %q", key)
+		s.guard.haltf("stable store: write to unknown key %q", key)
 	}
 	return nil
 }
@@ -141,10 +141,10 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 func (s *stableStore) saveTerm(term uint64) {
 	var candidate []byte
 	if s.plannedVote != nil {
-		candidate = s.plannedVote(term, s.voteRequest.Load())
+		candidate = s.plannedVote(term, s.lastVoteRequest.Load())
 	}
 	if len(candidate) > 0 {
-		s.saveVote(vote{term, candidate})
+		s.saveVote(voteRecord{term, candidate})
 	} else {
 		s.save(keyCurrentTerm, binary.BigEndian.AppendUint64(nil, term))
 	}
@@ -152,9 +152,9 @@ func (s *stableStore) saveTerm(term uint64) {
 }
 
 // saveVote writes a vote unless it is already stored. The caller must hold the lock.
-func (s *stableStore) saveVote(next vote) {
+func (s *stableStore) saveVote(next voteRecord) {
 	if !s.vote.equals(next) {
-		s.save(keyVote, append(binary.BigEndian.AppendUint64(nil, next.term), next.candidate...))
+		s.save(keyVoteRecord, append(binary.BigEndian.AppendUint64(nil, next.term), next.candidate...))
 		s.vote = next
 	}
 }
@@ -162,38 +162,38 @@ func (s *stableStore) saveVote(next vote) {
 // Set writes a vote, using the term buffered by SetUint64.
 func (s *stableStore) Set(key, value []byte) error {
 	defer s.lock()()
-	if string(key) != keyVoteFor || !s.begins || len(value) == 0 {
-		s.guard.fatal("stable store: out-of-order write to key %q", key)
+	if string(key) != keyVoteCandidate || !s.hasBufferedVoteTerm || len(value) == 0 {
+		s.guard.haltf("stable store: out-of-order write to key %q", key)
 	}
-	next := vote{term: s.begun, candidate: append([]byte(nil), value...)}
+	next := voteRecord{term: s.bufferedVoteTerm, candidate: append([]byte(nil), value...)}
 	if next.term < s.vote.term || next.term == s.vote.term && !next.equals(s.vote) {
-		s.guard.fatal("stable store: vote in term %d for %s conflicts with earlier vote in term %d for %s",
+		s.guard.haltf("stable store: vote in term %d for %s conflicts with earlier vote in term %d for %s",
 			next.term, next.candidate, s.vote.term, s.vote.candidate)
 	}
 	s.saveVote(next)
-	s.begins = false
+	s.hasBufferedVoteTerm = false
 	return nil
 }
 
 // save writes a value. The value is durable when save returns.
 func (s *stableStore) save(key string, data []byte) {
-	watch := s.guard.watch("writing to the stable store")
-	s.times.begin(s.guard.clock.Now())
-	err := s.inner.Set([]byte(key), sealValue(key, data))
-	s.times.end(s.guard.clock.Now())
-	watch.Stop()
+	watchdog := s.guard.startWatchdog("writing to the stable store")
+	s.writeTimes.beginWrite(s.guard.clock.Now())
+	err := s.inner.Set([]byte(key), addValueTrailer(key, data))
+	s.writeTimes.endWrite(s.guard.clock.Now())
+	watchdog.Stop()
 	if err != nil {
-		s.guard.failed("stable store: failed to write %s: %w", key, err)
+		s.guard.haltWithStoreError("stable store: failed to write %s: %w", key, err)
 	}
 }
 
-// Load returns a value that Save wrote, or nil if the key is missing.
-func (r *Raft) Load(key string) ([]byte, error) { return r.stable.load(ownPrefix+key, 0) }
+// LoadLocal returns a value that SaveLocal wrote, or nil if the key is missing.
+func (r *Raft) LoadLocal(key string) ([]byte, error) { return r.stable.load(localKeyPrefix+key, 0) }
 
-// Save durably stores a node-local value in the stable store. Raft does not use these values.
-func (r *Raft) Save(key string, data []byte) {
+// SaveLocal durably stores a node-local value in the stable store. Raft does not use these values.
+func (r *Raft) SaveLocal(key string, data []byte) {
 	defer r.stable.lock()()
-	r.stable.save(ownPrefix+key, data)
+	r.stable.save(localKeyPrefix+key, data)
 }
 
 // GetUint64 returns the current term or the term of the last vote, or 0 if it is not set.
@@ -203,20 +203,20 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 	case keyCurrentTerm:
 		return s.term, nil
 	case keyVoteTerm:
-		if request := s.voteRequest.Load(); request != nil && s.vote.equals(vote{request.Term, request.Addr}) {
+		if request := s.lastVoteRequest.Load(); request != nil && s.vote.equals(voteRecord{request.Term, request.Addr}) {
 			return 0, nil // Raft would grant this vote as a duplicate, without restarting its heartbeat timer
 		}
 		return s.vote.term, nil
 	}
-	s.guard.fatal("stable store: read of unknown key %q", key)
+	s.guard.haltf("stable store: read of unknown key %q", key)
 	return 0, nil
 }
 
 // Get returns the candidate of the last vote, or nil if the node never voted.
 func (s *stableStore) Get(key []byte) ([]byte, error) {
 	defer s.lock()()
-	if string(key) != keyVoteFor {
-		s.guard.fatal("stable store: read of unknown key %q", key)
+	if string(key) != keyVoteCandidate {
+		s.guard.haltf("stable store: read of unknown key %q", key)
 	}
 	return s.vote.candidate, nil
 }

@@ -14,61 +14,61 @@ type Stats struct {
 	FirstIndex, LastIndex uint64
 	CommitIndex           uint64
 	SnapshotIndex         uint64
-	// Installs counts snapshots received from other nodes. InstallsDrained counts those that were
+	// SnapshotsReceived counts snapshots received from other nodes. SnapshotsDiscarded counts those that were
 	// discarded because the node did not need them.
-	Installs, InstallsDrained uint64
-	// LogBytes counts the bytes that were written to the log.
-	LogBytes uint64
-	// SlowWrite is the duration of the current write or of the latest slow write in the past minute,
+	SnapshotsReceived, SnapshotsDiscarded uint64
+	// LogBytesWritten counts the bytes that were written to the log.
+	LogBytesWritten uint64
+	// SlowestRecentWrite is the duration of the current write or of the latest slow write in the past minute,
 	// whichever is longer.
-	SlowWrite time.Duration
-	// Malformed counts streams that were closed because another node sent malformed data.
-	Malformed uint64
+	SlowestRecentWrite time.Duration
+	// MalformedStreams counts streams that were closed because another node sent malformed data.
+	MalformedStreams uint64
 }
 
 // Stats returns the node's counters and log indexes. It reads from the log store, so it may block.
 func (r *Raft) Stats() Stats {
 	first, _ := r.log.inner.FirstIndex() // bypass the guard, since the store may already be closed
 	return Stats{
-		State:           r.state(),
-		Term:            r.Term(),
-		FirstIndex:      first,
-		LastIndex:       r.raft.LastIndex(),
-		CommitIndex:     r.CommitIndex(),
-		SnapshotIndex:   r.snapshots.newest().index,
-		Installs:        r.transport.counts.installs.Load(),
-		InstallsDrained: r.transport.counts.drained.Load(),
-		LogBytes:        r.log.bytes.Load(),
-		SlowWrite:       r.SlowWrite(time.Minute),
-		Malformed:       r.transport.counts.garbage.Load(),
+		State:              r.state(),
+		Term:               r.Term(),
+		FirstIndex:         first,
+		LastIndex:          r.raft.LastIndex(),
+		CommitIndex:        r.CommitIndex(),
+		SnapshotIndex:      r.snapshots.newest().index,
+		SnapshotsReceived:  r.transport.counters.snapshotsReceived.Load(),
+		SnapshotsDiscarded: r.transport.counters.snapshotsDiscarded.Load(),
+		LogBytesWritten:    r.log.bytesWritten.Load(),
+		SlowestRecentWrite: r.SlowestRecentWrite(time.Minute),
+		MalformedStreams:   r.transport.counters.malformedStreams.Load(),
 	}
 }
 
-func stateOf(s raft.RaftState) State {
+func stateFromLibrary(s raft.RaftState) State {
 	switch s {
 	case raft.Follower:
-		return Follower
+		return StateFollower
 	case raft.Candidate:
-		return Candidate
+		return StateCandidate
 	case raft.Leader:
-		return Leader
+		return StateLeader
 	case raft.Shutdown:
 	}
-	return Stopped
+	return StateStopped
 }
 
 // State is the node's role in Raft.
 type State uint8
 
 const (
-	// Follower means that the node is following a leader or waiting for one.
-	Follower State = 1
-	// Candidate means that the node is requesting votes.
-	Candidate State = 2
-	// Leader means that the node considers itself the leader.
-	Leader State = 3
-	// Stopped means that the node was shut down.
-	Stopped State = 4
+	// StateFollower means that the node is following a leader or waiting for one.
+	StateFollower State = 1
+	// StateCandidate means that the node is requesting votes.
+	StateCandidate State = 2
+	// StateLeader means that the node considers itself the leader.
+	StateLeader State = 3
+	// StateStopped means that the node was shut down.
+	StateStopped State = 4
 )
 
 // String returns the state's name in lower case.
@@ -76,7 +76,7 @@ func (s State) String() string {
 	return cmp.Or(stateNames[s], "unknown")
 }
 
-var stateNames = map[State]string{Follower: "follower", Candidate: "candidate", Leader: "leader", Stopped: "stopped"}
+var stateNames = map[State]string{StateFollower: "follower", StateCandidate: "candidate", StateLeader: "leader", StateStopped: "stopped"}
 
 // Status holds the Raft state that can be read without accessing the stores.
 type Status struct {

@@ -12,9 +12,9 @@ import (
 // the maximum term would make further elections impossible.
 const MaxTermsAhead = 1 << 32
 
-// possible returns an error if a peer's term is implausibly high.
-func (t *Transport) possible(node string, term uint64) error {
-	running := t.dispatcher.voters.raft.Load()
+// checkTermPlausible returns an error if a peer's term is implausibly high.
+func (t *Transport) checkTermPlausible(node string, term uint64) error {
+	running := t.dispatcher.voteFilter.raft.Load()
 	if running == nil || term <= running.CurrentTerm()+MaxTermsAhead {
 		return nil
 	}
@@ -22,27 +22,27 @@ func (t *Transport) possible(node string, term uint64) error {
 		errMalformed, node, term, running.CurrentTerm(), node, ReplaceDiskAdvice(node))
 }
 
-var errLeftTerm = errors.New("raftwire: no longer the leader for the request's term")
+var errStaleTerm = errors.New("raftwire: no longer the leader for the request's term")
 
-// hasLeft reports whether requests created as the leader of term must be dropped. The old replication goroutines
+// hasLeftTerm reports whether requests created as the leader of term must be dropped. The old replication goroutines
 // may still be reading the log while a new leader overwrites its tail (rule U17). The term is updated before the
 // log is, so a request that passes this check only contains entries from the old leader's log.
-func (t *Transport) hasLeft(term uint64) bool {
-	running := t.dispatcher.voters.raft.Load()
+func (t *Transport) hasLeftTerm(term uint64) bool {
+	running := t.dispatcher.voteFilter.raft.Load()
 	return t.hasResigned(term) || running != nil && running.CurrentTerm() > term
 }
 
-// decode decodes a peer's response and validates its term.
-func (t *Transport) decode(frame []byte, node string, response any) error {
+// decodeResponse decodes a peer's response and validates its term.
+func (t *Transport) decodeResponse(frame []byte, node string, response any) error {
 	term, err := decodeReply(frame, response)
 	if err != nil {
 		return err
 	}
-	return t.possible(node, term)
+	return t.checkTermPlausible(node, term)
 }
 
-// termOf returns the term of a request, or 0 if it has none.
-func termOf(request any) uint64 {
+// requestTerm returns the term of a request, or 0 if it has none.
+func requestTerm(request any) uint64 {
 	switch r := request.(type) {
 	case *raft.AppendEntriesRequest:
 		return r.Term

@@ -29,45 +29,44 @@ var (
 // Transport carries Raft's requests over streams between nodes. Raft identifies nodes only by ID:
 // it uses the ID as the node's address.
 type Transport struct {
-	cfg    Config
-	peers  Peers
-	clock  clockwork.Clock
-	logger *slog.Logger
-	// acknowledged is the optional Deps.Acknowledged callback.
-	acknowledged func(node string, term, index uint64)
-	dispatcher   *dispatcher
-	pool         pool
-	heartbeats   heartbeatSchedule
-	appendLimits appendLimits
+	cfg               Config
+	peers             Peers
+	clock             clockwork.Clock
+	logger            *slog.Logger
+	onAppendAcked     func(node string, term, index uint64)
+	dispatcher        *rpcDispatcher
+	pool              streamPool
+	heartbeatSchedule heartbeatSchedule
+	appendLimits      appendLimits
 	// onHeartbeat is called before each heartbeat is sent.
 	onHeartbeat func(term uint64)
-	// transferring counts in-progress Raft.Transfer calls. Pipelines do not go idle while it is nonzero.
-	transferring atomic.Int64
-	// resigned is the last term for which Raft.Resign was called, or 0.
-	resigned atomic.Uint64
-	// life is canceled by Close.
-	life context.Context
-	end  context.CancelFunc
+	// activeTransfers counts in-progress Raft.TransferLeadership calls. Pipelines do not go idle while it is nonzero.
+	activeTransfers atomic.Int64
+	// resignedTerm is the last term for which Raft.Resign was called, or 0.
+	resignedTerm atomic.Uint64
+	// ctx is canceled by Close.
+	ctx    context.Context
+	cancel context.CancelFunc
 
-	counts struct{ installs, drained, garbage atomic.Uint64 }
+	counters struct{ snapshotsReceived, snapshotsDiscarded, malformedStreams atomic.Uint64 }
 }
 
-func newTransport(cfg Config, deps Deps, g *dispatcher) *Transport {
+func newTransport(cfg Config, deps Deps, g *rpcDispatcher) *Transport {
 	t := &Transport{
 		cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger,
-		acknowledged: deps.Acknowledged, dispatcher: g,
+		onAppendAcked: deps.OnAppendAcked, dispatcher: g,
 	}
-	t.life, t.end = context.WithCancel(context.Background())
-	t.heartbeats = heartbeatSchedule{origin: t.clock.Now(), due: map[string]time.Time{}}
-	t.appendLimits = appendLimits{halvings: map[string]int{}}
-	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.handler(t.serveBulk))
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.heartbeatSchedule = heartbeatSchedule{startTime: t.clock.Now(), nextTimeByNode: map[string]time.Time{}}
+	t.appendLimits = appendLimits{halvingsByNode: map[string]int{}}
+	t.pool = streamPool{transport: t, idleStreams: map[streamPoolKey][]*callStream{}, busyStreams: map[*callStream]struct{}{}}
+	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.newStreamHandler(t.serveRaftStream))
+	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.newStreamHandler(t.serveSnapshotStream))
 	return t
 }
 
 // Consumer returns the channel that delivers incoming requests to Raft.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.dispatcher.consumer }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.dispatcher.consumerCh }
 
 // LocalAddr returns this node's ID.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.cfg.Node) }
@@ -87,45 +86,45 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 func (t *Transport) AppendEntries(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
-	t.fillAppend(string(id), request)
-	t.trimAppend(string(id), request)
-	if t.hasLeft(request.Term) {
-		return errLeftTerm
+	t.addEntriesToAppend(string(id), request)
+	t.trimAppendToLimit(string(id), request)
+	if t.hasLeftTerm(request.Term) {
+		return errStaleTerm
 	}
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
-		t.awaitBeat(string(id))
+		t.awaitHeartbeatSlot(string(id))
 		t.onHeartbeat(request.Term)
-		err := t.pool.call(call{string(id), classHeartbeat, t.cfg.CallTimeout}, encode, response)
+		err := t.pool.call(callSpec{string(id), streamClassHeartbeat, t.cfg.CallTimeout}, encode, response)
 		if err == nil && response.Term > request.Term {
-			t.dispatcher.log.changed.notify() // wake the pipeline, since Raft ignores the term in heartbeat responses
+			t.dispatcher.log.changeNotifier.notify() // wake the pipeline, since Raft ignores the term in heartbeat responses
 		}
 		return err
 	}
-	ctx, cancel := t.within(connectWait)
+	ctx, cancel := t.contextWithTimeout(reconnectTimeout)
 	defer cancel()
 	if err := t.peers.Await(ctx, string(id)); err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	began := t.clock.Now()
-	err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response)
+	err := t.pool.call(callSpec{string(id), streamClassAppend, t.cfg.AppendTimeout}, encode, response)
 	if err != nil {
 		t.appendLimits.recordFailure(string(id), request)
 		return err
 	}
 	t.appendLimits.recordResponse(string(id), t.clock.Since(began), t.cfg.AppendTimeout)
-	t.stored(string(id), request, response)
+	t.handleAppendResponse(string(id), request, response)
 	return nil
 }
 
-// stored must be called with every append response before it reaches Raft. It waits for the local copy
-// of the entries to be synced (rule E1) and calls Deps.Acknowledged.
-func (t *Transport) stored(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
+// handleAppendResponse must be called with every append response before it reaches Raft. It waits for the local copy
+// of the entries to be synced (rule E1) and calls Deps.OnAppendAcked.
+func (t *Transport) handleAppendResponse(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
 	if n := len(request.Entries); n > 0 && response.Success {
 		t.dispatcher.log.syncBeforeCommit(request.Entries[n-1].Index)
 	}
-	if t.acknowledged != nil && response.Success {
-		t.acknowledged(node, request.Term, min(request.PrevLogEntry+uint64(len(request.Entries)), request.LeaderCommitIndex))
+	if t.onAppendAcked != nil && response.Success {
+		t.onAppendAcked(node, request.Term, min(request.PrevLogEntry+uint64(len(request.Entries)), request.LeaderCommitIndex))
 	}
 }
 
@@ -137,11 +136,11 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 func (t *Transport) RequestVote(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {
-	if answer, abstains := t.dispatcher.abstains(request).(*raft.RequestVoteResponse); abstains {
-		*response = *answer
+	if rejection, abstains := t.dispatcher.rejectIfAbstaining(request).(*raft.RequestVoteResponse); abstains {
+		*response = *rejection
 		return nil
 	}
-	return t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
+	return t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeVote(dst, request) }, response)
 }
 
@@ -149,15 +148,15 @@ func (t *Transport) RequestVote(
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
 ) error {
-	if answer, abstains := t.dispatcher.abstains(request).(*raft.RequestPreVoteResponse); abstains {
-		*response = *answer
+	if rejection, abstains := t.dispatcher.rejectIfAbstaining(request).(*raft.RequestPreVoteResponse); abstains {
+		*response = *rejection
 		return nil
 	}
-	defer t.dispatcher.election.trackPreVote(string(id), request)()
-	err := t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
+	defer t.dispatcher.electionTimer.trackPreVote(string(id), request)()
+	err := t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
 	if err == nil && response.Granted {
-		t.dispatcher.election.pauseForOwnVote()
+		t.dispatcher.electionTimer.pauseForOwnVote()
 	}
 	// Raft searches the error text for certain words and treats a match as a granted pre-vote. Text
 	// from another node must therefore not reach Raft.
@@ -172,7 +171,7 @@ func (t *Transport) RequestPreVote(
 func (t *Transport) TimeoutNow(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
 ) error {
-	return t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
+	return t.pool.call(callSpec{string(id), streamClassControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) }, response)
 }
 
@@ -180,33 +179,33 @@ func (t *Transport) TimeoutNow(
 func (t *Transport) InstallSnapshot(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if t.hasLeft(request.Term) {
-		return errLeftTerm
+	if t.hasLeftTerm(request.Term) {
+		return errStaleTerm
 	}
-	out, err := t.open(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
+	out, err := t.openStream(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
 	if err != nil {
 		return err
 	}
 	defer out.Stream.Reset()
-	stop := context.AfterFunc(t.life, out.Stream.Reset)
+	stop := context.AfterFunc(t.ctx, out.Stream.Reset)
 	defer stop()
 	if err := t.sendSnapshot(out, request, data); err != nil {
 		return fmt.Errorf("raftwire: failed to send snapshot to %s: %w", id, err)
 	}
-	frame, err := read(out, t.after(t.cfg.RestoreTimeout))
+	frame, err := readFrame(out, t.deadlineAfter(t.cfg.RestoreTimeout))
 	if err != nil {
 		return fmt.Errorf("raftwire: failed to send snapshot to %s: %w", id, err)
 	}
-	return t.decode(frame, string(id), response)
+	return t.decodeResponse(frame, string(id), response)
 }
 
 func (t *Transport) sendSnapshot(out *peers.Outbound, request *raft.InstallSnapshotRequest, data io.Reader) error {
 	frame := endFrame(encodeInstall(beginFrame(nil), request))
 	for last := false; ; {
-		if err := write(out.Stream, frame, t.after(t.cfg.ChunkTimeout)); err != nil || last {
+		if err := writeFrame(out.Stream, frame, t.deadlineAfter(t.cfg.ChunkTimeout)); err != nil || last {
 			return err
 		}
-		frame = append(beginFrame(frame[:0]), make([]byte, chunkSize)...)
+		frame = append(beginFrame(frame[:0]), make([]byte, snapshotChunkBytes)...)
 		n, err := io.ReadFull(data, frame[transport.FrameHeader:])
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return err
@@ -218,13 +217,13 @@ func (t *Transport) sendSnapshot(out *peers.Outbound, request *raft.InstallSnaps
 
 // Close aborts all streams and calls and stops accepting requests.
 func (t *Transport) Close() error {
-	t.end()
+	t.cancel()
 	t.pool.close()
 	return nil
 }
 
-func (t *Transport) open(node string, purpose transport.Purpose, timeout time.Duration) (*peers.Outbound, error) {
-	ctx, cancel := t.within(timeout)
+func (t *Transport) openStream(node string, purpose transport.Purpose, timeout time.Duration) (*peers.Outbound, error) {
+	ctx, cancel := t.contextWithTimeout(timeout)
 	defer cancel()
 	out, err := t.peers.Open(ctx, node, lockstepv1.Hello_KIND_PEER, purpose, nil)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// voters works around two cases in which Raft could permanently deny its vote to a candidate with a longer log.
+// voteFilter works around two cases in which Raft could permanently deny its vote to a candidate with a longer log.
 //
 // Rule U12: Raft votes only for candidates that are voters in its own latest configuration. That
 // configuration may never be committed, while the candidate's configuration, which needs this vote,
@@ -19,109 +19,111 @@ import (
 //
 // Rule U13: Raft denies votes while it has a known leader. A candidate normally has none, but if it
 // starts receiving a snapshot, it records the sender as leader and never clears it.
-type voters struct {
+type voteFilter struct {
 	raft atomic.Pointer[raft.Raft] // nil until Raft runs
-	// suspects is set while this node considers its leader dead; see Raft.Suspect.
-	suspects atomic.Bool
-	past     atomic.Pointer[Past]
+	// isLeaderSuspected is set while this node considers its leader dead; see Raft.SetLeaderSuspected.
+	isLeaderSuspected atomic.Bool
+	abstainBounds     atomic.Pointer[AbstainBounds]
 }
 
-// Past is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
-// the disk was restored from an old copy: the node may have voted in any term up to Term, and
+// AbstainBounds is an upper bound on this node's earlier Raft activity, as reported by its peers. It matters if
+// the disk was restored from an old copy: the node may have voted in any term up to MaxTerm, and
 // acknowledged any entry up to the last one its peers have.
-type Past struct {
-	Term uint64
-	last position
-	// until is when the node stops requiring candidates to have the entry at last. The requirement has
+type AbstainBounds struct {
+	MaxTerm   uint64
+	lastEntry logPosition
+	// lastEntryDeadline is when the node stops requiring candidates to have lastEntry. The requirement has
 	// to expire, because every node with that entry may be permanently lost.
-	until time.Time
+	lastEntryDeadline time.Time
 }
 
-// With returns p updated with a peer's term and last log position.
-func (p Past) With(term, lastTerm, lastIndex uint64) Past {
-	p.Term = max(p.Term, term)
-	if last := (position{lastIndex, lastTerm}); p.last.before(last) {
-		p.last = last
+// WithPeerState returns p updated with a peer's term and last log position.
+func (p AbstainBounds) WithPeerState(term, lastTerm, lastIndex uint64) AbstainBounds {
+	p.MaxTerm = max(p.MaxTerm, term)
+	if last := (logPosition{lastIndex, lastTerm}); p.lastEntry.isOlderThan(last) {
+		p.lastEntry = last
 	}
 	return p
 }
 
-// Abstain prevents this node from granting or requesting votes in terms up to past.Term. The node also
-// rejects candidates whose logs end before the position recorded in past, until it has that entry
+// AbstainFromVoting prevents this node from granting or requesting votes in terms up to bounds.MaxTerm. The node also
+// rejects candidates whose logs end before the position recorded in bounds, until it has that entry
 // itself or the given duration has elapsed.
-func (r *Raft) Abstain(past Past, within time.Duration) {
-	past.until = r.deps.Clocks.Mono.Now().Add(within)
-	r.transport.dispatcher.voters.past.Store(&past)
+func (r *Raft) AbstainFromVoting(bounds AbstainBounds, within time.Duration) {
+	bounds.lastEntryDeadline = r.deps.Clocks.Mono.Now().Add(within)
+	r.transport.dispatcher.voteFilter.abstainBounds.Store(&bounds)
 }
 
-// abstains returns a rejection if Abstain forbids an incoming or outgoing vote request, and nil otherwise.
+// rejectIfAbstaining returns a rejection if AbstainFromVoting forbids an incoming or outgoing vote request, and nil otherwise.
 // Pre-votes are allowed in any term, because they are not binding and help a lagging candidate advance its term.
-func (g *dispatcher) abstains(request any) any {
-	past := g.voters.past.Load()
-	if past == nil {
+func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
+	bounds := g.voteFilter.abstainBounds.Load()
+	if bounds == nil {
 		return nil
 	}
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
-		if r.Term <= past.Term || g.lacks(past, position{r.LastLogIndex, r.LastLogTerm}) {
+		if r.Term <= bounds.MaxTerm || g.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
 			testprobe.Reached(testprobe.RaftAbstained)
 			return &raft.RequestVoteResponse{Term: r.Term}
 		}
 	case *raft.RequestPreVoteRequest:
-		if g.lacks(past, position{r.LastLogIndex, r.LastLogTerm}) {
+		if g.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
 			return &raft.RequestPreVoteResponse{Term: r.Term}
 		}
 	}
 	return nil
 }
 
-// lacks reports whether a log ending at last may be missing entries that this node once acknowledged.
-func (g *dispatcher) lacks(past *Past, last position) bool {
-	return last.before(past.last) && !g.holds(past.last) && g.clock.Now().Before(past.until)
+// mayLackAckedEntries reports whether a log ending at last may be missing entries that this node once acknowledged.
+func (g *rpcDispatcher) mayLackAckedEntries(bounds *AbstainBounds, last logPosition) bool {
+	return last.isOlderThan(bounds.lastEntry) && !g.hasEntriesThrough(bounds.lastEntry) && g.clock.Now().Before(bounds.lastEntryDeadline)
 }
 
-// admit rewrites a vote request's header so that Raft decides by comparing logs. The vote still goes
+// rewriteVoteRequest rewrites a vote request's header so that Raft decides by comparing logs. The vote still goes
 // to the real candidate.
-func (e *voters) admit(request any) {
+func (e *voteFilter) rewriteVoteRequest(request any) {
 	running := e.raft.Load()
 	if running == nil {
 		return
 	}
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
-		know(running, &r.RPCHeader)
+		substituteKnownVoterID(running, &r.RPCHeader)
 		r.LeadershipTransfer = r.LeadershipTransfer || e.staleLeader(running) != ""
 	case *raft.RequestPreVoteRequest:
-		know(running, &r.RPCHeader)
+		substituteKnownVoterID(running, &r.RPCHeader)
 		if leader := e.staleLeader(running); leader != "" {
 			r.Addr = []byte(leader) // changing the sender is safe because pre-votes are not recorded
 		}
 	}
 }
 
-// know replaces the sender's ID with a known voter's ID if the sender is not a voter in the local
+// substituteKnownVoterID replaces the sender's ID with a known voter's ID if the sender is not a voter in the local
 // configuration. Raft would otherwise reject the vote request (rule U12).
-func know(running *raft.Raft, sender *raft.RPCHeader) {
+func substituteKnownVoterID(running *raft.Raft, sender *raft.RPCHeader) {
 	servers := running.GetConfiguration().Configuration().Servers
-	votes := func(s raft.Server) bool { return s.Suffrage == raft.Voter }
-	if slices.ContainsFunc(servers, func(s raft.Server) bool { return votes(s) && string(s.ID) == string(sender.ID) }) {
+	isVoter := func(s raft.Server) bool { return s.Suffrage == raft.Voter }
+	if slices.ContainsFunc(servers, func(s raft.Server) bool { return isVoter(s) && string(s.ID) == string(sender.ID) }) {
 		return
 	}
-	if i := slices.IndexFunc(servers, votes); i >= 0 {
+	if i := slices.IndexFunc(servers, isVoter); i >= 0 {
 		testprobe.Reached(testprobe.RaftCandidateUnknown)
 		sender.ID = []byte(servers[i].ID)
 	}
 }
 
 // staleLeader returns Raft's recorded leader if it is stale (rule U13) or suspected dead, and "" otherwise.
-func (e *voters) staleLeader(running *raft.Raft) raft.ServerAddress {
+func (e *voteFilter) staleLeader(running *raft.Raft) raft.ServerAddress {
 	leader, _ := running.LeaderWithID()
-	if leader == "" || running.State() != raft.Candidate && !e.suspects.Load() {
+	if leader == "" || running.State() != raft.Candidate && !e.isLeaderSuspected.Load() {
 		return ""
 	}
 	return leader
 }
 
-// Suspect marks the leader as dead or alive. While it is marked dead, this node grants votes and
+// SetLeaderSuspected marks the leader as dead or alive. While it is marked dead, this node grants votes and
 // pre-votes as if there were no leader.
-func (r *Raft) Suspect(dead bool) { r.transport.dispatcher.voters.suspects.Store(dead) }
+func (r *Raft) SetLeaderSuspected(dead bool) {
+	r.transport.dispatcher.voteFilter.isLeaderSuspected.Store(dead)
+}

@@ -16,11 +16,11 @@ func TestProcessPauseIsNotDiskStall(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var halted atomic.Bool
 			clock := clockwork.NewFakeClock()
-			g := &guard{clock: clock, deadline: 10 * time.Second, halt: func(error) {
+			g := &storeGuard{clock: clock, operationTimeout: 10 * time.Second, halt: func(error) {
 				halted.Store(true)
 				runtime.Goexit()
 			}}
-			write := g.watch("writing")
+			write := g.startWatchdog("writing")
 			clock.Advance(time.Minute)
 			synctest.Wait()
 			if returns {

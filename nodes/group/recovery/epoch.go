@@ -14,26 +14,26 @@ import (
 )
 
 var (
-	// ErrClock is returned by Begin if the clock is behind the time at which the state was saved, and
-	// Config.AboveToken is 0.
-	ErrClock = errors.New("system clock is behind the saved data")
-	// ErrMembers is returned by Begin if the node is not a member of the new cluster.
-	ErrMembers = errors.New("invalid member list")
+	// ErrClockBehind is returned by BeginEpoch if the clock is behind the time at which the state was saved, and
+	// Config.KnownIssuedToken is 0.
+	ErrClockBehind = errors.New("system clock is behind the saved data")
+	// ErrInvalidMembers is returned by BeginEpoch if the node is not a member of the new cluster.
+	ErrInvalidMembers = errors.New("invalid member list")
 )
 
-// skew is the clock difference tolerated between the machine that saved the state and the one restoring it.
-const skew = 5 * time.Minute
+// maxClockSkew is the clock difference tolerated between the machine that saved the state and the one restoring it.
+const maxClockSkew = 5 * time.Minute
 
-// State is the saved state that a new epoch starts from.
-type State struct {
+// SavedState is the saved state that a new epoch starts from.
+type SavedState struct {
 	Engine *engine.Engine
 	// Index and Term identify the last entry included in the state.
 	Index, Term uint64
-	// Saved is when the state was saved, or when its node last wrote to its disk.
-	Saved time.Time
-	// Later is a newer epoch that the cluster is known to have reached, or 0. It comes from an earlier
+	// SavedAt is when the state was saved, or when its node last wrote to its disk.
+	SavedAt time.Time
+	// LatestKnownEpoch is a newer epoch that the cluster is known to have reached, or 0. It comes from an earlier
 	// restore of the same state, whose clock may have been ahead.
-	Later uint64
+	LatestKnownEpoch uint64
 }
 
 // Config describes the restored cluster.
@@ -46,23 +46,23 @@ type Config struct {
 	// Members maps the ID of every node in the restored cluster to its address. It must include Node,
 	// from which the other nodes replicate the state.
 	Members map[string]string
-	// Others maps the old cluster's other members to their addresses when recovering a single node. The
+	// FormerMembers maps the old cluster's other members to their addresses when recovering a single node. The
 	// node contacts them to detect whether another member was also recovered.
-	Others map[string]string
+	FormerMembers map[string]string
 	// FormerAddresses is identity.Recovery.FormerAddresses.
 	FormerAddresses map[string]string
 	// Now is the current time.
 	Now time.Time
-	// AboveToken is a token known to have been issued after the state was saved, or 0. The new epoch's
+	// KnownIssuedToken is a token known to have been issued after the state was saved, or 0. The new epoch's
 	// tokens are guaranteed to exceed it, even if the clocks are wrong.
-	AboveToken uint64
-	// KeepLeases is the minimum time for which restored leases keep their locks.
-	KeepLeases time.Duration
-	Rand       *rand.Rand
+	KnownIssuedToken uint64
+	// MinLeaseRetention is the minimum time for which restored leases keep their locks.
+	MinLeaseRetention time.Duration
+	Rand              *rand.Rand
 }
 
-// Begun describes a newly created epoch.
-type Begun struct {
+// EpochInfo describes a newly created epoch.
+type EpochInfo struct {
 	Epoch uint64 `json:"epoch"`
 	// ClusterID is the new ID of the cluster.
 	ClusterID string `json:"cluster_id"`
@@ -71,70 +71,70 @@ type Begun struct {
 	LockRetention LockRetention `json:"lock_retention"`
 }
 
-// Next returns the number of the next epoch for s. This is normally the current Unix time in seconds.
-// If the previous epoch was created with a clock that was ahead, Next adds the time since the state
+// NextEpoch returns the number of the next epoch for s. This is normally the current Unix time in seconds.
+// If the previous epoch was created with a clock that was ahead, NextEpoch adds the time since the state
 // was saved to that epoch instead. Callers must wait a second after creating an epoch, since two
 // restores of the same state within a second would get the same number.
-func Next(s State, now time.Time, above uint64) (uint64, error) {
-	if above == 0 && now.Before(s.Saved.Add(-skew)) {
+func NextEpoch(s SavedState, now time.Time, knownToken uint64) (uint64, error) {
+	if knownToken == 0 && now.Before(s.SavedAt.Add(-maxClockSkew)) {
 		return 0, fmt.Errorf("%w: the current time is %s, but the data was saved at %s; correct the clock, because fencing tokens depend on it",
-			ErrClock, now.UTC().Format(time.DateTime), s.Saved.UTC().Format(time.DateTime))
+			ErrClockBehind, now.UTC().Format(time.DateTime), s.SavedAt.UTC().Format(time.DateTime))
 	}
-	last := max(s.Engine.Epoch(), s.Later, engine.EpochOf(s.Engine.LastToken()))
-	passed := max(1, uint64(max(0, now.Sub(s.Saved))/time.Second))
-	return max(uint64(max(0, now.Unix())), last+passed, engine.EpochOf(engine.Token(above))+1), nil
+	last := max(s.Engine.Epoch(), s.LatestKnownEpoch, engine.EpochOf(s.Engine.LastToken()))
+	elapsedSeconds := max(1, uint64(max(0, now.Sub(s.SavedAt))/time.Second))
+	return max(uint64(max(0, now.Unix())), last+elapsedSeconds, engine.EpochOf(engine.Token(knownToken))+1), nil
 }
 
-// Begin writes the initial state of a new epoch to a node's empty stores. It takes ownership of s.
-// Errors wrap ErrClock, ErrMembers, engine.ErrEpochMismatch or a storage error.
-func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
+// BeginEpoch writes the initial state of a new epoch to a node's empty stores. It takes ownership of s.
+// Errors wrap ErrClockBehind, ErrInvalidMembers, engine.ErrEpochMismatch or a storage error.
+func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, error) {
 	if cfg.Members[cfg.Node] == "" {
-		return Begun{}, fmt.Errorf("%w: it must include this node (%s)", ErrMembers, cfg.Node)
+		return EpochInfo{}, fmt.Errorf("%w: it must include this node (%s)", ErrInvalidMembers, cfg.Node)
 	}
-	number, err := Next(s, cfg.Now, cfg.AboveToken)
+	epoch, err := NextEpoch(s, cfg.Now, cfg.KnownIssuedToken)
 	if err != nil {
-		return Begun{}, err
+		return EpochInfo{}, err
 	}
 	if cfg.Federation != "" {
 		s.Engine.AttachToFederation(cfg.Federation, cfg.Cluster)
 	}
 	from := s.Engine.Epoch()
-	first, err := s.Engine.StartEpoch(number, cfg.KeepLeases)
+	first, err := s.Engine.StartEpoch(epoch, cfg.MinLeaseRetention)
 	if err != nil {
-		return Begun{}, err
+		return EpochInfo{}, err
 	}
 	var id identity.Renewed
-	if len(cfg.Others) > 0 || len(cfg.FormerAddresses) > 0 {
-		alone := identity.Recovery{OldEpoch: from, Epoch: number, FormerMembers: cfg.Others, FormerAddresses: cfg.FormerAddresses}
-		id, err = identity.RecoverAlone(cfg.Cluster, alone, cfg.Rand)
+	if len(cfg.FormerMembers) > 0 || len(cfg.FormerAddresses) > 0 {
+		stage := identity.Recovery{OldEpoch: from, Epoch: epoch, FormerMembers: cfg.FormerMembers, FormerAddresses: cfg.FormerAddresses}
+		id, err = identity.RecoverAlone(cfg.Cluster, stage, cfg.Rand)
 	} else {
-		id, err = identity.Renew(cfg.Cluster, number, len(cfg.Members), cfg.Rand)
+		id, err = identity.Renew(cfg.Cluster, epoch, len(cfg.Members), cfg.Rand)
 	}
 	if err != nil {
-		return Begun{}, err
+		return EpochInfo{}, err
 	}
-	start := raftwire.Start{Index: max(s.Index, 1), Term: max(s.Term, 1), Image: first, Values: id.Values}
+	start := raftwire.InitialState{Index: max(s.Index, 1), Term: max(s.Term, 1), Image: first, StableValues: id.Values}
 	for _, node := range slices.Sorted(maps.Keys(cfg.Members)) {
 		address := cfg.Members[node]
 		if err := raftwire.CheckAddress(address); err != nil {
-			return Begun{}, fmt.Errorf("%w: %w", ErrMembers, err)
+			return EpochInfo{}, fmt.Errorf("%w: %w", ErrInvalidMembers, err)
 		}
 		member := raftwire.Server{Node: node, Address: address, Joining: true}
 		if node == cfg.Node {
-			member.Disk = id.Disk
+			member.DiskID = id.Disk
 			member.Voter = true
 			member.Joining = false
 		}
 		start.Servers = append(start.Servers, member)
 	}
 	if err := start.Write(stores); err != nil {
-		return Begun{}, err
+		return EpochInfo{}, err
 	}
-	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number)), LockRetention: keptIn(first)}, nil
+	return EpochInfo{Epoch: epoch, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first)}, nil
 }
 
-// CheckHold validates a value for Config.KeepLeases.
-func CheckHold(d time.Duration) error {
+// CheckLeaseRetention validates a value for Config.MinLeaseRetention.
+func CheckLeaseRetention(d time.Duration) error {
 	if d < 0 || d > engine.MaxHold {
 		return fmt.Errorf("%v is outside the range 0 to %v", d, engine.MaxHold)
 	}

@@ -20,11 +20,11 @@ import (
 )
 
 var (
-	noon  = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	quiet = slog.New(slog.DiscardHandler)
+	baseTime      = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
+	discardLogger = slog.New(slog.DiscardHandler)
 )
 
-func restored(t require.TestingT, v *engine.View) *engine.Engine {
+func restoreEngine(t require.TestingT, v *engine.View) *engine.Engine {
 	var b bytes.Buffer
 	require.NoError(t, v.WriteSnapshot(&b))
 	e, err := engine.Restore(&b, engine.Config{})
@@ -32,13 +32,13 @@ func restored(t require.TestingT, v *engine.View) *engine.Engine {
 	return e
 }
 
-// used returns the state of an epoch that has issued some tokens.
-func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) State {
+// stateWithTokens returns the state of an epoch that has issued some tokens.
+func stateWithTokens(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) SavedState {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {
 		view, err := e.StartEpoch(epoch, 0 /* keepLeases */)
 		require.NoError(t, err)
-		e = restored(t, view)
+		e = restoreEngine(t, view)
 	}
 	e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
@@ -49,17 +49,17 @@ func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) Stat
 			Owner:   engine.OwnerID(i + 1), Path: "/a", Mode: engine.Shared,
 		}}}})
 	}
-	return State{Engine: e, Index: e.Index(), Term: 1, Saved: saved}
+	return SavedState{Engine: e, Index: e.Index(), Term: 1, SavedAt: saved}
 }
 
-func begin(t require.TestingT, s State, now time.Time, above uint64) (Begun, State) {
+func beginEpochAndRead(t require.TestingT, s SavedState, now time.Time, knownToken uint64) (EpochInfo, SavedState) {
 	disk := memstore.New()
 	stores := raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
-	begun, err := Begin(stores, s, Config{
-		Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: now, AboveToken: above, Rand: rand.New(rand.NewPCG(1, 2)),
+	begun, err := BeginEpoch(stores, s, Config{
+		Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: now, KnownIssuedToken: knownToken, Rand: rand.New(rand.NewPCG(1, 2)),
 	})
 	require.NoError(t, err)
-	next, _, err := Read(stores, engine.DefaultLimits(), quiet)
+	next, _, err := ReadSavedState(stores, engine.DefaultLimits(), discardLogger)
 	require.NoError(t, err)
 	return begun, next
 }
@@ -68,8 +68,8 @@ func begin(t require.TestingT, s State, now time.Time, above uint64) (Begun, Sta
 // issued after the backup. Each step restores either the first or the latest state.
 func TestProp_EpochsNeverOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		now := noon
-		first := func() State { return used(t, 1, 3, noon) }
+		now := baseTime
+		first := func() SavedState { return stateWithTokens(t, 1, 3, baseTime) }
 		latest := first()
 		highest := uint64(latest.Engine.LastToken())
 		for range rapid.IntRange(1, 5).Draw(t, "restores") {
@@ -81,69 +81,69 @@ func TestProp_EpochsNeverOverlap(t *testing.T) {
 			if rapid.Bool().Draw(t, "the first one") {
 				s = first()
 			}
-			begun, next := begin(t, s, now, 0)
+			begun, next := beginEpochAndRead(t, s, now, 0)
 			require.Greater(t, begun.FirstToken, highest)
 			require.Less(t, begun.FirstToken, uint64(1)<<53, "every JSON parser can read it")
 			latest, highest = next, begun.FirstToken
-			latest.Saved = now
+			latest.SavedAt = now
 		}
 	})
 }
 
-func TestClockIsChecked(t *testing.T) {
-	_, err := Next(used(t, 1, 1, noon), noon.Add(-time.Hour), 0)
-	require.ErrorIs(t, err, ErrClock)
+func TestNextEpochHandlesClockErrors(t *testing.T) {
+	_, err := NextEpoch(stateWithTokens(t, 1, 1, baseTime), baseTime.Add(-time.Hour), 0)
+	require.ErrorIs(t, err, ErrClockBehind)
 	require.ErrorContains(t, err, "2026-05-01 11:00:00")
-	same, err := Next(used(t, 1, 1, noon), noon.Add(-time.Minute), 0)
+	same, err := NextEpoch(stateWithTokens(t, 1, 1, baseTime), baseTime.Add(-time.Minute), 0)
 	require.NoError(t, err, "clocks differ a little")
-	assert.EqualValues(t, noon.Add(-time.Minute).Unix(), same)
+	assert.EqualValues(t, baseTime.Add(-time.Minute).Unix(), same)
 
 	// An earlier clock was a year ahead.
-	ahead := uint64(noon.Add(365 * 24 * time.Hour).Unix())
-	next, err := Next(used(t, ahead, 5, noon), noon.Add(time.Hour), 0)
+	ahead := uint64(baseTime.Add(365 * 24 * time.Hour).Unix())
+	next, err := NextEpoch(stateWithTokens(t, ahead, 5, baseTime), baseTime.Add(time.Hour), 0)
 	require.NoError(t, err)
 	assert.Equal(t, ahead+3600, next, "as if that clock still ran")
 
-	again := used(t, 1, 5, noon) // the same state as before that restore
-	again.Later = ahead
-	next, err = Next(again, noon.Add(time.Hour), 0)
+	again := stateWithTokens(t, 1, 5, baseTime) // the same state as before that restore
+	again.LatestKnownEpoch = ahead
+	next, err = NextEpoch(again, baseTime.Add(time.Hour), 0)
 	require.NoError(t, err)
 	assert.Equal(t, ahead+3600, next, "the audit log knows of that restore")
 
 	token := uint64(engine.FirstToken(ahead)) + 77
-	next, err = Next(used(t, 1, 1, noon), noon, token)
+	next, err = NextEpoch(stateWithTokens(t, 1, 1, baseTime), baseTime, token)
 	require.NoError(t, err)
 	assert.Greater(t, uint64(engine.FirstToken(next)), token)
-	next, err = Next(used(t, 1, 1, noon.Add(365*24*time.Hour)), noon, token)
+	next, err = NextEpoch(stateWithTokens(t, 1, 1, baseTime.Add(365*24*time.Hour)), baseTime, token)
 	require.NoError(t, err, "the clock was ahead when the state was saved, but the token is known")
 	assert.Greater(t, uint64(engine.FirstToken(next)), token)
 }
 
-func TestMembersAreChecked(t *testing.T) {
+func TestBeginEpochRejectsInvalidMembers(t *testing.T) {
 	for name, members := range map[string]map[string]string{
 		"without the node": {"n2": "a:1"}, "no address": {"n1": "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := memstore.New()
-			_, err := Begin(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, used(t, 1, 1, noon), Config{
-				Cluster: "c", Node: "n1", Members: members, Now: noon, Rand: rand.New(rand.NewPCG(1, 2)),
+			_, err := BeginEpoch(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, stateWithTokens(t, 1, 1, baseTime), Config{
+				Cluster: "c", Node: "n1", Members: members, Now: baseTime, Rand: rand.New(rand.NewPCG(1, 2)),
 			})
-			require.ErrorIs(t, err, ErrMembers)
+			require.ErrorIs(t, err, ErrInvalidMembers)
 		})
 	}
 }
 
-func TestDiskWithDataIsLeftAlone(t *testing.T) {
+func TestBeginRequiresEmptyStoresAndReadRequiresData(t *testing.T) {
 	disk := memstore.New()
 	stores := raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
-	cfg := Config{Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: noon, Rand: rand.New(rand.NewPCG(1, 2))}
-	_, err := Begin(stores, used(t, 1, 1, noon), cfg)
+	cfg := Config{Cluster: "c", Node: "n1", Members: map[string]string{"n1": "a:1"}, Now: baseTime, Rand: rand.New(rand.NewPCG(1, 2))}
+	_, err := BeginEpoch(stores, stateWithTokens(t, 1, 1, baseTime), cfg)
 	require.NoError(t, err)
-	_, err = Begin(stores, used(t, 1, 1, noon), cfg)
+	_, err = BeginEpoch(stores, stateWithTokens(t, 1, 1, baseTime), cfg)
 	require.ErrorIs(t, err, raftwire.ErrHasState)
 	empty := memstore.New()
-	_, _, err = Read(raftwire.Stores{Log: empty, Stable: empty, Snapshots: empty}, engine.DefaultLimits(), quiet)
-	require.ErrorIs(t, err, ErrEmpty)
+	_, _, err = ReadSavedState(raftwire.Stores{Log: empty, Stable: empty, Snapshots: empty}, engine.DefaultLimits(), discardLogger)
+	require.ErrorIs(t, err, ErrNoData)
 }
 
 func TestRecoveryReportsOldHolderExpiry(t *testing.T) {
@@ -161,6 +161,6 @@ func TestEntryThatCannotBeAppliedIsAnError(t *testing.T) {
 	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
 	disk := memstore.New()
 	require.NoError(t, disk.StoreLog(&raft.Log{Index: 1, Term: 1, Data: data}))
-	_, _, err := Read(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, engine.DefaultLimits(), quiet)
+	_, _, err := ReadSavedState(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, engine.DefaultLimits(), discardLogger)
 	require.ErrorContains(t, err, "failed to apply entry 1 (term 1)")
 }

@@ -10,34 +10,34 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// ErrEmpty is returned by Read for stores without any data.
-var ErrEmpty = errors.New("node has no data")
+// ErrNoData is returned by ReadSavedState for stores without any data.
+var ErrNoData = errors.New("node has no data")
 
-// unreadable is the panic value for an entry that the replica cannot apply.
-type unreadable string
+// replayPanic is the panic value for an entry that the replica cannot apply.
+type replayPanic string
 
-// Read rebuilds a stopped node's state from its newest snapshot and its log. The caller must set State.Saved.
-func Read(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s State, end raftwire.End, err error) {
-	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason error) { panic(unreadable(reason.Error())) })
+// ReadSavedState rebuilds a stopped node's state from its newest snapshot and its log. The caller must set SavedState.SavedAt.
+func ReadSavedState(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s SavedState, end raftwire.FinalState, err error) {
+	machine, err := replica.New(engine.Config{Epoch: 1, Limits: limits}, logger, func(reason error) { panic(replayPanic(reason.Error())) })
 	if err != nil {
-		return State{}, raftwire.End{}, err
+		return SavedState{}, raftwire.FinalState{}, err
 	}
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
-		case unreadable:
-			s, err = State{}, fmt.Errorf("cannot replay the log: %s", string(r))
+		case replayPanic:
+			s, err = SavedState{}, fmt.Errorf("cannot replay the log: %s", string(r))
 		default:
 			panic(r)
 		}
 	}()
-	end, err = raftwire.Replay(stores, machine)
+	end, err = raftwire.ReplayStores(stores, machine)
 	if err != nil {
-		return State{}, raftwire.End{}, err
+		return SavedState{}, raftwire.FinalState{}, err
 	}
 	if end.Index == 0 {
-		return State{}, raftwire.End{}, ErrEmpty
+		return SavedState{}, raftwire.FinalState{}, ErrNoData
 	}
-	machine.Locked(func(e *engine.Engine) { s = State{Engine: e, Index: end.Index, Term: end.Term} })
+	machine.WithLock(func(e *engine.Engine) { s = SavedState{Engine: e, Index: end.Index, Term: end.Term} })
 	return s, end, nil
 }

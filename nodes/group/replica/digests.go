@@ -11,8 +11,8 @@ const (
 	// DigestInterval is how often, in log time, a replica records a state digest. It does so after the
 	// first entry of each interval, so all replicas pick the same entries.
 	DigestInterval = engine.LogTime(5 * time.Second)
-	// KeptDigests is the number of digests retained, enough to compare with a replica that is two minutes behind.
-	KeptDigests = 24
+	// MaxRetainedDigests is the number of digests retained, enough to compare with a replica that is two minutes behind.
+	MaxRetainedDigests = 24
 )
 
 // Digest is a hash of the engine's state at a log index.
@@ -21,8 +21,8 @@ type Digest struct {
 	Sum   uint64
 }
 
-// Digest returns the last recorded digest, or the zero Digest.
-func (r *Replica) Digest() Digest {
+// LastDigest returns the last recorded digest, or the zero Digest.
+func (r *Replica) LastDigest() Digest {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if len(r.digests) == 0 {
@@ -44,13 +44,13 @@ func (r *Replica) currentDigest() Digest {
 	return Digest{Index: r.engine.Index(), Sum: r.engine.Digest()}
 }
 
-// noteDigest records a digest if the entry just applied is the first in its DigestInterval. before is
+// recordDigestIfDue records a digest if the entry just applied is the first in its DigestInterval. before is
 // the log time of the previous entry.
-func (r *Replica) noteDigest(before engine.LogTime) {
+func (r *Replica) recordDigestIfDue(before engine.LogTime) {
 	if before/DigestInterval == r.engine.Time()/DigestInterval {
 		return
 	}
-	if len(r.digests) == KeptDigests {
+	if len(r.digests) == MaxRetainedDigests {
 		r.digests = slices.Delete(r.digests, 0, 1)
 	}
 	r.digests = append(r.digests, r.currentDigest())

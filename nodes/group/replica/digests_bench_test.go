@@ -18,9 +18,9 @@ func BenchmarkDigests(b *testing.B) {
 	for _, leases := range []int{2000, 20_000, 200_000} {
 		r, _ := newReplica(b)
 		apply := func(c engine.Command) {
-			index := r.Index() + 1
+			index := r.AppliedIndex() + 1
 			entry := replica.AppendEntry(nil, 1, engine.Batch{Time: engine.LogTime(index), Commands: []engine.Command{c}})
-			result := r.Apply(index, 1, entry).(*replica.Applied).Outcome.Results[0]
+			result := r.Apply(index, 1, entry).(*replica.AppliedEntry).Outcome.Results[0]
 			require.IsType(b, &engine.Leased{}, result, "%v", result)
 		}
 		secret := func(i int) [32]byte { return [32]byte{1, byte(i), byte(i >> 8), byte(i >> 16)} }

@@ -11,16 +11,16 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-func batch(at engine.LogTime) engine.Batch {
+func becomeLeaderBatch(at engine.LogTime) engine.Batch {
 	return engine.Batch{Time: at, Commands: []engine.Command{&engine.BecomeLeader{Node: "n1", Term: 3}}}
 }
 
 // A batch timestamped in one term can commit in a later one if the node is reelected. See AppendEntry.
-func TestStampValidOnlyInItsTerm(t *testing.T) {
-	data := replica.AppendEntry(nil, 3, batch(engine.LogTime(time.Hour)))
+func TestTimestampIsValidOnlyInItsTerm(t *testing.T) {
+	data := replica.AppendEntry(nil, 3, becomeLeaderBatch(engine.LogTime(time.Hour)))
 	same, err := replica.DecodeEntry(7, 3, data)
 	require.NoError(t, err)
-	assert.Equal(t, engine.Entry{Index: 7, Term: 3, Batch: batch(engine.LogTime(time.Hour))}, same)
+	assert.Equal(t, engine.Entry{Index: 7, Term: 3, Batch: becomeLeaderBatch(engine.LogTime(time.Hour))}, same)
 	later, err := replica.DecodeEntry(9, 5, data)
 	require.NoError(t, err)
 	assert.Zero(t, later.Time)
@@ -28,7 +28,7 @@ func TestStampValidOnlyInItsTerm(t *testing.T) {
 }
 
 func TestBadEntriesAreErrors(t *testing.T) {
-	good := replica.AppendEntry(nil, 3, batch(1))
+	good := replica.AppendEntry(nil, 3, becomeLeaderBatch(1))
 	for name, c := range map[string]struct {
 		data []byte
 		want error

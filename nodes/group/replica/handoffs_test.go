@@ -9,7 +9,7 @@ import (
 )
 
 func TestHandOffsCountEachWaiterOnce(t *testing.T) {
-	assert.Equal(t, []uint32{3, 3}, handOffs([]engine.Event{
+	assert.Equal(t, []uint32{3, 3}, findHandoffCommands([]engine.Event{
 		{Kind: engine.EventGranted, Waiter: 1}, // triggered by a deadline
 		{Kind: engine.EventQueued, Waiter: 4, Command: 2},
 		{Kind: engine.EventGranted, Waiter: 2, Command: 3, Path: "/a"},

@@ -9,8 +9,8 @@ import (
 func FuzzOrigins(f *testing.F) {
 	f.Add([]byte{1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, "n2")
 	f.Fuzz(func(t *testing.T, garbage []byte, relay string) {
-		origins(garbage)
-		want := Origin{relay, string(garbage), "password:1"}
-		require.Equal(t, map[uint32]*Origin{1: {}, 300: &want}, origins(AppendOrigin(AppendOrigin(nil, 1, Origin{}), 300, want)))
+		decodeOrigins(garbage)
+		want := CommandOrigin{relay, string(garbage), "password:1"}
+		require.Equal(t, map[uint32]*CommandOrigin{1: {}, 300: &want}, decodeOrigins(AppendOrigin(AppendOrigin(nil, 1, CommandOrigin{}), 300, want)))
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// Applied is an entry and its results. It is shared and must not be modified.
-type Applied struct {
+// AppliedEntry is an entry and its results. It is shared and must not be modified.
+type AppliedEntry struct {
 	Entry   engine.Entry
 	Outcome engine.ApplyResult
 	// ProposedAt is the leader's wall-clock time when it proposed the entry, or zero if it was not
@@ -23,13 +23,13 @@ type Applied struct {
 	ProposedAt time.Time
 	// Origins maps a command's 1-based index in the entry to its origin. Origins are only recorded for
 	// certain audited commands.
-	Origins map[uint32]*Origin
-	// HandOffs has one element for each waiter that was granted a lock. The element is the 1-based index of the
+	Origins map[uint32]*CommandOrigin
+	// HandoffCommands has one element for each waiter that was granted a lock. The element is the 1-based index of the
 	// command that caused the grant. Unlike the events, it remains valid after the next entry is applied.
-	HandOffs []uint32
+	HandoffCommands []uint32
 }
 
-func handOffs(events []engine.Event) (commands []uint32) {
+func findHandoffCommands(events []engine.Event) (commands []uint32) {
 	var last engine.WaiterID // count a multi-lock request once, although it has one event per lock
 	for i := range events {
 		if e := &events[i]; e.Kind == engine.EventGranted && e.Waiter != 0 && e.Waiter != last && e.Command != 0 {
@@ -42,10 +42,10 @@ func handOffs(events []engine.Event) (commands []uint32) {
 // Sink receives every applied entry, in order, while the replica is locked. Its methods must return
 // quickly and must not call the replica.
 type Sink interface {
-	// Applied is called immediately after each entry is applied to the engine.
-	Applied(e *engine.Engine, a *Applied)
-	// Restored is called after a snapshot replaced the whole state.
-	Restored(e *engine.Engine)
+	// OnApply is called immediately after each entry is applied to the engine.
+	OnApply(e *engine.Engine, a *AppliedEntry)
+	// OnRestore is called after a snapshot replaced the whole state.
+	OnRestore(e *engine.Engine)
 }
 
 // Replica guards an engine with a lock. It is safe for concurrent use.
@@ -53,23 +53,23 @@ type Replica struct {
 	cfg    engine.Config
 	logger *slog.Logger
 	halt   func(reason error)
-	// proposedAt and origins describe the next entry to be applied. They are only accessed from the
+	// nextProposedAt and nextOrigins describe the next entry to be applied. They are only accessed from the
 	// apply goroutine.
-	proposedAt time.Time
-	origins    map[uint32]*Origin
+	nextProposedAt time.Time
+	nextOrigins    map[uint32]*CommandOrigin
 
-	mu      sync.RWMutex
-	engine  *engine.Engine
-	sinks   []Sink
-	waiting indexOrder
-	digests []Digest
-	clocks  Clocks
-	epoch   atomic.Uint64
+	mu           sync.RWMutex
+	engine       *engine.Engine
+	sinks        []Sink
+	indexWaiters indexWaiterHeap
+	digests      []Digest
+	wallClocks   WallClockMap
+	epoch        atomic.Uint64
 }
 
 var (
-	_ raftwire.Machine = (*Replica)(nil)
-	_ raftwire.Timed   = (*Replica)(nil)
+	_ raftwire.StateMachine         = (*Replica)(nil)
+	_ raftwire.ProposalInfoReceiver = (*Replica)(nil)
 )
 
 // New returns a replica with an empty engine. halt is called with a reason if the log contains an
@@ -88,50 +88,50 @@ func (r *Replica) Subscribe(s Sink) {
 	r.sinks = append(r.sinks, s)
 }
 
-// ProposedAt implements raftwire.Timed.
-func (r *Replica) ProposedAt(wall time.Time, note []byte) {
-	r.proposedAt, r.origins = wall, origins(note)
+// SetProposalInfo implements raftwire.ProposalInfoReceiver.
+func (r *Replica) SetProposalInfo(wall time.Time, note []byte) {
+	r.nextProposedAt, r.nextOrigins = wall, decodeOrigins(note)
 }
 
-// Apply implements raftwire.Machine. It returns *Applied.
+// Apply implements raftwire.StateMachine. It returns *AppliedEntry.
 func (r *Replica) Apply(index, term uint64, data []byte) any {
 	entry, err := DecodeEntry(index, term, data)
 	if err != nil {
 		r.halt(fmt.Errorf("failed to apply entry %d (term %d): %w (state digest %016x at index %d)",
-			index, term, err, r.Digest().Sum, r.Digest().Index))
+			index, term, err, r.LastDigest().Sum, r.LastDigest().Index))
 	}
-	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Origins: r.origins}
+	applied := &AppliedEntry{Entry: entry, ProposedAt: r.nextProposedAt, Origins: r.nextOrigins}
 	r.mu.Lock()
 	before := r.engine.Time()
 	applied.Outcome = r.engine.Apply(applied.Entry)
-	applied.HandOffs = handOffs(applied.Outcome.Events)
+	applied.HandoffCommands = findHandoffCommands(applied.Outcome.Events)
 	r.epoch.Store(r.engine.Epoch())
-	r.noteDigest(before)
-	r.clocks.Note(r.engine.Time(), r.proposedAt)
+	r.recordDigestIfDue(before)
+	r.wallClocks.Record(r.engine.Time(), r.nextProposedAt)
 	for _, s := range r.sinks {
-		s.Applied(r.engine, applied)
+		s.OnApply(r.engine, applied)
 	}
-	reached := r.waiting.upTo(index)
+	callbacks := r.indexWaiters.popCallbacksUpTo(index)
 	r.mu.Unlock()
-	call(reached)
+	runCallbacks(callbacks)
 	return applied
 }
 
-// NoteConfiguration implements raftwire.Machine. It advances the engine's index, so that a read
+// ApplyConfiguration implements raftwire.StateMachine. It advances the engine's index, so that a read
 // that waits for the index of a configuration entry does not wait forever.
-func (r *Replica) NoteConfiguration(index uint64) {
+func (r *Replica) ApplyConfiguration(index uint64) {
 	r.mu.Lock()
 	r.engine.AdvanceIndex(index)
 	r.epoch.Store(r.engine.Epoch())
-	reached := r.waiting.upTo(index)
+	callbacks := r.indexWaiters.popCallbacksUpTo(index)
 	r.mu.Unlock()
-	call(reached)
+	runCallbacks(callbacks)
 }
 
-// Snapshot implements raftwire.Machine.
-func (r *Replica) Snapshot() (raftwire.Image, error) { return r.View(), nil }
+// Snapshot implements raftwire.StateMachine.
+func (r *Replica) Snapshot() (raftwire.SnapshotImage, error) { return r.View(), nil }
 
-// Restore implements raftwire.Machine. It reads the whole snapshot and then replaces the state. This
+// Restore implements raftwire.StateMachine. It reads the whole snapshot and then replaces the state. This
 // can change the epoch, since a new node gets its epoch from its first snapshot.
 func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	restored, err := engine.Restore(src, engine.Config{Limits: r.cfg.Limits})
@@ -147,32 +147,32 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	r.epoch.Store(restored.Epoch())
 	r.digests = []Digest{r.currentDigest()}
 	for _, s := range r.sinks {
-		s.Restored(restored)
+		s.OnRestore(restored)
 	}
-	reached := r.waiting.upTo(index)
+	callbacks := r.indexWaiters.popCallbacksUpTo(index)
 	r.mu.Unlock()
-	call(reached)
+	runCallbacks(callbacks)
 	r.logger.Info("restored state from snapshot", "index", index, "term", term)
 	return nil
 }
 
-// Clocks returns the mapping from log time to wall time.
-func (r *Replica) Clocks() Clocks {
+// WallClockMap returns the mapping from log time to wall time.
+func (r *Replica) WallClockMap() WallClockMap {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return Clocks{r.clocks.Marks()}
+	return WallClockMap{r.wallClocks.Marks()}
 }
 
-// Read calls f with the engine read-locked. f must not modify or retain the engine.
-func (r *Replica) Read(f func(e *engine.Engine)) {
+// WithReadLock calls f with the engine read-locked. f must not modify or retain the engine.
+func (r *Replica) WithReadLock(f func(e *engine.Engine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	f(r.engine)
 }
 
-// Locked calls f while holding the lock that excludes Apply and all sinks. This lets f read the state
+// WithLock calls f while holding the lock that excludes Apply and all sinks. This lets f read the state
 // and subscribe to changes without missing any.
-func (r *Replica) Locked(f func(e *engine.Engine)) {
+func (r *Replica) WithLock(f func(e *engine.Engine)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(r.engine)
@@ -188,20 +188,20 @@ func (r *Replica) View() *engine.View {
 // Epoch returns the current epoch, or 0 if the replica has no state yet. It does not acquire the lock.
 func (r *Replica) Epoch() uint64 { return r.epoch.Load() }
 
-// Index returns the index of the last entry that the engine has applied or skipped.
-func (r *Replica) Index() uint64 {
+// AppliedIndex returns the index of the last entry that the engine has applied or skipped.
+func (r *Replica) AppliedIndex() uint64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.engine.Index()
 }
 
-// WhenReached calls f once index has been applied, either immediately or later on the apply goroutine.
+// AfterApplied calls f once index has been applied, either immediately or later on the apply goroutine.
 // f must not block.
-func (r *Replica) WhenReached(index uint64, f func()) {
+func (r *Replica) AfterApplied(index uint64, f func()) {
 	r.mu.Lock()
 	if r.engine.Index() < index {
 		testprobe.Reached(testprobe.ReplicaReadWaited)
-		heap.Push(&r.waiting, indexWaiter{index: index, f: f})
+		heap.Push(&r.indexWaiters, indexWaiter{index: index, onApplied: f})
 		r.mu.Unlock()
 		return
 	}
@@ -209,7 +209,7 @@ func (r *Replica) WhenReached(index uint64, f func()) {
 	f()
 }
 
-func call(fs []func()) {
+func runCallbacks(fs []func()) {
 	for _, f := range fs {
 		f()
 	}

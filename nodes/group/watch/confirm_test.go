@@ -16,21 +16,21 @@ import (
 	"lockstep/nodes/group/watch"
 )
 
-func TestConfirmationFollowsItsEvents(t *testing.T) {
+func TestConfirmationIsSentAfterPendingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub, err := watch.New(watch.DefaultConfig())
 		require.NoError(t, err)
-		proofs := make(chan *lockstepv1.Problem)
-		c := connectAs(t, hub, watch.Deps{
-			Operator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *authz.ACL { return nil },
-			ACLVersion: func() uint64 { return 7 }, Confirm: func(time.Duration) *lockstepv1.Problem { return <-proofs },
+		confirmResults := make(chan *lockstepv1.Problem)
+		c := connectWithDeps(t, hub, watch.Deps{
+			IsOperator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *authz.ACL { return nil },
+			ACLVersion: func() uint64 { return 7 }, ConfirmUpToDate: func(time.Duration) *lockstepv1.Problem { return <-confirmResults },
 		})
-		c.held = make(chan struct{}, 1)
-		c.held <- struct{}{}
-		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/"})
-		c.started(1)
+		c.unblockWritesCh = make(chan struct{}, 1)
+		c.unblockWritesCh <- struct{}{}
+		c.startWatch(&lockstepv1.StartWatch{Watch: 1, Prefix: "/"})
+		c.requireStarted(1)
 		for range 2 {
-			c.send(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{Confirm: &lockstepv1.ConfirmWatches{}}})
+			c.sendRequest(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{Confirm: &lockstepv1.ConfirmWatches{}}})
 		}
 		synctest.Wait()
 
@@ -41,13 +41,13 @@ func TestConfirmationFollowsItsEvents(t *testing.T) {
 				Kind: engine.EventGranted, Path: fmt.Sprint("/", i), Position: engine.Position{Index: 1, Ordinal: uint32(i + 1)},
 			}
 		}
-		hub.Applied(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: events}})
-		proofs <- nil
+		hub.OnApply(nil, &replica.AppliedEntry{Outcome: engine.ApplyResult{Events: events}})
+		confirmResults <- nil
 		synctest.Wait()
-		close(c.held)
-		proofs <- &lockstepv1.Problem{Detail: "no leader"}
-		c.events(1, len(events))
-		require.EqualValues(t, 7, c.next().GetConfirmed().GetAclVersion())
-		require.Equal(t, "no leader", c.next().GetUnconfirmed().GetDetail())
+		close(c.unblockWritesCh)
+		confirmResults <- &lockstepv1.Problem{Detail: "no leader"}
+		c.readEventPaths(1, len(events))
+		require.EqualValues(t, 7, c.nextFrame().GetConfirmed().GetAclVersion())
+		require.Equal(t, "no leader", c.nextFrame().GetUnconfirmed().GetDetail())
 	})
 }

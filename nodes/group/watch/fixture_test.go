@@ -20,32 +20,32 @@ import (
 	"lockstep/transport"
 )
 
-// client is the client's end of a watch stream.
-type client struct {
+// fakeClient is the client's end of a watch stream.
+type fakeClient struct {
 	t      *testing.T
 	toNode *io.PipeWriter
 	frames chan *lockstepv1.WatchFrame
 	done   chan struct{}
-	// stall blocks the node's writes while it is locked.
-	stall sync.Mutex
-	// written counts the bytes written by the node. If quiet is set, they are discarded.
-	written atomic.Int64
-	quiet   atomic.Bool
-	// held, if not nil, blocks the node's writes until it is closed.
-	held chan struct{}
+	// writeStallMu blocks the node's writes while it is locked.
+	writeStallMu sync.Mutex
+	// bytesWritten counts the bytes written by the node. If discardsWrites is set, they are discarded.
+	bytesWritten   atomic.Int64
+	discardsWrites atomic.Bool
+	// unblockWritesCh, if not nil, blocks the node's writes until it is closed.
+	unblockWritesCh chan struct{}
 
-	mu            sync.Mutex
-	closed, reset bool
+	mu               sync.Mutex
+	closed, wasReset bool
 }
 
-func (c *client) Write(p []byte) (int, error) {
-	if c.held != nil {
-		<-c.held
+func (c *fakeClient) Write(p []byte) (int, error) {
+	if c.unblockWritesCh != nil {
+		<-c.unblockWritesCh
 	}
-	c.stall.Lock()
-	defer c.stall.Unlock()
-	c.written.Add(int64(len(p)))
-	if c.quiet.Load() {
+	c.writeStallMu.Lock()
+	defer c.writeStallMu.Unlock()
+	c.bytesWritten.Add(int64(len(p)))
+	if c.discardsWrites.Load() {
 		return len(p), nil
 	}
 	frames := transport.NewFrameReader(bytes.NewReader(p), transport.MaxFrame)
@@ -58,50 +58,50 @@ func (c *client) Write(p []byte) (int, error) {
 	}
 }
 
-func (c *client) CloseWrite() error {
+func (c *fakeClient) CloseWrite() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
 	return nil
 }
 
-func (c *client) Reset() {
+func (c *fakeClient) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reset = true
+	c.wasReset = true
 	c.toNode.Close()
 }
 
-func (c *client) SetWriteDeadline(time.Time) error { return nil }
+func (c *fakeClient) SetWriteDeadline(time.Time) error { return nil }
 
-// state is a fake replica that provides initial snapshots for watches.
-type state struct {
+// fakeReplica provides initial snapshots for watches.
+type fakeReplica struct {
 	mu     sync.Mutex
 	engine *engine.Engine
 	hub    *watch.Hub
 	index  uint64
 }
 
-func (s *state) Locked(f func(e *engine.Engine)) {
+func (s *fakeReplica) WithLock(f func(e *engine.Engine)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s.engine)
 }
 
 // apply runs commands through a real engine.
-func (s *state) apply(commands ...engine.Command) engine.ApplyResult {
+func (s *fakeReplica) apply(commands ...engine.Command) engine.ApplyResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index++
 	entry := engine.Entry{Index: s.index, Term: 1, Batch: engine.Batch{Time: engine.LogTime(s.index), Commands: commands}}
-	applied := &replica.Applied{Entry: entry, Outcome: s.engine.Apply(entry)}
-	s.hub.Applied(s.engine, applied)
+	applied := &replica.AppliedEntry{Entry: entry, Outcome: s.engine.Apply(entry)}
+	s.hub.OnApply(s.engine, applied)
 	return applied.Outcome
 }
 
-// last returns the ID of the most recently opened session.
-func (s *state) last() (id engine.SessionID) {
-	s.Locked(func(e *engine.Engine) {
+// lastSessionID returns the ID of the most recently opened session.
+func (s *fakeReplica) lastSessionID() (id engine.SessionID) {
+	s.WithLock(func(e *engine.Engine) {
 		for info := range e.Sessions(0) {
 			id = info.ID
 		}
@@ -109,22 +109,22 @@ func (s *state) last() (id engine.SessionID) {
 	return id
 }
 
-func newState(hub *watch.Hub) *state {
-	return &state{engine: engine.New(engine.DefaultConfig(1)), hub: hub}
+func newFakeReplica(hub *watch.Hub) *fakeReplica {
+	return &fakeReplica{engine: engine.New(engine.DefaultConfig(1)), hub: hub}
 }
 
-func connect(t *testing.T, hub *watch.Hub, source watch.Source, clock clockwork.Clock) *client {
+func connect(t *testing.T, hub *watch.Hub, source watch.StateSource, clock clockwork.Clock) *fakeClient {
 	t.Helper()
-	return connectAs(t, hub, watch.Deps{
-		Operator: func() bool { return false }, Recovered: func() bool { return true },
+	return connectWithDeps(t, hub, watch.Deps{
+		IsOperator: func() bool { return false }, HasRecovered: func() bool { return true },
 		Source: source, Clock: clock, Node: "n1", ACL: func() *authz.ACL { return nil },
 	})
 }
 
-func connectAs(t *testing.T, hub *watch.Hub, deps watch.Deps) *client {
+func connectWithDeps(t *testing.T, hub *watch.Hub, deps watch.Deps) *fakeClient {
 	t.Helper()
 	fromClient, toNode := io.Pipe()
-	c := &client{t: t, toNode: toNode, frames: make(chan *lockstepv1.WatchFrame, 4096), done: make(chan struct{})}
+	c := &fakeClient{t: t, toNode: toNode, frames: make(chan *lockstepv1.WatchFrame, 4096), done: make(chan struct{})}
 	go func() {
 		defer close(c.done)
 		hub.Serve(context.Background(), deps, c, transport.NewFrameReader(fromClient, 1<<20))
@@ -136,11 +136,11 @@ func connectAs(t *testing.T, hub *watch.Hub, deps watch.Deps) *client {
 	return c
 }
 
-func (c *client) start(s *lockstepv1.StartWatch) {
-	c.send(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: s}})
+func (c *fakeClient) startWatch(s *lockstepv1.StartWatch) {
+	c.sendRequest(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: s}})
 }
 
-func (c *client) send(r *lockstepv1.WatchRequest) {
+func (c *fakeClient) sendRequest(r *lockstepv1.WatchRequest) {
 	c.t.Helper()
 	frame, err := transport.AppendMessage(nil, r)
 	require.NoError(c.t, err)
@@ -148,7 +148,7 @@ func (c *client) send(r *lockstepv1.WatchRequest) {
 	require.NoError(c.t, err)
 }
 
-func (c *client) next() *lockstepv1.WatchFrame {
+func (c *fakeClient) nextFrame() *lockstepv1.WatchFrame {
 	c.t.Helper()
 	select {
 	case f := <-c.frames:
@@ -159,21 +159,21 @@ func (c *client) next() *lockstepv1.WatchFrame {
 	}
 }
 
-func (c *client) started(id uint64) engine.Position {
+func (c *fakeClient) requireStarted(id uint64) engine.Position {
 	c.t.Helper()
-	f := c.next()
+	f := c.nextFrame()
 	require.Equal(c.t, id, f.GetWatch())
 	require.NotNil(c.t, f.GetStarted(), "%v", f)
 	p := f.GetStarted().GetPosition()
 	return engine.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
-// events reads n events for the given watch.
-func (c *client) events(id uint64, n int) []string {
+// readEventPaths reads n events for the given watch.
+func (c *fakeClient) readEventPaths(id uint64, n int) []string {
 	c.t.Helper()
 	var got []string
 	for len(got) < n {
-		f := c.next()
+		f := c.nextFrame()
 		require.Equal(c.t, id, f.GetWatch())
 		require.NotNil(c.t, f.GetEvents(), "%v", f)
 		for _, e := range f.GetEvents().GetEvents() {
@@ -183,9 +183,9 @@ func (c *client) events(id uint64, n int) []string {
 	return got
 }
 
-func (c *client) ended(id uint64) *lockstepv1.WatchEnded {
+func (c *fakeClient) requireEnded(id uint64) *lockstepv1.WatchEnded {
 	c.t.Helper()
-	f := c.next()
+	f := c.nextFrame()
 	require.Equal(c.t, id, f.GetWatch())
 	require.NotNil(c.t, f.GetEnded(), "%v", f)
 	return f.GetEnded()

@@ -25,60 +25,59 @@ type Hub struct {
 	cfg Config
 
 	mu sync.RWMutex
-	// ring is a ring buffer of the events with sequence numbers in [first, next). It is divided into
+	// ring is a ring buffer of the events with sequence numbers in [firstSeq, nextSeq). It is divided into
 	// chunks that are allocated on first use.
-	ring        []*[chunkEvents]engine.Event
-	first, next uint64
-	bytes       int
-	// forgotten is the position of the last event dropped from the history. Watches cannot resume from
+	ring              []*[eventsPerChunk]engine.Event
+	firstSeq, nextSeq uint64
+	historyBytes      int
+	// lastDropped is the position of the last event dropped from the history. Watches cannot resume from
 	// an earlier position.
-	forgotten engine.Position
-	// head is the position up to which the hub has seen every event.
-	head   engine.Position
-	clocks replica.Clocks
-	// after is indexed by path prefix hash (see marksOf). Each element is one more than the sequence
+	lastDropped engine.Position
+	// headPosition is the position up to which the hub has seen every event.
+	headPosition engine.Position
+	wallClocks   replica.WallClockMap
+	// endSeqByBucket is indexed by path prefix hash (see forEachPrefixBucket). Each element is one more than the sequence
 	// number of the latest event under a prefix with that hash. It is unreliable for sequence numbers
-	// below unknown, because restoring a snapshot skips events.
-	after   [marks]uint64
-	unknown uint64
-	// routes is the current routing table, or nil if there is none. rerouted is one more than the
+	// below bucketsValidFrom, because restoring a snapshot skips events.
+	endSeqByBucket   [prefixBucketCount]uint64
+	bucketsValidFrom uint64
+	// routes is the current routing table, or nil if there is none. routeChangeEndSeq is one more than the
 	// sequence number of the last event that changed it.
-	routes   *routes.Table
-	rerouted uint64
-	// changed is closed when an event is added. It is nil when there are no waiters.
-	changed chan struct{}
-	stats   Stats
-	// watches counts the watches of each principal.
-	watches map[string]int
-	// streams holds the usage of each stream that has watches.
-	streams map[*usage]struct{}
-	// named holds the streams that have a WatchSet.stream_id.
-	named map[streamKey]*namedStream
+	routes            *routes.Table
+	routeChangeEndSeq uint64
+	// changedCh is closed when an event is added. It is nil when there are no waiters.
+	changedCh          chan struct{}
+	stats              Stats
+	watchesByPrincipal map[string]int
+	// streamUsages holds the usage of each stream that has watches.
+	streamUsages map[*streamUsage]struct{}
+	// namedStreams holds the streams that have a WatchSet.stream_id.
+	namedStreams map[streamKey]*namedStream
 
-	// workers limits how many streams can run concurrently, to leave CPU time for requests. A stream
+	// workerSlots limits how many streams can run concurrently, to leave CPU time for requests. A stream
 	// holds a worker slot for one time slice, and releases it before waiting or writing.
-	workers *fairshare.FairSemaphore
-	// scratches holds one buffer per worker slot.
-	scratches chan *scratch
-	limiter   *workLimiter
+	workerSlots *fairshare.FairSemaphore
+	// scratchPool holds one buffer per worker slot.
+	scratchPool chan *scratchBuffers
+	limiter     *cpuLimiter
 }
 
 // Stats holds a Hub's counters.
 type Stats struct {
-	// Kept is the number of buffered events.
-	Kept uint64
-	// Bytes is the approximate size of the buffered events.
-	Bytes int
-	// Watches is the number of open watches.
-	Watches int
-	// TooSlow counts the watches that were closed because the client fell behind.
-	TooSlow uint64
+	// BufferedEvents is the number of buffered events.
+	BufferedEvents uint64
+	// BufferedBytes is the approximate size of the buffered events.
+	BufferedBytes int
+	// OpenWatches is the number of open watches.
+	OpenWatches int
+	// SlowWatchesClosed counts the watches that were closed because the client fell behind.
+	SlowWatchesClosed uint64
 }
 
 var _ replica.Sink = (*Hub)(nil)
 
-// chunkEvents is the number of events per ring buffer allocation.
-const chunkEvents = 64
+// eventsPerChunk is the number of events per ring buffer allocation.
+const eventsPerChunk = 64
 
 // New returns a Hub for a replica that has applied nothing yet. The caller must subscribe it before
 // Raft is opened, so that the log entries replayed after a restart fill the history.
@@ -86,119 +85,121 @@ func New(cfg Config) (*Hub, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	turns := max(1, runtime.GOMAXPROCS(0)/2)
+	workers := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
-		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
-		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns),
-		limiter: newWorkLimiter(), named: make(map[streamKey]*namedStream), streams: make(map[*usage]struct{}),
+		cfg: cfg, ring: make([]*[eventsPerChunk]engine.Event, min(cfg.MaxHistoryEvents, cfg.MaxHistoryBytes/eventOverheadBytes)/eventsPerChunk+1),
+		watchesByPrincipal: make(map[string]int), workerSlots: fairshare.NewFairSemaphore(workers), scratchPool: make(chan *scratchBuffers, workers),
+		limiter: newCPULimiter(), namedStreams: make(map[streamKey]*namedStream), streamUsages: make(map[*streamUsage]struct{}),
 	}
-	for range turns {
-		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
+	for range workers {
+		h.scratchPool <- &scratchBuffers{events: make([]engine.Event, 0, eventsPerRead)}
 	}
 	return h, nil
 }
 
-// Applied implements replica.Sink.
-func (h *Hub) Applied(_ *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (h *Hub) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range a.Outcome.Events {
 		e := &a.Outcome.Events[i]
 		if i == 0 || e.Time != a.Outcome.Events[i-1].Time {
-			h.clocks.Note(e.Time, a.ProposedAt)
+			h.wallClocks.Record(e.Time, a.ProposedAt)
 		}
-		h.add(e)
+		h.appendEvent(e)
 	}
-	h.head = engine.Position{Index: a.Entry.Index}
+	h.headPosition = engine.Position{Index: a.Entry.Index}
 	if n := len(a.Outcome.Events); n > 0 {
-		h.head = a.Outcome.Events[n-1].Position
+		h.headPosition = a.Outcome.Events[n-1].Position
 	}
-	h.signal()
+	h.wakeWaiters()
 }
 
-// Restored implements replica.Sink. It drops the history, because a snapshot does not contain the
+// OnRestore implements replica.Sink. It drops the history, because a snapshot does not contain the
 // events that led to its state.
-func (h *Hub) Restored(e *engine.Engine) {
+func (h *Hub) OnRestore(e *engine.Engine) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.first < h.next {
+	if h.firstSeq < h.nextSeq {
 		testprobe.Reached(testprobe.WatchHistoryRestored)
 	}
-	for h.first < h.next {
-		h.drop()
+	for h.firstSeq < h.nextSeq {
+		h.dropOldestEvent()
 	}
 	// Skip a sequence number, so that readers waiting for the next event notice the gap.
-	h.first++
-	h.next = h.first
-	h.unknown = h.next
-	h.head = endOf(e.Index())
-	h.forgotten = h.head
-	h.signal()
+	h.firstSeq++
+	h.nextSeq = h.firstSeq
+	h.bucketsValidFrom = h.nextSeq
+	h.headPosition = entryEndPosition(e.Index())
+	h.lastDropped = h.headPosition
+	h.wakeWaiters()
 	h.routes = e.Routes()
 }
 
-// endOf returns the position after all events of an entry.
-func endOf(index uint64) engine.Position {
+// entryEndPosition returns the position after all events of an entry.
+func entryEndPosition(index uint64) engine.Position {
 	return engine.Position{Index: index, Ordinal: math.MaxUint32}
 }
 
-// clock converts a log time to wall-clock time, or returns zero if it is unknown.
-func (h *Hub) clock(at engine.LogTime) time.Time {
+// wallTimeAt converts a log time to wall-clock time, or returns zero if it is unknown.
+func (h *Hub) wallTimeAt(at engine.LogTime) time.Time {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.clocks.At(at)
+	return h.wallClocks.WallTimeAt(at)
 }
 
-func (h *Hub) marks() []replica.ClockMark {
+func (h *Hub) clockMarks() []replica.ClockMark {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.clocks.Marks()
+	return h.wallClocks.Marks()
 }
 
-func (h *Hub) add(e *engine.Event) {
-	size := sizeOf(e)
-	for h.first < h.next && (h.next-h.first >= uint64(h.cfg.Events) || h.bytes+size > h.cfg.Bytes) {
-		h.drop()
+func (h *Hub) appendEvent(e *engine.Event) {
+	size := eventSize(e)
+	for h.firstSeq < h.nextSeq && (h.nextSeq-h.firstSeq >= uint64(h.cfg.MaxHistoryEvents) || h.historyBytes+size > h.cfg.MaxHistoryBytes) {
+		h.dropOldestEvent()
 	}
-	if c := h.chunk(h.next); h.ring[c] == nil {
-		h.ring[c] = new([chunkEvents]engine.Event)
+	if c := h.chunkIndex(h.nextSeq); h.ring[c] == nil {
+		h.ring[c] = new([eventsPerChunk]engine.Event)
 	}
-	*h.at(h.next) = *e
-	h.next++
-	marksOf(e.Path, func(m uint16) { h.after[m] = h.next })
-	h.bytes += size
+	*h.eventAt(h.nextSeq) = *e
+	h.nextSeq++
+	forEachPrefixBucket(e.Path, func(m uint16) { h.endSeqByBucket[m] = h.nextSeq })
+	h.historyBytes += size
 	if e.Routes != nil {
-		h.routes, h.rerouted = e.Routes.After, h.next
+		h.routes, h.routeChangeEndSeq = e.Routes.After, h.nextSeq
 	}
 }
 
-func (h *Hub) drop() {
-	oldest := h.at(h.first)
-	h.forgotten = oldest.Position
-	h.bytes -= sizeOf(oldest)
+func (h *Hub) dropOldestEvent() {
+	oldest := h.eventAt(h.firstSeq)
+	h.lastDropped = oldest.Position
+	h.historyBytes -= eventSize(oldest)
 	*oldest = engine.Event{}
-	h.first++
+	h.firstSeq++
 }
 
-func (h *Hub) chunk(number uint64) uint64 { return number / chunkEvents % uint64(len(h.ring)) }
+func (h *Hub) chunkIndex(seq uint64) uint64 { return seq / eventsPerChunk % uint64(len(h.ring)) }
 
-func (h *Hub) at(number uint64) *engine.Event { return &h.ring[h.chunk(number)][number%chunkEvents] }
-
-func sizeOf(e *engine.Event) int {
-	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.SizeBytes() + routesBytes(e.Routes)
+func (h *Hub) eventAt(seq uint64) *engine.Event {
+	return &h.ring[h.chunkIndex(seq)][seq%eventsPerChunk]
 }
 
-func valueBytes(v *engine.Value) int {
+func eventSize(e *engine.Event) int {
+	return eventOverheadBytes + len(e.Path) + len(e.Name) + valueSize(e.Value) + e.Source.SizeBytes() + routeChangeSize(e.Routes)
+}
+
+func valueSize(v *engine.Value) int {
 	if v == nil {
 		return 0
 	}
-	return valueRecord + len(v.Data)
+	return valueOverheadBytes + len(v.Data)
 }
 
-func (h *Hub) signal() {
-	if h.changed != nil {
-		close(h.changed)
-		h.changed = nil
+func (h *Hub) wakeWaiters() {
+	if h.changedCh != nil {
+		close(h.changedCh)
+		h.changedCh = nil
 	}
 }
 
@@ -207,84 +208,84 @@ func (h *Hub) signal() {
 func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if after.Compare(h.forgotten) < 0 {
+	if after.Compare(h.lastDropped) < 0 {
 		testprobe.Reached(testprobe.WatchHistoryGone)
-		return 0, &HistoryGoneError{Oldest: h.forgotten}
+		return 0, &HistoryGoneError{OldestPosition: h.lastDropped}
 	}
-	kept := int(h.next - h.first)
+	kept := int(h.nextSeq - h.firstSeq)
 	n := sort.Search(kept, func(i int) bool {
-		return h.at(h.first+uint64(i)).Position.Compare(after) > 0
+		return h.eventAt(h.firstSeq+uint64(i)).Position.Compare(after) > 0
 	})
 	if n < kept {
 		testprobe.Reached(testprobe.WatchResumedInHistory)
 	}
-	return h.first + uint64(n), nil
+	return h.firstSeq + uint64(n), nil
 }
 
-// Read copies events into buffer, starting at the given sequence number. It also returns the next
-// sequence number to read and the position that the caller has reached, which is Head if there are no
-// more events. It returns ErrGap if the events have been dropped.
-func (h *Hub) Read(from uint64, buffer []engine.Event) (events []engine.Event, next uint64, through engine.Position, err error) {
+// ReadEvents copies events into buffer, starting at the given sequence number. It also returns the next
+// sequence number to read and the position that the caller has reached, which is HeadPosition if there are no
+// more events. It returns ErrEventsDropped if the events have been dropped.
+func (h *Hub) ReadEvents(from uint64, buffer []engine.Event) (events []engine.Event, next uint64, through engine.Position, err error) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if from < h.first {
-		return nil, 0, engine.Position{}, ErrGap
+	if from < h.firstSeq {
+		return nil, 0, engine.Position{}, ErrEventsDropped
 	}
 	events = buffer[:0]
-	for next = from; next < h.next && len(events) < cap(buffer); next++ {
-		events = append(events, *h.at(next))
+	for next = from; next < h.nextSeq && len(events) < cap(buffer); next++ {
+		events = append(events, *h.eventAt(next))
 	}
-	if next == h.next {
-		return events, next, h.head, nil
+	if next == h.nextSeq {
+		return events, next, h.headPosition, nil
 	}
 	return events, next, events[len(events)-1].Position, nil
 }
 
-// Skip lets a stream skip irrelevant events, even if they have been dropped from the history. prefixes
+// SkipUnmatchedEvents lets a stream skip irrelevant events, even if they have been dropped from the history. prefixes
 // holds the hashes of the watched prefixes. If no event at or after from matches them or changes the
-// routing table, Skip returns the next sequence number, the head position and true.
-func (h *Hub) Skip(from uint64, prefixes []uint16) (next uint64, through engine.Position, nothing bool) {
+// routing table, it returns the next sequence number, the head position and true.
+func (h *Hub) SkipUnmatchedEvents(from uint64, prefixes []uint16) (next uint64, through engine.Position, ok bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if from < max(h.unknown, h.rerouted) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.after[m] > from }) {
+	if from < max(h.bucketsValidFrom, h.routeChangeEndSeq) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.endSeqByBucket[m] > from }) {
 		return 0, engine.Position{}, false
 	}
-	return h.next, h.head, true
+	return h.nextSeq, h.headPosition, true
 }
 
-// Wait returns a channel that is closed when the event with the given sequence number may be
+// NotifyOnEvent returns a channel that is closed when the event with the given sequence number may be
 // available. It returns nil if that event has already been added.
-func (h *Hub) Wait(next uint64) <-chan struct{} {
+func (h *Hub) NotifyOnEvent(next uint64) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if next < h.next {
+	if next < h.nextSeq {
 		return nil
 	}
-	if h.changed == nil {
-		h.changed = make(chan struct{})
+	if h.changedCh == nil {
+		h.changedCh = make(chan struct{})
 	}
-	return h.changed
+	return h.changedCh
 }
 
-// end returns the sequence number that will be assigned to the next event.
-func (h *Hub) end() uint64 {
+// nextEventSeq returns the sequence number that will be assigned to the next event.
+func (h *Hub) nextEventSeq() uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.next
+	return h.nextSeq
 }
 
-// Oldest returns the oldest position from which a watch can resume.
-func (h *Hub) Oldest() engine.Position {
+// OldestPosition returns the oldest position from which a watch can resume.
+func (h *Hub) OldestPosition() engine.Position {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.forgotten
+	return h.lastDropped
 }
 
-// Head returns the position up to which this node has seen every event.
-func (h *Hub) Head() engine.Position {
+// HeadPosition returns the position up to which this node has seen every event.
+func (h *Hub) HeadPosition() engine.Position {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.head
+	return h.headPosition
 }
 
 // Stats returns the current counters.
@@ -292,17 +293,17 @@ func (h *Hub) Stats() Stats {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	stats := h.stats
-	stats.Kept, stats.Bytes = h.next-h.first, h.bytes
+	stats.BufferedEvents, stats.BufferedBytes = h.nextSeq-h.firstSeq, h.historyBytes
 	return stats
 }
 
-// Measure reports the usage of the watch limits, and of the quotas in acl, which may be nil.
-func (h *Hub) Measure(r capacity.Report, acl *authz.ACL) {
+// MeasureCapacity reports the usage of the watch limits, and of the quotas in acl, which may be nil.
+func (h *Hub) MeasureCapacity(r capacity.Report, acl *authz.ACL) {
 	var stream, top capacity.Top
 	h.mu.RLock()
-	total, watches := h.stats.Watches, maps.Clone(h.watches)
-	for u := range h.streams {
-		stream = stream.Max(capacity.Principal(u.principal, int64(u.watches)))
+	total, watches := h.stats.OpenWatches, maps.Clone(h.watchesByPrincipal)
+	for u := range h.streamUsages {
+		stream = stream.Max(capacity.Principal(u.principal, int64(u.watchCount)))
 	}
 	h.mu.RUnlock()
 	for principal, n := range watches {
@@ -310,74 +311,73 @@ func (h *Hub) Measure(r capacity.Report, acl *authz.ACL) {
 		top = top.Max(own)
 		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}
-	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.Watches))
+	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.MaxStreamWatches))
 	fairshare.Observe(r, capacity.Watches, top, int64(total), maxWatches)
 }
 
-// usage tracks one stream's watch count. Hub.mu guards watches and released.
-type usage struct {
-	principal string
-	watches   int
-	// released is set once the stream is closed or replaced and its watches no longer count toward limits.
-	released bool
+// streamUsage tracks one stream's watch count. Hub.mu guards watchCount and isReleased.
+type streamUsage struct {
+	principal  string
+	watchCount int
+	// isReleased is set once the stream is closed or replaced and its watches no longer count toward limits.
+	isReleased bool
 }
 
-// enter registers a new watch. It returns an error if that would exceed the quota or the
+// registerWatch registers a new watch. It returns an error if that would exceed the quota or the
 // node's limit. A quota of 0 means unlimited.
-func (h *Hub) enter(u *usage, quota uint32, operator func() bool) error {
+func (h *Hub) registerWatch(u *streamUsage, quota uint32, operator func() bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	principal, own := u.principal, h.watches[u.principal]
+	principal, own := u.principal, h.watchesByPrincipal[u.principal]
 	switch {
 	case quota > 0 && own >= int(quota):
 		return fmt.Errorf("%q has reached its quota of watches on this node (%d open): stop a watch or ask an operator to raise the quota",
 			principal, own)
-	case !fairshare.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
+	case !fairshare.FitsOperator(int64(own), 1, int64(h.stats.OpenWatches), maxWatches, operator):
 		return fmt.Errorf("%q has reached its current limit of %d watches on this node (maximum %d): "+
 			"stop unused watches, watch a common prefix, or use another node",
 			principal, own, maxWatches)
 	}
-	h.addLocked(u, 1)
+	h.addWatchCountLocked(u, 1)
 	return nil
 }
 
-// leave unregisters a watch.
-func (h *Hub) leave(u *usage) {
+func (h *Hub) unregisterWatch(u *streamUsage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.addLocked(u, -1)
+	h.addWatchCountLocked(u, -1)
 }
 
-// release stops counting a stream's watches toward the limits. It is idempotent.
-func (h *Hub) release(u *usage) {
+// releaseUsage stops counting a stream's watches toward the limits. It is idempotent.
+func (h *Hub) releaseUsage(u *streamUsage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.releaseLocked(u)
+	h.releaseUsageLocked(u)
 }
 
-func (h *Hub) releaseLocked(u *usage) {
-	h.addLocked(u, -u.watches)
-	u.released = true
+func (h *Hub) releaseUsageLocked(u *streamUsage) {
+	h.addWatchCountLocked(u, -u.watchCount)
+	u.isReleased = true
 }
 
-func (h *Hub) addLocked(u *usage, watches int) {
-	if u.released {
+func (h *Hub) addWatchCountLocked(u *streamUsage, watches int) {
+	if u.isReleased {
 		return
 	}
-	u.watches += watches
-	if u.watches > 0 {
-		h.streams[u] = struct{}{}
+	u.watchCount += watches
+	if u.watchCount > 0 {
+		h.streamUsages[u] = struct{}{}
 	} else {
-		delete(h.streams, u)
+		delete(h.streamUsages, u)
 	}
-	h.stats.Watches += watches
-	h.watches[u.principal] += watches
-	if h.watches[u.principal] == 0 {
-		delete(h.watches, u.principal)
+	h.stats.OpenWatches += watches
+	h.watchesByPrincipal[u.principal] += watches
+	if h.watchesByPrincipal[u.principal] == 0 {
+		delete(h.watchesByPrincipal, u.principal)
 	}
 }
 
-func (h *Hub) count(f func(*Stats)) {
+func (h *Hub) updateStats(f func(*Stats)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f(&h.stats)

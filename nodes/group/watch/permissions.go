@@ -12,33 +12,33 @@ import (
 
 // refreshPermissions reloads the watcher's permissions after an ACL change and closes watches that it
 // can no longer read. ACL changes generate an event, so they take effect immediately.
-func (p *pump) refreshPermissions() {
+func (p *eventPump) refreshPermissions() {
 	list := p.deps.ACL()
 	if list == p.acl {
 		return
 	}
-	p.acl, p.of = list, list.PermissionsOf(p.deps.Principal)
-	for _, id := range p.ids() {
-		if w := p.watches[id]; !p.covers(w.prefix, w.exact) {
-			p.end(id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.forbids(w.prefix))
+	p.acl, p.permissions = list, list.PermissionsOf(p.deps.Principal)
+	for _, id := range p.sortedWatchIDs() {
+		if w := p.watchesByID[id]; !p.canReadAny(w.prefix, w.isExact) {
+			p.endWatch(id, lockstepv1.WatchEnded_REASON_FORBIDDEN, p.permissionDeniedDetail(w.prefix))
 		}
 	}
 }
 
-// covers reports whether the watcher has read permission on at least one of the watched paths.
-func (p *pump) covers(prefix string, exact bool) bool {
+// canReadAny reports whether the watcher has read permission on at least one of the watched paths.
+func (p *eventPump) canReadAny(prefix string, exact bool) bool {
 	if exact {
-		return p.of.Allows(authz.Read, prefix)
+		return p.permissions.Allows(authz.Read, prefix)
 	}
-	return len(p.of.ReadableSpans(prefix)) > 0
+	return len(p.permissions.ReadableSpans(prefix)) > 0
 }
 
-func (p *pump) forbids(prefix string) string {
+func (p *eventPump) permissionDeniedDetail(prefix string) string {
 	return fmt.Sprintf("%q needs the read permission on %s", p.deps.Principal, prefix)
 }
 
-// visible reports whether a principal may see an event. Session and cluster-wide events require read
+// isEventVisible reports whether a principal may see an event. Session and cluster-wide events require read
 // permission on the root, except for leader changes, which are visible to everyone.
-func visible(of *authz.PrincipalAccess, e *engine.Event) bool {
-	return of == nil || e.Kind == engine.EventLeadershipBegan || of.Allows(authz.Read, cmp.Or(e.Path, lockpath.Root))
+func isEventVisible(permissions *authz.PrincipalAccess, e *engine.Event) bool {
+	return permissions == nil || e.Kind == engine.EventLeadershipBegan || permissions.Allows(authz.Read, cmp.Or(e.Path, lockpath.Root))
 }

@@ -16,69 +16,69 @@ import (
 // restart with a new snapshot.
 
 // routesBefore returns the routing table in effect just before the given event, or nil if there was none.
-func (h *Hub) routesBefore(number uint64) *routes.Table {
+func (h *Hub) routesBefore(seq uint64) *routes.Table {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.routes.Removed() {
 		return h.routes // a removed cluster does not replay its history
 	}
-	for n := max(number, h.first); n < h.rerouted; n++ {
-		if change := h.at(n).Routes; change != nil {
+	for n := max(seq, h.firstSeq); n < h.routeChangeEndSeq; n++ {
+		if change := h.eventAt(n).Routes; change != nil {
 			return change.Before
 		}
 	}
 	return h.routes
 }
 
-// served reports whether this cluster serves the watch's prefix. As with reads, every active cluster
+// isServedByCluster reports whether this cluster serves the watch's prefix. As with reads, every active cluster
 // serves "/" and any namespace that is spread across clusters.
-func (w *watch) served() bool {
+func (w *activeWatch) isServedByCluster() bool {
 	if w.routes != nil && (w.prefix == lockpath.Root || w.routes.Routes.IsSpread(w.prefix)) {
 		return w.routes.Active && !w.routes.Removed()
 	}
 	return w.routes.Serves(w.prefix)
 }
 
-// isForeign reports whether the event's path belongs to another cluster. This happens when a restored
+// isForeignEvent reports whether the event's path belongs to another cluster. This happens when a restored
 // cluster releases old grants on paths that have since moved.
-func (w *watch) isForeign(e *engine.Event) bool {
+func (w *activeWatch) isForeignEvent(e *engine.Event) bool {
 	return len(e.Path) > len(lockpath.Root) && !w.routes.Serves(e.Path)
 }
 
-// reroute applies a routing change and reports whether the watch can continue. The change applies even if the
+// applyRouteChange applies a routing change and reports whether the watch can continue. The change applies even if the
 // watcher resumed from a later position, because WatchStarted described the routes before the change.
-func (w *watch) reroute(e *engine.Event) bool {
+func (w *activeWatch) applyRouteChange(e *engine.Event) bool {
 	w.routes = e.Routes.After
-	return w.served() && !e.Routes.Concerns(w.prefix)
+	return w.isServedByCluster() && !e.Routes.Concerns(w.prefix)
 }
 
-// reroute closes the watches affected by a routing change. It does so even if the watcher cannot read
+// closeReroutedWatches closes the watches affected by a routing change. It does so even if the watcher cannot read
 // the moved paths, since it may be granted access later. All pending events must have been sent.
-func (p *pump) reroute(number uint64, e *engine.Event) {
-	for _, id := range p.ids() {
-		if w := p.watches[id]; number >= w.from && !w.reroute(e) {
-			p.remove(id)
-			p.moved(w)
+func (p *eventPump) closeReroutedWatches(seq uint64, e *engine.Event) {
+	for _, id := range p.sortedWatchIDs() {
+		if w := p.watchesByID[id]; seq >= w.startSeq && !w.applyRouteChange(e) {
+			p.removeWatch(id)
+			p.sendMoved(w)
 		}
 	}
 }
 
-// rejectForeign rejects a new watch on a prefix that this cluster does not serve.
-func (p *pump) rejectForeign(w *watch) {
-	if p.hub.Head().Index < w.after.Index {
-		p.ended(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "this node is behind the requested position and does not serve the prefix; retry")
+// rejectUnservedWatch rejects a new watch on a prefix that this cluster does not serve.
+func (p *eventPump) rejectUnservedWatch(w *activeWatch) {
+	if p.hub.HeadPosition().Index < w.startAfter.Index {
+		p.sendWatchEnded(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "this node is behind the requested position and does not serve the prefix; retry")
 		return
 	}
-	p.moved(w)
+	p.sendMoved(w)
 }
 
-// moved notifies the watcher that a watch was closed or rejected because of routing.
-func (p *pump) moved(w *watch) {
-	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.Oldest())}
+// sendMoved notifies the watcher that a watch was closed or rejected because of routing.
+func (p *eventPump) sendMoved(w *activeWatch) {
+	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, OldestPosition: protoconv.Position(p.hub.OldestPosition())}
 	switch {
 	case !w.routes.Active:
 		end.Detail = routes.InactiveDetail
-	case w.served(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
+	case w.isServedByCluster(), w.routes.Awaits(w.routes.Routes.Find(w.prefix)):
 		end.Detail = "watched paths have moved between clusters; restart the watch with a listing"
 	default:
 		owner, _ := w.routes.Clusters.Find(w.routes.Routes.Find(w.prefix).Cluster)
@@ -86,24 +86,24 @@ func (p *pump) moved(w *watch) {
 		end.Detail = fmt.Sprintf("cluster %s owns the path; restart the watch there with a listing (%s)",
 			owner.Name, strings.Join(owner.Addresses, ", "))
 	}
-	p.send(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
+	p.bufferFrame(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
 }
 
 // partialRoutes returns the routing table to send to the watcher if other clusters may serve some of
 // the watched paths, and nil otherwise. Unlike protoconv.RoutesIfPartiallyServed, it uses the table saved in the
 // watch, because the state at the watch's starting position may no longer be available.
-func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
+func (p *eventPump) partialRoutes(w *activeWatch) *lockstepv1.RouteTable {
 	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesAll(w.prefix) {
 		return nil
 	}
 	table := *w.routes
-	table.Routes = table.Routes.Redact(func(namespace string) bool { return p.covers(namespace, false /* exact */) })
+	table.Routes = table.Routes.Redact(func(namespace string) bool { return p.canReadAny(namespace, false /* exact */) })
 	return protoconv.RouteTable(&table)
 }
 
-func routesBytes(change *routes.Change) int {
+func routeChangeSize(change *routes.Change) int {
 	if change == nil {
 		return 0
 	}
-	return routeRecord * (len(change.After.Routes) + len(change.After.Clusters))
+	return routeEntryBytes * (len(change.After.Routes) + len(change.After.Clusters))
 }

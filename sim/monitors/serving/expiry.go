@@ -40,7 +40,7 @@ func (l *leadership) inheritSessions(e *engine.Engine) {
 }
 
 // checkDecisions checks that an entry does not expire a session or mark it unresponsive too early.
-func (l *leadership) checkDecisions(a *replica.Applied) {
+func (l *leadership) checkDecisions(a *replica.AppliedEntry) {
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
 		id := uint64(ev.Session)

@@ -96,7 +96,7 @@ func (l *leadership) adoptConfiguration() {
 	}
 }
 
-func (l *leadership) apply(e *engine.Engine, a *replica.Applied, voters func() []string) {
+func (l *leadership) apply(e *engine.Engine, a *replica.AppliedEntry, voters func() []string) {
 	l.checkUndecided(e, l.proposed[a.Entry.Index]-l.committed)
 	l.committed = l.proposed[a.Entry.Index]
 	delete(l.proposed, a.Entry.Index)

@@ -95,7 +95,7 @@ func (s *sessionLog) itemsThrough(index uint64) int {
 }
 
 // add records an entry the first time any node applies it. e is the resulting state.
-func (l *log) add(e *engine.Engine, a *replica.Applied) {
+func (l *log) add(e *engine.Engine, a *replica.AppliedEntry) {
 	if a.Entry.Index <= l.index {
 		return
 	}

@@ -79,7 +79,7 @@ func (m *Monitor) Storing(name string, entries []*raft.Log) {
 
 // Applied is called before a node acts on an applied entry. name is empty if the entry is applied
 // during a restore. voters returns the voters in the node's latest Raft configuration.
-func (m *Monitor) Applied(name string, e *engine.Engine, a *replica.Applied, voters func() []string) {
+func (m *Monitor) Applied(name string, e *engine.Engine, a *replica.AppliedEntry, voters func() []string) {
 	m.log.add(e, a)
 	n := m.nodes[name]
 	if n == nil {

@@ -37,11 +37,11 @@ type site struct {
 	off, partitioned bool
 }
 
-func (s *site) Applied(e *engine.Engine, a *replica.Applied) {
+func (s *site) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	s.checker.checkEntry(s.incarnation, e, a.Outcome.Events)
 }
 
-func (*site) Restored(*engine.Engine) {}
+func (*site) OnRestore(*engine.Engine) {}
 
 func (s *site) hasLeader() bool { return s.CurrentLeader() != "" }
 
@@ -127,7 +127,7 @@ func (w *world) newSite(name string) *site {
 }
 
 // install replaces a site's disks, and starts a new incarnation. saved is nil for an empty cluster.
-func (w *world) install(s *site, origin string, saved *recovery.State) {
+func (w *world) install(s *site, origin string, saved *recovery.SavedState) {
 	s.powerOff()
 	s.soleVoter = raftwire.Server{}
 	s.incarnation = w.newIncarnation(s.Name(), origin)
@@ -144,7 +144,7 @@ func (w *world) install(s *site, origin string, saved *recovery.State) {
 	}
 	time.Sleep(time.Second) // like lockstepd, wait because epochs have one-second resolution
 	if saved != nil {
-		_, err := recovery.Begin(storesOf(s.Store(s.nodes[0])), *saved, recovery.Config{
+		_, err := recovery.BeginEpoch(storesOf(s.Store(s.nodes[0])), *saved, recovery.Config{
 			Cluster: s.Name(), Node: s.nodes[0], Federation: federationName, Members: members, Now: time.Now(), Rand: w.rand,
 		})
 		require.NoError(w.t, err)
@@ -226,7 +226,7 @@ func (w *world) restore() {
 	header, state, err := backup.Read(strings.NewReader(saved.data))
 	require.NoError(w.t, err)
 	w.logf("restore the backup of %s from %s", name, header.Saved.Format("04:05.000"))
-	w.install(s, "restored", &recovery.State{Engine: state, Index: header.Index, Term: header.Term, Saved: header.Saved})
+	w.install(s, "restored", &recovery.SavedState{Engine: state, Index: header.Index, Term: header.Term, SavedAt: header.Saved})
 	w.expectRevoked(s.incarnation, saved.revoked)
 }
 
@@ -234,12 +234,12 @@ func (w *world) restore() {
 func (w *world) recoverNode() {
 	old := w.current[w.anyName()]
 	node := pick(w, old.nodes...)
-	state, _, err := recovery.Read(storesOf(old.Store(node).Clone()), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
+	state, _, err := recovery.ReadSavedState(storesOf(old.Store(node).Clone()), engine.DefaultLimits(), slog.New(slog.DiscardHandler))
 	if err != nil {
-		require.ErrorIs(w.t, err, recovery.ErrEmpty)
+		require.ErrorIs(w.t, err, recovery.ErrNoData)
 		return
 	}
-	state.Saved = time.Now()
+	state.SavedAt = time.Now()
 	w.logf("recover from the disk of %s", node)
 	w.install(w.replacementSite(old.Name()), "recovered", &state)
 }

@@ -98,7 +98,7 @@ func newLed(m *Metrics) leaderMetrics {
 }
 
 // ObserveLeaderApply implements nodes.MetricsObserver.
-func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.Applied, now engine.LogTime) {
+func (m *Metrics) ObserveLeaderApply(_ *engine.Engine, a *replica.AppliedEntry, now engine.LogTime) {
 	l := &m.led
 	closed := a.Entry.Time
 	if closed == 0 {

@@ -17,7 +17,7 @@ import (
 func BenchmarkLed(b *testing.B) {
 	m := New()
 	const pairs = 16
-	a := &replica.Applied{Entry: engine.Entry{Batch: engine.Batch{Time: 1}}}
+	a := &replica.AppliedEntry{Entry: engine.Entry{Batch: engine.Batch{Time: 1}}}
 	for range pairs {
 		a.Entry.Commands = append(a.Entry.Commands, &engine.Acquire{Path: "/bench/1"}, &engine.Release{Path: "/bench/1"})
 		a.Outcome.Results = append(a.Outcome.Results, &engine.Granted{}, &engine.Released{})
@@ -37,7 +37,7 @@ func BenchmarkScrape(b *testing.B) {
 	m := New()
 	for i := range 2 * MaxNamespaces {
 		m.ObserveLeaderApply(nil,
-			&replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
+			&replica.AppliedEntry{Outcome: engine.ApplyResult{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
 	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Problems: func() health.Problems { return nil },

@@ -93,11 +93,11 @@ func (m *Metrics) Handler() http.Handler {
 	})
 }
 
-// Heartbeat implements nodes.MetricsObserver.
-func (m *Metrics) Heartbeat(took time.Duration) { m.heartbeats.Observe(took.Seconds()) }
+// ObserveHeartbeat implements nodes.MetricsObserver.
+func (m *Metrics) ObserveHeartbeat(took time.Duration) { m.heartbeats.Observe(took.Seconds()) }
 
-// Expiry implements nodes.MetricsObserver.
-func (m *Metrics) Expiry(late time.Duration) { m.expiries.Observe(late.Seconds()) }
+// ObserveExpiry implements nodes.MetricsObserver.
+func (m *Metrics) ObserveExpiry(late time.Duration) { m.expiries.Observe(late.Seconds()) }
 
 // Backups updates the scheduled backup metrics. The caller must not modify state afterward.
 func (m *Metrics) Backups(state *lockstepv1.ScheduledBackups) { m.backups.Store(state) }

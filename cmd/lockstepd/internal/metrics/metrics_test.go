@@ -145,7 +145,7 @@ func TestBackupMetrics(t *testing.T) {
 func TestNamespacesAreBounded(t *testing.T) {
 	m := New()
 	for i := range 10 * MaxNamespaces {
-		m.ObserveLeaderApply(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: []engine.Event{
+		m.ObserveLeaderApply(nil, &replica.AppliedEntry{Outcome: engine.ApplyResult{Events: []engine.Event{
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d/a/b", i)},
 			{Kind: engine.EventGranted, Path: fmt.Sprintf("/n%d", i)},
 		}}}, 0)
@@ -263,7 +263,7 @@ func TestRunAndRateLimitMetrics(t *testing.T) {
 		c := nodestest.Start(t, nodestest.Config{Nodes: 1})
 		defer c.Stop()
 		request := &engine.TakePermits{Limits: []engine.RateLimit{{Path: "/api/login"}}}
-		applied := &replica.Applied{Outcome: engine.ApplyResult{
+		applied := &replica.AppliedEntry{Outcome: engine.ApplyResult{
 			Results: []engine.Result{
 				&engine.RateDecision{Allowed: true}, &engine.RateDecision{Queued: true}, &engine.RateDecision{}, &engine.RateDecision{},
 			},

@@ -72,11 +72,11 @@ func (r *reading) report(metric declare) {
 		float64(s.FailedValidations))
 	counter("lockstep_audit_lost_total",
 		"Total number of audit records dropped because of overload or write errors.", float64(s.AuditRecordsLost))
-	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.", float64(s.Watches.TooSlow))
-	counter("lockstep_log_written_bytes_total", "Total bytes of entries written to the Raft log.", float64(s.Raft.LogBytes))
-	counter("lockstep_snapshots_received_total", "Total number of snapshots received from the leader to catch up.", float64(s.Raft.Installs))
+	counter("lockstep_watches_dropped_total", "Total number of watches closed because the client was too slow.", float64(s.Watches.SlowWatchesClosed))
+	counter("lockstep_log_written_bytes_total", "Total bytes of entries written to the Raft log.", float64(s.Raft.LogBytesWritten))
+	counter("lockstep_snapshots_received_total", "Total number of snapshots received from the leader to catch up.", float64(s.Raft.SnapshotsReceived))
 	gauge("lockstep_disk_slow_write_seconds",
-		"Duration of the disk write in progress, or of a slow write (250 ms or more) in the last minute.", s.Raft.SlowWrite.Seconds())
+		"Duration of the disk write in progress, or of a slow write (250 ms or more) in the last minute.", s.Raft.SlowestRecentWrite.Seconds())
 	free := metric("lockstep_disk_free_bytes", Gauge, "Available space on the data volume, in bytes.")
 	if r.free != nil {
 		free(float64(*r.free))

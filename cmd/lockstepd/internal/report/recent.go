@@ -72,8 +72,8 @@ type events struct {
 
 var _ replica.Sink = (*events)(nil)
 
-// Applied implements replica.Sink.
-func (e *events) Applied(_ *engine.Engine, a *replica.Applied) {
+// OnApply implements replica.Sink.
+func (e *events) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	at := a.ProposedAt
 	if at.IsZero() {
 		at = time.Now()
@@ -90,8 +90,8 @@ func (e *events) Applied(_ *engine.Engine, a *replica.Applied) {
 	}
 }
 
-// Restored implements replica.Sink.
-func (*events) Restored(*engine.Engine) {}
+// OnRestore implements replica.Sink.
+func (*events) OnRestore(*engine.Engine) {}
 
 func isNotable(e *engine.Event) bool {
 	switch e.Kind { //nolint:exhaustive // the others are routine

@@ -76,7 +76,7 @@ func TestRoutineEventsDisplaceNoOthers(t *testing.T) {
 	for token := range engine.Token(maxEvents + 5) {
 		all = append(all, engine.Event{Kind: engine.EventGranted, Token: token})
 	}
-	e.Applied(nil, &replica.Applied{Outcome: engine.ApplyResult{Events: all}})
+	e.OnApply(nil, &replica.AppliedEntry{Outcome: engine.ApplyResult{Events: all}})
 	assert.Len(t, e.of(&e.notable), 1)
 	assert.Equal(t, maxEvents, len(e.of(&e.routine)))
 	assert.EqualValues(t, 5, e.of(&e.routine)[0].value.Token)

@@ -8,7 +8,7 @@ import (
 	"lockstep/nodes/group/raftwire/storetest"
 )
 
-func TestContract(t *testing.T) {
+func TestStoreConformance(t *testing.T) {
 	storetest.Run(t, func(*testing.T) storetest.Fixture {
 		s := memstore.New()
 		nothing := func(*testing.T) {} // the data does not outlive the process

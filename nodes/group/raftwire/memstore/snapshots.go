@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// kept is the number of snapshots that a Store keeps, as in nodes/disk.
-const kept = 2
+// retainedSnapshots is the number of snapshots that a Store keeps, as in nodes/disk.
+const retainedSnapshots = 2
 
-var errFinished = errors.New("memstore: snapshot is already closed")
+var errSnapshotClosed = errors.New("memstore: snapshot is already closed")
 
 // snapshot implements raft.SnapshotSink. It is immutable once closed.
 type snapshot struct {
-	store *Store
-	meta  raft.SnapshotMeta
-	data  []byte
-	ended bool
+	store  *Store
+	meta   raft.SnapshotMeta
+	data   []byte
+	closed bool
 }
 
 // Create begins a snapshot.
@@ -39,8 +39,8 @@ func (k *snapshot) ID() string { return k.meta.ID }
 
 // Write appends to the snapshot.
 func (k *snapshot) Write(p []byte) (int, error) {
-	if k.ended {
-		return 0, errFinished
+	if k.closed {
+		return 0, errSnapshotClosed
 	}
 	k.data = append(k.data, p...)
 	return len(p), nil
@@ -48,10 +48,10 @@ func (k *snapshot) Write(p []byte) (int, error) {
 
 // Close adds the snapshot to the store and deletes all but the two newest snapshots.
 func (k *snapshot) Close() error {
-	if k.ended {
+	if k.closed {
 		return nil
 	}
-	k.ended, k.meta.Size = true, int64(len(k.data))
+	k.closed, k.meta.Size = true, int64(len(k.data))
 	s := k.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,13 +59,13 @@ func (k *snapshot) Close() error {
 	slices.SortStableFunc(all, func(a, b *snapshot) int {
 		return cmp.Or(cmp.Compare(a.meta.Index, b.meta.Index), cmp.Compare(a.meta.Term, b.meta.Term))
 	})
-	s.snapshots = all[max(0, len(all)-kept):]
+	s.snapshots = all[max(0, len(all)-retainedSnapshots):]
 	return nil
 }
 
 // Cancel discards the snapshot. It has no effect after Close.
 func (k *snapshot) Cancel() error {
-	k.ended = true
+	k.closed = true
 	return nil
 }
 
@@ -73,8 +73,8 @@ func (k *snapshot) Cancel() error {
 func (s *Store) List() (metas []*raft.SnapshotMeta, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range slices.Backward(s.snapshots) {
-		meta := one.meta
+	for _, snap := range slices.Backward(s.snapshots) {
+		meta := snap.meta
 		metas = append(metas, &meta)
 	}
 	return metas, nil
@@ -84,10 +84,10 @@ func (s *Store) List() (metas []*raft.SnapshotMeta, err error) {
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := slices.IndexFunc(s.snapshots, func(one *snapshot) bool { return one.ID() == id })
-	if at < 0 {
+	i := slices.IndexFunc(s.snapshots, func(snap *snapshot) bool { return snap.ID() == id })
+	if i < 0 {
 		return nil, nil, fmt.Errorf("memstore: no snapshot %q", id)
 	}
-	meta := s.snapshots[at].meta
-	return &meta, io.NopCloser(bytes.NewReader(s.snapshots[at].data)), nil
+	meta := s.snapshots[i].meta
+	return &meta, io.NopCloser(bytes.NewReader(s.snapshots[i].data)), nil
 }

@@ -21,10 +21,10 @@ var (
 // Store implements Raft's log, stable and snapshot stores. It is safe for concurrent use.
 type Store struct {
 	mu sync.Mutex
-	// first is the index of the first entry, if there is one.
-	first   uint64
-	entries []raft.Log
-	values  map[string][]byte
+	// firstIndex is the index of the first entry, if there is one.
+	firstIndex uint64
+	entries    []raft.Log
+	values     map[string][]byte
 	// snapshots is sorted by ascending index.
 	snapshots []*snapshot
 }
@@ -36,35 +36,35 @@ func New() *Store { return &Store{values: make(map[string][]byte)} }
 func (s *Store) Clone() *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Store{first: s.first, entries: slices.Clone(s.entries), values: maps.Clone(s.values), snapshots: slices.Clone(s.snapshots)}
+	return &Store{firstIndex: s.firstIndex, entries: slices.Clone(s.entries), values: maps.Clone(s.values), snapshots: slices.Clone(s.snapshots)}
 }
 
-// Corrupt applies change to the stored data of an entry, to simulate bit rot. It returns false if
+// CorruptEntry applies change to the stored data of an entry, to simulate bit rot. It returns false if
 // the entry is missing.
-func (s *Store) Corrupt(index uint64, change func(e *raft.Log)) bool {
+func (s *Store) CorruptEntry(index uint64, change func(e *raft.Log)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entry(index)
+	e := s.entryLocked(index)
 	if e != nil {
 		change(e)
 	}
 	return e != nil
 }
 
-// last returns the index of the last entry, or 0 if the log is empty. The caller must hold mu.
-func (s *Store) last() uint64 {
+// lastIndexLocked returns the index of the last entry, or 0 if the log is empty. The caller must hold mu.
+func (s *Store) lastIndexLocked() uint64 {
 	if len(s.entries) == 0 {
 		return 0
 	}
-	return s.first + uint64(len(s.entries)) - 1
+	return s.firstIndex + uint64(len(s.entries)) - 1
 }
 
-// entry returns an entry, or nil if it is missing. The caller must hold mu.
-func (s *Store) entry(index uint64) *raft.Log {
-	if len(s.entries) == 0 || index < s.first || index > s.last() {
+// entryLocked returns an entry, or nil if it is missing. The caller must hold mu.
+func (s *Store) entryLocked(index uint64) *raft.Log {
+	if len(s.entries) == 0 || index < s.firstIndex || index > s.lastIndexLocked() {
 		return nil
 	}
-	return &s.entries[index-s.first]
+	return &s.entries[index-s.firstIndex]
 }
 
 // IsMonotonic returns true, because the log has no gaps.
@@ -74,29 +74,29 @@ func (s *Store) IsMonotonic() bool { return true }
 func (s *Store) FirstIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return min(s.first, s.last()), nil
+	return min(s.firstIndex, s.lastIndexLocked()), nil
 }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.last(), nil
+	return s.lastIndexLocked(), nil
 }
 
 // GetLog copies an entry into e. It returns raft.ErrLogNotFound if the entry is missing.
 func (s *Store) GetLog(index uint64, e *raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	have := s.entry(index)
-	if have == nil {
+	stored := s.entryLocked(index)
+	if stored == nil {
 		return raft.ErrLogNotFound
 	}
-	*e = clone(have)
+	*e = cloneEntry(stored)
 	return nil
 }
 
-func clone(e *raft.Log) raft.Log {
+func cloneEntry(e *raft.Log) raft.Log {
 	c := *e
 	c.Data, c.Extensions = bytes.Clone(e.Data), bytes.Clone(e.Extensions)
 	return c
@@ -109,7 +109,7 @@ func (s *Store) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e})
 func (s *Store) StoreLogs(entries []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last := s.last()
+	last := s.lastIndexLocked()
 	for _, e := range entries {
 		if last > 0 && e.Index != last+1 {
 			return fmt.Errorf("memstore: entry %d does not follow last index %d", e.Index, last)
@@ -118,9 +118,9 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 	}
 	for _, e := range entries {
 		if len(s.entries) == 0 {
-			s.first = e.Index
+			s.firstIndex = e.Index
 		}
-		s.entries = append(s.entries, clone(e))
+		s.entries = append(s.entries, cloneEntry(e))
 	}
 	return nil
 }
@@ -129,16 +129,16 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 func (s *Store) DeleteRange(first, last uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first, last = max(first, s.first), min(last, s.last())
+	first, last = max(first, s.firstIndex), min(last, s.lastIndexLocked())
 	switch {
 	case len(s.entries) == 0 || last < first:
-	case first == s.first:
-		n := last - s.first + 1
+	case first == s.firstIndex:
+		n := last - s.firstIndex + 1
 		clear(s.entries[:n]) // allow the entries' data to be garbage collected
-		s.entries, s.first = s.entries[n:], last+1
-	case last == s.last():
-		clear(s.entries[first-s.first:])
-		s.entries = s.entries[:first-s.first]
+		s.entries, s.firstIndex = s.entries[n:], last+1
+	case last == s.lastIndexLocked():
+		clear(s.entries[first-s.firstIndex:])
+		s.entries = s.entries[:first-s.firstIndex]
 	default:
 		return fmt.Errorf("memstore: deleting %d to %d would leave a gap", first, last)
 	}

@@ -24,47 +24,47 @@ func Run(t *testing.T, makeFixture func(t *testing.T) Fixture) {
 	t.Helper()
 	for _, c := range []struct {
 		name string
-		test func(t *testing.T, s *disk)
+		test func(t *testing.T, s *openedFixture)
 	}{
-		{"an empty disk", testEmpty},
-		{"entries come back as they were stored", testEntries},
-		{"stored data is copied", testAliases},
-		{"the log has no gaps", testGaps},
-		{"the log can start at any index", testAnyBeginning},
+		{"an empty disk", testEmptyStores},
+		{"entries come back as they were stored", testEntriesRoundTrip},
+		{"stored data is copied", testStoredDataIsCopied},
+		{"the log has no gaps", testGapsAreRejected},
+		{"the log can start at any index", testLogStartsAtAnyIndex},
 		{"entries are deleted at both ends", testDeleteRange},
-		{"a truncated tail can be rewritten", testNewEnd},
-		{"values", testValues},
-		{"a snapshot is visible after Close", testSnapshot},
+		{"a truncated tail can be rewritten", testRewriteTruncatedTail},
+		{"values", testStableValuesPersist},
+		{"a snapshot is visible after Close", testSnapshotVisibleAfterClose},
 		{"an unfinished snapshot is discarded", testUnfinishedSnapshot},
-		{"the newest snapshots are retained", testNewestSnapshots},
-		{"concurrent reads and appends", testReadsBesideAppends},
-		{"random operations and restarts", testRandomLives},
-		{"everything acknowledged survives a reopening", func(t *testing.T, s *disk) { testSurvival(t, s, s.Close) }},
-		{"everything acknowledged survives a crash", func(t *testing.T, s *disk) { testSurvival(t, s, s.Crash) }},
+		{"the newest snapshots are retained", testNewestSnapshotsRetained},
+		{"concurrent reads and appends", testConcurrentReadsAndAppends},
+		{"random operations and restarts", testRandomOpsAndRestarts},
+		{"everything acknowledged survives a reopening", func(t *testing.T, s *openedFixture) { testWritesSurviveRestart(t, s, s.Close) }},
+		{"everything acknowledged survives a crash", func(t *testing.T, s *openedFixture) { testWritesSurviveRestart(t, s, s.Crash) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fixture := makeFixture(t)
-			c.test(t, &disk{fixture, fixture.Open(t)})
+			c.test(t, &openedFixture{fixture, fixture.Open(t)})
 			fixture.Close(t)
 		})
 	}
 }
 
-// disk is a Fixture together with its currently open stores.
-type disk struct {
+// openedFixture is a Fixture together with its currently open stores.
+type openedFixture struct {
 	Fixture
 	raftwire.Stores
 }
 
 // reopen simulates a restart. end is either Close or Crash.
-func (s *disk) reopen(t *testing.T, end func(t *testing.T)) {
+func (s *openedFixture) reopen(t *testing.T, end func(t *testing.T)) {
 	t.Helper()
 	end(t)
 	s.Stores = s.Open(t)
 }
 
-// entry returns an entry whose data contains its index and term.
-func entry(index, term uint64) *raft.Log {
+// makeEntry returns an entry whose data contains its index and term.
+func makeEntry(index, term uint64) *raft.Log {
 	return &raft.Log{
 		Index: index, Term: term, Type: raft.LogCommand,
 		Data:       bytes.Repeat([]byte{byte(index), byte(term)}, 40+int(index%7)*100),
@@ -72,20 +72,20 @@ func entry(index, term uint64) *raft.Log {
 	}
 }
 
-func entries(first, last, term uint64) []*raft.Log {
+func makeEntries(first, last, term uint64) []*raft.Log {
 	var all []*raft.Log
 	for index := first; index <= last; index++ {
-		all = append(all, entry(index, term))
+		all = append(all, makeEntry(index, term))
 	}
 	return all
 }
 
-func store(t *testing.T, s *disk, all []*raft.Log) {
+func storeEntries(t *testing.T, s *openedFixture, all []*raft.Log) {
 	t.Helper()
 	require.NoError(t, s.Log.StoreLogs(all))
 }
 
-func requireSpan(t *testing.T, s *disk, first, last uint64) {
+func requireIndexRange(t *testing.T, s *openedFixture, first, last uint64) {
 	t.Helper()
 	gotFirst, err := s.Log.FirstIndex()
 	require.NoError(t, err)
@@ -94,7 +94,7 @@ func requireSpan(t *testing.T, s *disk, first, last uint64) {
 	require.Equal(t, [2]uint64{first, last}, [2]uint64{gotFirst, gotLast}, "first and last index")
 }
 
-func requireEntry(t *testing.T, s *disk, want *raft.Log) {
+func requireEntry(t *testing.T, s *openedFixture, want *raft.Log) {
 	t.Helper()
 	var got raft.Log
 	require.NoError(t, s.Log.GetLog(want.Index, &got), "entry %d", want.Index)
@@ -105,23 +105,23 @@ func requireEntry(t *testing.T, s *disk, want *raft.Log) {
 	require.Equal(t, want.Extensions, got.Extensions, "entry %d", want.Index)
 }
 
-func requireNoEntry(t *testing.T, s *disk, index uint64) {
+func requireNoEntry(t *testing.T, s *openedFixture, index uint64) {
 	t.Helper()
 	require.ErrorIs(t, s.Log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound, "entry %d", index)
 }
 
-var members = raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:2"}}}
+var testConfiguration = raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:2"}}}
 
-func begin(t *testing.T, s *disk, index uint64, content string) raft.SnapshotSink {
+func beginSnapshot(t *testing.T, s *openedFixture, index uint64, content string) raft.SnapshotSink {
 	t.Helper()
-	sink, err := s.Snapshots.Create(1, index, 2, members, 1, nil)
+	sink, err := s.Snapshots.Create(1, index, 2, testConfiguration, 1, nil)
 	require.NoError(t, err)
 	_, err = io.WriteString(sink, content)
 	require.NoError(t, err)
 	return sink
 }
 
-func listed(t *testing.T, s *disk) []uint64 {
+func listSnapshotIndexes(t *testing.T, s *openedFixture) []uint64 {
 	t.Helper()
 	kept, err := s.Snapshots.List()
 	require.NoError(t, err)
@@ -132,7 +132,7 @@ func listed(t *testing.T, s *disk) []uint64 {
 	return indices
 }
 
-func requireSnapshot(t *testing.T, s *disk, index uint64, content string) {
+func requireSnapshot(t *testing.T, s *openedFixture, index uint64, content string) {
 	t.Helper()
 	kept, err := s.Snapshots.List()
 	require.NoError(t, err)
@@ -149,7 +149,7 @@ func requireSnapshot(t *testing.T, s *disk, index uint64, content string) {
 		require.EqualValues(t, len(content), opened.Size)
 		require.Equal(t, meta, opened)
 		require.EqualValues(t, 2, opened.Term)
-		require.Equal(t, members, opened.Configuration)
+		require.Equal(t, testConfiguration, opened.Configuration)
 		return
 	}
 	t.Fatalf("no snapshot at %d", index)

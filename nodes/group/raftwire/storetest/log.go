@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func testEmpty(t *testing.T, s *disk) {
+func testEmptyStores(t *testing.T, s *openedFixture) {
 	for range 2 {
-		requireSpan(t, s, 0, 0)
+		requireIndexRange(t, s, 0, 0)
 		requireNoEntry(t, s, 1)
-		require.Empty(t, listed(t, s))
+		require.Empty(t, listSnapshotIndexes(t, s))
 		value, err := s.Stable.Get([]byte("vote"))
 		if err != nil {
 			require.EqualError(t, err, "not found", "Raft matches this exact text for a missing key")
@@ -24,32 +24,32 @@ func testEmpty(t *testing.T, s *disk) {
 	}
 }
 
-func testEntries(t *testing.T, s *disk) {
+func testEntriesRoundTrip(t *testing.T, s *openedFixture) {
 	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("members")}
 	require.NoError(t, s.Log.StoreLog(first))
-	store(t, s, entries(2, 500, 1))
-	store(t, s, entries(501, 501, 2))
+	storeEntries(t, s, makeEntries(2, 500, 1))
+	storeEntries(t, s, makeEntries(501, 501, 2))
 	for range 2 {
-		requireSpan(t, s, 1, 501)
+		requireIndexRange(t, s, 1, 501)
 		requireEntry(t, s, first)
 		for index := uint64(2); index <= 500; index++ {
-			requireEntry(t, s, entry(index, 1))
+			requireEntry(t, s, makeEntry(index, 1))
 		}
-		requireEntry(t, s, entry(501, 2))
+		requireEntry(t, s, makeEntry(501, 2))
 		requireNoEntry(t, s, 502)
 		s.reopen(t, s.Close)
 	}
 }
 
-func testAliases(t *testing.T, s *disk) {
-	mine := entry(1, 1)
+func testStoredDataIsCopied(t *testing.T, s *openedFixture) {
+	mine := makeEntry(1, 1)
 	require.NoError(t, s.Log.StoreLog(mine))
 	mine.Data[0] ^= 0xff
 	var got raft.Log
 	require.NoError(t, s.Log.GetLog(1, &got))
-	require.Equal(t, entry(1, 1).Data, got.Data, "the store must copy the caller's data")
+	require.Equal(t, makeEntry(1, 1).Data, got.Data, "the store must copy the caller's data")
 	got.Data[0] ^= 0xff
-	requireEntry(t, s, entry(1, 1))
+	requireEntry(t, s, makeEntry(1, 1))
 	value := []byte("for n2")
 	require.NoError(t, s.Stable.Set([]byte("vote"), value))
 	value[0] ^= 0xff
@@ -58,40 +58,40 @@ func testAliases(t *testing.T, s *disk) {
 	require.Equal(t, "for n2", string(kept))
 }
 
-func testGaps(t *testing.T, s *disk) {
+func testGapsAreRejected(t *testing.T, s *openedFixture) {
 	monotonic, ok := s.Log.(raft.MonotonicLogStore)
 	require.True(t, ok && monotonic.IsMonotonic(), "the store must report that it is monotonic")
-	store(t, s, entries(1, 5, 1))
-	require.Error(t, s.Log.StoreLog(entry(7, 1)), "gap in the log")
-	require.Error(t, s.Log.StoreLog(entry(5, 2)), "duplicate index")
-	requireSpan(t, s, 1, 5)
-	store(t, s, entries(6, 6, 1))
+	storeEntries(t, s, makeEntries(1, 5, 1))
+	require.Error(t, s.Log.StoreLog(makeEntry(7, 1)), "gap in the log")
+	require.Error(t, s.Log.StoreLog(makeEntry(5, 2)), "duplicate index")
+	requireIndexRange(t, s, 1, 5)
+	storeEntries(t, s, makeEntries(6, 6, 1))
 	require.NoError(t, s.Log.StoreLogs(nil))
-	requireSpan(t, s, 1, 6)
-	requireEntry(t, s, entry(5, 1))
+	requireIndexRange(t, s, 1, 6)
+	requireEntry(t, s, makeEntry(5, 1))
 }
 
-func testAnyBeginning(t *testing.T, s *disk) {
-	store(t, s, entries(1000, 1010, 3))
+func testLogStartsAtAnyIndex(t *testing.T, s *openedFixture) {
+	storeEntries(t, s, makeEntries(1000, 1010, 3))
 	for range 2 {
-		requireSpan(t, s, 1000, 1010)
-		requireEntry(t, s, entry(1000, 3))
+		requireIndexRange(t, s, 1000, 1010)
+		requireEntry(t, s, makeEntry(1000, 3))
 		requireNoEntry(t, s, 999)
 		s.reopen(t, s.Close)
 	}
 	require.NoError(t, s.Log.DeleteRange(1000, 1010))
-	requireSpan(t, s, 0, 0)
-	store(t, s, entries(5000, 5001, 4))
-	requireSpan(t, s, 5000, 5001)
+	requireIndexRange(t, s, 0, 0)
+	storeEntries(t, s, makeEntries(5000, 5001, 4))
+	requireIndexRange(t, s, 5000, 5001)
 	s.reopen(t, s.Close)
-	requireSpan(t, s, 5000, 5001)
+	requireIndexRange(t, s, 5000, 5001)
 }
 
-func testDeleteRange(t *testing.T, s *disk) {
-	store(t, s, entries(1, 300, 1))
+func testDeleteRange(t *testing.T, s *openedFixture) {
+	storeEntries(t, s, makeEntries(1, 300, 1))
 	for _, c := range []struct {
-		name                       string
-		from, to, first, last, one uint64
+		name                            string
+		from, to, first, last, retained uint64
 	}{
 		{"the beginning", 1, 100, 101, 300, 101},
 		{"from before the beginning", 0, 10, 101, 300, 101},
@@ -102,8 +102,8 @@ func testDeleteRange(t *testing.T, s *disk) {
 	} {
 		require.NoError(t, s.Log.DeleteRange(c.from, c.to), c.name)
 		for range 2 {
-			requireSpan(t, s, c.first, c.last)
-			requireEntry(t, s, entry(c.one, 1))
+			requireIndexRange(t, s, c.first, c.last)
+			requireEntry(t, s, makeEntry(c.retained, 1))
 			requireNoEntry(t, s, c.first-1)
 			requireNoEntry(t, s, c.last+1)
 			s.reopen(t, s.Close)
@@ -111,31 +111,31 @@ func testDeleteRange(t *testing.T, s *disk) {
 		s.reopen(t, s.Close)
 	}
 	require.Error(t, s.Log.DeleteRange(120, 130), "that would leave a gap")
-	requireSpan(t, s, 101, 199)
+	requireIndexRange(t, s, 101, 199)
 	require.NoError(t, s.Log.DeleteRange(1, 1000))
-	requireSpan(t, s, 0, 0)
+	requireIndexRange(t, s, 0, 0)
 	s.reopen(t, s.Close)
-	requireSpan(t, s, 0, 0)
+	requireIndexRange(t, s, 0, 0)
 }
 
-func testNewEnd(t *testing.T, s *disk) {
-	store(t, s, entries(1, 40, 1))
+func testRewriteTruncatedTail(t *testing.T, s *openedFixture) {
+	storeEntries(t, s, makeEntries(1, 40, 1))
 	for term := uint64(2); term <= 6; term++ {
 		from := 50 - 5*term
 		last, err := s.Log.LastIndex()
 		require.NoError(t, err)
 		require.NoError(t, s.Log.DeleteRange(from, last))
-		store(t, s, entries(from, from+20, term))
+		storeEntries(t, s, makeEntries(from, from+20, term))
 		s.reopen(t, s.Close)
-		requireSpan(t, s, 1, from+20)
-		requireEntry(t, s, entry(from-1, 1))
-		requireEntry(t, s, entry(from, term))
-		requireEntry(t, s, entry(from+20, term))
+		requireIndexRange(t, s, 1, from+20)
+		requireEntry(t, s, makeEntry(from-1, 1))
+		requireEntry(t, s, makeEntry(from, term))
+		requireEntry(t, s, makeEntry(from+20, term))
 	}
 }
 
-func testReadsBesideAppends(t *testing.T, s *disk) {
-	store(t, s, entries(1, 10, 1))
+func testConcurrentReadsAndAppends(t *testing.T, s *openedFixture) {
+	storeEntries(t, s, makeEntries(1, 10, 1))
 	var readers sync.WaitGroup
 	reading, stop := context.WithCancel(t.Context())
 	for range 2 {
@@ -156,7 +156,7 @@ func testReadsBesideAppends(t *testing.T, s *disk) {
 		})
 	}
 	for index := uint64(11); index <= 300; index++ {
-		require.NoError(t, s.Log.StoreLog(entry(index, 1)))
+		require.NoError(t, s.Log.StoreLog(makeEntry(index, 1)))
 	}
 	stop()
 	readers.Wait()

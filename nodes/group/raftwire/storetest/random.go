@@ -8,31 +8,31 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// naive is a reference model of the log.
-type naive struct {
-	first uint64
-	terms []uint64
+// logModel is a reference model of the log.
+type logModel struct {
+	firstIndex uint64
+	terms      []uint64
 }
 
-func (n *naive) last() uint64 {
+func (n *logModel) lastIndex() uint64 {
 	if len(n.terms) == 0 {
 		return 0
 	}
-	return n.first + uint64(len(n.terms)) - 1
+	return n.firstIndex + uint64(len(n.terms)) - 1
 }
 
-// testRandomLives applies random operations to both the store and the model, and compares them around
+// testRandomOpsAndRestarts applies random operations to both the store and the model, and compares them around
 // each restart.
-func testRandomLives(t *testing.T, s *disk) {
-	chance := rand.New(rand.NewPCG(7, 11))
-	var want naive
+func testRandomOpsAndRestarts(t *testing.T, s *openedFixture) {
+	rng := rand.New(rand.NewPCG(7, 11))
+	var want logModel
 	for range 12 {
-		requireNaive(t, s, &want)
+		requireMatchesModel(t, s, &want)
 		for range 40 {
-			want.change(t, s, chance)
+			want.applyRandomOperation(t, s, rng)
 		}
-		requireNaive(t, s, &want)
-		if chance.IntN(2) == 0 {
+		requireMatchesModel(t, s, &want)
+		if rng.IntN(2) == 0 {
 			s.reopen(t, s.Close)
 		} else {
 			s.reopen(t, s.Crash)
@@ -40,45 +40,45 @@ func testRandomLives(t *testing.T, s *disk) {
 	}
 }
 
-func (n *naive) change(t *testing.T, s *disk, chance *rand.Rand) {
+func (n *logModel) applyRandomOperation(t *testing.T, s *openedFixture, rng *rand.Rand) {
 	t.Helper()
-	term := uint64(1 + chance.IntN(5))
-	switch last := n.last(); {
-	case last == 0 || chance.IntN(3) > 0:
+	term := uint64(1 + rng.IntN(5))
+	switch last := n.lastIndex(); {
+	case last == 0 || rng.IntN(3) > 0:
 		first := last + 1
 		if last == 0 {
-			first = 1 + uint64(chance.IntN(1000))
-			n.first = first
+			first = 1 + uint64(rng.IntN(1000))
+			n.firstIndex = first
 		}
 		var batch []*raft.Log
-		for i := range uint64(1 + chance.IntN(8)) {
-			batch = append(batch, entry(first+i, term))
+		for i := range uint64(1 + rng.IntN(8)) {
+			batch = append(batch, makeEntry(first+i, term))
 			n.terms = append(n.terms, term)
 		}
-		store(t, s, batch)
-	case chance.IntN(2) == 0:
-		from := n.first + uint64(chance.IntN(len(n.terms)))
-		if chance.IntN(4) > 0 {
-			from = max(n.first, last-min(last, uint64(chance.IntN(6))))
+		storeEntries(t, s, batch)
+	case rng.IntN(2) == 0:
+		from := n.firstIndex + uint64(rng.IntN(len(n.terms)))
+		if rng.IntN(4) > 0 {
+			from = max(n.firstIndex, last-min(last, uint64(rng.IntN(6))))
 		}
 		require.NoError(t, s.Log.DeleteRange(from, last))
-		n.terms = n.terms[:from-n.first]
+		n.terms = n.terms[:from-n.firstIndex]
 	default:
-		to := n.first + uint64(chance.IntN(len(n.terms)))
-		require.NoError(t, s.Log.DeleteRange(n.first, to))
-		n.terms = n.terms[to-n.first+1:]
-		n.first = to + 1
+		to := n.firstIndex + uint64(rng.IntN(len(n.terms)))
+		require.NoError(t, s.Log.DeleteRange(n.firstIndex, to))
+		n.terms = n.terms[to-n.firstIndex+1:]
+		n.firstIndex = to + 1
 	}
 }
 
-func requireNaive(t *testing.T, s *disk, want *naive) {
+func requireMatchesModel(t *testing.T, s *openedFixture, want *logModel) {
 	t.Helper()
-	if want.last() == 0 {
-		requireSpan(t, s, 0, 0)
+	if want.lastIndex() == 0 {
+		requireIndexRange(t, s, 0, 0)
 		return
 	}
-	requireSpan(t, s, want.first, want.last())
+	requireIndexRange(t, s, want.firstIndex, want.lastIndex())
 	for i, term := range want.terms {
-		requireEntry(t, s, entry(want.first+uint64(i), term))
+		requireEntry(t, s, makeEntry(want.firstIndex+uint64(i), term))
 	}
 }

@@ -15,23 +15,23 @@ type LockRetention struct {
 	Leases   time.Duration `json:"leases_ns"`
 }
 
-func keptIn(v *engine.View) (kept LockRetention) {
+func lockRetentionOf(v *engine.View) (retention LockRetention) {
 	leases := map[engine.SessionID]bool{}
 	for s := range v.Sessions(0) {
 		if s.IsLease {
 			leases[s.ID] = true
 		} else {
-			kept.Sessions = max(kept.Sessions, s.TTL)
+			retention.Sessions = max(retention.Sessions, s.TTL)
 		}
 	}
 	for l := range v.Locks("/", "") {
 		for _, g := range l.Holders {
 			if leases[g.Session] && g.ExpiresAt != 0 {
-				kept.Leases = max(kept.Leases, g.ExpiresAt.Sub(v.Time()))
+				retention.Leases = max(retention.Leases, g.ExpiresAt.Sub(v.Time()))
 			}
 		}
 	}
-	return kept
+	return retention
 }
 
 // Explain returns newline-terminated text for the operator, describing which previous lock holders are

@@ -17,42 +17,42 @@ import (
 // Integers are big endian. The checksum covers everything before it. An entry's checksum also
 // covers its extensions, and a value's checksum begins with its key.
 const (
-	sealVersion  = 1
-	entryTrailer = 8 + 8 + 1 + 1 + 4
-	valueTrailer = 1 + 4
+	trailerVersion    = 1
+	entryTrailerBytes = 8 + 8 + 1 + 1 + 4
+	valueTrailerBytes = 1 + 4
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
 
-// sealEntry appends e's data and trailer to dst and returns the extended slice.
-func sealEntry(dst []byte, e *raft.Log) []byte {
+// appendEntryWithTrailer appends e's data and trailer to dst and returns the extended slice.
+func appendEntryWithTrailer(dst []byte, e *raft.Log) []byte {
 	begin := len(dst)
 	dst = append(dst, e.Data...)
 	dst = binary.BigEndian.AppendUint64(dst, e.Index)
 	dst = binary.BigEndian.AppendUint64(dst, e.Term)
-	dst = append(dst, byte(e.Type), sealVersion)
-	return binary.BigEndian.AppendUint32(dst, entrySum(dst[begin:], e.Extensions))
+	dst = append(dst, byte(e.Type), trailerVersion)
+	return binary.BigEndian.AppendUint32(dst, entryChecksum(dst[begin:], e.Extensions))
 }
 
-func entrySum(sealed, extensions []byte) uint32 {
-	return crc32.Update(crc32.Checksum(sealed, castagnoli), castagnoli, extensions)
+func entryChecksum(withTrailer, extensions []byte) uint32 {
+	return crc32.Update(crc32.Checksum(withTrailer, crc32cTable), crc32cTable, extensions)
 }
 
-// unsealEntry checks that e is the entry that was stored at index, and removes the trailer.
-func unsealEntry(e *raft.Log, index uint64) error {
-	n := len(e.Data) - entryTrailer
+// verifyAndStripEntryTrailer checks that e is the entry that was stored at index, and removes the trailer.
+func verifyAndStripEntryTrailer(e *raft.Log, index uint64) error {
+	n := len(e.Data) - entryTrailerBytes
 	if n < 0 {
 		return fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(e.Data))
 	}
 	sum := binary.BigEndian.Uint32(e.Data[len(e.Data)-4:])
-	if got := entrySum(e.Data[:len(e.Data)-4], e.Extensions); got != sum {
+	if got := entryChecksum(e.Data[:len(e.Data)-4], e.Extensions); got != sum {
 		return fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
 	}
 	trailer := e.Data[n:]
 	storedIndex, storedTerm := binary.BigEndian.Uint64(trailer), binary.BigEndian.Uint64(trailer[8:])
 	storedType, version := raft.LogType(trailer[16]), trailer[17]
 	switch {
-	case version != sealVersion:
+	case version != trailerVersion:
 		return fmt.Errorf("%w: format version %d is unknown", ErrDamaged, version)
 	case storedIndex != index || e.Index != index:
 		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", ErrDamaged, storedIndex, e.Index, index)
@@ -64,26 +64,26 @@ func unsealEntry(e *raft.Log, index uint64) error {
 	return nil
 }
 
-func sealValue(key string, data []byte) []byte {
-	sealed := append(append(make([]byte, 0, len(data)+valueTrailer), data...), sealVersion)
-	return binary.BigEndian.AppendUint32(sealed, valueSum(key, sealed))
+func addValueTrailer(key string, data []byte) []byte {
+	withTrailer := append(append(make([]byte, 0, len(data)+valueTrailerBytes), data...), trailerVersion)
+	return binary.BigEndian.AppendUint32(withTrailer, valueChecksum(key, withTrailer))
 }
 
-func valueSum(key string, sealed []byte) uint32 {
-	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, sealed)
+func valueChecksum(key string, withTrailer []byte) uint32 {
+	return crc32.Update(crc32.Checksum([]byte(key), crc32cTable), crc32cTable, withTrailer)
 }
 
-func unsealValue(key string, sealed []byte) ([]byte, error) {
-	n := len(sealed) - valueTrailer
+func verifyAndStripValueTrailer(key string, withTrailer []byte) ([]byte, error) {
+	n := len(withTrailer) - valueTrailerBytes
 	if n < 0 {
-		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(sealed))
+		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrDamaged, len(withTrailer))
 	}
-	sum := binary.BigEndian.Uint32(sealed[n+1:])
-	if got := valueSum(key, sealed[:n+1]); got != sum {
+	sum := binary.BigEndian.Uint32(withTrailer[n+1:])
+	if got := valueChecksum(key, withTrailer[:n+1]); got != sum {
 		return nil, fmt.Errorf("%w: checksum mismatch (computed %08x, stored %08x)", ErrDamaged, got, sum)
 	}
-	if sealed[n] != sealVersion {
-		return nil, fmt.Errorf("%w: format version %d is unknown", ErrDamaged, sealed[n])
+	if withTrailer[n] != trailerVersion {
+		return nil, fmt.Errorf("%w: format version %d is unknown", ErrDamaged, withTrailer[n])
 	}
-	return sealed[:n:n], nil
+	return withTrailer[:n:n], nil
 }

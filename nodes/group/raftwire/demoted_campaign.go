@@ -2,7 +2,7 @@ package raftwire
 
 import "github.com/hashicorp/raft"
 
-// standIn lets a demoted node become leader temporarily to commit its own demotion (rule U14).
+// campaignToCommitDemotion lets a demoted node become leader temporarily to commit its own demotion (rule U14).
 //
 // Suppose that the leader of a four-voter cluster demotes a node and fails after replicating the
 // change to that node only. The other two need its vote, but it rejects them because its log is
@@ -11,9 +11,9 @@ import "github.com/hashicorp/raft"
 //
 // A removed node may never find out that its removal committed. To avoid disrupting the cluster, it
 // runs a pre-vote first, which fails if the voters have a leader or a longer log.
-func (r *Raft) standIn(asked raft.RequestPreVoteRequest) {
-	own := position{r.LastIndex(), r.LastTerm()}
-	if _, leader := r.raft.LeaderWithID(); leader != "" || r.Agreed() || !(position{asked.LastLogIndex, asked.LastLogTerm}).before(own) {
+func (r *Raft) campaignToCommitDemotion(request raft.RequestPreVoteRequest) {
+	own := logPosition{r.LastIndex(), r.LastTerm()}
+	if _, leader := r.raft.LeaderWithID(); leader != "" || r.IsMembershipCommitted() || !(logPosition{request.LastLogIndex, request.LastLogTerm}).isOlderThan(own) {
 		return
 	}
 	voters := r.Voters()
@@ -27,7 +27,7 @@ func (r *Raft) standIn(asked raft.RequestPreVoteRequest) {
 		go func() {
 			var reply raft.RequestPreVoteResponse
 			err := r.transport.RequestPreVote(raft.ServerID(v.Node), "", &raft.RequestPreVoteRequest{
-				RPCHeader: header([]byte(r.cfg.Node)), Term: r.Term() + 1, LastLogIndex: own.index, LastLogTerm: own.term,
+				RPCHeader: newRPCHeader([]byte(r.cfg.Node)), Term: r.Term() + 1, LastLogIndex: own.index, LastLogTerm: own.term,
 			}, &reply)
 			granted <- err == nil && reply.Granted
 		}()
@@ -39,7 +39,7 @@ func (r *Raft) standIn(asked raft.RequestPreVoteRequest) {
 			votes++
 		}
 	}
-	if _, leader := r.raft.LeaderWithID(); votes <= len(voters)/2 || leader != "" || r.Agreed() {
+	if _, leader := r.raft.LeaderWithID(); votes <= len(voters)/2 || leader != "" || r.IsMembershipCommitted() {
 		return
 	}
 	r.deps.Logger.Warn("starting an election to commit this node's pending demotion or removal")

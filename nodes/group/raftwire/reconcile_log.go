@@ -14,13 +14,13 @@ func ReplaceDiskAdvice(node string) string {
 		"`lockstep members replace " + node + "`; otherwise keep the directory and bring the other nodes back, or see `lockstepd recover --help`"
 }
 
-// joinLog checks at startup that the log is contiguous with the newest snapshot (rule U4). A log that ends
+// reconcileLogWithSnapshot checks at startup that the log is contiguous with the newest snapshot (rule U4). A log that ends
 // before the snapshot or conflicts with it is left over from a crash during truncation. The snapshot then covers
 // everything the node has acknowledged, so the log is deleted. The term, vote and snapshots are never touched.
 //
 // If the log begins after the snapshot's end, entries are missing that this node may have
-// acknowledged. joinLog then returns ErrGap, because the node must not rejoin the cluster.
-func joinLog(log *logStore, newest position, logger *slog.Logger) error {
+// acknowledged. reconcileLogWithSnapshot then returns ErrLogGap, because the node must not rejoin the cluster.
+func reconcileLogWithSnapshot(log *logStore, newest logPosition, logger *slog.Logger) error {
 	first, _ := log.FirstIndex()
 	last, _ := log.LastIndex()
 	switch {
@@ -28,12 +28,12 @@ func joinLog(log *logStore, newest position, logger *slog.Logger) error {
 		return nil
 	case first > newest.index+1:
 		return fmt.Errorf("%w: the log starts at index %d but the latest snapshot ends at %d; %s",
-			ErrGap, first, newest.index, ReplaceDiskAdvice("NODE"))
+			ErrLogGap, first, newest.index, ReplaceDiskAdvice("NODE"))
 	case newest.index == 0 || first == newest.index+1:
 		return nil
 	}
 	if last >= newest.index {
-		if term, ok := log.term(newest.index); ok && term == newest.term {
+		if term, ok := log.termAt(newest.index); ok && term == newest.term {
 			return nil
 		}
 	}

@@ -1,0 +1,104 @@
+package raftwire
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// keyCommittedConfigIndex stores the index of the last configuration known to be committed. Without it, a restarted
+// node would accept removed members until it reconnected to a leader.
+const keyCommittedConfigIndex = "lockstep.agreed"
+
+// configTracker tracks membership state that hashicorp/raft does not expose.
+type configTracker struct {
+	// latestIndex is the log index of the latest membership change, or 0 if that change is included in the
+	// newest snapshot. committedIndex is the index of the last change known to be committed.
+	latestIndex, committedIndex atomic.Uint64
+	// previousConfig is the configuration preceding the latest change. It is always committed, because leaders
+	// make one change at a time.
+	previousConfig atomic.Pointer[raft.Configuration]
+	// raft is nil during startup, while Raft scans the entries after the newest snapshot. scannedConfig is
+	// the most recent configuration found by that scan.
+	raft          atomic.Pointer[raft.Raft]
+	scannedConfig raft.Configuration
+}
+
+// recordEntry records e if it is a membership change, and returns the configuration in effect after e. It
+// must be called before Raft processes e.
+func (c *configTracker) recordEntry(e *raft.Log, before raft.Configuration) raft.Configuration {
+	if e.Type != raft.LogConfiguration {
+		return before
+	}
+	c.previousConfig.Store(&before)
+	c.latestIndex.Store(e.Index)
+	return raft.DecodeConfiguration(e.Data)
+}
+
+// recordAppended records membership changes in newly appended entries.
+func (c *configTracker) recordAppended(entries []*raft.Log) {
+	running := c.raft.Load()
+	if running == nil || !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
+		return
+	}
+	latest := running.GetConfiguration().Configuration()
+	for _, e := range entries {
+		latest = c.recordEntry(e, latest)
+	}
+}
+
+// recordScanned records membership changes in the entries that Raft scans at startup.
+func (c *configTracker) recordScanned(e *raft.Log) {
+	if e.Type == raft.LogConfiguration && c.raft.Load() == nil {
+		c.scannedConfig = c.recordEntry(e, c.scannedConfig)
+	}
+}
+
+// loadPersisted loads the persisted state. It is called before Raft starts.
+func (c *configTracker) loadPersisted(stable *stableStore, snapshots *snapshotStore) error {
+	committed, err := stable.load(keyCommittedConfigIndex, 8)
+	if err != nil {
+		return err
+	}
+	if committed != nil {
+		c.committedIndex.Store(binary.BigEndian.Uint64(committed))
+	}
+	if kept, _ := snapshots.List(); len(kept) > 0 {
+		c.scannedConfig = kept[0].Configuration
+	}
+	return nil
+}
+
+// IsMembershipCommitted reports whether the configuration returned by Members is known to be committed.
+func (r *Raft) IsMembershipCommitted() bool {
+	return r.log.configs.latestIndex.Load() <= max(r.log.configs.committedIndex.Load(), r.raft.CommitIndex())
+}
+
+// CommittedMembers returns the members of the latest configuration known to be committed. It lags Members by
+// at most one change.
+func (r *Raft) CommittedMembers() []Server {
+	before := r.log.configs.previousConfig.Load()
+	if before == nil || r.IsMembershipCommitted() {
+		return r.Members()
+	}
+	return decodeServers(*before)
+}
+
+// MembersIndex returns the log index of the last membership change that this node has applied.
+func (r *Raft) MembersIndex() uint64 {
+	return max(r.log.configs.committedIndex.Load(), r.snapshots.membersIndex.Load())
+}
+
+// MembershipCommits returns a channel that is signaled when a membership change commits. Signals are coalesced.
+func (r *Raft) MembershipCommits() <-chan struct{} { return r.membershipCommitCh }
+
+func (r *Raft) recordConfigCommit(index uint64) {
+	defer r.stable.lock()()
+	if index > r.log.configs.committedIndex.Load() {
+		r.stable.save(keyCommittedConfigIndex, binary.BigEndian.AppendUint64(nil, index))
+		r.log.configs.committedIndex.Store(index)
+	}
+	trySignal(r.membershipCommitCh)
+}
