@@ -60,7 +60,7 @@ func replicaDiffers(t *testing.T, c splitCluster) {
 	require.NoError(t, err)
 	d, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	nodestest.CorruptReplica(t, d.Stores(), "precious")
+	nodestest.CorruptReplica(t, d.RaftStores(), "precious")
 	require.NoError(t, d.Close())
 	c.victim.Start(t)
 	c.awaitReport(t, "diverged_replica", "only "+c.victim.Name+" differs")

@@ -43,9 +43,9 @@ func (n *Node) checkNotDiskCopy() error {
 func (n *Node) probeOldAddress(ctx context.Context) error {
 	identityMgr := n.identity.Load()
 	self, former := n.cfg.Node, identityMgr.FormerAddress()
-	found := n.peers.IntroductionsAt(ctx, map[string]string{self: former})[self]
-	if found.GetClusterId() == identityMgr.ClusterID() && found.GetProcessId() != identityMgr.Process(self) {
-		return identityMgr.MarkCopy()
+	found := n.peers.ProbeNodes(ctx, map[string]string{self: former})[self]
+	if found.GetClusterId() == identityMgr.ClusterID() && found.GetProcessId() != identityMgr.ProcessID(self) {
+		return identityMgr.DisableCopiedDisk()
 	}
 	return nil
 }
@@ -61,14 +61,14 @@ func (n *Node) confirmAdvertisedAddress(ctx context.Context, raft *raftwire.Raft
 		}
 	}
 	for {
-		isMovePending := identityMgr.MovedFrom() != "" && !identityMgr.Ready()
+		isMovePending := identityMgr.PendingOldAddress() != "" && !identityMgr.HasJoined()
 		if isMovePending {
 			if err := n.probeOldAddress(ctx); err != nil {
 				return err
 			}
 		}
 		if !identityMgr.MayDialPeers() {
-			identityMgr.RecordProbes(n.peers.IntroductionsWithin(ctx, stored, startupProbeTimeout))
+			identityMgr.RecordAddressProbes(n.peers.ProbeNodesWithTimeout(ctx, stored, startupProbeTimeout))
 		}
 		if !isMovePending && identityMgr.MayDialPeers() {
 			return nil
@@ -97,14 +97,14 @@ func (n *Node) applyAddressChanges(ctx context.Context, raft *raftwire.Raft) (al
 	for _, m := range moved {
 		stored[m.Node] = m.Address
 	}
-	atOld, atNew := n.peers.IntroductionsAt(ctx, stored), n.peers.IntroductionsAt(ctx, requested)
+	atOld, atNew := n.peers.ProbeNodes(ctx, stored), n.peers.ProbeNodes(ctx, requested)
 	changeCtx, cancel := n.newTimeoutContext(configChangeTimeout)
 	defer cancel()
 	allApplied = true
 	for _, m := range moved {
 		found := atNew[m.Node]
 		isOnlyProcess := atOld[m.Node] == nil || atOld[m.Node].GetProcessId() == found.GetProcessId()
-		verified := isOnlyProcess && found.GetOldAddress() == m.Address && found.GetProcessId() == identityMgr.Process(m.Node)
+		verified := isOnlyProcess && found.GetOldAddress() == m.Address && found.GetProcessId() == identityMgr.ProcessID(m.Node)
 		m.Address = requested[m.Node]
 		if !verified || raftwire.CheckAddress(m.Address) != nil || raft.Term() != term {
 			allApplied = false

@@ -77,7 +77,7 @@ func TestMembershipChangesRecordedOnce(t *testing.T) {
 				}
 			}
 			waitFor(c, time.Second)
-			records := log.TakeRecords(audit.MembersChanged)
+			records := log.TakeRecords(audit.ActionMembersChanged)
 			if assert.Len(t, records, 1, step.record) {
 				assert.Contains(t, records[0].Reason, step.record)
 				assert.Equal(t, "operator", records[0].Principal)
@@ -101,7 +101,7 @@ func TestRejectionsRecordClientHost(t *testing.T) {
 		rejected := func(node string) audit.Record {
 			response := nodestest.NewCaller(t, c.Connect(network, node)).MustCall(remove)
 			require.Equal(t, lockstepv1.Reason_REASON_FORBIDDEN, response.GetRejection().GetReason(), response)
-			records := log.TakeRecords(audit.Rejected)
+			records := log.TakeRecords(audit.ActionRejected)
 			require.Len(t, records, 1)
 			require.Equal(t, "guest", records[0].Principal)
 			return records[0]
@@ -151,8 +151,8 @@ func TestRelayNodeIsReplicated(t *testing.T) {
 // evictedAuditLog is an audit log that has evicted some of a principal's records.
 type evictedAuditLog struct{ nodestest.MemoryAuditLog }
 
-func (*evictedAuditLog) Search(context.Context, audit.Query) (audit.Found, error) {
-	return audit.Found{Missing: []audit.Span{{Through: audit.Position{Epoch: 1, Index: 9}, Of: audit.Use, Principal: "secret", Lost: 7}}}, nil
+func (*evictedAuditLog) Search(context.Context, audit.Query) (audit.SearchResult, error) {
+	return audit.SearchResult{Gaps: []audit.GapSpan{{ThroughPosition: audit.Position{Epoch: 1, Index: 9}, Category: audit.ActionRoutine, Principal: "secret", LostRecords: 7}}}, nil
 }
 
 func TestHistoryGapsHidePrincipals(t *testing.T) {

@@ -49,18 +49,18 @@ func (n *Node) Watch(ctx context.Context, caller *serve.Caller, set *lockstepv1.
 	return n.watchHub.ServeWatchSet(ctx, deps, set, send)
 }
 
-func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
+func (n *Node) serveWatches(ctx context.Context, in *peers.InboundStream) {
 	deps, err := n.newWatchDeps(ctx, in.Peer.Principal)
 	if err != nil {
 		in.Conn.Close(err.Error())
 		return
 	}
-	n.watchHub.Serve(ctx, deps, in.Stream, in.Frames)
+	n.watchHub.Serve(ctx, deps, in.Stream, in.FrameReader)
 }
 
 // newWatchDeps returns the dependencies for a principal's watches, or an error if this node cannot serve events.
 func (n *Node) newWatchDeps(ctx context.Context, principal string) (watch.Deps, error) {
-	if err := n.identity.Load().LeftOut(); err != nil {
+	if err := n.identity.Load().RemovalReason(); err != nil {
 		return watch.Deps{}, err
 	}
 	return watch.Deps{

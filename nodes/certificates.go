@@ -14,12 +14,12 @@ import (
 func (n *Node) CheckRevoked(peer transport.Peer) error { return n.server.CheckRevoked(peer) }
 
 // OnCertificatesRevoked implements serve.AccessController.
-func (n *Node) OnCertificatesRevoked() { go n.peers.DropRevoked() }
+func (n *Node) OnCertificatesRevoked() { go n.peers.DisconnectRevoked() }
 
 func (n *Node) auditNonMemberRejection(peer transport.Peer, reason string) {
 	if n.deps.AuditLog != nil {
-		n.deps.AuditLog.Note(audit.Record{
-			Action: audit.ConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: reason,
+		n.deps.AuditLog.AddRecord(audit.Record{
+			Action: audit.ActionConnectionRejected, Principal: peer.Principal, Host: peer.Address, Reason: reason,
 			Address: peer.Address, Credential: peer.Serial,
 		})
 	}

@@ -118,8 +118,8 @@ func (c Config) peersConfig() peers.Config {
 	cfg.Node = c.Node
 	cfg.Cluster = c.Cluster
 	cfg.Epoch = c.Epoch
-	cfg.Agent = c.Version
-	cfg.Shares = c.ShareLimits
+	cfg.UserAgent = c.Version
+	cfg.ShareLimits = c.ShareLimits
 	return cfg
 }
 

@@ -53,10 +53,10 @@ func TestObsoleteDataIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, extractTarball("testdata/obsolete.tar.gz", dir))
 	cfg := disk.DefaultConfig()
-	cfg.Directory, cfg.MinFree = filepath.Join(dir, "n1"), 0
+	cfg.Directory, cfg.MinFreeBytes = filepath.Join(dir, "n1"), 0
 	cfg.Identity = disk.Identity{Cluster: nodestest.DefaultClusterName, Node: "n1"}
 	_, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
-	require.ErrorIs(t, err, disk.ErrFormat)
+	require.ErrorIs(t, err, disk.ErrUnsupportedFormat)
 	require.ErrorContains(t, err, "start a new cluster")
 }
 
@@ -66,12 +66,12 @@ func withClusterOnDataDirs(t *testing.T, dir string, f func(t *testing.T, c *nod
 	var open []*disk.Directory
 	c := nodestest.Start(t, nodestest.Config{NewStores: func(name string) raftwire.Stores {
 		cfg := disk.DefaultConfig()
-		cfg.Directory, cfg.SegmentSize, cfg.MinFree = filepath.Join(dir, name), 64<<10, 0
+		cfg.Directory, cfg.SegmentSize, cfg.MinFreeBytes = filepath.Join(dir, name), 64<<10, 0
 		cfg.Identity = disk.Identity{Cluster: nodestest.DefaultClusterName, Node: name}
 		d, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		open = append(open, d)
-		return d.Stores()
+		return d.RaftStores()
 	}})
 	f(t, c)
 	for _, name := range c.Names() {

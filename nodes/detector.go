@@ -12,8 +12,8 @@ type peerRequestHandler struct {
 	node *Node
 }
 
-// View implements peerrpc.Responder.
-func (a peerRequestHandler) View() *lockstepv1.LeaderProbeReply {
+// LeaderView implements peerrpc.RequestHandler.
+func (a peerRequestHandler) LeaderView() *lockstepv1.LeaderProbeReply {
 	raft := a.node.raft.Load() // if raft is set, the detector has been set too
 	if raft == nil {
 		return nil
@@ -34,5 +34,5 @@ func (n *Node) newFailureDetector(raft *raftwire.Raft) *detector.Detector {
 // once, passing nil if the node does not respond.
 func (n *Node) requestLeaderView(node string, reply func(*lockstepv1.LeaderProbeReply)) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}}
-	n.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { reply(r.GetLeaderProbe()) })
+	n.peerRPC.SendRequest(node, request, func(r *lockstepv1.PeerReply) { reply(r.GetLeaderProbe()) })
 }

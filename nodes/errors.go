@@ -7,7 +7,7 @@ import (
 )
 
 // AddressError is returned by Run if the only voter advertises an address that its log does not have.
-type AddressError = identity.AddressError
+type AddressError = identity.AddressMismatchError
 
 var (
 	// ErrSimulatedCrash simulates a crash when used as the cancellation cause of Run's context. The node stops
@@ -17,7 +17,7 @@ var (
 	// has stopped.
 	ErrNotRunning = errors.New("nodes: not running")
 	// ErrDiskDisabled is returned by Run if the data directory is a stale copy and must be replaced.
-	ErrDiskDisabled = identity.ErrOutdated
+	ErrDiskDisabled = identity.ErrDiskDisabled
 
 	// The following errors come from membership safety checks. The request had no effect.
 

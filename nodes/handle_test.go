@@ -84,8 +84,8 @@ func (h gatewayClient) openSession() (session uint64) {
 	return opened.GetSession()
 }
 
-func resourceUsage(c *nodestest.Cluster, node string, k fairshare.Kind) int64 {
-	return c.Node(node).Stats().Peers.Used[k].Used
+func resourceUsage(c *nodestest.Cluster, node string, k fairshare.Resource) int64 {
+	return c.Node(node).Stats().Peers.ResourceUsage[k].Used
 }
 
 func TestHandleChecksPermissionsAndRecordsRejections(t *testing.T) {
@@ -95,13 +95,13 @@ func TestHandleChecksPermissionsAndRecordsRejections(t *testing.T) {
 		victim.acquire("/victim/1")
 		h := newGatewayClient(t, c, node, "stranger")
 		session := h.openSession()
-		auditLog.TakeRecords(audit.Rejected)
+		auditLog.TakeRecords(audit.ActionRejected)
 		assert.NotNil(t, h.mustHandle(newAcquireFrame(session, 1, "/mine/1", 0)).GetGranted())
 		assert.True(t, isForbidden(h.mustHandle(newAcquireFrame(session, 2, "/victim/2", 0))))
 		assert.True(t, isForbidden(h.mustHandle(listLocksFrame(nil, "/victim", "", 0))))
 		assert.True(t, isForbidden(newGatewayClient(t, c, node, "nobody").mustHandle(defaultOpenSessionFrame())))
 		var recorded []string
-		for _, r := range auditLog.TakeRecords(audit.Rejected) {
+		for _, r := range auditLog.TakeRecords(audit.ActionRejected) {
 			recorded = append(recorded, r.Principal+" "+r.Path)
 			assert.True(t, r.Host == "door:1" || r.RelayNode == node, "%+v", r)
 		}
@@ -264,12 +264,12 @@ func TestGatewayCallerReceivesGrantEvent(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		holder.release(grant)
 		synctest.Wait()
-		assert.Positive(t, resourceUsage(c, node, fairshare.Responses), "unread events are charged")
+		assert.Positive(t, resourceUsage(c, node, fairshare.ResourceResponseBytes), "unread events are charged")
 		events, err := h.NextEvent(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetSessionEvents().GetEvents()[0].GetKind())
 		assert.Equal(t, queued.GetWaiter(), events.GetSessionEvents().GetEvents()[0].GetWaiter())
-		assert.Zero(t, resourceUsage(c, node, fairshare.Responses))
+		assert.Zero(t, resourceUsage(c, node, fairshare.ResourceResponseBytes))
 	})
 }
 
@@ -317,7 +317,7 @@ func TestConcurrentHandleDoesNotLeak(t *testing.T) {
 		assert.Equal(t, node, stale.GetLockList().GetReadInfo().GetNode())
 		h.Close()
 		sleep(c, time.Second)
-		for _, k := range fairshare.Kinds() {
+		for _, k := range fairshare.AllResources() {
 			assert.Zero(t, resourceUsage(c, node, k), k)
 			assert.Zero(t, resourceUsage(c, c.AwaitLeader(), k), k)
 		}
@@ -325,7 +325,7 @@ func TestConcurrentHandleDoesNotLeak(t *testing.T) {
 }
 
 func TestGatewayCallersObeyConnectionLimitAndRevocation(t *testing.T) {
-	few := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Connections] = 2 }}
+	few := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceConnections] = 2 }}
 	runOnLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
 		rejected := func(peer transport.Peer) lockstepv1.Code {
 			_, err := c.Node(node).Admit(peer)
@@ -363,11 +363,11 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 			_, err := g.opsStream.Send(request)
 			require.NoError(t, err)
 		}
-		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.Reads) >= reads/2 })
+		c.Await("the reads wait", func() bool { return resourceUsage(c, leader, fairshare.ResourceReads) >= reads/2 })
 		synctest.Wait()
-		assert.Greater(t, resourceUsage(c, leader, fairshare.Frames), resourceUsage(c, leader, fairshare.Reads)*padding)
-		c.Await("the reads complete", func() bool { return resourceUsage(c, leader, fairshare.Reads) == 0 })
-		assert.Less(t, resourceUsage(c, leader, fairshare.Frames), int64(reads/2*padding))
+		assert.Greater(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), resourceUsage(c, leader, fairshare.ResourceReads)*padding)
+		c.Await("the reads complete", func() bool { return resourceUsage(c, leader, fairshare.ResourceReads) == 0 })
+		assert.Less(t, resourceUsage(c, leader, fairshare.ResourceRequestBytes), int64(reads/2*padding))
 	})
 }
 
@@ -379,14 +379,14 @@ func TestCallerBackupRequiresOperator(t *testing.T) {
 		_, err := newGatewayClient(t, c, node, "stranger").Backup(&file, func() {})
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, problemCodeOf(t, err))
 		assert.Zero(t, file.Len())
-		rejected := auditLog.TakeRecords(audit.Rejected)
+		rejected := auditLog.TakeRecords(audit.ActionRejected)
 		require.Len(t, rejected, 1)
 		assert.Equal(t, "stranger door:1", rejected[0].Principal+" "+rejected[0].Host)
 
 		_, err = newGatewayClient(t, c, node, "ops").Backup(&file, func() {})
 		require.NoError(t, err)
 		assert.NotZero(t, file.Len())
-		sent := auditLog.TakeRecords(audit.BackupSent)
+		sent := auditLog.TakeRecords(audit.ActionBackupSent)
 		require.Len(t, sent, 1)
 		assert.Equal(t, "ops door:1", sent[0].Principal+" "+sent[0].Host)
 	})

@@ -29,7 +29,7 @@ func (n *Node) Problems() health.Problems {
 	}
 	node := n.cfg.Node
 	leader, _ := n.raft.Load().Leader()
-	switch notJoined := cmp.Or(n.identity.Load().LeftOut(), n.identity.Load().NotReadyReason()); {
+	switch notJoined := cmp.Or(n.identity.Load().RemovalReason(), n.identity.Load().NotReadyReason()); {
 	case errors.Is(notJoined, identity.ErrDiskRejected):
 		problems.Add(health.DiskRejected, node, notJoined.Error(), "")
 	case notJoined != nil:

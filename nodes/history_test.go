@@ -18,11 +18,11 @@ import (
 // slowSearchAuditLog is an audit log whose searches take 10 ms.
 type slowSearchAuditLog struct{ nodestest.MemoryAuditLog }
 
-func (*slowSearchAuditLog) Search(ctx context.Context, _ audit.Query) (audit.Found, error) {
+func (*slowSearchAuditLog) Search(ctx context.Context, _ audit.Query) (audit.SearchResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 	defer cancel()
 	<-ctx.Done()
-	return audit.Found{}, nil
+	return audit.SearchResult{}, nil
 }
 
 func TestHistorySearchNotChargedForWaiting(t *testing.T) {
@@ -44,7 +44,7 @@ type timeoutSearchAuditLog struct {
 	totalSearchTime atomic.Int64
 }
 
-func (a *timeoutSearchAuditLog) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+func (a *timeoutSearchAuditLog) Search(ctx context.Context, q audit.Query) (audit.SearchResult, error) {
 	limit := time.Second
 	if q.Timeout > 0 {
 		limit = min(limit, q.Timeout)
@@ -53,7 +53,7 @@ func (a *timeoutSearchAuditLog) Search(ctx context.Context, q audit.Query) (audi
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	<-ctx.Done()
-	return audit.Found{Next: q.Start()}, nil
+	return audit.SearchResult{NextPosition: q.StartPosition()}, nil
 }
 
 func historyFrame(m *lockstepv1.ListHistory) *lockstepv1.ClientFrame {

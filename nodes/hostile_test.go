@@ -69,7 +69,7 @@ func sendConcurrently(g *rawClient, times int, f *lockstepv1.ClientFrame) (rejec
 
 var exhaustionCases = map[string]exhaustionCase{
 	"connections": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Connections] = 20 }, 20, "limit for connections on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceConnections] = 20 }, 20, "limit for connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			conn, err := g.network.Dial(g.t.Context(), g.cluster.Address(g.cluster.AwaitLeader()))
 			if err == nil {
@@ -85,23 +85,23 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"streams": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Streams] = 20 }, 20, "limit for streams on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceStreams] = 20 }, 20, "limit for streams on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem { return tryOpenStream(g, g.conn) },
 	},
 	"relays of a follower": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Relays] = 20 }, 20, "limit for streams relayed to the leader on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRelays] = 20 }, 20, "limit for streams relayed to the leader on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return g.tryOnNewStream(g.cluster.Followers()[0], listLocksFrame(nil, "/", "", 0))
 		},
 	},
 	"sessions bound on connections": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Bindings] = 20 }, 20, "limit for sessions bound on connections on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceBindings] = 20 }, 20, "limit for sessions bound on connections on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return nodestest.NewCaller(g.t, g.cluster.Connect(g.network, g.cluster.AwaitLeader())).MustCall(g.bindFrame()).GetProblem()
 		},
 	},
 	"requests that never end": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Frames] = 1 << 20 }, 4, "limit for bytes of unfinished requests on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRequestBytes] = 1 << 20 }, 4, "limit for bytes of unfinished requests on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
@@ -116,13 +116,13 @@ var exhaustionCases = map[string]exhaustionCase{
 		},
 	},
 	"reads": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Reads] = 20 }, 1, "limit for reads in progress on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceReads] = 20 }, 1, "limit for reads in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 21, listLocksFrame(nil, "/", "", 0))
 		},
 	},
 	"searches of the audit logs": {
-		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Searches] = 2 }, 1, "limit for audit log searches in progress on this node",
+		func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceSearches] = 2 }, 1, "limit for audit log searches in progress on this node",
 		func(g *rawClient, _ int) *lockstepv1.Problem {
 			return sendConcurrently(g, 3,
 				&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
@@ -185,14 +185,14 @@ type concurrencyAuditLog struct {
 	runningSearches, maxRunningSearches int
 }
 
-func (s *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.Found, error) {
+func (s *concurrencyAuditLog) Search(ctx context.Context, _ audit.Query) (audit.SearchResult, error) {
 	s.adjustRunning(1)
 	defer s.adjustRunning(-1)
 	select {
 	case <-clocks.Steady().Mono.After(time.Second):
 	case <-ctx.Done():
 	}
-	return audit.Found{}, nil
+	return audit.SearchResult{}, nil
 }
 
 func (s *concurrencyAuditLog) adjustRunning(change int) (most int) {
@@ -219,7 +219,7 @@ func TestAbandonedSearchesCountTowardLimit(t *testing.T) {
 			sleep(c, 10*time.Millisecond)
 			caller.Stream.Reset()
 		}
-		assert.LessOrEqual(t, log.adjustRunning(0), len(c.Names())*int(fairshare.DefaultLimits()[fairshare.Searches]))
+		assert.LessOrEqual(t, log.adjustRunning(0), len(c.Names())*int(fairshare.DefaultLimits()[fairshare.ResourceSearches]))
 		sleep(c, 5*time.Second)
 		assert.Nil(t, g.opsStream.MustCall(&lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},

@@ -24,7 +24,7 @@ func (n *Node) InitCluster(ctx context.Context) *lockstepv1.Problem {
 	}
 	others := maps.Clone(n.cfg.InitialMembers)
 	delete(others, n.cfg.Node)
-	problem := n.identity.Load().InitCluster(n.peers.IntroductionsWithin(ctx, others, startupProbeTimeout))
+	problem := n.identity.Load().InitCluster(n.peers.ProbeNodesWithTimeout(ctx, others, startupProbeTimeout))
 	if problem.GetCode() == lockstepv1.Code_CODE_NOT_JOINED { // clients would retry this code
 		problem.Code = lockstepv1.Code_CODE_MEMBERSHIP_REJECTED
 	}

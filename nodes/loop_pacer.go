@@ -17,7 +17,7 @@ func (n *Node) isQuiescent(raft *raftwire.Raft) bool {
 		return m.Joining || m.DiskID == "" || m.ReplacesNode != "" || m.Node == leader && !m.Voter
 	}
 	return leader != "" && raft.CommitIndex() == raft.LastIndex() && !slices.ContainsFunc(raft.Members(), isChanging) &&
-		n.identity.Load().Ready() && n.clusterVersion() >= engine.MaxClusterVersion
+		n.identity.Load().HasJoined() && n.clusterVersion() >= engine.MaxClusterVersion
 }
 
 // loopPacer paces a background loop. It sleeps longer while the node is quiescent, because wakeups

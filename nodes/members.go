@@ -157,7 +157,7 @@ func (n *Node) setMemberAddress(ctx context.Context, node, address string, force
 		if err != nil || m.Address == address {
 			return err
 		}
-		if n.isResponsive(node) && n.peers.RunsAt(ctx, node, address) {
+		if n.isResponsive(node) && n.peers.HasSecondInstanceAt(ctx, node, address) {
 			return fmt.Errorf("%w: running at both %s and %s; stop the instance that uses the copied data directory, then delete the copy",
 				ErrDuplicateNode, m.Address, address)
 		}
@@ -166,7 +166,7 @@ func (n *Node) setMemberAddress(ctx context.Context, node, address string, force
 				return err
 			}
 		}
-		if ctx.Err() != nil { // RunsAt may have skipped its probe
+		if ctx.Err() != nil { // HasSecondInstanceAt may have skipped its probe
 			return context.Cause(ctx)
 		}
 		m.Address = address
@@ -315,7 +315,7 @@ func (n *Node) pollNodes(nodes []string, request *lockstepv1.PeerRequest) map[st
 			continue
 		}
 		pending++
-		n.peerRPC.Ask(node, proto.CloneOf(request), func(reply *lockstepv1.PeerReply) {
+		n.peerRPC.SendRequest(node, proto.CloneOf(request), func(reply *lockstepv1.PeerReply) {
 			responses <- response{node, reply != nil && !reply.GetCapabilities().GetHasLocalFailure()}
 		})
 	}

@@ -101,7 +101,7 @@ func (n *Node) checkAddressChange(ctx context.Context, r *raftwire.Raft, m raftw
 			addresses[v.Node] = v.Address
 		}
 	}
-	responses := n.peers.IntroductionsAt(ctx, addresses)
+	responses := n.peers.ProbeNodes(ctx, addresses)
 	if ctx.Err() != nil { // the probes may have been skipped
 		return context.Cause(ctx)
 	}
@@ -150,7 +150,7 @@ func (n *Node) transferToHealthyVoter(ctx context.Context, r *raftwire.Raft, to 
 	if to == "" {
 		var bestIndex uint64
 		for _, m := range r.Voters() {
-			if stored := n.identity.Load().Stored(m.Node, m.DiskID) + 1; m.Node != n.cfg.Node && stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
+			if stored := n.identity.Load().AckedIndex(m.Node, m.DiskID) + 1; m.Node != n.cfg.Node && stored > bestIndex && n.healthyNodes(m.Node)[m.Node] {
 				to, bestIndex = m.Node, stored
 			}
 		}

@@ -22,13 +22,13 @@ const (
 // promotes members that have caught up, and raises the cluster version. On all nodes, it periodically
 // saves identity state.
 func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
-	pacer := loopPacer{node: n, raft: raft, activeInterval: reconcileInterval, wakeCh: n.identity.Load().AddressRequests()}
+	pacer := loopPacer{node: n, raft: raft, activeInterval: reconcileInterval, wakeCh: n.identity.Load().AddressRequestCh()}
 	savedAt := n.deps.Clocks.Mono.Now()
 	var committed uint64
 	var committedAt, retryAddressesAt time.Time
 	upgrader := clusterVersionUpgrader{node: n}
 	for pacer.waitForNextCheck(ctx) {
-		n.identity.Load().Proceed()
+		n.identity.Load().Tick()
 		if raft.IsLeader() {
 			n.reconcileMembers(raft, committed)
 			upgrader.maybeRaiseVersion()
@@ -44,7 +44,7 @@ func (n *Node) runMembershipLoop(ctx context.Context, raft *raftwire.Raft) {
 		}
 		pacer.sinceIdentitySave = now.Sub(savedAt)
 		if pacer.sinceIdentitySave >= identitySaveInterval {
-			n.identity.Load().Save()
+			n.identity.Load().SavePeerDisks()
 			savedAt, pacer.sinceIdentitySave = now, 0
 		}
 	}
@@ -85,9 +85,9 @@ func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 // one is removed first. This order never reduces the cluster's fault tolerance.
 func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
 	identityMgr := n.identity.Load()
-	disk := identityMgr.Disk(m.Node)
+	disk := identityMgr.DiskID(m.Node)
 	put := func(ctx context.Context) error { return raft.PutMember(ctx, m) }
-	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.Stored(m.Node, m.DiskID) >= committed)
+	isCaughtUp := committed > 0 && (m.Node == n.cfg.Node || identityMgr.AckedIndex(m.Node, m.DiskID) >= committed)
 	old, oldExists := findMember(raft, m.ReplacesNode)
 	remove := func(ctx context.Context) error { return n.removeOrStepDown(ctx, raft, old.Node, raft.RemoveMember) }
 	switch {
@@ -96,7 +96,7 @@ func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committ
 		return "keep as voter", put
 	case m.Voter && m.Joining:
 		return "demote until the new disk catches up", func(ctx context.Context) error { return raft.DemoteVoter(ctx, m.Node) }
-	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.Disk(m.Node) == disk: // a response proves that this is not the lost disk
+	case m.DiskID == "" && disk != "" && n.isResponsive(m.Node) && identityMgr.DiskID(m.Node) == disk: // a response proves that this is not the lost disk
 		m.DiskID = disk
 		return "register disk", put
 	case m.Voter && m.ReplacesNode != "" && !oldExists:
@@ -106,7 +106,7 @@ func (n *Node) nextReconcileStep(raft *raftwire.Raft, m raftwire.Server, committ
 		if n.hasQuorumWithout(raft, old.Node) && isCaughtUp && n.isResponsive(m.Node) {
 			return "replace voter " + old.Node, remove
 		}
-	case m.Joining && m.DiskID != "" && isCaughtUp && identityMgr.Gathered(committed) && n.healthyNodes(m.Node)[m.Node]:
+	case m.Joining && m.DiskID != "" && isCaughtUp && identityMgr.MayPromoteMembers(committed) && n.healthyNodes(m.Node)[m.Node]:
 		if oldExists && old.Voter && !n.isResponsive(old.Node) {
 			if !n.hasQuorumWithout(raft, old.Node) {
 				return "", nil // the removal could not commit, even if the old voter recovered

@@ -76,14 +76,14 @@ type Node struct {
 	watchHub      *watch.Hub
 	leaderTracker *leadership.Tracker
 	peers         *peers.Manager
-	peerRPC       *peerrpc.Caller
+	peerRPC       *peerrpc.Endpoint
 	server        *serve.Server
 	// splitBrain collects evidence of a split brain from the peer manager, the identity manager and
 	// replica comparisons.
 	splitBrain *splitbrain.Monitor
 	// raft, identity and failureDetector are set when Run has opened them.
 	raft            atomic.Pointer[raftwire.Raft]
-	identity        atomic.Pointer[identity.Keeper]
+	identity        atomic.Pointer[identity.Manager]
 	failureDetector atomic.Pointer[detector.Detector]
 	// rand generates the identity of a new disk.
 	rand *rand.Rand
@@ -146,8 +146,8 @@ func (n *Node) buildComponents() error {
 	n.splitBrain = splitbrain.New(cfg.Node, deps.Logger)
 	n.peers, err = peers.New(cfg.peersConfig(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
-		Welcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
-		Revoked: n.CheckRevoked, Outsider: n.auditNonMemberRejection, Operator: n.mayUseOperatorReserve, SecondProcess: n.splitBrain.SecondProcess,
+		NewWelcome: func() *lockstepv1.Welcome { return n.server.NewWelcome() }, Epoch: n.replica.Epoch,
+		RevocationReason: n.CheckRevoked, OnNonMemberRejected: n.auditNonMemberRejection, IsOperator: n.mayUseOperatorReserve, OnDuplicateProcess: n.splitBrain.RecordDuplicateProcess,
 	})
 	if err != nil {
 		return err
@@ -183,9 +183,9 @@ func (n *Node) buildComponents() error {
 		return err
 	}
 	n.replica.Subscribe(n.watchHub)
-	n.AddCapacitySource(n.peers.Measure)
+	n.AddCapacitySource(n.peers.MeasureCapacity)
 	n.AddCapacitySource(func(r capacity.Report) { n.watchHub.MeasureCapacity(r, n.server.ACL()) })
-	n.peers.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
+	n.peers.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeWatch, n.serveWatches)
 	n.peerRPC = peerrpc.New(n.lifetimeCtx, n.peers, peerRequestHandler{n.server, n}, deps.Logger)
 	return nil
 }

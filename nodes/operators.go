@@ -30,7 +30,7 @@ const capabilitiesTimeout = time.Second
 // fetchCapabilities returns nil on timeout.
 func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.CapabilitiesReply {
 	replies := make(chan *lockstepv1.CapabilitiesReply, 1)
-	n.peerRPC.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
+	n.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}},
 		func(reply *lockstepv1.PeerReply) { replies <- reply.GetCapabilities() })
 	timer := n.deps.Clocks.Mono.NewTimer(capabilitiesTimeout)
 	defer timer.Stop()
@@ -44,8 +44,8 @@ func (n *Node) fetchCapabilities(ctx context.Context, node string) *lockstepv1.C
 	}
 }
 
-// Abilities implements peerrpc.Responder.
-func (a peerRequestHandler) Abilities() *lockstepv1.CapabilitiesReply {
+// Capabilities implements peerrpc.RequestHandler.
+func (a peerRequestHandler) Capabilities() *lockstepv1.CapabilitiesReply {
 	return &lockstepv1.CapabilitiesReply{
 		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
 		HasLocalFailure: a.node.hasLocalFailure(),

@@ -180,7 +180,7 @@ func TestOnlyNodesCanRelayForAPrincipal(t *testing.T) {
 		stream, err := conn.OpenStream(t.Context(), transport.PurposeOps)
 		require.NoError(t, err)
 		frame, err := transport.AppendMessage(nil, &lockstepv1.Hello{
-			Kind: lockstepv1.Hello_KIND_RELAY, Version: peers.Version, Cluster: nodestest.DefaultClusterName, Epoch: nodestest.DefaultEpoch,
+			Kind: lockstepv1.Hello_KIND_RELAY, Version: peers.ProtocolVersion, Cluster: nodestest.DefaultClusterName, Epoch: nodestest.DefaultEpoch,
 			FromNode: c.Followers()[0], ToNode: c.AwaitLeader(), RelayedPrincipal: "ops",
 		})
 		require.NoError(t, err)

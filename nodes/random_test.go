@@ -200,7 +200,7 @@ func (s *fuzzClient) sendOnOtherStream() {
 	if err != nil {
 		return
 	}
-	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version, Cluster: nodestest.DefaultClusterName}
+	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.ProtocolVersion, Cluster: nodestest.DefaultClusterName}
 	if s.IntN(4) == 0 {
 		s.FillMessage(hello)
 	}

@@ -37,7 +37,7 @@ func (n *Node) Run(ctx context.Context) error {
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, StateMachine: n.replica,
 		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt,
-		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
+		OnAppendAcked: func(node string, term, index uint64) { n.identity.Load().RecordPeerAck(node, term, index) },
 	})
 	if err == nil {
 		err = n.openDiskIdentity(raft)
@@ -81,15 +81,15 @@ func (n *Node) Run(ctx context.Context) error {
 // voter, but it must not act as leader until enough members have replicated its data.
 type restoredRaft struct {
 	*raftwire.Raft
-	identity         *identity.Keeper
+	identity         *identity.Manager
 	mayServeAsLeader atomic.Bool
 }
 
-// IsLeader implements leadership.Raft. It caches the result of Keeper.Complete, which can block on disk
+// IsLeader implements leadership.Raft. It caches the result of Keeper.MayServeAsLeader, which can block on disk
 // I/O. It calls Complete even if another node was elected, because this node does not become ready
 // until that call succeeds.
 func (r *restoredRaft) IsLeader() bool {
-	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.Complete() {
+	if !r.mayServeAsLeader.Load() && r.hasLeader() && r.identity.MayServeAsLeader() {
 		r.mayServeAsLeader.Store(true)
 	}
 	return r.mayServeAsLeader.Load() && r.Raft.IsLeader()
@@ -101,7 +101,7 @@ func (r *restoredRaft) hasLeader() bool {
 }
 
 func (n *Node) wrapRaftIfRestored(raft *raftwire.Raft) leadership.Raft {
-	if identityMgr := n.identity.Load(); !identityMgr.Complete() {
+	if identityMgr := n.identity.Load(); !identityMgr.MayServeAsLeader() {
 		return &restoredRaft{Raft: raft, identity: identityMgr}
 	}
 	return raft
@@ -114,14 +114,14 @@ func (n *Node) openDiskIdentity(raft *raftwire.Raft) error {
 		Members: n.cfg.InitialMembers,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
-		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
-		CreatingCluster: n.notifyCreatingCluster,
+		Logger: n.deps.Logger, OnIdentityChange: n.peers.RedialNow, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
+		OnCreateCluster: n.notifyCreatingCluster,
 	})
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
 	n.identity.Store(identityMgr)
-	n.peers.Identify(identityMgr)
+	n.peers.SetIdentity(identityMgr)
 	if err := n.checkNotDiskCopy(); err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))
 	}
@@ -179,12 +179,12 @@ func (n *Node) syncPeerConnections(ctx context.Context, raft *raftwire.Raft) {
 			n.peers.SetMembers(addresses)
 		}
 		var reason string
-		if err := n.identity.Load().LeftOut(); err != nil {
+		if err := n.identity.Load().RemovalReason(); err != nil {
 			reason = err.Error()
 		}
 		if reason != "" && reason != lastReason {
 			n.deps.Logger.Warn("this node is no longer a cluster member", "reason", reason)
-			n.peers.DropClients(reason) // otherwise their watches would hang forever
+			n.peers.DisconnectClients(reason) // otherwise their watches would hang forever
 		}
 		lastReason = reason
 		if !pacer.waitForNextCheck(ctx) {
@@ -203,7 +203,7 @@ func (n *Node) peerAddresses(raft *raftwire.Raft) map[string]string {
 		return n.cfg.InitialMembers
 	}
 	addresses := make(map[string]string, len(members))
-	maps.Copy(addresses, n.identity.Load().Rivals())                    // needed to detect a competing recovery
+	maps.Copy(addresses, n.identity.Load().FormerMembers())             // needed to detect a competing recovery
 	for _, m := range slices.Concat(raft.CommittedMembers(), members) { // a removed node may be needed until the change is committed
 		addresses[m.Node] = m.Address
 	}

@@ -17,7 +17,7 @@ func (n *Node) SplitBrainFindings() []splitbrain.Finding { return n.splitBrain.F
 func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
 	pacer := loopPacer{node: n}
 	for {
-		pacer.sleep(ctx, splitbrain.Interval, nil /* changed */)
+		pacer.sleep(ctx, splitbrain.RoundInterval, nil /* changed */)
 		if ctx.Err() != nil {
 			return
 		}
@@ -25,8 +25,8 @@ func (n *Node) runDigestComparisons(ctx context.Context, raft *raftwire.Raft) {
 		for _, m := range members {
 			disks[m.Node] = m.DiskID
 		}
-		n.splitBrain.NextRound(n.localDigests(), disks)
-		connected := n.peers.Stats().Connected
+		n.splitBrain.AdvanceRound(n.localDigests(), disks)
+		connected := n.peers.Stats().ConnectedByNode
 		for _, m := range members {
 			if connected[m.Node] {
 				n.compareDigestsWith(m.Node)
@@ -43,9 +43,9 @@ func (n *Node) probeOldCluster(ctx context.Context) {
 	if len(addresses) == 0 {
 		return
 	}
-	for node, handshake := range n.peers.IntroductionsAt(ctx, addresses) {
+	for node, handshake := range n.peers.ProbeNodes(ctx, addresses) {
 		if handshake.GetClusterId() != identityMgr.ClusterID() && !handshake.GetQuorumUncertain() {
-			n.splitBrain.Rival(node, handshake)
+			n.splitBrain.RecordRivalCluster(node, handshake)
 		}
 	}
 }
@@ -60,9 +60,9 @@ func (n *Node) localDigests() *lockstepv1.Digests {
 
 func (n *Node) compareDigestsWith(node string) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}}}
-	n.peerRPC.Ask(node, request, func(reply *lockstepv1.PeerReply) {
+	n.peerRPC.SendRequest(node, request, func(reply *lockstepv1.PeerReply) {
 		if reply != nil {
-			n.splitBrain.Responded(node, reply.GetCapabilities().GetDigests())
+			n.splitBrain.RecordPeerDigests(node, reply.GetCapabilities().GetDigests())
 		}
 	})
 }

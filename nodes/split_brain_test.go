@@ -33,7 +33,7 @@ func collectSplitBrainFindings(c *nodestest.Cluster) (all []string) {
 // while waiting.
 func runForThreeDigestRounds(c *nodestest.Cluster, each func()) {
 	clock := c.Clocks().Mono
-	for began := clock.Now(); clock.Since(began) < 3*splitbrain.Interval+time.Second; {
+	for began := clock.Now(); clock.Since(began) < 3*splitbrain.RoundInterval+time.Second; {
 		each()
 		waitFor(c, 100*time.Millisecond)
 	}

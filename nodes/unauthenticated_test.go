@@ -43,7 +43,7 @@ func (k *stolenKeyAttacker) sendHello(conn transport.Conn, to string, purpose tr
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
 	defer cancel()
-	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, nodestest.DefaultClusterName, 1, k.node, to
+	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.ProtocolVersion, nodestest.DefaultClusterName, 1, k.node, to
 	welcome, err := peers.SendHello(ctx, conn, purpose, hello)
 	if err != nil {
 		return nil
@@ -117,7 +117,7 @@ func TestNodesRejectTheKeyOfANonMember(t *testing.T) {
 		never := stealNodeKey(t, c, "n9")
 		for _, to := range c.Names() {
 			never.requireNoAccess(to)
-			recorded := auditLog.TakeRecords(audit.ConnectionRejected)
+			recorded := auditLog.TakeRecords(audit.ActionConnectionRejected)
 			require.Len(t, recorded, 1, "operators learn of it, but not from each attempt")
 			assert.Equal(t, "node/n9", recorded[0].Principal)
 			assert.Equal(t, "holder of the key of n9", recorded[0].Host)
@@ -137,14 +137,14 @@ func TestNonMemberKeyUseIsAudited(t *testing.T) {
 			for range 2 {
 				require.NotNil(t, k.sendHello(k.dial(c.AwaitLeader()), c.AwaitLeader(), transport.PurposeOps, &lockstepv1.Hello{Kind: kind}).GetProblem())
 			}
-			recorded := auditLog.TakeRecords(audit.ConnectionRejected)
+			recorded := auditLog.TakeRecords(audit.ActionConnectionRejected)
 			require.Len(t, recorded, 1, "%s", kind)
 			assert.Equal(t, "node/"+node, recorded[0].Principal)
 		}
 		member := stealNodeKey(t, c, c.Followers()[0])
 		require.NotNil(t, member.sendHello(member.dial(c.AwaitLeader()), c.AwaitLeader(), transport.PurposeOps,
 			&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT}).GetProblem())
-		assert.Empty(t, auditLog.TakeRecords(audit.ConnectionRejected))
+		assert.Empty(t, auditLog.TakeRecords(audit.ActionConnectionRejected))
 	})
 }
 

@@ -24,15 +24,15 @@ import (
 // sensitiveAuditLog is an audit log whose records contain operator-only fields.
 type sensitiveAuditLog struct{ nodestest.MemoryAuditLog }
 
-func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
+func (*sensitiveAuditLog) Search(ctx context.Context, q audit.Query) (audit.SearchResult, error) {
 	var text []byte
 	for i, r := range []audit.Record{
-		{Action: audit.Granted, Path: "/mine/1", Principal: "neighbor", Address: "private-address:1", Credential: "private-serial"},
-		{Action: audit.Granted, Path: "/hidden-path", Principal: "hidden-principal"},
-		{Action: audit.Rejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
-		{Action: audit.PermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
-		{Action: audit.ConnectionRejected, Reason: "the password private-serial has expired"},
-		{Action: audit.Gap, GapAction: audit.Use, Principal: "hidden-principal", LostRecords: 7, GapAfter: &audit.Position{Epoch: 1, Index: 2}},
+		{Action: audit.ActionGranted, Path: "/mine/1", Principal: "neighbor", Address: "private-address:1", Credential: "private-serial"},
+		{Action: audit.ActionGranted, Path: "/hidden-path", Principal: "hidden-principal"},
+		{Action: audit.ActionRejected, Path: "/mine/1", Host: "private-address:1", Address: "private-address:1"},
+		{Action: audit.ActionPermissionsSet, Path: "/", Reason: "+ private-rule may read at /"},
+		{Action: audit.ActionConnectionRejected, Reason: "the password private-serial has expired"},
+		{Action: audit.ActionGap, GapAction: audit.ActionRoutine, Principal: "hidden-principal", LostRecords: 7, GapAfter: &audit.Position{Epoch: 1, Index: 2}},
 	} {
 		r.Time, r.Position = time.Unix(1000, 0), audit.Position{Epoch: 1, Index: uint64(i + 1)}
 		text = audit.AppendLine(text, &r)

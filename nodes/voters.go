@@ -33,7 +33,7 @@ func (e raftVoterClient) RequestTerm(node string, term, nonce uint64) {
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_QuorumCheck{
 		QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: term, Nonce: nonce},
 	}}
-	e.node.peerRPC.Ask(node, request, func(reply *lockstepv1.PeerReply) {
+	e.node.peerRPC.SendRequest(node, request, func(reply *lockstepv1.PeerReply) {
 		response := reply.GetQuorumCheck()
 		if response == nil || response.GetNonce() != nonce {
 			return

@@ -36,14 +36,14 @@ type FrameReader struct {
 
 // Meter limits a FrameReader's memory usage and the time it spends receiving a frame.
 type Meter interface {
-	// Keep is called before the reader enlarges its buffer by change bytes. If it returns an error, Read
+	// ReserveMemory is called before the reader enlarges its buffer by change bytes. If it returns an error, Read
 	// returns that error. After the buffer has shrunk, Keep is called with a negative change.
-	Keep(change int) error
-	// Expect is called with the length of each frame larger than OrdinaryFrame, before its payload is read.
-	Expect(length int)
-	// Await is called with true before the reader blocks on the rest of a large frame, and with false
+	ReserveMemory(change int) error
+	// OnLargeFrame is called with the length of each frame larger than OrdinaryFrame, before its payload is read.
+	OnLargeFrame(length int)
+	// SetAwaitingPayload is called with true before the reader blocks on the rest of a large frame, and with false
 	// once the frame is complete.
-	Await(rest bool)
+	SetAwaitingPayload(rest bool)
 }
 
 // SetMeter attaches m to the reader. The caller must call Drop after the last Read.
@@ -117,11 +117,11 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 	}
 	whole := FrameHeader + int(length)
 	if f.meter != nil && length > OrdinaryFrame {
-		f.meter.Expect(int(length))
+		f.meter.OnLargeFrame(int(length))
 	}
 	if f.meter != nil && whole > max(readAhead, f.end-f.start) {
-		f.meter.Await(true)
-		defer f.meter.Await(false)
+		f.meter.SetAwaitingPayload(true)
+		defer f.meter.SetAwaitingPayload(false)
 	}
 	if err := f.fill(whole); err != nil {
 		if f.end-f.start > FrameHeader && errors.Is(err, ErrReset) {
@@ -211,7 +211,7 @@ func (f *FrameReader) grow(size int) error {
 	if f.meter == nil || size <= max(freeBuffer, f.metered) {
 		return nil
 	}
-	if err := f.meter.Keep(size - f.metered); err != nil {
+	if err := f.meter.ReserveMemory(size - f.metered); err != nil {
 		return err
 	}
 	f.metered = size
@@ -221,7 +221,7 @@ func (f *FrameReader) grow(size int) error {
 // shrunk returns unused memory to the meter.
 func (f *FrameReader) shrunk() {
 	if f.metered > len(f.buf) {
-		_ = f.meter.Keep(len(f.buf) - f.metered) // releasing cannot fail
+		_ = f.meter.ReserveMemory(len(f.buf) - f.metered) // releasing cannot fail
 		f.metered = len(f.buf)
 	}
 }

@@ -21,7 +21,7 @@ type meter struct {
 
 var errFull = errors.New("full")
 
-func (m *meter) Keep(change int) error {
+func (m *meter) ReserveMemory(change int) error {
 	if change > m.free {
 		return errFull
 	}
@@ -29,9 +29,9 @@ func (m *meter) Keep(change int) error {
 	return nil
 }
 
-func (m *meter) Expect(length int) { m.expected += length }
+func (m *meter) OnLargeFrame(length int) { m.expected += length }
 
-func (m *meter) Await(rest bool) { m.awaiting = rest }
+func (m *meter) SetAwaitingPayload(rest bool) { m.awaiting = rest }
 
 func TestFrameReader_UsesMeter(t *testing.T) {
 	small, large := transport.AppendFrame(nil, make([]byte, 1000)), transport.AppendFrame(nil, make([]byte, 200_000))

@@ -77,7 +77,7 @@ func TestRandomSettingsAreValid(t *testing.T) {
 		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
 		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
 		cfg.Watches.MaxHistoryEvents, cfg.Watches.MaxHistoryBytes, cfg.Watches.MaxStreamWatches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
-		cfg.ShareLimits[fairshare.Connections] = int64(s.MaxConnections)
+		cfg.ShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
@@ -102,7 +102,7 @@ func TestDefaultsMatchProduction(t *testing.T) {
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
 		n.WriteDeadline, n.Proposer.MaxQueued, n.Proposer.MaxBatchCommands, n.Proposer.MaxBatchBytes, n.Proposer.Linger,
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
-		n.Watches.MaxHistoryEvents, n.Watches.MaxHistoryBytes, n.Watches.MaxStreamWatches, int(n.ShareLimits[fairshare.Connections]), n.StopTimeout,
+		n.Watches.MaxHistoryEvents, n.Watches.MaxHistoryBytes, n.Watches.MaxStreamWatches, int(n.ShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),

@@ -48,8 +48,8 @@ var All = [...]Limit{
 	{Package: "gateway/redis", Name: "windowSize", Min: 1, Max: 2},
 	{Package: "gateway/redis", Name: "maxConnsPerLink", Min: 1, Max: 2},
 	{Package: "gateway/redis", Name: "maxBatch", Min: 1, Max: 3, Files: "conn.go"},
-	{Package: "nodes/inspect/attempts", Name: "maxPaths", Min: 1, Max: 3, Type: "int64"},
-	{Package: "nodes/audit", Name: "chunkItems", Min: 1, Max: 4},
+	{Package: "nodes/inspect/attempts", Name: "maxPathsPerPrincipal", Min: 1, Max: 3, Type: "int64"},
+	{Package: "nodes/audit", Name: "eventsPerChunk", Min: 1, Max: 4},
 	{Package: "nodes/group/expiry", Name: "maxUnresponsivePerSecond", Min: 1, Max: 8},
 	{Package: "nodes/group/propose", Name: "maxEntriesInFlight", Min: 2, Max: 4},
 	{Package: "nodes/group/raftwire", Name: "libraryAppendEntries", Min: 1, Max: 4},
@@ -69,7 +69,7 @@ var All = [...]Limit{
 	{Package: "nodes/group/watch", Name: "principalPruneThreshold", Min: 1, Max: 2},
 	{Package: "nodes/group/watch", Name: "MaxFrameEvents", Min: 1, Max: 4, Configured: true},
 	{Package: "nodes/group/watch", Name: "MaxListingFrameLocks", Min: 1, Max: 4, Configured: true},
-	{Package: "nodes/peerrpc", Name: "queueBytes", Min: 1660, Max: 2660}, // must fit a view request plus its padding
+	{Package: "nodes/peerrpc", Name: "sendQueueBytes", Min: 1660, Max: 2660}, // must fit a view request plus its padding
 	{Package: "nodes/serve", Name: "minBindingsToPrune", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "bucketPruneThreshold", Min: 1, Max: 2},
 	{Package: "nodes/serve", Name: "maxPendingHeartbeatBatches", Min: 1, Max: 4},
@@ -82,7 +82,7 @@ var All = [...]Limit{
 	{Package: "nodes/serve", Name: "maxPendingReads", Min: 1, Max: 4},
 	{Package: "nodes/serve", Name: "largeSessionThreshold", Min: 1, Max: 2},
 	{Package: "nodes/serve", Name: "maxPageBytes", Min: 64, Max: 512},
-	{Package: "nodes/fairshare", Name: "pruneThreshold", Min: 1, Max: 2},
+	{Package: "nodes/fairshare", Name: "limiterPruneThreshold", Min: 1, Max: 2},
 	{Package: "transport", Name: "firstReadBuffer", Min: 1, Max: 16},
 	{Package: "transport", Name: "readAhead", Min: 16, Max: 128},
 	{Package: "transport", Name: "freeBuffer", Min: 16, Max: 128},

@@ -13,7 +13,7 @@ import (
 
 // If the padding fills the queue, the view request behind it is rejected even on an idle stream.
 func TestPeerQueueIsLargerThanPadding(t *testing.T) {
-	i := slices.IndexFunc(tinylimits.All[:], func(l tinylimits.Limit) bool { return l.String() == "peerrpc.queueBytes" })
+	i := slices.IndexFunc(tinylimits.All[:], func(l tinylimits.Limit) bool { return l.String() == "peerrpc.sendQueueBytes" })
 	require.NotEqual(t, -1, i)
-	require.Greater(t, tinylimits.All[i].Min, len(transport.AppendFrame(nil, peers.Padding())))
+	require.Greater(t, tinylimits.All[i].Min, len(transport.AppendFrame(nil, peers.PaddingFrame())))
 }

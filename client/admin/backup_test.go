@@ -103,7 +103,7 @@ func TestRejectedBackupIsNotRetried(t *testing.T) {
 		assert.Equal(t, client.ReasonForbidden, rejected.Reason)
 		assert.Equal(t, "backup", rejected.Op)
 		assert.Less(t, c.Clocks().Mono.Since(begun), client.DefaultConfig().RequestTimeout)
-		records := log.TakeRecords(audit.Rejected)
+		records := log.TakeRecords(audit.ActionRejected)
 		require.Len(t, records, 1, "one attempt")
 		assert.Equal(t, host, records[0].Host)
 	})

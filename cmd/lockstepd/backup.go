@@ -99,12 +99,12 @@ func readStoppedNode(directory string) (cluster string, write func(io.Writer) er
 	view := have.Engine.View()
 	h := backup.Header{
 		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
-		Index: have.Index, Term: have.Term, Saved: have.SavedAt.UTC().Truncate(time.Second),
+		Index: have.Index, Term: have.Term, SavedAt: have.SavedAt.UTC().Truncate(time.Second),
 	}
-	for _, s := range have.End.Servers {
+	for _, s := range have.LogEnd.Servers {
 		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
 	}
-	h.Describe(view)
+	h.FillFromView(view)
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
@@ -157,13 +157,13 @@ func readBackup(file, cluster string) (saved backupfiles.Saved, s recovery.Saved
 	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // count the bytes read, since the input may be a pipe
 	h, state, err := backup.Read(counted)
 	switch {
-	case errors.Is(err, backup.ErrForeign), errors.Is(err, backup.ErrVersion):
+	case errors.Is(err, backup.ErrNotBackup), errors.Is(err, backup.ErrUnsupportedVersion):
 		return saved, s, usagef("%s: %w", file, err)
-	case errors.Is(err, backup.ErrDamaged):
+	case errors.Is(err, backup.ErrCorrupt):
 		return saved, s, fmt.Errorf("%s: %w; nothing was changed; try another backup", file, err)
 	case err != nil:
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
 	saved = backupfiles.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
-	return saved, recovery.SavedState{Engine: state, Index: h.Index, Term: h.Term, SavedAt: h.Saved}, nil
+	return saved, recovery.SavedState{Engine: state, Index: h.Index, Term: h.Term, SavedAt: h.SavedAt}, nil
 }

@@ -68,7 +68,7 @@ Next:
   1. Start it:       lockstepd serve --config %s
   2. Read its data:  LOCKSTEP_CONFIG=%s lockstep locks
   3. Stop it, and delete %s.
-`, saved.Backup.Cluster, saved.Backup.Saved.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, rangesText(result.Ranges), node.Address,
+`, saved.Backup.Cluster, saved.Backup.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), plan.Cluster, rangesText(result.Ranges), node.Address,
 		prose.ShellArg(result.NodeConfig, "DIR/"+node.Node+"/node.yaml"),
 		prose.ShellArg(result.ClientConfig, "DIR/client/client.yaml"), f.rehearsal)
 	return render.Fprintf(stdout, "%s", render.Lines(text))

@@ -202,7 +202,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *nodeconfig.Loaded, file s
 			"set the members option to the current addresses of all nodes, and use --members %s", s.Node, listed, s.AdvertiseAddress(), fromConfig)
 	}
 	result := restored{Node: s.Node, Directory: s.Data, Backup: h, Ranges: savedRanges(table)}
-	state.LatestKnownEpoch = auditlog.LastEpoch(s.AuditDirectory())
+	state.LatestKnownEpoch = auditlog.ReadLastEpoch(s.AuditDirectory())
 	result.EpochInfo, err = offline.Create(s.Data, state, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), KnownIssuedToken: f.above, MinLeaseRetention: *f.keepLeases,
 		Federation: s.Federation, Rand: system.Rand(),
@@ -305,7 +305,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Lo
 func restoredText(s *nodeconfig.Loaded, h backup.Header, begun recovery.EpochInfo, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s (backup taken %s) to %s.\n"+
 		"The cluster is now in epoch %d with ID %s. Fencing tokens start at %d.\n\n",
-		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
+		s.Cluster, s.Node, h.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool { return node == s.Node })
 	if len(others) == 0 {
 		text += fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n"+

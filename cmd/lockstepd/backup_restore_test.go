@@ -59,7 +59,7 @@ func TestRestoreUsesIntendedMembers(t *testing.T) {
 func TestRestoreOnRunningNodeOmitsMoveHint(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
 	cfg := disk.DefaultConfig()
-	cfg.Directory, cfg.Identity, cfg.MinFree = t.TempDir(), disk.Identity{Cluster: "orders", Node: "n1"}, 0
+	cfg.Directory, cfg.Identity, cfg.MinFreeBytes = t.TempDir(), disk.Identity{Cluster: "orders", Node: "n1"}, 0
 	config := filepath.Join(t.TempDir(), "node.yaml")
 	require.NoError(t,
 		os.WriteFile(config, []byte("node: n1\ncluster: orders\ndata: "+cfg.Directory+"\ntls: {ca: a, certificate: b, key: c}\n"), 0o600))
@@ -72,7 +72,7 @@ func TestRestoreOnRunningNodeOmitsMoveHint(t *testing.T) {
 	}
 	d, err := disk.Open(cfg, logger)
 	require.NoError(t, err)
-	require.NoError(t, d.Stores().Log.StoreLog(&raft.Log{Index: 1, Term: 1}))
+	require.NoError(t, d.RaftStores().Log.StoreLog(&raft.Log{Index: 1, Term: 1}))
 	running := restore()
 	assert.Contains(t, running, "not empty: a node is running on")
 	assert.NotContains(t, running, "move")

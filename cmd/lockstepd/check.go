@@ -115,10 +115,10 @@ func checkAccess(s *nodeconfig.Settings) error {
 func checkIdentity(s *nodeconfig.Settings) error {
 	have, err := disk.ReadIdentity(s.Data)
 	switch {
-	case errors.Is(err, disk.ErrFormat), errors.Is(err, disk.ErrDamaged):
+	case errors.Is(err, disk.ErrUnsupportedFormat), errors.Is(err, disk.ErrCorrupt):
 		return directoryError(s, err)
 	case err == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
-		return directoryError(s, disk.ErrForeign)
+		return directoryError(s, disk.ErrIdentityMismatch)
 	}
 	return nil // the directory is new, or checkWritable reports the error
 }
@@ -138,7 +138,7 @@ func backupDirectory(directory string) error {
 // checkFreeSpace returns an error if the data volume has too little free space to start the node.
 func checkFreeSpace(s *nodeconfig.Settings) error {
 	// Ignore errors here, since checkWritable reports them.
-	if free, err := disk.Free(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
+	if free, err := disk.FreeBytes(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
 		return fmt.Errorf("data: %w: %s has %d MiB free, but the node needs %d MiB to start: free some space, or lower disk.min-free",
 			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
 	}

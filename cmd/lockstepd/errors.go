@@ -35,11 +35,11 @@ func codeOf(err error) exitcode.Code {
 	switch {
 	case errors.As(err, &known):
 		return known.code
-	case errors.Is(err, nodeconfig.ErrSettings), errors.Is(err, disk.ErrForeign), errors.Is(err, disk.ErrFormat):
+	case errors.Is(err, nodeconfig.ErrSettings), errors.Is(err, disk.ErrIdentityMismatch), errors.Is(err, disk.ErrUnsupportedFormat):
 		return exitcode.Config
 	case errors.Is(err, disk.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return exitcode.DiskFull
-	case errors.Is(err, disk.ErrDamaged), errors.Is(err, nodes.ErrDiskDisabled), errors.Is(err, syscall.EIO):
+	case errors.Is(err, disk.ErrCorrupt), errors.Is(err, nodes.ErrDiskDisabled), errors.Is(err, syscall.EIO):
 		return exitcode.Disk
 	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrBusy):
 		return exitcode.Busy

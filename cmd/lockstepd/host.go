@@ -47,10 +47,10 @@ type hostCheck struct {
 // start monitors the node's directories until ctx is canceled. It calls halt if the node has lost data.
 func (m *hostMonitor) start(ctx context.Context, s *nodeconfig.Settings, data *disk.Directory, auditing bool, halt func(error)) {
 	m.watch(ctx, health.DiskStalled, "disk", func() health.Problems {
-		if err := data.Verify(); err != nil && ctx.Err() == nil {
+		if err := data.VerifyFiles(); err != nil && ctx.Err() == nil {
 			halt(err)
 		}
-		return diskProblems(s, data.Probe(), free(data))
+		return diskProblems(s, data.ProbeWrites(), free(data))
 	})
 	if auditing {
 		m.watchDirectory(ctx, health.AuditFailing, "audit records", s.AuditDirectory())

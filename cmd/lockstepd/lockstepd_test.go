@@ -150,9 +150,9 @@ func TestCodes(t *testing.T) {
 		want exitcode.Code
 	}{
 		{"settings", nodeconfig.ErrSettings, exitcode.Config},
-		{"foreign directory", disk.ErrForeign, exitcode.Config},
+		{"foreign directory", disk.ErrIdentityMismatch, exitcode.Config},
 		{"directory in use", disk.ErrLocked, exitcode.Busy},
-		{"damaged", disk.ErrDamaged, exitcode.Disk},
+		{"damaged", disk.ErrCorrupt, exitcode.Disk},
 		{"old copy", nodes.ErrDiskDisabled, exitcode.Disk},
 		{"too little space", disk.ErrNoSpace, exitcode.DiskFull},
 		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exitcode.DiskFull},

@@ -16,8 +16,8 @@ func TestLimitsScaleWithMemory(t *testing.T) {
 	if !inSubprocess(t, "GOMEMLIMIT=1536MiB") {
 		return
 	}
-	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).ShareLimits[fairshare.Connections])
+	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).ShareLimits[fairshare.ResourceConnections])
 	assert.Equal(t, fairshare.DefaultLimits(), sharesFor(math.MaxInt64))
-	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.Responses])
-	assert.EqualValues(t, 1, sharesFor(1)[fairshare.Searches])
+	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.ResourceResponseBytes])
+	assert.EqualValues(t, 1, sharesFor(1)[fairshare.ResourceSearches])
 }

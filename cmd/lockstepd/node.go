@@ -88,10 +88,10 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	var rejected func(remote string, why error)
 	var archiveAudit func()
 	if files != nil {
-		archiveAudit = files.Archive
+		archiveAudit = files.ArchivePreviousCluster
 		defer files.Close() // runs after the node stops; missing records are replayed on restart
 		records, rejected = files, func(remote string, why error) {
-			files.Note(audit.Record{Action: audit.ConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
+			files.AddRecord(audit.Record{Action: audit.ActionConnectionRejected, Host: remote, Address: remote, Reason: why.Error()})
 		}
 	}
 	clocks := system.Clocks()
@@ -115,7 +115,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	if err != nil {
 		return err
 	}
-	measured, stores := metrics.New(s.Alerts.Ignore...), directory.Stores()
+	measured, stores := metrics.New(s.Alerts.Ignore...), directory.RaftStores()
 	stores.Log = measured.Log(stores.Log)
 	haltNode := func(reason error) {
 		halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
@@ -127,7 +127,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, TracerProvider: tracing,
 		ApplySink: seen, Observer: measured, AuditLog: records, OnCreateCluster: archiveAudit,
 		Certificates:   func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
-		FreeDiskBytes:  directory.Free,
+		FreeDiskBytes:  directory.FreeBytes,
 		WriteBugReport: func(w io.Writer) error { return reporter.Write(w) },
 		HostProblems:   func() health.Problems { return append(host.problems(), reloader.problems()...) },
 		Halt:           haltNode,
@@ -140,7 +140,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 	reporter = monitor(loaded, watched, recentLog)
 	tuneGC(func() bool { return following.Err() == nil && errors.Is(node.CheckLiveness(), nodes.ErrNotRunning) })
 	if heap := heapLimit(); heap < maxHeap {
-		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.ShareLimits[fairshare.Connections])
+		logger.Info("scaled client limits to fit the memory limit", "heap_bytes", heap, "connections", cfg.ShareLimits[fairshare.ResourceConnections])
 	}
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
@@ -172,7 +172,7 @@ func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (
 func configFor(s *nodeconfig.Settings, directory *disk.Directory) nodes.Config {
 	cfg := nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
-	if hasState(directory.Stores()) {
+	if hasState(directory.RaftStores()) {
 		cfg.InitialMembers = nil // the log has the members
 	}
 	return cfg
@@ -193,7 +193,7 @@ func hasState(stores raftwire.Stores) bool {
 func scheduleOf(s *nodeconfig.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backupfiles.Schedule {
 	return &backupfiles.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
-		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.Free,
+		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.FreeBytes,
 		Source: node.Backup, LastArrival: node.HighestOwnedRouteNumber, Logger: logger,
 		Epoch: func() uint64 {
 			if node.CheckReadiness() != nil {
@@ -239,7 +239,7 @@ func openDirectory(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory
 	cfg := disk.DefaultConfig()
 	cfg.Directory = s.Data
 	cfg.Identity = disk.Identity{Cluster: s.Cluster, Node: s.Node} // leave Epoch unset to accept any epoch
-	cfg.MinFree, cfg.SegmentSize = uint64(s.Disk.MinFree), int(s.Disk.SegmentSize)
+	cfg.MinFreeBytes, cfg.SegmentSize = uint64(s.Disk.MinFree), int(s.Disk.SegmentSize)
 	directory, err := disk.Open(cfg, logger)
 	if err != nil {
 		return nil, directoryError(s, err)
@@ -251,7 +251,7 @@ func openDirectory(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory
 // message warns against deleting it, because it may be the only copy of that node's data.
 func directoryError(s *nodeconfig.Settings, err error) error {
 	have, unreadable := disk.ReadIdentity(s.Data)
-	taken := errors.Is(err, disk.ErrForeign) || errors.Is(err, disk.ErrLocked)
+	taken := errors.Is(err, disk.ErrIdentityMismatch) || errors.Is(err, disk.ErrLocked)
 	switch {
 	case taken && unreadable == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
 		return coded(exitcode.Config, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
@@ -359,7 +359,7 @@ func halt(stderr io.Writer, node string, reason error, code exitcode.Code) {
 
 // free returns the free space on the node's disk.
 func free(d *disk.Directory) nodeconfig.Bytes {
-	bytes, err := d.Free()
+	bytes, err := d.FreeBytes()
 	if err != nil {
 		return nodeconfig.Bytes(math.MaxUint64) // if the free space is unknown, assume there is enough
 	}
@@ -401,7 +401,7 @@ func openAudit(s *nodeconfig.Settings, epoch uint64, logger *slog.Logger) (*audi
 	}
 	log, err := auditlog.Open(auditlog.Config{
 		Node: s.Node, Epoch: epoch, Directory: s.AuditDirectory(),
-		Total: uint64(s.Audit.Size), Keep: s.Audit.Keep, MinFree: uint64(s.Disk.MinFree),
+		MaxTotalBytes: uint64(s.Audit.Size), Retention: s.Audit.Keep, MinFreeBytes: uint64(s.Disk.MinFree),
 	}, logger)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):

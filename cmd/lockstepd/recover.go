@@ -93,9 +93,9 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 			"recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
-	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
-	address := addressOf(s, have.End.Servers)
-	voters, err := locateVoters(s, have.End.Servers)
+	others := slices.DeleteFunc(slices.Clone(have.LogEnd.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
+	address := addressOf(s, have.LogEnd.Servers)
+	voters, err := locateVoters(s, have.LogEnd.Servers)
 	if err != nil {
 		return err
 	}
@@ -104,16 +104,16 @@ func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, o rec
 	if err != nil {
 		return err
 	}
-	own := livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch(), HasMoved: voters.former != nil}
+	own := livenodes.Node{Term: have.LogEnd.Term, Index: have.LogEnd.Index, Epoch: have.Engine.Epoch(), HasMoved: voters.former != nil}
 	counts := have.Engine.Counts()
 	fmt.Fprintf(out, `Node %s of cluster %s, data directory %s:
   log       ends at entry %d of term %d, last used %s
   state     epoch %d, %s, %s, %s, %s, last token %d
   members   %s
-`, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
+`, s.Node, s.Cluster, s.Data, have.LogEnd.Index, have.LogEnd.Term, have.SavedAt.UTC().Format("2006-01-02 15:04:05 MST"),
 		have.Engine.Epoch(), prose.Count(counts.Locks, "lock"), prose.Count(counts.Sessions, "session"),
 		prose.Count(counts.Leases, "lease"), prose.Count(counts.Values, "value"), have.Engine.LastToken(),
-		describeMembers(have.End.Servers, run))
+		describeMembers(have.LogEnd.Servers, run))
 	if err := checkRecoveryNeeded(s.Node, own, others, run); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ stop the lock holders or wait for the longest TTL. Then run, on this node only:
 	if !federated && !o.stopped {
 		return usagef("recover: %s", stoppedAdvice)
 	}
-	begun, old, err := offline.Renew(s.Data, recovery.Config{
+	begun, old, err := offline.StartEpochInPlace(s.Data, recovery.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: address}, Federation: s.Federation,
 		FormerMembers: voters.current, FormerAddresses: voters.former, Now: time.Now(), MinLeaseRetention: *o.keepLeases, Rand: system.Rand(),
 	}, quiet)

@@ -256,8 +256,8 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		}
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
 		clock.Sleep(2 * idleTimeout)
-		for _, kind := range fairshare.Kinds() {
-			require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
+		for _, kind := range fairshare.AllResources() {
+			require.Zero(t, b.Node(node).Stats().Peers.ResourceUsage[kind].Used, kind)
 		}
 	})
 }

@@ -151,8 +151,8 @@ func FuzzConnection(f *testing.F) {
 			require.NoError(t, conn.Close())
 			clock.Sleep(3 * time.Second)
 			victim.want("200", "Lease/Extend", bySecret, secret)
-			for _, kind := range fairshare.Kinds() {
-				require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
+			for _, kind := range fairshare.AllResources() {
+				require.Zero(t, b.Node(node).Stats().Peers.ResourceUsage[kind].Used, kind)
 			}
 		})
 	})

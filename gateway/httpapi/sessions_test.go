@@ -115,7 +115,7 @@ func TestFollowFreesQuotaOnRelayLoss(t *testing.T) {
 		require.NoError(t, stream.Close())
 		u.CloseIdleConnections()
 		clock.Sleep(5 * time.Second)
-		for kind, usage := range b.Node(node).Stats().Peers.Used {
+		for kind, usage := range b.Node(node).Stats().Peers.ResourceUsage {
 			require.Zero(t, usage.Used, kind)
 		}
 	})

@@ -84,7 +84,7 @@ func (b *fixture) close() {
 	for _, name := range b.Names() {
 		if node := b.Node(name); node != nil {
 			assert.Zero(b.t, node.Stats().PanicCount)
-			for kind, usage := range node.Stats().Peers.Used {
+			for kind, usage := range node.Stats().Peers.ResourceUsage {
 				assert.Zero(b.t, usage.Used, "%v at %s", kind, name)
 			}
 		}

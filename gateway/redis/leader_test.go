@@ -109,7 +109,7 @@ func TestPollersEvictOldReceipts(t *testing.T) {
 }
 
 func TestReplyOverLimitIsUnknownOutcome(t *testing.T) {
-	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.Frames] = 16 << 20 }}
+	small := nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.ShareLimits[fairshare.ResourceRequestBytes] = 16 << 20 }}
 	withCluster(t, small, func(t *testing.T, b *fixture) {
 		c := b.dial("a", b.AwaitLeader())
 		c.oneByOne("MULTI", "SET k 4096*a")

@@ -86,7 +86,7 @@ func (c *conn) script(args []string) (reply, error) {
 		}
 		return array(known...), nil
 	case is(args[1], "flush"):
-		c.server.scripts.Forget(c.principal())
+		c.server.scripts.RemovePrincipal(c.principal())
 		_, err := c.shareScript(&lockstepv1.ShareScript{Flush: true})
 		return ok, err
 	case is(args[1], "kill"):

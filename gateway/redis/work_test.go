@@ -104,7 +104,10 @@ func TestCommandsWaitForRequestQuota(t *testing.T) {
 
 func TestSlowClientMemoryIsChargedToPrincipal(t *testing.T) {
 	withFixture(t, func(t *testing.T, b *fixture) {
-		held := func() int { synctest.Wait(); return int(b.Node("n1").Stats().Peers.Used[fairshare.Frames].Used) }
+		held := func() int {
+			synctest.Wait()
+			return int(b.Node("n1").Stats().Peers.ResourceUsage[fairshare.ResourceRequestBytes].Used)
+		}
 		b.dial("a", "n1").do("SET k 4096*v")
 		for _, bytes := range []string{
 			encode("MGET" + strings.Repeat(" k", 64)),

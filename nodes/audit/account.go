@@ -6,58 +6,58 @@ import (
 	"slices"
 )
 
-// rare lists the actions that occur infrequently but are worth keeping for a long time.
-var rare = []Action{
-	Revoking, Revoked, Broken, PolicySet, PermissionsSet, RoutesSet, MembersChanged, BackupSent, Rejected,
-	ConnectionRejected, RunRepeated, RunDeleted,
+// rareActions are worth keeping for a long time.
+var rareActions = []Action{
+	ActionRevoking, ActionRevoked, ActionBroken, ActionPolicySet, ActionPermissionsSet, ActionRoutesSet, ActionMembersChanged, ActionBackupSent, ActionRejected,
+	ActionConnectionRejected, ActionRunRepeated, ActionRunDeleted,
 }
 
-// Use is the account category for all actions that are not rare.
-const Use Action = "use"
+// ActionRoutine is the account category for all actions that are not rare.
+const ActionRoutine Action = "use"
 
-// Account identifies the share of the audit log that a record is charged to. Each principal has one
+// QuotaAccount identifies the share of the audit log that a record is charged to. Each principal has one
 // account for routine lock activity and one for each rare action, so a flood can only evict that
 // principal's records of the same kind. Revocations are charged to the operator.
-type Account struct {
+type QuotaAccount struct {
 	// Action is the action whose records are charged to this account, or Use for routine lock activity.
 	Action    Action
 	Principal string
 }
 
 // Account returns the account that r is charged to.
-func (r *Record) Account() Account { return accountOf(r.Action, r.Principal, r.Actor) }
+func (r *Record) Account() QuotaAccount { return newAccount(r.Action, r.Principal, r.Actor) }
 
-// AccountOf returns the account for an encoded record, leaving the principal JSON-escaped. For a Gap it returns
-// the account whose records are missing, or the zero Account if the gap affects all accounts.
-func AccountOf(line []byte) (a Account, gap bool) {
-	action, principal := Action(field(line, `"action":"`)), string(field(line, `"principal":"`))
-	if action == Gap {
-		return Account{Action: Action(field(line, `"gap_action":"`)), Principal: principal}, true
+// ParseAccount returns the account for an encoded record, leaving the principal JSON-escaped. For a gap record it returns
+// the account whose records are missing, or the zero account if the gap affects all accounts.
+func ParseAccount(line []byte) (a QuotaAccount, gap bool) {
+	action, principal := Action(jsonField(line, `"action":"`)), string(jsonField(line, `"principal":"`))
+	if action == ActionGap {
+		return QuotaAccount{Action: Action(jsonField(line, `"gap_action":"`)), Principal: principal}, true
 	}
-	return accountOf(action, principal, string(field(line, `"actor":"`))), false
+	return newAccount(action, principal, string(jsonField(line, `"actor":"`))), false
 }
 
-func accountOf(action Action, principal, by string) Account {
-	a := Account{Action: Use, Principal: cmp.Or(by, principal)}
-	if by != "" && action != KeyDropped || slices.Contains(rare, action) {
+func newAccount(action Action, principal, by string) QuotaAccount {
+	a := QuotaAccount{Action: ActionRoutine, Principal: cmp.Or(by, principal)}
+	if by != "" && action != ActionKeyDropped || slices.Contains(rareActions, action) {
 		a.Action = action
 	}
 	return a
 }
 
-// field returns the JSON-escaped value that follows a key such as `"path":"`. A client-supplied string
+// jsonField returns the JSON-escaped value that follows a key such as `"path":"`. A client-supplied string
 // cannot be mistaken for a key, because its quotation marks are escaped.
-func field(line []byte, key string) []byte {
+func jsonField(line []byte, key string) []byte {
 	// Skip the leading quote. Quotes are so common that searching for one doubles the time.
 	before, text, found := bytes.Cut(line, []byte(key[1:]))
 	for found && !bytes.HasSuffix(before, []byte(key[:1])) {
 		before, text, found = bytes.Cut(text, []byte(key[1:]))
 	}
-	return upToQuote(text)
+	return textBeforeQuote(text)
 }
 
-// upToQuote returns the text before the first quotation mark that is not escaped, or nil if there is none.
-func upToQuote(text []byte) []byte {
+// textBeforeQuote returns the text before the first quotation mark that is not escaped, or nil if there is none.
+func textBeforeQuote(text []byte) []byte {
 	if end := bytes.IndexByte(text, '"'); end > 0 && text[end-1] != '\\' {
 		return text[:end]
 	}

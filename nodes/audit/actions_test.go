@@ -10,15 +10,15 @@ import (
 	"lockstep/engine"
 )
 
-func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
+func TestEveryEventKindIsAuditedOrExempt(t *testing.T) {
 	// These events are not audited, because they do not change lock ownership or open or close a session.
-	leftOut := []engine.EventKind{
+	exempt := []engine.EventKind{
 		0, engine.EventLeadershipBegan, engine.EventSessionJeopardy, engine.EventSessionAlive,
 		engine.EventSessionDeleted, engine.EventQueued, engine.EventReentered, engine.EventReentryReleased, engine.EventWaitEnded,
 		engine.EventDelayStarted, engine.EventDelayEnded, engine.EventExtended,
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.Equal(t, slices.Contains(leftOut, kind), actionOf(kind, new(engine.Client)) == "", "decide whether the audit log records %s", name)
+		assert.Equal(t, slices.Contains(exempt, kind), actionForEvent(kind, new(engine.Client)) == "", "decide whether the audit log records %s", name)
 	}
 }

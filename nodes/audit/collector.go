@@ -12,72 +12,69 @@ import (
 )
 
 const (
-	// chunkItems is the number of items per allocation. Chunks avoid growing one large slice, which
+	// eventsPerChunk is the number of items per allocation. Chunks avoid growing one large slice, which
 	// would cost more than collecting the items.
-	chunkItems = 256
-	// maxSpare is the maximum number of chunks kept for reuse.
-	maxSpare = 32
+	eventsPerChunk = 256
+	maxSpareChunks = 32
 )
 
 // Collector buffers audit events as the replica applies log entries. It never blocks. If the writer
 // falls behind, events are dropped and counted. It is safe for concurrent use.
 type Collector struct {
-	node string
-	wall func() time.Time
-	wake chan struct{}
+	nodeID    string
+	wallClock func() time.Time
+	wakeCh    chan struct{}
 
 	mu sync.Mutex
-	// written and applied are the last record written and the last entry applied before the restart.
-	written, applied Position
+	// writtenAtStart and appliedAtStart are the last record written and the last entry applied before the restart.
+	writtenAtStart, appliedAtStart Position
 	// epoch is the epoch of the replica's state.
 	epoch uint64
-	// pending holds the buffered items in chunks, all of which are full except the last. count is the
-	// number of items, and spare holds empty chunks for reuse.
-	pending [][]item
-	count   int
-	spare   [][]item
-	// seen is the position of the last event logged before the restart. It prevents duplicates when the
+	// pendingChunks are all full except the last. spareChunks holds empty chunks for reuse.
+	pendingChunks [][]bufferedEvent
+	pendingCount  int
+	spareChunks   [][]bufferedEvent
+	// lastLoggedEvent is the position of the last event logged before the restart. It prevents duplicates when the
 	// replica replays entries.
-	seen engine.Position
-	// through is the index of the last log entry that the collector has processed.
-	through uint64
-	// local is the position of the last node-local record.
-	local Position
-	// acl is the current ACL. It is compared with the next ACL to describe what changed.
-	acl       authz.ACL
-	clocks    replica.WallClockMap
-	admission admission
+	lastLoggedEvent engine.Position
+	// appliedIndex is the index of the last log entry that the collector has processed.
+	appliedIndex      uint64
+	lastLocalPosition Position
+	// currentACL is compared with the next ACL to describe what changed.
+	currentACL   authz.ACL
+	clockHistory replica.WallClockMap
+	admission    admissionControl
 }
 
 var _ replica.Sink = (*Collector)(nil)
 
-// item holds the audited fields of an event, or a complete record if kind is 0.
-type item struct {
-	kind     engine.EventKind
-	mode     engine.Mode
-	reason   engine.EndReason
-	n        uint32
-	index    uint64
-	at       int64 // Unix time in nanoseconds
-	path     string
-	session  engine.SessionID
-	token    engine.Token
-	previous engine.Token
-	source   *engine.Source
-	held     time.Duration
-	client   *engine.Client
-	revoker  *engine.Revoker
-	origin   *replica.CommandOrigin
-	record   *Record
+// bufferedEvent holds the audited fields of an event, or a complete record if eventKind is 0.
+type bufferedEvent struct {
+	eventKind      engine.EventKind
+	mode           engine.Mode
+	endReason      engine.EndReason
+	ordinal        uint32
+	logIndex       uint64
+	timeNanos      int64 // Unix time in nanoseconds
+	path           string
+	session        engine.SessionID
+	token          engine.Token
+	previousToken  engine.Token
+	acquireSource  *engine.Source
+	heldDuration   time.Duration
+	client         *engine.Client
+	revoker        *engine.Revoker
+	requestOrigin  *replica.CommandOrigin
+	prebuiltRecord *Record
 }
 
-// NewCollector returns a Collector that resumes after the record at last. through is the last entry
-// that the node is known to have applied. Both are zero for a new log. epoch is the node's data epoch,
-// and wall reads the wall clock.
-func NewCollector(node string, epoch uint64, last, through Position, wall func() time.Time) *Collector {
-	c := &Collector{node: node, wall: wall, wake: make(chan struct{}, 1), written: last, applied: through, local: last}
-	c.admission = admission{shares: map[Account]int64{}, rejected: map[Account]*ratelimit.TokenBucket{}, gaps: map[Account]*Record{}}
-	c.enter(epoch)
+// NewCollector returns a Collector that resumes after the record at lastWritten. lastApplied is the
+// last entry that the node is known to have applied. Both are zero for a new log. epoch is the node's
+// data epoch.
+func NewCollector(node string, epoch uint64, lastWritten, lastApplied Position, wallClock func() time.Time) *Collector {
+	c := &Collector{nodeID: node, wallClock: wallClock, wakeCh: make(chan struct{}, 1), writtenAtStart: lastWritten, appliedAtStart: lastApplied, lastLocalPosition: lastWritten}
+	c.admission = admissionControl{eventsByAccount: map[QuotaAccount]int64{}, rejectionBuckets: map[QuotaAccount]*ratelimit.TokenBucket{}, pendingGaps: map[QuotaAccount]*Record{}}
+	c.switchEpoch(epoch)
 	return c
 }
 
@@ -85,60 +82,60 @@ func NewCollector(node string, epoch uint64, last, through Position, wall func()
 func (c *Collector) ResetPosition(epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.written, c.applied, c.local = Position{}, Position{}, Position{}
-	c.enter(epoch)
+	c.writtenAtStart, c.appliedAtStart, c.lastLocalPosition = Position{}, Position{}, Position{}
+	c.switchEpoch(epoch)
 }
 
-// enter switches to an epoch, resuming after any records already logged for it.
-func (c *Collector) enter(epoch uint64) {
+// switchEpoch resumes after any records already logged for the epoch.
+func (c *Collector) switchEpoch(epoch uint64) {
 	c.epoch = epoch
-	c.seen = engine.Position{}
-	c.through = 0
-	if c.applied.Epoch == epoch {
-		c.through = c.applied.Index
+	c.lastLoggedEvent = engine.Position{}
+	c.appliedIndex = 0
+	if c.appliedAtStart.Epoch == epoch {
+		c.appliedIndex = c.appliedAtStart.Index
 	}
-	if last := c.written; last.Epoch == epoch {
-		c.seen = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
+	if last := c.writtenAtStart; last.Epoch == epoch {
+		c.lastLoggedEvent = engine.Position{Index: last.Index, Ordinal: last.Ordinal}
 		if last.Node != "" {
-			c.seen.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
+			c.lastLoggedEvent.Ordinal = ^uint32(0) // a node-local record follows all events in its log entry
 		}
-		c.through = max(c.through, last.Index)
+		c.appliedIndex = max(c.appliedIndex, last.Index)
 	}
 }
 
-// actionOf returns the audit action for an event, or "" if the event is not audited. Translator later
-// refines Released into a more specific action.
-func actionOf(k engine.EventKind, of *engine.Client) Action {
-	if k == engine.EventQueued && of != nil && of.IsLease {
-		return LeaseQueued
+// actionForEvent returns the audit action for an event, or "" if the event is not audited. EventTranslator later
+// refines ActionReleased into a more specific action.
+func actionForEvent(k engine.EventKind, client *engine.Client) Action {
+	if k == engine.EventQueued && client != nil && client.IsLease {
+		return ActionLeaseQueued
 	}
-	switch k { //nolint:exhaustive // TestEveryEventIsRecordedOrLeftOut lists the others
+	switch k { //nolint:exhaustive // TestEveryEventKindIsAuditedOrExempt lists the others
 	case engine.EventGranted:
-		return Granted
+		return ActionGranted
 	case engine.EventConverted:
-		return Converted
+		return ActionConverted
 	case engine.EventGrantEnded:
-		return Released
+		return ActionReleased
 	case engine.EventRevoking:
-		return Revoking
+		return ActionRevoking
 	case engine.EventOrphaned:
-		return LeftLocked
+		return ActionLeftLocked
 	case engine.EventValueSet:
-		return ValueSet
+		return ActionValueSet
 	case engine.EventValueCleared:
-		return ValueCleared
+		return ActionValueCleared
 	case engine.EventRulesSet:
-		return PolicySet
+		return ActionPolicySet
 	case engine.EventACLSet:
-		return PermissionsSet
+		return ActionPermissionsSet
 	case engine.EventRoutesSet:
-		return RoutesSet
+		return ActionRoutesSet
 	case engine.EventSessionOpened:
-		return SessionOpened
+		return ActionSessionOpened
 	case engine.EventSessionExpired:
-		return SessionExpired
+		return ActionSessionExpired
 	case engine.EventSessionEnded:
-		return SessionEnded
+		return ActionSessionEnded
 	default:
 		return ""
 	}
@@ -148,109 +145,108 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 func (c *Collector) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.through = max(c.through, a.Entry.Index)
-	if a.Entry.Index < c.seen.Index {
+	c.appliedIndex = max(c.appliedIndex, a.Entry.Index)
+	if a.Entry.Index < c.lastLoggedEvent.Index {
 		return
 	}
-	c.clocks.Record(e.Time(), a.ProposedAt)
-	at := a.ProposedAt.UnixNano()
+	c.clockHistory.Record(e.Time(), a.ProposedAt)
+	timeNanos := a.ProposedAt.UnixNano()
 	if a.ProposedAt.IsZero() {
-		at = c.wall().UnixNano()
+		timeNanos = c.wallClock().UnixNano()
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
-		if actionOf(ev.Kind, ev.Client) == "" || ev.Position.Compare(c.seen) <= 0 {
+		if actionForEvent(ev.Kind, ev.Client) == "" || ev.Position.Compare(c.lastLoggedEvent) <= 0 {
 			continue
 		}
-		by := causeOf(ev, a.Entry.Commands)
-		var account Account
-		if c.count >= free { // skip this on the hot path, where per-account limits do not apply
-			account = ofEvent(ev, by)
+		revoker := findRevoker(ev, a.Entry.Commands)
+		var account QuotaAccount
+		if c.pendingCount >= fairShareThreshold { // skip this on the hot path, where per-account limits do not apply
+			account = accountForEvent(ev, revoker)
 		}
-		if !c.admit(account, a.Entry.Index) {
+		if !c.admitRecord(account, a.Entry.Index) {
 			continue
 		}
-		it := c.next()
-		it.kind = ev.Kind
-		it.mode = ev.Mode
-		it.reason = ev.Reason
-		it.index = ev.Position.Index
-		it.n = ev.Position.Ordinal
-		it.at = at
-		it.path = ev.Path
-		it.session = ev.Session
-		it.token = ev.Token
-		it.previous = ev.PreviousToken
-		it.client = ev.Client
-		it.revoker = by
-		it.origin = a.Origins[ev.Command]
+		buffered := c.allocEvent()
+		buffered.eventKind = ev.Kind
+		buffered.mode = ev.Mode
+		buffered.endReason = ev.Reason
+		buffered.logIndex = ev.Position.Index
+		buffered.ordinal = ev.Position.Ordinal
+		buffered.timeNanos = timeNanos
+		buffered.path = ev.Path
+		buffered.session = ev.Session
+		buffered.token = ev.Token
+		buffered.previousToken = ev.PreviousToken
+		buffered.client = ev.Client
+		buffered.revoker = revoker
+		buffered.requestOrigin = a.Origins[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
 		case engine.EventGranted, engine.EventConverted:
-			it.source = ev.Source
+			buffered.acquireSource = ev.Source
 			if ev.Waiter != 0 {
-				it.origin = nil // the grant was triggered by another client's command
+				buffered.requestOrigin = nil // the grant was triggered by another client's command
 			}
 		case engine.EventGrantEnded:
-			it.held = c.clocks.WallTimeBetween(ev.StartedAt, ev.Time)
+			buffered.heldDuration = c.clockHistory.WallTimeBetween(ev.StartedAt, ev.Time)
 		case engine.EventRulesSet:
 			rules, _ := e.RulesOf(ev.Path)
-			it.record = &Record{Reason: describe(rules)}
+			buffered.prebuiltRecord = &Record{Reason: formatRules(rules)}
 		case engine.EventACLSet:
 			list, _ := e.ACL()
-			it.record = &Record{Reason: clip(changes(&c.acl, &list))}
-			c.acl = list
+			buffered.prebuiltRecord = &Record{Reason: truncateText(formatACLChanges(&c.currentACL, &list))}
+			c.currentACL = list
 		case engine.EventRoutesSet:
-			it.record = &Record{Reason: clip(routeChanges(ev.Routes))}
+			buffered.prebuiltRecord = &Record{Reason: truncateText(formatRouteChanges(ev.Routes))}
 		}
 	}
-	c.collectRuns(a, time.Unix(0, at))
+	c.collectRunChanges(a, time.Unix(0, timeNanos))
 }
 
-// collectRuns adds an audit record for each run that was restarted or deleted, since either can cause
+// collectRunChanges adds an audit record for each run that was restarted or deleted, since either can cause
 // a job to run twice with the same run ID.
-func (c *Collector) collectRuns(a *replica.AppliedEntry, at time.Time) {
+func (c *Collector) collectRunChanges(a *replica.AppliedEntry, at time.Time) {
 	for i, change := range a.Outcome.RunChanges {
 		position := engine.Position{Index: a.Entry.Index, Ordinal: uint32(len(a.Outcome.Events) + i + 1)}
-		r := runAuditRecord(&change, a.Entry.Commands)
-		if r == nil || position.Compare(c.seen) <= 0 || !c.admit(r.Account(), a.Entry.Index) {
+		r := recordForRunChange(&change, a.Entry.Commands)
+		if r == nil || position.Compare(c.lastLoggedEvent) <= 0 || !c.admitRecord(r.Account(), a.Entry.Index) {
 			continue
 		}
-		r.Time = stamp(at)
+		r.Time = toRecordTime(at)
 		r.Position = Position{Epoch: c.epoch, Index: position.Index, Ordinal: position.Ordinal}
 		r.setOrigin(a.Origins[change.Command])
-		c.next().record = r
+		c.allocEvent().prebuiltRecord = r
 	}
 }
 
-// causeOf returns the operator who revoked a grant or the principal that released another principal's
+// findRevoker returns the operator who revoked a grant or the principal that released another principal's
 // lease, if any.
-func causeOf(ev *engine.Event, commands []engine.Command) *engine.Revoker {
+func findRevoker(ev *engine.Event, commands []engine.Command) *engine.Revoker {
 	if ev.Kind != engine.EventGrantEnded || ev.Reason != engine.EndReleased || ev.Command == 0 {
 		return ev.Revoker
 	}
-	if c, is := commands[ev.Command-1].(*engine.ReleaseLease); is && c.Principal != ev.Client.Principal {
+	if c, ok := commands[ev.Command-1].(*engine.ReleaseLease); ok && c.Principal != ev.Client.Principal {
 		return &engine.Revoker{Client: &engine.Client{Principal: c.Principal}}
 	}
 	return nil
 }
 
-// next allocates a slot for the next item.
-func (c *Collector) next() *item {
-	last := len(c.pending) - 1
-	if last < 0 || len(c.pending[last]) == chunkItems {
-		var chunk []item
-		if n := len(c.spare); n > 0 {
-			chunk, c.spare = c.spare[n-1], c.spare[:n-1]
+func (c *Collector) allocEvent() *bufferedEvent {
+	last := len(c.pendingChunks) - 1
+	if last < 0 || len(c.pendingChunks[last]) == eventsPerChunk {
+		var chunk []bufferedEvent
+		if n := len(c.spareChunks); n > 0 {
+			chunk, c.spareChunks = c.spareChunks[n-1], c.spareChunks[:n-1]
 		} else {
-			chunk = make([]item, 0, chunkItems)
+			chunk = make([]bufferedEvent, 0, eventsPerChunk)
 		}
-		c.pending = append(c.pending, chunk)
+		c.pendingChunks = append(c.pendingChunks, chunk)
 		last++
 	}
-	chunk := c.pending[last]
+	chunk := c.pendingChunks[last]
 	chunk = chunk[:len(chunk)+1]
-	c.pending[last] = chunk
-	c.count++
+	c.pendingChunks[last] = chunk
+	c.pendingCount++
 	return &chunk[len(chunk)-1]
 }
 
@@ -260,31 +256,31 @@ func (c *Collector) OnRestore(e *engine.Engine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.Epoch() != c.epoch {
-		c.enter(e.Epoch())
+		c.switchEpoch(e.Epoch())
 	}
-	c.acl, _ = e.ACL()
-	if e.Index() <= c.through {
+	c.currentACL, _ = e.ACL()
+	if e.Index() <= c.appliedIndex {
 		return
 	}
-	after := Position{Epoch: c.epoch, Index: c.through}
-	c.through = e.Index()
-	if last := c.earlier(); last != (Position{}) && e.Leadership() == (engine.Leadership{}) {
+	after := Position{Epoch: c.epoch, Index: c.appliedIndex}
+	c.appliedIndex = e.Index()
+	if last := c.lastPriorEpochPosition(); last != (Position{}) && e.Leadership() == (engine.Leadership{}) {
 		// The cluster was just restored and kept its audit log, so the missing events belong to an earlier epoch.
 		if last.Index >= e.Index() {
 			return
 		}
 		after = Position{Epoch: last.Epoch, Index: last.Index}
 	}
-	if c.admit(Account{}, c.through) {
-		c.put(&Record{Action: Gap, GapAfter: &after, Reason: "this node caught up from a snapshot, which does not include events"})
+	if c.admitRecord(QuotaAccount{}, c.appliedIndex) {
+		c.appendLocalRecord(&Record{Action: ActionGap, GapAfter: &after, Reason: "this node caught up from a snapshot, which does not include events"})
 	}
 }
 
-// earlier returns the last known position from a previous epoch, or zero.
-func (c *Collector) earlier() Position {
-	last := c.applied
-	if c.written.Compare(last) > 0 {
-		last = c.written
+// lastPriorEpochPosition returns the last known position from a previous epoch, or zero.
+func (c *Collector) lastPriorEpochPosition() Position {
+	last := c.appliedAtStart
+	if c.writtenAtStart.Compare(last) > 0 {
+		last = c.writtenAtStart
 	}
 	if last.Epoch >= c.epoch {
 		return Position{}
@@ -292,129 +288,126 @@ func (c *Collector) earlier() Position {
 	return last
 }
 
-// Note adds a node-local record, filling in its time and position. Rejections are rate-limited because
+// AddRecord adds a node-local record, filling in its time and position. Rejections are rate-limited because
 // any client can trigger them.
-func (c *Collector) Note(r Record) {
+func (c *Collector) AddRecord(r Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	account := r.Account()
-	if r.Action == Rejected || r.Action == ConnectionRejected {
-		now := c.wall()
-		if !c.admission.mayReject(account, now) {
-			c.admission.leaveOut(account, before(c.epoch, c.through), now)
+	if r.Action == ActionRejected || r.Action == ActionConnectionRejected {
+		now := c.wallClock()
+		if !c.admission.allowRejectionRecord(account, now) {
+			c.admission.countDropped(account, positionBeforeEntry(c.epoch, c.appliedIndex), now)
 			return
 		}
-		if gap := c.admission.gaps[account]; gap != nil {
+		if gap := c.admission.pendingGaps[account]; gap != nil {
 			r.LostRecords = gap.LostRecords
-			delete(c.admission.gaps, account)
+			delete(c.admission.pendingGaps, account)
 		}
 	}
-	r.Path = clip(r.Path)
-	r.Client = clip(r.Client)
-	r.Reason = clip(r.Reason)
-	if c.admit(account, c.through) {
-		c.put(&r)
+	r.Path = truncateText(r.Path)
+	r.Client = truncateText(r.Client)
+	r.Reason = truncateText(r.Reason)
+	if c.admitRecord(account, c.appliedIndex) {
+		c.appendLocalRecord(&r)
 	}
 }
 
-// maxText limits the length of unvalidated strings, such as the names in a rejected certificate.
-const maxText = 512
+// maxTextBytes limits the length of unvalidated strings, such as the names in a rejected certificate.
+const maxTextBytes = 512
 
-func clip(text string) string {
-	if len(text) <= maxText {
+func truncateText(text string) string {
+	if len(text) <= maxTextBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:maxText], "") + "..."
+	return strings.ToValidUTF8(text[:maxTextBytes], "") + "..."
 }
 
-// put adds a node-local record.
-func (c *Collector) put(r *Record) {
-	next := Position{Epoch: c.epoch, Index: c.through, Ordinal: 1, Node: c.node}
-	if c.local.Node != "" && c.local.Epoch == next.Epoch && c.local.Index == next.Index {
-		next.Ordinal = c.local.Ordinal + 1
+func (c *Collector) appendLocalRecord(r *Record) {
+	next := Position{Epoch: c.epoch, Index: c.appliedIndex, Ordinal: 1, Node: c.nodeID}
+	if c.lastLocalPosition.Node != "" && c.lastLocalPosition.Epoch == next.Epoch && c.lastLocalPosition.Index == next.Index {
+		next.Ordinal = c.lastLocalPosition.Ordinal + 1
 	}
-	c.local = next
+	c.lastLocalPosition = next
 	r.Position = next
-	r.Time = stamp(c.wall())
-	c.next().record = r
+	r.Time = toRecordTime(c.wallClock())
+	c.allocEvent().prebuiltRecord = r
 }
 
-// stamp converts t to UTC with millisecond precision.
-func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
+// toRecordTime converts t to UTC with millisecond precision.
+func toRecordTime(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// ofEvent returns the account that an event is charged to.
-func ofEvent(ev *engine.Event, cause *engine.Revoker) Account {
+func accountForEvent(ev *engine.Event, cause *engine.Revoker) QuotaAccount {
 	var principal, by string
 	if ev.Client != nil {
 		principal = ev.Client.Principal
 	}
-	if cause != nil && !dropped(ev.Client, cause) {
+	if cause != nil && !isKeyDrop(ev.Client, cause) {
 		by = cause.Principal
 	}
-	return accountOf(actionOf(ev.Kind, ev.Client), principal, by)
+	return newAccount(actionForEvent(ev.Kind, ev.Client), principal, by)
 }
 
-// before returns the position before a log entry.
-func before(epoch, index uint64) Position {
+func positionBeforeEntry(epoch, index uint64) Position {
 	return Position{Epoch: epoch, Index: index - min(index, 1)}
 }
 
-// admit reports whether a record fits in the buffer. If so it wakes the writer, and otherwise it
+// admitRecord reports whether a record fits in the buffer. If so it wakes the writer, and otherwise it
 // counts the record as dropped.
-func (c *Collector) admit(a Account, index uint64) bool {
-	if !c.admission.fits(a, c.count) {
-		c.admission.leaveOut(a, before(c.epoch, index), c.wall())
+func (c *Collector) admitRecord(a QuotaAccount, index uint64) bool {
+	if !c.admission.tryAdmit(a, c.pendingCount) {
+		c.admission.countDropped(a, positionBeforeEntry(c.epoch, index), c.wallClock())
 		return false
 	}
-	if c.count == 0 {
+	if c.pendingCount == 0 {
 		select {
-		case c.wake <- struct{}{}:
+		case c.wakeCh <- struct{}{}:
 		default: // a signal is already pending
 		}
 	}
 	return true
 }
 
-// Dropped returns how many records were dropped since the process started.
-func (c *Collector) Dropped() uint64 {
+// DroppedCount returns how many records were dropped since the process started.
+func (c *Collector) DroppedCount() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.admission.lost
+	return c.admission.droppedCount
 }
 
-// Wake returns a channel that is signaled when events are ready for Take.
-func (c *Collector) Wake() <-chan struct{} { return c.wake }
+// WakeCh returns a channel that is signaled when events are ready for TakeBatch.
+func (c *Collector) WakeCh() <-chan struct{} { return c.wakeCh }
 
-// Batch holds collected events.
-type Batch struct {
-	chunks [][]item
-	count  int
-	epoch  uint64
-	// Through is the position of the last log entry that the collector has processed.
-	Through Position
+// EventBatch holds collected events.
+type EventBatch struct {
+	chunks     [][]bufferedEvent
+	eventCount int
+	epoch      uint64
+	// AppliedThrough is the position of the last log entry that the collector has processed.
+	AppliedThrough Position
 }
 
 // Len returns the number of records in the batch.
-func (b *Batch) Len() int { return b.count }
+func (b *EventBatch) Len() int { return b.eventCount }
 
-// Take returns the events collected since the previous call. It reuses the memory of the done batch, which may
-// be empty and must not be used afterward. If last is true, Take also flushes all pending gap records.
-func (c *Collector) Take(done Batch, last bool) Batch {
+// TakeBatch returns the events collected since the previous call. It reuses the memory of the done batch, which may
+// be empty and must not be used afterward. If last is true, it also flushes all pending gap records.
+func (c *Collector) TakeBatch(done EventBatch, last bool) EventBatch {
 	for _, chunk := range done.chunks {
 		clear(chunk)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, gap := range c.admission.leftOut(c.wall(), last) {
-		c.put(gap)
+	for _, gap := range c.admission.takePendingGaps(c.wallClock(), last) {
+		c.appendLocalRecord(gap)
 	}
 	for _, chunk := range done.chunks {
-		if len(c.spare) == maxSpare {
+		if len(c.spareChunks) == maxSpareChunks {
 			break
 		}
-		c.spare = append(c.spare, chunk[:0])
+		c.spareChunks = append(c.spareChunks, chunk[:0])
 	}
-	taken := Batch{chunks: c.pending, count: c.count, epoch: c.epoch, Through: Position{Epoch: c.epoch, Index: c.through}}
-	c.pending, c.count = nil, 0
+	taken := EventBatch{chunks: c.pendingChunks, eventCount: c.pendingCount, epoch: c.epoch, AppliedThrough: Position{Epoch: c.epoch, Index: c.appliedIndex}}
+	c.pendingChunks, c.pendingCount = nil, 0
 	return taken
 }

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// anyRecord generates a record by reflection, so that new fields are covered automatically.
-func anyRecord(t *rapid.T) *Record {
+// generateRecord generates a record by reflection, so that new fields are covered automatically.
+func generateRecord(t *rapid.T) *Record {
 	at := time.UnixMilli(rapid.Int64Range(0, 2000).Draw(t, "time")).UTC()
 	r := &Record{Time: at}
 	texts := rapid.OneOf(rapid.String(),
@@ -37,25 +37,25 @@ func anyRecord(t *rapid.T) *Record {
 
 func TestProp_LineCodecMatchesReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var s Scanner
-		var speller Encoder
+		var s LineScanner
+		var encoder Encoder
 		keys := map[string]bool{}
 		for range 10 {
-			r := anyRecord(t)
-			require.Equal(t, string(encode([]byte("before"), r)), string(speller.AppendLine([]byte("before"), r)))
+			r := generateRecord(t)
+			require.Equal(t, string(appendJSONLine([]byte("before"), r)), string(encoder.AppendLine([]byte("before"), r)))
 			whole := AppendLine(nil, r)
 			for _, line := range [][]byte{whole[:rapid.IntRange(0, len(whole)).Draw(t, "torn")], whole} {
-				var first Scanner
+				var first LineScanner
 				first.Scan(line)
 				s.Scan(line)
-				s.Keys(func(key []byte) { keys[string(key)] = true })
-				first.Keys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
-				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "actor": s.by} {
-					require.Equal(t, field(line, `"`+key+`":"`), got, key)
+				s.IndexKeys(func(key []byte) { keys[string(key)] = true })
+				first.IndexKeys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
+				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "actor": s.operator} {
+					require.Equal(t, jsonField(line, `"`+key+`":"`), got, key)
 				}
-				account, gap := AccountOf(line)
+				account, gap := ParseAccount(line)
 				require.Equal(t, account, s.Account)
-				require.Equal(t, gap, s.Gap)
+				require.Equal(t, gap, s.IsGap)
 			}
 			require.Equal(t, r.Time, s.Time)
 		}

@@ -19,102 +19,102 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-var update = flag.Bool("update", false, "write testdata anew")
+var updateGolden = flag.Bool("update", false, "write testdata anew")
 
-// noon is the leader's wall clock time at log time zero.
-var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+// baseWallTime is the leader's wall clock time at log time zero.
+var baseWallTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// server is a replica with an audit log in memory.
-type server struct {
-	t         *testing.T
-	replica   *replica.Replica
-	collector *audit.Collector
-	index     uint64
-	time      time.Duration
-	sequence  uint64
+// testReplica is a replica with an audit log in memory.
+type testReplica struct {
+	t            *testing.T
+	replica      *replica.Replica
+	collector    *audit.Collector
+	lastIndex    uint64
+	logTime      time.Duration
+	lastSequence uint64
 }
 
-func newServer(t *testing.T, last, through audit.Position) *server {
+func newTestReplica(t *testing.T, last, through audit.Position) *testReplica {
 	t.Helper()
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason error) { t.Error("halted:", reason) })
 	require.NoError(t, err)
-	s := &server{t: t, replica: r, collector: audit.NewCollector("n1", 1, last, through, func() time.Time { return noon.Add(time.Hour) })}
+	s := &testReplica{t: t, replica: r, collector: audit.NewCollector("n1", 1, last, through, func() time.Time { return baseWallTime.Add(time.Hour) })}
 	r.Subscribe(s.collector)
 	s.apply(&engine.BecomeLeader{Node: "n1", Term: 3})
 	return s
 }
 
 // apply advances the clock by one second and applies a log entry.
-func (s *server) apply(commands ...engine.Command) []engine.Result {
+func (s *testReplica) apply(commands ...engine.Command) []engine.Result {
 	return s.applyRelayed(nil, commands...)
 }
 
 // applyRelayed is like apply, but attaches the encoded origins of the commands to the entry.
-func (s *server) applyRelayed(note []byte, commands ...engine.Command) []engine.Result {
-	s.index++
-	s.time += time.Second
-	s.replica.SetProposalInfo(noon.Add(s.time), note)
-	data := replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(s.time), Commands: commands})
-	return s.replica.Apply(s.index, 3, data).(*replica.AppliedEntry).Outcome.Results
+func (s *testReplica) applyRelayed(origins []byte, commands ...engine.Command) []engine.Result {
+	s.lastIndex++
+	s.logTime += time.Second
+	s.replica.SetProposalInfo(baseWallTime.Add(s.logTime), origins)
+	data := replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(s.logTime), Commands: commands})
+	return s.replica.Apply(s.lastIndex, 3, data).(*replica.AppliedEntry).Outcome.Results
 }
 
-func (s *server) open(principal, host, label string) engine.SessionID {
-	s.sequence++
+func (s *testReplica) openSession(principal, host, label string) engine.SessionID {
+	s.lastSequence++
 	result := s.apply(&engine.OpenSession{
-		SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label,
+		SecretHash: [32]byte{byte(s.lastSequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label,
 		Host: host,
 	})
 	return result[0].(*engine.Opened).Session
 }
 
-func (s *server) of(session engine.SessionID) engine.Request {
-	s.sequence++
-	return engine.Request{Session: session, Sequence: s.sequence, AckedThrough: s.sequence - 1}
+func (s *testReplica) nextRequest(session engine.SessionID) engine.Request {
+	s.lastSequence++
+	return engine.Request{Session: session, Sequence: s.lastSequence, AckedThrough: s.lastSequence - 1}
 }
 
-func (s *server) acquire(session engine.SessionID, path string, mode engine.Mode) engine.Token {
+func (s *testReplica) acquire(session engine.SessionID, path string, mode engine.Mode) engine.Token {
 	s.t.Helper()
-	result := s.apply(&engine.Acquire{Request: s.of(session), Owner: engine.OwnerID(s.sequence), Path: path, Mode: mode})
-	granted, is := result[0].(*engine.Granted)
-	require.True(s.t, is, "%v", result[0])
+	result := s.apply(&engine.Acquire{Request: s.nextRequest(session), Owner: engine.OwnerID(s.lastSequence), Path: path, Mode: mode})
+	granted, ok := result[0].(*engine.Granted)
+	require.True(s.t, ok, "%v", result[0])
 	return granted.Grant.Token
 }
 
-func (s *server) lines() string {
+func (s *testReplica) takeAuditLines() string {
 	var text []byte
-	var translator audit.Translator
-	translator.Records(s.collector.Take(audit.Batch{}, true), func(r *audit.Record) { text = audit.AppendLine(text, r) })
+	var translator audit.EventTranslator
+	translator.ForEachRecord(s.collector.TakeBatch(audit.EventBatch{}, true), func(r *audit.Record) { text = audit.AppendLine(text, r) })
 	return string(text)
 }
 
-// useLeases exercises every way that a lease can end, with requests relayed by several nodes.
-func (s *server) useLeases(ops engine.SessionID) {
-	through := func(node string, c engine.Command) engine.Result {
+// exerciseLeases exercises every way that a lease can end, with requests relayed by several nodes.
+func (s *testReplica) exerciseLeases(ops engine.SessionID) {
+	relayVia := func(node string, c engine.Command) engine.Result {
 		return s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: node}), c)[0]
 	}
-	take := func(node string, secret byte, hold time.Duration) engine.Token {
-		return through(node, &engine.AcquireLease{
+	acquire := func(node string, secret byte, hold time.Duration) engine.Token {
+		return relayVia(node, &engine.AcquireLease{
 			SecretHash: [32]byte{secret}, Principal: "web", Label: "curl/8.5", Path: "/leased", Mode: engine.Exclusive,
 			Hold: hold, Wait: engine.WaitTimeout(time.Hour),
 		}).(*engine.Leased).Grant.Token
 	}
 	release := func(secret byte, principal string) {
-		through("n4", &engine.ReleaseLease{SecretHash: [32]byte{secret}, Principal: principal})
+		relayVia("n4", &engine.ReleaseLease{SecretHash: [32]byte{secret}, Principal: principal})
 	}
-	take("n2", 1, 0)
-	take("n3", 2, 0) // this lease is queued and later abandoned
+	acquire("n2", 1, 0)
+	acquire("n3", 2, 0) // this lease is queued and later abandoned
 	release(1, "web")
-	s.time += engine.ClaimTimeout
-	take("n2", 3, time.Millisecond)
+	s.logTime += engine.ClaimTimeout
+	acquire("n2", 3, time.Millisecond)
 	for i, principal := range []string{"web", "bob"} {
-		token := take("n2", byte(4+i), 0)
-		s.apply(&engine.Revoke{Request: s.of(ops), Path: "/leased", Token: token, Reason: "my turn"})
+		token := acquire("n2", byte(4+i), 0)
+		s.apply(&engine.Revoke{Request: s.nextRequest(ops), Path: "/leased", Token: token, Reason: "my turn"})
 		release(byte(4+i), principal)
 	}
 }
 
-// useKeys sets and overwrites a key as principal "web", and then overwrites it as "alice".
-func (s *server) useKeys() {
+// exerciseKeys sets and overwrites a key as principal "web", and then overwrites it as "alice".
+func (s *testReplica) exerciseKeys() {
 	var token engine.Token
 	for i, principal := range []string{"web", "web", "alice"} {
 		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}), &engine.ChangeKeys{
@@ -124,116 +124,116 @@ func (s *server) useKeys() {
 	}
 }
 
-// useRuns starts a run twice as principal "web", and then deletes it as "alice".
-func (s *server) useRuns() {
-	session := s.open("web", "", "")
+// exerciseRuns starts a run twice as principal "web", and then deletes it as "alice".
+func (s *testReplica) exerciseRuns() {
+	session := s.openSession("web", "", "")
 	var token engine.Token
 	for _, nonce := range []string{"first", "second"} {
 		token = s.acquire(session, "/job", engine.Exclusive)
-		owner := engine.OwnerID(s.sequence)
+		owner := engine.OwnerID(s.lastSequence)
 		s.apply(
 			&engine.StartRun{Principal: "web", Path: "/job", ID: "v1", Token: token, NonceHash: nonce, Host: "web-1", Retry: true},
-			&engine.Release{Request: s.of(session), Owner: owner, Path: "/job", Token: token},
+			&engine.Release{Request: s.nextRequest(session), Owner: owner, Path: "/job", Token: token},
 		)
 	}
 	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
 		&engine.DeleteRun{Principal: "alice", Path: "/job", ID: "v1", Token: token})
 }
 
-func TestDroppingOwnKeysIsRoutine(t *testing.T) {
-	s := newServer(t, audit.Position{}, audit.Position{})
-	s.useKeys()
-	var accounts []audit.Account
-	for line := range strings.Lines(s.lines()) {
-		account, _ := audit.AccountOf([]byte(line))
+func TestOwnKeyOverwriteChargedToRoutineAccount(t *testing.T) {
+	s := newTestReplica(t, audit.Position{}, audit.Position{})
+	s.exerciseKeys()
+	var accounts []audit.QuotaAccount
+	for line := range strings.Lines(s.takeAuditLines()) {
+		account, _ := audit.ParseAccount([]byte(line))
 		accounts = append(accounts, account)
 	}
-	web := audit.Account{Action: audit.Use, Principal: "web"}
-	assert.Equal(t, []audit.Account{
-		web, web, web, {Action: audit.Broken, Principal: "alice"}, {Action: audit.Use, Principal: "alice"},
+	web := audit.QuotaAccount{Action: audit.ActionRoutine, Principal: "web"}
+	assert.Equal(t, []audit.QuotaAccount{
+		web, web, web, {Action: audit.ActionBroken, Principal: "alice"}, {Action: audit.ActionRoutine, Principal: "alice"},
 	}, accounts)
 }
 
 // The line format is documented and consumed by external tools.
-func TestEveryActionHasItsLine(t *testing.T) {
-	s := newServer(t, audit.Position{}, audit.Position{})
-	ci, ops := s.open("ci", "build-7", "ci@build-7[4711] make"), s.open("alice", "laptop", "alice@laptop[12] release")
+func TestEveryActionMatchesGoldenLine(t *testing.T) {
+	s := newTestReplica(t, audit.Position{}, audit.Position{})
+	ci, ops := s.openSession("ci", "build-7", "ci@build-7[4711] make"), s.openSession("alice", "laptop", "alice@laptop[12] release")
 
 	token := s.acquire(ci, "/deploy", engine.Shared)
-	s.apply(&engine.Convert{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive})
+	s.apply(&engine.Convert{Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive})
 	token++
-	s.apply(&engine.SetValue{Request: s.of(ci), Path: "/deploy", Token: token, Data: "a secret", Ephemeral: true})
-	s.apply(&engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 3), Path: "/deploy", Token: token})
+	s.apply(&engine.SetValue{Request: s.nextRequest(ci), Path: "/deploy", Token: token, Data: "a secret", Ephemeral: true})
+	s.apply(&engine.Release{Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 3), Path: "/deploy", Token: token})
 
 	broken := s.acquire(ci, "/broken", engine.Exclusive)
-	s.apply(&engine.Revoke{Request: s.of(ops), Path: "/broken", Token: broken, Immediate: true, Reason: "the deployment is stuck"})
+	s.apply(&engine.Revoke{Request: s.nextRequest(ops), Path: "/broken", Token: broken, Immediate: true, Reason: "the deployment is stuck"})
 	asked := s.acquire(ci, "/asked", engine.Exclusive)
 	number := s.apply(&engine.Revoke{
-		Request: s.of(ops), Path: "/asked", Token: asked, Reason: "my turn",
+		Request: s.nextRequest(ops), Path: "/asked", Token: asked, Reason: "my turn",
 	})[0].(*engine.Revoked).RevocationNumber
-	s.apply(&engine.AckRevocation{Request: s.of(ci), RevocationNumber: number})
+	s.apply(&engine.AckRevocation{Request: s.nextRequest(ci), RevocationNumber: number})
 
-	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.PolicyPriority})
-	s.apply(&engine.SetACL{Request: s.of(ops), ACL: authz.ACL{
+	s.apply(&engine.SetRules{Request: s.nextRequest(ops), Path: "/builds", Policy: engine.PolicyPriority})
+	s.apply(&engine.SetACL{Request: s.nextRequest(ops), ACL: authz.ACL{
 		Rules: []authz.Rule{
 			{Principal: "alice", Path: "/", Permissions: authz.Admin}, {Principal: "ci", Path: "/", Permissions: authz.Acquire | authz.Value},
 		},
 		Revoked: []authz.Revocation{{Principal: "mallory", IssuedBefore: 1}},
 	}})
-	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, ACL: authz.ACL{
+	s.apply(&engine.SetACL{Request: s.nextRequest(ops), Version: 1, ACL: authz.ACL{
 		Rules:  []authz.Rule{{Principal: "*", Path: "/", Permissions: authz.Acquire}, {Principal: "alice", Path: "/", Permissions: authz.Admin}},
 		Quotas: []authz.Quota{{Principal: "ci", Sessions: 100}},
 	}})
-	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 99, Path: "/kept", Mode: engine.Exclusive, Persistent: true})
-	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 98, Path: "/held", Mode: engine.Exclusive, Hold: time.Millisecond})
+	s.apply(&engine.Acquire{Request: s.nextRequest(ci), Owner: 99, Path: "/kept", Mode: engine.Exclusive, Persistent: true})
+	s.apply(&engine.Acquire{Request: s.nextRequest(ci), Owner: 98, Path: "/held", Mode: engine.Exclusive, Hold: time.Millisecond})
 	s.acquire(ci, "/lost", engine.Exclusive)
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.ExpireSession{Term: 3, Session: ci})
 	s.apply(&engine.Tick{Term: 3})
-	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "", "a program"))})
-	s.useLeases(s.open("alice", "laptop", "alice@laptop[14] release"))
-	s.useKeys()
-	s.useRuns()
+	s.apply(&engine.EndSession{Request: s.nextRequest(s.openSession("ci", "", "a program"))})
+	s.exerciseLeases(s.openSession("alice", "laptop", "alice@laptop[14] release"))
+	s.exerciseKeys()
+	s.exerciseRuns()
 	s.apply(&engine.RequireRoutes{Federation: "shop", Cluster: "east"})
 
-	s.collector.Note(audit.Record{
-		Action: audit.MembersChanged, Principal: "alice", Host: "laptop", Client: "alice@laptop[13] members",
+	s.collector.AddRecord(audit.Record{
+		Action: audit.ActionMembersChanged, Principal: "alice", Host: "laptop", Client: "alice@laptop[13] members",
 		Reason: "add n4 at 10.0.0.4:7411",
 	})
-	s.collector.Note(audit.Record{Action: audit.Rejected, Principal: "ci", Path: "/secret", Reason: "no permission to acquire"})
-	s.collector.Note(audit.Record{Action: audit.ConnectionRejected, Host: "192.0.2.7:5000", Reason: "unknown authority"})
-	s.collector.Note(audit.Record{Action: audit.BackupSent, Principal: "alice", Host: "192.0.2.8:5000"})
+	s.collector.AddRecord(audit.Record{Action: audit.ActionRejected, Principal: "ci", Path: "/secret", Reason: "no permission to acquire"})
+	s.collector.AddRecord(audit.Record{Action: audit.ActionConnectionRejected, Host: "192.0.2.7:5000", Reason: "unknown authority"})
+	s.collector.AddRecord(audit.Record{Action: audit.ActionBackupSent, Principal: "alice", Host: "192.0.2.8:5000"})
 
-	got := s.lines()
+	got := s.takeAuditLines()
 	file := filepath.Join("testdata", "lines.jsonl")
-	if *update {
+	if *updateGolden {
 		require.NoError(t, os.WriteFile(file, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
 	assert.Equal(t, string(want), got)
 	assert.NotContains(t, got, "a secret")
-	for _, action := range audit.Actions() {
+	for _, action := range audit.AllActions() {
 		assert.Contains(t, got, `"action":"`+string(action)+`"`, "the test has no record of this action")
 	}
 }
 
 func TestHoldDurationIncludesOutages(t *testing.T) {
-	s := newServer(t, audit.Position{}, audit.Position{})
-	ci := s.open("ci", "", "a program")
+	s := newTestReplica(t, audit.Position{}, audit.Position{})
+	ci := s.openSession("ci", "", "a program")
 	token := s.acquire(ci, "/a", engine.Exclusive)
-	log := s.time
-	s.time += time.Minute // only the wall clock advances
-	s.replica.SetProposalInfo(noon.Add(s.time), nil)
-	s.index++
-	release := &engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/a", Token: token}
-	s.replica.Apply(s.index, 3,
+	log := s.logTime
+	s.logTime += time.Minute // only the wall clock advances
+	s.replica.SetProposalInfo(baseWallTime.Add(s.logTime), nil)
+	s.lastIndex++
+	release := &engine.Release{Request: s.nextRequest(ci), Owner: engine.OwnerID(s.lastSequence - 1), Path: "/a", Token: token}
+	s.replica.Apply(s.lastIndex, 3,
 		replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(log + time.Second), Commands: []engine.Command{release}}))
-	assert.Contains(t, s.lines(), `"held_ms":60000`)
+	assert.Contains(t, s.takeAuditLines(), `"held_ms":60000`)
 }
 
-func TestLinesCannotControlATerminal(t *testing.T) {
-	r := audit.Record{Action: audit.Granted, Time: noon, Path: "/ä", Client: "\x1b[2J \x7f \u009b \u202e 日本 \xff"}
+func TestLinesEscapeControlCharacters(t *testing.T) {
+	r := audit.Record{Action: audit.ActionGranted, Time: baseWallTime, Path: "/ä", Client: "\x1b[2J \x7f \u009b \u202e 日本 \xff"}
 	line := audit.AppendLine(nil, &r)
 	assert.Contains(t, string(line), `"path":"/ä"`)
 	assert.Contains(t, string(line), `"client":"\u001b[2J \u007f \u009b \u202e 日本 \ufffd"`)
@@ -244,41 +244,41 @@ func TestLinesCannotControlATerminal(t *testing.T) {
 
 // After a restart, a replica replays the entries since the last snapshot. They must not be audited again.
 func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
-	run := func(s *server) {
-		session := s.open("ci", "", "")
+	run := func(s *testReplica) {
+		session := s.openSession("ci", "", "")
 		s.acquire(session, "/a", engine.Exclusive)
-		s.apply(&engine.EndSession{Request: s.of(session)}) // two records
+		s.apply(&engine.EndSession{Request: s.nextRequest(session)}) // two records
 	}
-	first := newServer(t, audit.Position{}, audit.Position{})
+	first := newTestReplica(t, audit.Position{}, audit.Position{})
 	run(first)
-	all := first.lines()
+	all := first.takeAuditLines()
 	require.NotEmpty(t, all)
 
-	again := newServer(t, audit.Position{Epoch: 1, Index: 4, Ordinal: 1}, audit.Position{Epoch: 1, Index: 4})
+	again := newTestReplica(t, audit.Position{Epoch: 1, Index: 4, Ordinal: 1}, audit.Position{Epoch: 1, Index: 4})
 	run(again)
-	rest := again.lines()
+	rest := again.takeAuditLines()
 	assert.Equal(t, 1, len(splitLines(rest)), rest)
 	assert.True(t, len(all) > len(rest) && all[len(all)-len(rest):] == rest, "the last record was not written before")
 
-	other := newServer(t, audit.Position{Epoch: 0, Index: 4, Ordinal: 1}, audit.Position{Epoch: 0, Index: 40})
+	other := newTestReplica(t, audit.Position{Epoch: 0, Index: 4, Ordinal: 1}, audit.Position{Epoch: 0, Index: 40})
 	run(other)
-	assert.Equal(t, all, other.lines(), "positions of another epoch say nothing")
+	assert.Equal(t, all, other.takeAuditLines(), "positions of another epoch say nothing")
 }
 
 // A node that joins a restored cluster has a data directory that predates the cluster's epoch.
-func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
+func TestJoiningNodeRecordsClusterEpoch(t *testing.T) {
 	e := engine.New(engine.DefaultConfig(1))
 	view, err := e.StartEpoch(7, 0 /* keepLeases */)
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&snapshot))
 	join := func(last, through audit.Position) string {
-		s := newServer(t, last, through)
-		s.lines()
+		s := newTestReplica(t, last, through)
+		s.takeAuditLines()
 		require.NoError(t, s.replica.Restore(40, 3, bytes.NewReader(snapshot.Bytes())))
-		s.index = 40
-		s.open("ci", "", "")
-		return s.lines()
+		s.lastIndex = 40
+		s.openSession("ci", "", "")
+		return s.takeAuditLines()
 	}
 	lines := splitLines(join(audit.Position{}, audit.Position{}))
 	require.Len(t, lines, 2, "a gap, and the session")
@@ -291,9 +291,9 @@ func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 }
 
 // If a restore keeps the node's audit log, that log already has the events leading up to the restored state.
-func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
-	old := newServer(t, audit.Position{}, audit.Position{})
-	session := old.open("ci", "", "")
+func TestRestoreWithRetainedAuditLogHasNoGap(t *testing.T) {
+	old := newTestReplica(t, audit.Position{}, audit.Position{})
+	session := old.openSession("ci", "", "")
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.WithLock(func(e *engine.Engine) {
@@ -302,99 +302,99 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})
 	restored := func(through uint64, entries int) []string {
-		s := newServer(t, audit.Position{Epoch: 1, Index: through, Ordinal: 1}, audit.Position{Epoch: 1, Index: through})
-		s.lines()
-		require.NoError(t, s.replica.Restore(old.index, 3, bytes.NewReader(snapshot.Bytes())))
-		s.index = old.index
+		s := newTestReplica(t, audit.Position{Epoch: 1, Index: through, Ordinal: 1}, audit.Position{Epoch: 1, Index: through})
+		s.takeAuditLines()
+		require.NoError(t, s.replica.Restore(old.lastIndex, 3, bytes.NewReader(snapshot.Bytes())))
+		s.lastIndex = old.lastIndex
 		for range entries {
-			s.open("ci", "", "")
+			s.openSession("ci", "", "")
 		}
-		return splitLines(s.lines())
+		return splitLines(s.takeAuditLines())
 	}
-	assert.Len(t, restored(old.index+5, 1), 1, "the session")
-	lines := restored(old.index-1, 0)
+	assert.Len(t, restored(old.lastIndex+5, 1), 1, "the session")
+	lines := restored(old.lastIndex-1, 0)
 	require.Len(t, lines, 1, "the backup is newer than the log")
 	gap, err := audit.ParseLine([]byte(lines[0]))
 	require.NoError(t, err)
-	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.index - 1}, gap.GapAfter)
+	assert.Equal(t, &audit.Position{Epoch: 1, Index: old.lastIndex - 1}, gap.GapAfter)
 }
 
 // A principal that overflows the buffer only loses its own events.
 func TestDroppedEventsAreCounted(t *testing.T) {
-	s := newServer(t, audit.Position{}, audit.Position{})
-	const most, more = audit.MaxPending * 3 / 4, 10
+	s := newTestReplica(t, audit.Position{}, audit.Position{})
+	const most, more = audit.MaxPendingEvents * 3 / 4, 10
 	for range most + more {
-		s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
+		s.collector.AddRecord(audit.Record{Action: audit.ActionGranted, Principal: "mallory"})
 	}
-	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "ci"})
-	s.collector.Note(audit.Record{Action: audit.Revoked, Principal: "ci", Actor: "mallory"})
-	lines := splitLines(s.lines())
+	s.collector.AddRecord(audit.Record{Action: audit.ActionGranted, Principal: "ci"})
+	s.collector.AddRecord(audit.Record{Action: audit.ActionRevoked, Principal: "ci", Actor: "mallory"})
+	lines := splitLines(s.takeAuditLines())
 	assert.Len(t, lines, most+3)
 	last, err := audit.ParseLine([]byte(lines[len(lines)-1]))
 	require.NoError(t, err)
-	assert.Equal(t, audit.Gap, last.Action)
+	assert.Equal(t, audit.ActionGap, last.Action)
 	assert.Equal(t, "mallory", last.Principal)
 	assert.EqualValues(t, more, last.LostRecords)
-	assert.EqualValues(t, more, s.collector.Dropped())
-	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
-	assert.Len(t, splitLines(s.lines()), 1, "capacity is available again")
+	assert.EqualValues(t, more, s.collector.DroppedCount())
+	s.collector.AddRecord(audit.Record{Action: audit.ActionGranted, Principal: "mallory"})
+	assert.Len(t, splitLines(s.takeAuditLines()), 1, "capacity is available again")
 }
 
 // A flood of rejections must not evict other records.
-func TestRejectionsAreLimited(t *testing.T) {
-	now := noon
+func TestRejectionRecordsAreRateLimited(t *testing.T) {
+	now := baseWallTime
 	c := audit.NewCollector("n1", 1, audit.Position{}, audit.Position{}, func() time.Time { return now })
 	take := func() (records []audit.Record) {
-		var translator audit.Translator
-		translator.Records(c.Take(audit.Batch{}, false), func(r *audit.Record) { records = append(records, *r) })
+		var translator audit.EventTranslator
+		translator.ForEachRecord(c.TakeBatch(audit.EventBatch{}, false), func(r *audit.Record) { records = append(records, *r) })
 		return records
 	}
 	for range 1000 {
-		c.Note(audit.Record{Action: audit.ConnectionRejected, Reason: strings.Repeat("ä", 10_000)})
+		c.AddRecord(audit.Record{Action: audit.ActionConnectionRejected, Reason: strings.Repeat("ä", 10_000)})
 	}
 	first := take()
 	require.Len(t, first, 20)
 	assert.Less(t, len(first[0].Reason), 600)
-	c.Note(audit.Record{Action: audit.Rejected, Principal: "ci"})
+	c.AddRecord(audit.Record{Action: audit.ActionRejected, Principal: "ci"})
 	require.Len(t, take(), 1, "another principal's")
 	now = now.Add(time.Second)
-	c.Note(audit.Record{Action: audit.ConnectionRejected})
-	c.Note(audit.Record{Action: audit.ConnectionRejected})
+	c.AddRecord(audit.Record{Action: audit.ActionConnectionRejected})
+	c.AddRecord(audit.Record{Action: audit.ActionConnectionRejected})
 	next := take()
 	require.Len(t, next, 1)
 	assert.EqualValues(t, 980, next[0].LostRecords)
 	now = now.Add(time.Minute)
 	rest := take()
 	require.Len(t, rest, 1, "no further rejection tells of the last one")
-	assert.Equal(t, audit.Gap, rest[0].Action)
+	assert.Equal(t, audit.ActionGap, rest[0].Action)
 	assert.EqualValues(t, 1, rest[0].LostRecords)
 	now = now.Add(-24 * 365 * time.Hour) // simulate a clock correction
-	c.Note(audit.Record{Action: audit.ConnectionRejected})
+	c.AddRecord(audit.Record{Action: audit.ActionConnectionRejected})
 	require.Len(t, take(), 1)
 }
 
 // The relay is recorded because a compromised node could forge commands.
-func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
-	s := newServer(t, audit.Position{}, audit.Position{})
+func TestRecordsIncludeRelayNode(t *testing.T) {
+	s := newTestReplica(t, audit.Position{}, audit.Position{})
 	open := func(principal string) *engine.OpenSession {
-		s.sequence++
+		s.lastSequence++
 		return &engine.OpenSession{
-			SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
+			SecretHash: [32]byte{byte(s.lastSequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
 		}
 	}
 	note := replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"})
 	opened := s.applyRelayed(replica.AppendOrigin(note, 3, replica.CommandOrigin{RelayNode: "n3"}), open("a"), open("b"), open("c"))
 	a, b := opened[0].(*engine.Opened).Session, opened[1].(*engine.Opened).Session
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
-	s.apply(&engine.Acquire{Request: s.of(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
+	s.apply(&engine.Acquire{Request: s.nextRequest(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
 	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
-		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).RevocationNumber
-	s.apply(&engine.AckRevocation{Request: s.of(a), RevocationNumber: number})
+		&engine.Revoke{Request: s.nextRequest(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).RevocationNumber
+	s.apply(&engine.AckRevocation{Request: s.nextRequest(a), RevocationNumber: number})
 	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.CommandOrigin{RelayNode: "n2"}),
-		&engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Immediate: true})
+		&engine.Revoke{Request: s.nextRequest(b), Path: "/broken", Token: broken, Immediate: true})
 
 	var relays []string
-	for _, line := range splitLines(s.lines()) {
+	for _, line := range splitLines(s.takeAuditLines()) {
 		r, err := audit.ParseLine([]byte(line))
 		require.NoError(t, err)
 		relays = append(relays, string(r.Action)+" "+r.RelayNode)
@@ -410,14 +410,14 @@ func TestLineAccountsMatchRecords(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "lines.jsonl"))
 	require.NoError(t, err)
 	text = audit.AppendLine(text, &audit.Record{
-		Action: audit.Granted, Time: noon, Path: `/,"actor":"x"`, Principal: "ci", Client: `\","actor":"x"`,
+		Action: audit.ActionGranted, Time: baseWallTime, Path: `/,"actor":"x"`, Principal: "ci", Client: `\","actor":"x"`,
 	})
 	// A future version may add keys that have an existing key as a suffix.
 	text = append(text, `{"time":"2026-01-01T12:00:00Z","reaction":"broken","action":"granted","held_by":"x","principal":"ci"}`+"\n"...)
 	for line := range bytes.Lines(text) {
 		r, err := audit.ParseLine(line)
 		require.NoError(t, err)
-		account, gap := audit.AccountOf(line)
+		account, gap := audit.ParseAccount(line)
 		assert.False(t, gap)
 		assert.Equal(t, r.Account(), account, string(line))
 	}

@@ -10,10 +10,10 @@ import (
 // return quickly.
 type Log interface {
 	replica.Sink
-	// Note adds a node-local record, filling in its time and position.
-	Note(r Record)
-	// Search queries this node's log. If it runs out of time, it returns partial results and sets Found.Next.
-	Search(ctx context.Context, q Query) (Found, error)
-	// Lost returns the number of records that could not be written since the process started.
-	Lost() uint64
+	// AddRecord adds a node-local record, filling in its time and position.
+	AddRecord(r Record)
+	// Search queries this node's log. If it runs out of time, it returns partial results and sets SearchResult.NextPosition.
+	Search(ctx context.Context, q Query) (SearchResult, error)
+	// LostRecords returns the number of records that could not be written since the process started.
+	LostRecords() uint64
 }

@@ -18,76 +18,76 @@ type Action string
 // Audit actions. Each comment lists the fields that are set in addition to Time, Position and the
 // client's Principal, Client, Host and Session.
 const (
-	// Granted records that a lock was granted. It sets Path, Mode and Token.
-	Granted Action = "granted"
-	// Converted records a lock conversion. It sets Path, Mode (the new mode), Token and Previous.
-	Converted Action = "converted"
-	// Released records that the holder released a lock or closed its session. It sets Path, Mode, Token
+	// ActionGranted records that a lock was granted. It sets Path, Mode and Token.
+	ActionGranted Action = "granted"
+	// ActionConverted records a lock conversion. It sets Path, Mode (the new mode), Token and Previous.
+	ActionConverted Action = "converted"
+	// ActionReleased records that the holder released a lock or closed its session. It sets Path, Mode, Token
 	// and HeldMS. If another principal released a lease, it also sets By.
-	Released Action = "released"
-	// Expired records that a lock was lost because its session or hold time expired, or its lease was abandoned.
+	ActionReleased Action = "released"
+	// ActionExpired records that a lock was lost because its session or hold time expired, or its lease was abandoned.
 	// It sets Path, Mode, Token, HeldMS and Reason. If a revocation was pending, it also sets By.
-	Expired Action = "expired"
-	// Revoking records that the holder was asked to release a lock. It sets Path, Mode, Token, By and Reason.
-	Revoking Action = "revoking"
-	// Revoked records that a revocation completed, because the holder either released the lock or no
+	ActionExpired Action = "expired"
+	// ActionRevoking records that the holder was asked to release a lock. It sets Path, Mode, Token, By and Reason.
+	ActionRevoking Action = "revoking"
+	// ActionRevoked records that a revocation completed, because the holder either released the lock or no
 	// longer existed. It sets Path, Mode, Token, HeldMS, By and Reason.
-	Revoked Action = "revoked"
-	// Broken records that an operator forcibly released a lock. It sets Path, Mode, Token, HeldMS, By and Reason.
-	Broken Action = "broken"
-	// KeyDropped records that a client with the same principal as the holder deleted or overwrote a key
-	// without checking its value. It sets the same fields as Broken, but is a separate action because
+	ActionRevoked Action = "revoked"
+	// ActionBroken records that an operator forcibly released a lock. It sets Path, Mode, Token, HeldMS, By and Reason.
+	ActionBroken Action = "broken"
+	// ActionKeyDropped records that a client with the same principal as the holder deleted or overwrote a key
+	// without checking its value. It sets the same fields as ActionBroken, but is a separate action because
 	// some libraries release every lock this way.
-	KeyDropped Action = "key-dropped"
-	// LeftLocked records that a persistent grant outlived its session. It sets Path, Mode, Token and Reason.
-	LeftLocked Action = "left-locked"
-	// ValueSet and ValueCleared record changes to a lock's value. They set Path, Token and Reason. The
+	ActionKeyDropped Action = "key-dropped"
+	// ActionLeftLocked records that a persistent grant outlived its session. It sets Path, Mode, Token and Reason.
+	ActionLeftLocked Action = "left-locked"
+	// ActionValueSet and ActionValueCleared record changes to a lock's value. They set Path, Token and Reason. The
 	// value itself is never logged.
-	ValueSet     Action = "value-set"
-	ValueCleared Action = "value-cleared"
-	// PolicySet records a policy change for Path. Reason describes the new policy.
-	PolicySet Action = "policy-set"
-	// PermissionsSet records an ACL update. Path is "/", and Reason lists the changes.
-	PermissionsSet Action = "permissions-set"
-	// RoutesSet records a routing table update. Path is "/" or a namespace, and Reason lists the changes.
-	RoutesSet Action = "routes-set"
-	// SessionOpened, SessionEnded and SessionExpired record the session lifecycle. They set no additional fields.
-	SessionOpened  Action = "session-opened"
-	SessionEnded   Action = "session-ended"
-	SessionExpired Action = "session-expired"
-	// LeaseQueued records that a lease request had to wait. It sets Path and Mode. The request's Relay
+	ActionValueSet     Action = "value-set"
+	ActionValueCleared Action = "value-cleared"
+	// ActionPolicySet records a policy change for Path. Reason describes the new policy.
+	ActionPolicySet Action = "policy-set"
+	// ActionPermissionsSet records an ACL update. Path is "/", and Reason lists the changes.
+	ActionPermissionsSet Action = "permissions-set"
+	// ActionRoutesSet records a routing table update. Path is "/" or a namespace, and Reason lists the changes.
+	ActionRoutesSet Action = "routes-set"
+	// ActionSessionOpened, ActionSessionEnded and ActionSessionExpired record the session lifecycle. They set no additional fields.
+	ActionSessionOpened  Action = "session-opened"
+	ActionSessionEnded   Action = "session-ended"
+	ActionSessionExpired Action = "session-expired"
+	// ActionLeaseQueued records that a lease request had to wait. It sets Path and Mode. The request's Relay
 	// is recorded here, because the eventual grant is triggered by another client's request.
-	LeaseQueued Action = "lease-queued"
-	// RunRepeated records that a run was retried or rerun. It sets Path and Token, and Reason holds the
+	ActionLeaseQueued Action = "lease-queued"
+	// ActionRunRepeated records that a run was retried or rerun. It sets Path and Token, and Reason holds the
 	// run ID and attempt number.
-	RunRepeated Action = "run-repeated"
-	// RunDeleted records that Principal deleted a run record. It sets Path and Token, and Reason holds
+	ActionRunRepeated Action = "run-repeated"
+	// ActionRunDeleted records that Principal deleted a run record. It sets Path and Token, and Reason holds
 	// the run ID and state.
-	RunDeleted Action = "run-deleted"
-	// MembersChanged records the membership change described in Reason. It is only logged on the leader.
-	MembersChanged Action = "members-changed"
-	// BackupSent records that a client downloaded all or part of a backup. Host is the client's address.
+	ActionRunDeleted Action = "run-deleted"
+	// ActionMembersChanged records the membership change described in Reason. It is only logged on the leader.
+	ActionMembersChanged Action = "members-changed"
+	// ActionBackupSent records that a client downloaded all or part of a backup. Host is the client's address.
 	// It is only logged on the node that sent the backup.
-	BackupSent Action = "backup-sent"
-	// Rejected records that permission was denied. It sets Path and Reason. Host is the client's
+	ActionBackupSent Action = "backup-sent"
+	// ActionRejected records that permission was denied. It sets Path and Reason. Host is the client's
 	// address, unless the request was relayed. It is only logged on the node that denied the request.
-	Rejected Action = "rejected"
-	// ConnectionRejected records that a connection from the address in Host was rejected. It sets
+	ActionRejected Action = "rejected"
+	// ActionConnectionRejected records that a connection from the address in Host was rejected. It sets
 	// Reason, and is only logged on the node that rejected the connection.
-	ConnectionRejected Action = "connection-rejected"
-	// Gap indicates that records are missing between After and this position, and Reason explains why.
-	// If Of is set, only one Account is affected. Lost and Since then hold the number of missing records
+	ActionConnectionRejected Action = "connection-rejected"
+	// ActionGap indicates that records are missing between After and this position, and Reason explains why.
+	// If Of is set, only one account is affected. Lost and Since then hold the number of missing records
 	// and the time of the first one.
-	Gap Action = "gap"
+	ActionGap Action = "gap"
 )
 
-// Actions lists all actions except Gap.
-func Actions() []Action {
+// AllActions lists all actions except ActionGap.
+func AllActions() []Action {
 	return []Action{
-		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet,
-		PermissionsSet,
-		SessionOpened, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Rejected, ConnectionRejected,
-		RoutesSet, RunRepeated, RunDeleted,
+		ActionGranted, ActionConverted, ActionReleased, ActionExpired, ActionRevoking, ActionRevoked, ActionBroken, ActionKeyDropped, ActionLeftLocked, ActionValueSet, ActionValueCleared, ActionPolicySet,
+		ActionPermissionsSet,
+		ActionSessionOpened, ActionSessionEnded, ActionSessionExpired, ActionLeaseQueued, ActionMembersChanged, ActionBackupSent, ActionRejected, ActionConnectionRejected,
+		ActionRoutesSet, ActionRunRepeated, ActionRunDeleted,
 	}
 }
 
@@ -126,12 +126,12 @@ type Record struct {
 	// "password:" followed by a password ID.
 	Address    string `json:"address,omitempty"`
 	Credential string `json:"credential,omitempty"`
-	// LostRecords is the number of records missing in a Gap, if known. For Rejected and ConnectionRejected, it
+	// LostRecords is the number of records missing in a gap record, if known. For rejections, it
 	// is the number of similar records suppressed before this one.
 	LostRecords uint64 `json:"lost_records,omitempty"`
-	// GapAction is set if a Gap affects only one Account. Low-volume principals share an account with an empty Principal.
+	// GapAction is set if a gap record affects only one account. Low-volume principals share an account with an empty Principal.
 	GapAction Action `json:"gap_action,omitempty"`
-	// GapAfter is the position before a Gap.
+	// GapAfter is the position before a gap record.
 	GapAfter *Position `json:"gap_after,omitempty"`
 	GapSince time.Time `json:"gap_since,omitzero"`
 	Position
@@ -154,11 +154,10 @@ func (p Position) Compare(q Position) int {
 		cmp.Compare(p.Ordinal, q.Ordinal))
 }
 
-// MaxLine is an upper bound on the length of a line, even if every character is escaped.
-const MaxLine = 32 << 10
+// MaxLineBytes is an upper bound on the length of a line, even if every character is escaped.
+const MaxLineBytes = 32 << 10
 
-// encode appends a value as one line of JSON.
-func encode(dst []byte, v any) []byte {
+func appendJSONLine(dst []byte, v any) []byte {
 	b := bytes.NewBuffer(dst)
 	encoder := json.NewEncoder(b)
 	encoder.SetEscapeHTML(false)
@@ -166,13 +165,13 @@ func encode(dst []byte, v any) []byte {
 		panic("audit: " + err.Error()) // only possible for years after 9999
 	}
 	if line := b.Bytes()[len(dst):]; slices.Max(line) >= 0x7f {
-		return escape(dst, bytes.Clone(line))
+		return appendEscaped(dst, bytes.Clone(line))
 	}
 	return b.Bytes()
 }
 
-// escape appends a JSON line, escaping the non-printable characters that encoding/json passes through.
-func escape(dst, line []byte) []byte {
+// appendEscaped appends a JSON line, escaping the non-printable characters that encoding/json passes through.
+func appendEscaped(dst, line []byte) []byte {
 	for len(line) > 0 {
 		n := 0
 		for n < len(line) && line[n] < 0x7f {

@@ -13,11 +13,11 @@ func TestRouteChangeRecordsOnlyNewRoutes(t *testing.T) {
 		{Range: routes.Range{Prefix: "/"}, Cluster: "a"}, {Range: routes.Range{Prefix: "/x", SlotCount: routes.Slots}, Cluster: "a"},
 	}}
 	assert.Equal(t, "federation f; activated; cluster a is active; / belongs to a; /x (slots 0-255) belongs to a",
-		routeChanges(&routes.Change{After: &before}))
+		formatRouteChanges(&routes.Change{After: &before}))
 
 	after := before
 	after.Clusters = before.Clusters.Merge(routes.Cluster{Name: "b"}, routes.Cluster{Name: "a", Epoch: 2})
 	after.Routes = before.Routes.With(routes.Route{Range: routes.Range{Prefix: "/x", FirstSlot: 16, SlotCount: 16}, Cluster: "b", Version: 9})
 	assert.Equal(t, "cluster a was restored or wiped; cluster b is active; /x (slots 16-31) belongs to b",
-		routeChanges(&routes.Change{Before: &before, After: &after}))
+		formatRouteChanges(&routes.Change{Before: &before, After: &after}))
 }

@@ -8,63 +8,62 @@ import (
 	"sort"
 )
 
-// Parts yields the chunks of an audit log that could match a query, newest first. Each chunk consists
+// ChunkSeq yields the chunks of an audit log that could match a query, newest first. Each chunk consists
 // of whole lines and is valid until the next iteration. The last chunk is always the start of the log.
-type Parts = iter.Seq2[[]byte, error]
+type ChunkSeq = iter.Seq2[[]byte, error]
 
-// Search scans an audit log backward. If ctx is done, it returns partial results and sets Found.Next.
-// It always scans at least one part, so pagination is guaranteed to make progress. Malformed lines,
+// Search scans an audit log backward. If ctx is done, it returns partial results and sets SearchResult.NextPosition.
+// It always scans at least one chunk, so pagination is guaranteed to make progress. Malformed lines,
 // such as torn writes, are skipped.
-func Search(ctx context.Context, q Query, parts Parts) (Found, error) {
-	s := search{query: q, filter: q.filter()}
+func Search(ctx context.Context, q Query, chunks ChunkSeq) (SearchResult, error) {
+	s := searchState{query: q, filter: q.newLineFilter()}
 	done := false
-	for text, err := range parts {
+	for text, err := range chunks {
 		if err != nil {
-			return Found{}, err
+			return SearchResult{}, err
 		}
-		done = s.part(text)
+		done = s.scanChunk(text)
 		if done {
 			break
 		}
-		if ctx.Err() != nil && s.first.Action != "" && (q.Before == Position{} || s.first.Compare(q.Before) < 0) {
-			s.found.Next, done = s.first.Position, true
+		if ctx.Err() != nil && s.oldestRecord.Action != "" && (q.BeforePosition == Position{} || s.oldestRecord.Compare(q.BeforePosition) < 0) {
+			s.result.NextPosition, done = s.oldestRecord.Position, true
 			break
 		}
 	}
 	if !done { // report everything before the first record as missing
-		through := s.first.Position
-		if s.first.Action == "" {
+		through := s.oldestRecord.Position
+		if s.oldestRecord.Action == "" {
 			through = Position{Epoch: ^uint64(0)}
 		}
-		s.found.Missing = append(s.found.Missing, Span{Through: through, Until: s.first.Time})
+		s.result.Gaps = append(s.result.Gaps, GapSpan{ThroughPosition: through, EndTime: s.oldestRecord.Time})
 	}
-	s.found.Missing = slices.DeleteFunc(s.found.Missing, func(m Span) bool {
-		return s.found.More() && m.Through.Compare(s.found.Next) < 0 || q.Before != Position{} && m.After.Compare(q.Before) >= 0
+	s.result.Gaps = slices.DeleteFunc(s.result.Gaps, func(m GapSpan) bool {
+		return s.result.HasMore() && m.ThroughPosition.Compare(s.result.NextPosition) < 0 || q.BeforePosition != Position{} && m.AfterPosition.Compare(q.BeforePosition) >= 0
 	})
-	slices.SortFunc(s.found.Missing, func(a, b Span) int { return a.After.Compare(b.After) })
-	return s.found, nil
+	slices.SortFunc(s.result.Gaps, func(a, b GapSpan) int { return a.AfterPosition.Compare(b.AfterPosition) })
+	return s.result, nil
 }
 
-type search struct {
-	query  Query
-	filter filter
-	found  Found
-	bytes  int
-	// first is the oldest record in the chunks searched so far.
-	first Record
+type searchState struct {
+	query        Query
+	filter       lineFilter
+	result       SearchResult
+	resultBytes  int
+	oldestRecord Record
 }
 
-// part scans one chunk of the log backward and reports whether the response is full.
-func (s *search) part(text []byte) (full bool) {
-	first := First(text)
+// scanChunk scans one chunk of the log backward and reports whether the response is full.
+func (s *searchState) scanChunk(text []byte) (full bool) {
+	first := FirstRecord(text)
 	if first.Action == "" {
 		return false
 	}
-	s.first = first
-	if s.query.Before != (Position{}) {
-		text = text[:through(text, s.query.Before)]
+	s.oldestRecord = first
+	if s.query.BeforePosition != (Position{}) {
+		text = text[:entryEndOffset(text, s.query.BeforePosition)]
 	}
-	if !s.filter.mayMatchIn(text) {
+	if !s.filter.mayMatchChunk(text) {
 		return false
 	}
 	for len(text) > 0 {
@@ -72,51 +71,53 @@ func (s *search) part(text []byte) (full bool) {
 		begin := bytes.LastIndexByte(text, '\n') + 1
 		line := text[begin:]
 		text = text[:begin]
-		if !s.filter.mayMatch(line) {
+		if !s.filter.mayMatchLine(line) {
 			continue
 		}
-		if r, err := ParseLine(line); err == nil && s.take(&r, line) {
+		if r, err := ParseLine(line); err == nil && s.addIfMatch(&r, line) {
 			return true
 		}
 	}
 	return false
 }
 
-// take adds a record to the response if the query selects it. It returns true if the response is full.
-func (s *search) take(r *Record, line []byte) (full bool) {
-	seen := s.query.Before != Position{} && r.Compare(s.query.Before) >= 0
-	if r.Action == Gap && r.GapAfter != nil && !seen && s.query.Concerns(r.GapAction, "" /* principal */) {
-		s.miss(Span{
-			After: *r.GapAfter, Through: r.Position, Until: r.Time, Of: r.GapAction, Principal: r.Principal, Lost: r.LostRecords, Since: r.GapSince,
+// addIfMatch adds a record to the response if the query selects it. It returns true if the response is full.
+func (s *searchState) addIfMatch(r *Record, line []byte) (full bool) {
+	alreadyReturned := s.query.BeforePosition != Position{} && r.Compare(s.query.BeforePosition) >= 0
+	if r.Action == ActionGap && r.GapAfter != nil && !alreadyReturned && s.query.IsAffectedByGap(r.GapAction, "" /* principal */) {
+		s.addGap(GapSpan{
+			AfterPosition: *r.GapAfter, ThroughPosition: r.Position, EndTime: r.Time, Category: r.GapAction, Principal: r.Principal, LostRecords: r.LostRecords, StartTime: r.GapSince,
 		})
 	}
 	if !s.query.Matches(r) {
 		return false
 	}
-	s.found.Hits = append(s.found.Hits, Hit{*r, bytes.Clone(line)})
-	s.bytes += len(line)
-	if len(s.found.Hits) < s.query.Limit && s.bytes < pageBytes {
+	s.result.Hits = append(s.result.Hits, SearchHit{*r, bytes.Clone(line)})
+	s.resultBytes += len(line)
+	if len(s.result.Hits) < s.query.Limit && s.resultBytes < maxPageBytes {
 		return false
 	}
-	s.found.Next = r.Position
+	s.result.NextPosition = r.Position
 	return true
 }
 
-// miss records a gap, merging it with any other gap for the same account.
-func (s *search) miss(m Span) {
-	same := slices.IndexFunc(s.found.Missing, func(o Span) bool { return m.Of != "" && m.Of == o.Of && m.Principal == o.Principal })
+// addGap records a gap, merging it with any other gap for the same account.
+func (s *searchState) addGap(m GapSpan) {
+	same := slices.IndexFunc(s.result.Gaps, func(o GapSpan) bool {
+		return m.Category != "" && m.Category == o.Category && m.Principal == o.Principal
+	})
 	if same < 0 {
-		s.found.Missing = append(s.found.Missing, m)
+		s.result.Gaps = append(s.result.Gaps, m)
 		return
 	}
-	later := &s.found.Missing[same]
-	later.After = m.After
-	later.Since = m.Since
-	later.Lost = later.Lost + m.Lost
+	later := &s.result.Gaps[same]
+	later.AfterPosition = m.AfterPosition
+	later.StartTime = m.StartTime
+	later.LostRecords = later.LostRecords + m.LostRecords
 }
 
-// First returns the first record in text, or a zero Record if there is none.
-func First(text []byte) Record {
+// FirstRecord returns the first record in text, or a zero Record if there is none.
+func FirstRecord(text []byte) Record {
 	for line := range bytes.Lines(text) {
 		if r, err := ParseLine(line); err == nil {
 			return r
@@ -125,8 +126,8 @@ func First(text []byte) Record {
 	return Record{}
 }
 
-// Last returns the last record in text, or a zero Record if there is none.
-func Last(text []byte) Record {
+// LastRecord returns the last record in text, or a zero Record if there is none.
+func LastRecord(text []byte) Record {
 	for len(text) > 0 {
 		begin := bytes.LastIndexByte(text[:len(text)-1], '\n') + 1
 		if r, err := ParseLine(text[begin:]); err == nil {
@@ -137,11 +138,11 @@ func Last(text []byte) Record {
 	return Record{}
 }
 
-// through returns the offset just past the last line for p's log entry. Lines are sorted by entry.
-func through(text []byte, p Position) int {
+// entryEndOffset returns the offset just past the last line for p's log entry. Lines are sorted by entry.
+func entryEndOffset(text []byte, p Position) int {
 	n := sort.Search(len(text), func(i int) bool {
 		begin := bytes.LastIndexByte(text[:i], '\n') + 1
-		next := First(text[begin:])
+		next := FirstRecord(text[begin:])
 		return next.Action == "" || next.Epoch > p.Epoch || next.Epoch == p.Epoch && next.Index > p.Index
 	})
 	return bytes.LastIndexByte(text[:n], '\n') + 1

@@ -9,45 +9,44 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// maxRevoking is the maximum number of pending revocations that a Translator tracks.
-const maxRevoking = 10_000
+const maxPendingRevocations = 10_000
 
-// Translator turns collected events into records. It is not safe for concurrent use.
-type Translator struct {
-	// revoking holds pending revocations by token, until a later entry releases the grant.
-	revoking map[engine.Token]revocation
+// EventTranslator turns collected events into records. It is not safe for concurrent use.
+type EventTranslator struct {
+	// pendingRevocations holds pending revocations by token, until a later entry releases the grant.
+	pendingRevocations map[engine.Token]pendingRevocation
 }
 
-// revocation records the operator and origin of a revocation request.
-type revocation struct {
-	by     *engine.Revoker
-	origin *replica.CommandOrigin
+// pendingRevocation records the operator and origin of a revocation request.
+type pendingRevocation struct {
+	revoker *engine.Revoker
+	origin  *replica.CommandOrigin
 }
 
-// Records calls yield with each record of a batch. The record is valid only during the call.
-func (t *Translator) Records(b Batch, yield func(*Record)) {
+// ForEachRecord calls yield with each record of a batch. The record is valid only during the call.
+func (t *EventTranslator) ForEachRecord(b EventBatch, yield func(*Record)) {
 	var r Record // reused, because it escapes to the heap
 	for _, chunk := range b.chunks {
 		for i := range chunk {
-			if chunk[i].kind == 0 {
-				yield(chunk[i].record)
+			if chunk[i].eventKind == 0 {
+				yield(chunk[i].prebuiltRecord)
 				continue
 			}
-			r = t.record(&chunk[i])
+			r = t.buildRecord(&chunk[i])
 			r.Epoch = b.epoch
 			yield(&r)
 		}
 	}
 }
 
-func (t *Translator) record(ev *item) Record {
+func (t *EventTranslator) buildRecord(ev *bufferedEvent) Record {
 	r := Record{
-		Time: stamp(time.Unix(0, ev.at)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), PreviousToken: uint64(ev.previous),
-		Position: Position{Index: ev.index, Ordinal: ev.n},
+		Time: toRecordTime(time.Unix(0, ev.timeNanos)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), PreviousToken: uint64(ev.previousToken),
+		Position: Position{Index: ev.logIndex, Ordinal: ev.ordinal},
 	}
-	r.setOrigin(ev.origin)
-	if ev.source != nil {
-		r.Link = ev.source.Link
+	r.setOrigin(ev.requestOrigin)
+	if ev.acquireSource != nil {
+		r.Link = ev.acquireSource.Link
 	}
 	if ev.mode != 0 {
 		r.Mode = ev.mode.String()
@@ -58,82 +57,81 @@ func (t *Translator) record(ev *item) Record {
 		r.Host = ev.client.Host
 		r.Lease = ev.client.IsLease
 	}
-	if ev.reason != 0 && ev.reason != engine.EndReleased {
-		r.Reason = ev.reason.String()
+	if ev.endReason != 0 && ev.endReason != engine.EndReleased {
+		r.Reason = ev.endReason.String()
 	}
-	if ev.record != nil {
-		r.Reason = ev.record.Reason
+	if ev.prebuiltRecord != nil {
+		r.Reason = ev.prebuiltRecord.Reason
 	}
-	r.Action = actionOf(ev.kind, ev.client)
-	switch ev.kind { //nolint:exhaustive // the others have nothing else to record
+	r.Action = actionForEvent(ev.eventKind, ev.client)
+	switch ev.eventKind { //nolint:exhaustive // the others have nothing else to record
 	case engine.EventGrantEnded:
-		t.ended(&r, ev)
+		t.fillGrantEnded(&r, ev)
 	case engine.EventRevoking:
-		t.remember(ev)
-		r.caused(ev.revoker)
+		t.trackRevocation(ev)
+		r.setRevoker(ev.revoker)
 	}
 	return r
 }
 
-// ended fills in the record for a grant that has ended.
-func (t *Translator) ended(r *Record, ev *item) {
-	r.HeldMS = ev.held.Milliseconds()
-	switch ev.reason { //nolint:exhaustive // the other reasons end waits
+func (t *EventTranslator) fillGrantEnded(r *Record, ev *bufferedEvent) {
+	r.HeldMS = ev.heldDuration.Milliseconds()
+	switch ev.endReason { //nolint:exhaustive // the other reasons end waits
 	case engine.EndRevoked, engine.EndWounded:
-		r.Action = Revoked
+		r.Action = ActionRevoked
 	case engine.EndBroken:
-		r.Action = Broken
-		if dropped(ev.client, ev.revoker) {
-			r.Action = KeyDropped
+		r.Action = ActionBroken
+		if isKeyDrop(ev.client, ev.revoker) {
+			r.Action = ActionKeyDropped
 		}
 	case engine.EndSessionExpired, engine.EndHoldExpired, engine.EndAbandoned:
-		r.Action = Expired
+		r.Action = ActionExpired
 	default:
-		r.Action = Released
+		r.Action = ActionReleased
 	}
 	by := ev.revoker
-	asked, pending := t.revoking[ev.token]
-	delete(t.revoking, ev.token)
-	if byAnother := by != nil && (r.Action == Released || by.IsLease); pending && !byAnother {
-		by = cmp.Or(by, asked.by)
-		r.setOrigin(cmp.Or(ev.origin, asked.origin))
-		if r.Action == Released {
-			r.Action = Revoked // the holder complied with the revocation
+	revocation, pending := t.pendingRevocations[ev.token]
+	delete(t.pendingRevocations, ev.token)
+	if byAnother := by != nil && (r.Action == ActionReleased || by.IsLease); pending && !byAnother {
+		by = cmp.Or(by, revocation.revoker)
+		r.setOrigin(cmp.Or(ev.requestOrigin, revocation.origin))
+		if r.Action == ActionReleased {
+			r.Action = ActionRevoked // the holder complied with the revocation
 		}
 	}
-	r.caused(by)
+	r.setRevoker(by)
 }
 
-// dropped reports whether to record the event as KeyDropped. Only key writes can revoke a grant
+// isKeyDrop reports whether to record the event as ActionKeyDropped. Only key writes can revoke a grant
 // without a session.
-func dropped(holder *engine.Client, by *engine.Revoker) bool {
+func isKeyDrop(holder *engine.Client, by *engine.Revoker) bool {
 	return by != nil && by.IsLease && by.Principal == holder.Principal
 }
 
-func (t *Translator) remember(ev *item) {
-	if ev.revoker == nil || len(t.revoking) >= maxRevoking {
+func (t *EventTranslator) trackRevocation(ev *bufferedEvent) {
+	if ev.revoker == nil || len(t.pendingRevocations) >= maxPendingRevocations {
 		return
 	}
-	if t.revoking == nil {
-		t.revoking = map[engine.Token]revocation{}
+	if t.pendingRevocations == nil {
+		t.pendingRevocations = map[engine.Token]pendingRevocation{}
 	}
-	t.revoking[ev.token] = revocation{ev.revoker, ev.origin}
+	t.pendingRevocations[ev.token] = pendingRevocation{ev.revoker, ev.requestOrigin}
 }
 
-// caused records the operator who caused the event, if any. It also records the operator's reason,
+// setRevoker records the operator who caused the event, if any. It also records the operator's reason,
 // unless the grant expired before it could be revoked.
-func (r *Record) caused(by *engine.Revoker) {
+func (r *Record) setRevoker(by *engine.Revoker) {
 	if by == nil {
 		return
 	}
 	r.Actor, r.ActorClient = by.Principal, by.Label
-	if r.Action != Expired {
+	if r.Action != ActionExpired {
 		r.Reason = by.Reason
 	}
 }
 
-// describe formats rules in the terms used by `lockstep policy`.
-func describe(r engine.Rules) string {
+// formatRules formats rules in the terms used by `lockstep policy`.
+func formatRules(r engine.Rules) string {
 	hierarchy := "off"
 	if r.Hierarchy {
 		hierarchy = "on"
@@ -148,8 +146,8 @@ func (r *Record) setOrigin(o *replica.CommandOrigin) {
 	}
 }
 
-// runAuditRecord returns an audit record if a run was deleted or restarted, and nil otherwise.
-func runAuditRecord(change *engine.RunChange, commands []engine.Command) *Record {
+// recordForRunChange returns an audit record if a run was deleted or restarted, and nil otherwise.
+func recordForRunChange(change *engine.RunChange, commands []engine.Command) *Record {
 	switch {
 	case change.Deleted:
 		c := commands[change.Command-1].(*engine.DeleteRun)
@@ -159,10 +157,10 @@ func runAuditRecord(change *engine.RunChange, commands []engine.Command) *Record
 		} else if c.Prune {
 			reason = "scheduled runs up to " + change.ID
 		}
-		return &Record{Action: RunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
+		return &Record{Action: ActionRunDeleted, Path: change.Path, Token: uint64(change.Token), Principal: c.Principal, Reason: reason}
 	case change.State == engine.RunRunning && change.Attempts > 1:
 		return &Record{
-			Action: RunRepeated, Path: change.Path, Token: uint64(change.Token), Principal: change.Principal, Host: change.Host,
+			Action: ActionRunRepeated, Path: change.Path, Token: uint64(change.Token), Principal: change.Principal, Host: change.Host,
 			Reason: fmt.Sprintf("run %s, attempt %d", change.ID, change.Attempts),
 		}
 	default:

@@ -27,19 +27,18 @@ import (
 // The first two lines can be inspected with `head -2`. Readers that support the format version may
 // ignore unknown header fields.
 const (
-	magic   = "LOCKSTEP BACKUP "
-	version = 7
-	// maxLine is the maximum length of each text line.
-	maxLine = 1 << 20
+	fileMagic          = "LOCKSTEP BACKUP "
+	formatVersion      = 7
+	maxHeaderLineBytes = 1 << 20
 )
 
 var (
-	// ErrForeign is returned for a file that is not a backup.
-	ErrForeign = errors.New("not a Lockstep backup")
-	// ErrVersion is returned if the backup format is too old or too new for this binary.
-	ErrVersion = errors.New("unsupported backup format")
-	// ErrDamaged is returned for a corrupt or truncated file.
-	ErrDamaged = errors.New("backup is corrupt")
+	// ErrNotBackup is returned for a file that is not a backup.
+	ErrNotBackup = errors.New("not a Lockstep backup")
+	// ErrUnsupportedVersion is returned if the backup format is too old or too new for this binary.
+	ErrUnsupportedVersion = errors.New("unsupported backup format")
+	// ErrCorrupt is returned for a corrupt or truncated file.
+	ErrCorrupt = errors.New("backup is corrupt")
 )
 
 // Header describes a backup.
@@ -54,7 +53,7 @@ type Header struct {
 	// LogTime is the value of the replicated clock, in nanoseconds. Saved is the node's wall clock time
 	// when the backup was taken.
 	LogTime   int64     `json:"log_time_ns"`
-	Saved     time.Time `json:"saved"`
+	SavedAt   time.Time `json:"saved"`
 	LastToken uint64    `json:"last_token,string"`
 	// Node is the node that was backed up, and Version identifies the binary that wrote the backup.
 	Node    string `json:"node"`
@@ -78,8 +77,8 @@ type Member struct {
 	Voter   bool   `json:"voter"`
 }
 
-// Describe fills in the epoch, log time, last token and object counts from v.
-func (h *Header) Describe(v *engine.View) {
+// FillFromView fills in the epoch, log time, last token and object counts from v.
+func (h *Header) FillFromView(v *engine.View) {
 	c := v.Counts()
 	h.Epoch = v.Epoch()
 	h.LogTime = int64(v.Time())
@@ -92,14 +91,14 @@ func (h *Header) Describe(v *engine.View) {
 }
 
 // Write writes a backup.
-func Write(w io.Writer, h Header, state snapshotfile.Image) error {
+func Write(w io.Writer, h Header, state snapshotfile.StateImage) error {
 	sum := sha256.New()
 	to := io.MultiWriter(w, sum)
 	header, err := json.Marshal(h)
 	if err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(to, "%s%d\n%s\n", magic, version, header); err != nil {
+	if _, err := fmt.Fprintf(to, "%s%d\n%s\n", fileMagic, formatVersion, header); err != nil {
 		return err
 	}
 	if err := snapshotfile.Write(to, h.Index, h.Term, state); err != nil {
@@ -109,11 +108,11 @@ func Write(w io.Writer, h Header, state snapshotfile.Image) error {
 	return err
 }
 
-// Read reads a whole backup and verifies it. Its errors wrap ErrForeign, ErrVersion or ErrDamaged, or come
+// Read reads a whole backup and verifies it. Its errors wrap ErrNotBackup, ErrUnsupportedVersion or ErrCorrupt, or come
 // from r.
 func Read(r io.Reader) (Header, *engine.Engine, error) {
 	var state *engine.Engine
-	h, err := open(r, func(h Header, body io.Reader) error {
+	h, err := readAndVerify(r, func(h Header, body io.Reader) error {
 		return snapshotfile.Read(body, func(index, term uint64, image io.Reader) (err error) {
 			if index != h.Index || term != h.Term {
 				return fmt.Errorf("log index mismatch: %d in the header, %d in the state", h.Index, index)
@@ -125,31 +124,31 @@ func Read(r io.Reader) (Header, *engine.Engine, error) {
 	return h, state, err
 }
 
-// Check verifies the checksum of a backup and returns its header. It needs little memory.
-func Check(r io.Reader) (Header, error) {
-	return open(r, func(Header, io.Reader) error { return nil })
+// Verify verifies the checksum of a backup and returns its header. It needs little memory.
+func Verify(r io.Reader) (Header, error) {
+	return readAndVerify(r, func(Header, io.Reader) error { return nil })
 }
 
-// Peek returns the header of a backup without reading or verifying the rest.
-func Peek(r io.Reader) (Header, error) {
-	return (&summed{in: bufio.NewReaderSize(r, maxLine), sum: sha256.New()}).header()
+// ReadHeader returns the header of a backup without reading or verifying the rest.
+func ReadHeader(r io.Reader) (Header, error) {
+	return (&checksumReader{source: bufio.NewReaderSize(r, maxHeaderLineBytes), hasher: sha256.New()}).readHeader()
 }
 
-// open parses the header, passes the body to read, and verifies the checksum.
-func open(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
-	source := &failing{Reader: r}
-	in := bufio.NewReaderSize(source, maxLine)
-	body := &summed{in: in, sum: sha256.New()}
-	h, err := body.header()
+// readAndVerify parses the header, passes the body to read, and verifies the checksum.
+func readAndVerify(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
+	source := &errorTrackingReader{Reader: r}
+	in := bufio.NewReaderSize(source, maxHeaderLineBytes)
+	body := &checksumReader{source: in, hasher: sha256.New()}
+	h, err := body.readHeader()
 	if err == nil {
 		err = read(h, body)
 	}
 	unsupported := errors.Is(err, engine.ErrNewerVersion) || errors.Is(err, engine.ErrObsoleteFormat)
-	if err == nil || !errors.Is(err, ErrForeign) && !errors.Is(err, ErrVersion) {
+	if err == nil || !errors.Is(err, ErrNotBackup) && !errors.Is(err, ErrUnsupportedVersion) {
 		// Use the checksum to distinguish corruption from other errors.
-		if _, failed := io.Copy(io.Discard, body); failed != nil {
-			err = failed
-		} else if !body.intact() {
+		if _, copyErr := io.Copy(io.Discard, body); copyErr != nil {
+			err = copyErr
+		} else if !body.checksumMatches() {
 			err, unsupported = errors.New("checksum mismatch; the file is incomplete or has been modified"), false
 		}
 	}
@@ -158,22 +157,22 @@ func open(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
 		return Header{}, source.err
 	case err == nil:
 		return h, nil
-	case errors.Is(err, ErrForeign), errors.Is(err, ErrVersion):
+	case errors.Is(err, ErrNotBackup), errors.Is(err, ErrUnsupportedVersion):
 		return Header{}, err
 	case unsupported:
-		return Header{}, fmt.Errorf("%w (%s): %w", ErrVersion, h.Version, err)
+		return Header{}, fmt.Errorf("%w (%s): %w", ErrUnsupportedVersion, h.Version, err)
 	default:
-		return Header{}, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return Header{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 }
 
-// failing wraps a reader and remembers any error other than io.EOF.
-type failing struct {
+// errorTrackingReader wraps a reader and remembers any error other than io.EOF.
+type errorTrackingReader struct {
 	io.Reader
 	err error
 }
 
-func (f *failing) Read(p []byte) (int, error) {
+func (f *errorTrackingReader) Read(p []byte) (int, error) {
 	n, err := f.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		f.err = err
@@ -181,15 +180,15 @@ func (f *failing) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// summed is a reader that hashes its input and stops before the trailing checksum.
-type summed struct {
-	in  *bufio.Reader
-	sum hash.Hash
+// checksumReader is a reader that hashes its input and stops before the trailing checksum.
+type checksumReader struct {
+	source *bufio.Reader
+	hasher hash.Hash
 }
 
 // Read implements io.Reader.
-func (s *summed) Read(p []byte) (int, error) {
-	ahead, err := s.in.Peek(min(len(p), maxLine-sha256.Size) + sha256.Size)
+func (s *checksumReader) Read(p []byte) (int, error) {
+	ahead, err := s.source.Peek(min(len(p), maxHeaderLineBytes-sha256.Size) + sha256.Size)
 	if len(ahead) <= sha256.Size {
 		if err == nil || len(p) == 0 {
 			return 0, nil
@@ -197,56 +196,54 @@ func (s *summed) Read(p []byte) (int, error) {
 		return 0, err // io.EOF, or the reader's own error
 	}
 	n := copy(p, ahead[:len(ahead)-sha256.Size])
-	s.sum.Write(p[:n])
-	_, err = s.in.Discard(n)
+	s.hasher.Write(p[:n])
+	_, err = s.source.Discard(n)
 	return n, err
 }
 
-// intact reports whether the trailing checksum matches.
-func (s *summed) intact() bool {
-	rest, _ := s.in.Peek(sha256.Size + 1)
-	return bytes.Equal(rest, s.sum.Sum(nil))
+func (s *checksumReader) checksumMatches() bool {
+	rest, _ := s.source.Peek(sha256.Size + 1)
+	return bytes.Equal(rest, s.hasher.Sum(nil))
 }
 
-// line reads a line of text.
-func (s *summed) line() (string, error) {
-	ahead, _ := s.in.Peek(maxLine)
+func (s *checksumReader) readLine() (string, error) {
+	ahead, _ := s.source.Peek(maxHeaderLineBytes)
 	end := bytes.IndexByte(ahead, '\n')
 	if end < 0 {
 		return "", errors.New("header is truncated")
 	}
-	s.sum.Write(ahead[:end+1])
+	s.hasher.Write(ahead[:end+1])
 	text := string(ahead[:end])
-	_, err := s.in.Discard(end + 1)
+	_, err := s.source.Discard(end + 1)
 	return text, err
 }
 
-func (s *summed) header() (h Header, err error) {
-	if start, _ := s.in.Peek(len(magic)); string(start) != magic {
-		if len(start) > 0 && strings.HasPrefix(magic, string(start)) {
+func (s *checksumReader) readHeader() (h Header, err error) {
+	if start, _ := s.source.Peek(len(fileMagic)); string(start) != fileMagic {
+		if len(start) > 0 && strings.HasPrefix(fileMagic, string(start)) {
 			return h, errors.New("first line is truncated")
 		}
-		return h, ErrForeign
+		return h, ErrNotBackup
 	}
-	first, err := s.line()
+	first, err := s.readLine()
 	if err != nil {
 		return h, err
 	}
-	written, err := strconv.Atoi(first[len(magic):])
+	fileVersion, err := strconv.Atoi(first[len(fileMagic):])
 	if err != nil {
 		return h, fmt.Errorf("invalid format version: %w", err)
 	}
-	text, err := s.line()
+	text, err := s.readLine()
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &h)
 	}
-	if written < version {
+	if fileVersion < formatVersion {
 		return h, fmt.Errorf("%w: written by a pre-release build (%s) in format %d, but this binary requires %d; "+
-			"restore it with that build, or start a new cluster", ErrVersion, h.Version, written, version)
+			"restore it with that build, or start a new cluster", ErrUnsupportedVersion, h.Version, fileVersion, formatVersion)
 	}
-	if written > version {
+	if fileVersion > formatVersion {
 		return h, fmt.Errorf("%w: written by a newer version (%s) in format %d, but this binary requires %d; use that version or later",
-			ErrVersion, h.Version, written, version)
+			ErrUnsupportedVersion, h.Version, fileVersion, formatVersion)
 	}
 	return h, err
 }

@@ -12,8 +12,7 @@ import (
 	"lockstep/engine"
 )
 
-// million returns an engine with a million held locks.
-func million(b *testing.B) *engine.Engine {
+func newMillionLockEngine(b *testing.B) *engine.Engine {
 	b.Helper()
 	e := engine.New(engine.DefaultConfig(1))
 	var sequence [20]uint64
@@ -47,7 +46,7 @@ func million(b *testing.B) *engine.Engine {
 // BenchmarkRequestsDuringABackup measures apply latency at one entry per millisecond, with and without
 // a concurrent backup of a million locks.
 func BenchmarkRequestsDuringABackup(b *testing.B) {
-	e, clock := million(b), clockwork.NewRealClock()
+	e, clock := newMillionLockEngine(b), clockwork.NewRealClock()
 	for _, c := range []struct {
 		name string
 		save bool
@@ -60,7 +59,7 @@ func BenchmarkRequestsDuringABackup(b *testing.B) {
 					defer close(done)
 					if !c.save {
 						clock.Sleep(3 * time.Second)
-					} else if err := Write(io.Discard, Header{}, Throttled(view, clock)); err != nil {
+					} else if err := Write(io.Discard, Header{}, ThrottleImage(view, clock)); err != nil {
 						b.Error(err)
 					}
 				}()

@@ -10,31 +10,31 @@ import (
 	"lockstep/nodes/snapshotfile"
 )
 
-// timeSlice is how long encoding runs between pauses.
-const timeSlice = time.Millisecond
+// encodeTimeSlice is how long encoding runs between pauses.
+const encodeTimeSlice = time.Millisecond
 
-// Throttled wraps image so that writing it uses at most a third of a CPU.
-func Throttled(image snapshotfile.Image, clock clockwork.Clock) snapshotfile.Image {
+// ThrottleImage wraps image so that writing it uses at most a third of a CPU.
+func ThrottleImage(image snapshotfile.StateImage, clock clockwork.Clock) snapshotfile.StateImage {
 	return throttledImage{image, clock}
 }
 
 type throttledImage struct {
-	snapshotfile.Image
+	snapshotfile.StateImage
 	clock clockwork.Clock
 }
 
-// WriteSnapshot implements snapshotfile.Image.
+// WriteSnapshot implements snapshotfile.StateImage.
 func (t throttledImage) WriteSnapshot(w io.Writer) error {
-	throttle := &ratelimit.Throttle{TimeSlice: timeSlice, MaxPause: 10 * timeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
-	return t.Image.WriteSnapshot(throttledWriter{w, throttle})
+	throttle := &ratelimit.Throttle{TimeSlice: encodeTimeSlice, MaxPause: 10 * encodeTimeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
+	return t.StateImage.WriteSnapshot(throttledWriter{w, throttle})
 }
 
 type throttledWriter struct {
-	to       io.Writer
+	dst      io.Writer
 	throttle *ratelimit.Throttle
 }
 
 func (w throttledWriter) Write(p []byte) (int, error) {
 	w.throttle.Yield()
-	return w.to.Write(p)
+	return w.dst.Write(p)
 }

@@ -21,15 +21,15 @@ type Config struct {
 	// Directory is the path of the data directory. It is created if it does not exist.
 	Directory string
 	Identity  Identity
-	// MinFree is the free disk space required at startup, in bytes.
-	MinFree uint64
+	// MinFreeBytes is the free disk space required at startup, in bytes.
+	MinFreeBytes uint64
 	// SegmentSize is the size of a log segment in bytes, from 64 KiB to 1 GiB. Segments are preallocated.
 	SegmentSize int
 }
 
 // DefaultConfig returns a Config with all fields set except Directory and Identity.
 func DefaultConfig() Config {
-	return Config{MinFree: 256 << 20, SegmentSize: 16 << 20}
+	return Config{MinFreeBytes: 256 << 20, SegmentSize: 16 << 20}
 }
 
 // Validate returns an error if any field is invalid.
@@ -43,7 +43,7 @@ func (c Config) Validate() error {
 	reject(c.Directory == "", "Directory is empty")
 	reject(c.Identity.Cluster == "", "Identity.Cluster is empty")
 	reject(c.Identity.Node == "", "Identity.Node is empty")
-	reject(c.SegmentSize < minSegment || c.SegmentSize > maxSegment,
-		"SegmentSize %d is outside the range %d..%d", c.SegmentSize, minSegment, maxSegment)
+	reject(c.SegmentSize < minSegmentSize || c.SegmentSize > maxSegmentSize,
+		"SegmentSize %d is outside the range %d..%d", c.SegmentSize, minSegmentSize, maxSegmentSize)
 	return errors.Join(problems...)
 }

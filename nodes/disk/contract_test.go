@@ -13,7 +13,7 @@ import (
 
 // This test simulates a crash by closing the directory between operations. Power failures are tested
 // in sim/disk, which runs the same code.
-func TestContract(t *testing.T) {
+func TestRaftStoreContract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) storetest.Fixture {
 		t.Helper()
 		cfg := testConfig(t)
@@ -26,7 +26,7 @@ func TestContract(t *testing.T) {
 			Open: func(t *testing.T) raftwire.Stores {
 				t.Helper()
 				d = mustOpen(t, cfg)
-				return d.Stores()
+				return d.RaftStores()
 			},
 			Close: end, Crash: end,
 		}

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// unfinished is the staging subdirectory used by Create and Replace.
-	unfinished = "unfinished"
-	// retired is the name prefix for subdirectories that hold replaced data.
-	retired = "before-epoch-"
-	// auditLog is the audit log subdirectory. It is preserved when the data is replaced.
-	auditLog = "audit"
+	// stagingDir is the staging subdirectory used by Create and Replace.
+	stagingDir = "unfinished"
+	// replacedDirPrefix is the name prefix for subdirectories that hold replaced data.
+	replacedDirPrefix = "before-epoch-"
+	// auditLogDir is the audit log subdirectory. It is preserved when the data is replaced.
+	auditLogDir = "audit"
 )
 
-// contents lists the entries of a data directory in the order they are moved into place. The identity
+// dataDirEntries lists the entries of a data directory in the order they are moved into place. The identity
 // file is last because it marks the directory as complete.
-func contents() []string { return []string{lockFile, logDir, snapshotDir, identityFile} }
+func dataDirEntries() []string { return []string{lockFile, logDir, snapshotDir, identityFile} }
 
 // CheckEmpty returns an error wrapping ErrNotEmpty if the directory contains anything other than an
 // audit log. A missing directory is treated as empty.
@@ -36,7 +36,7 @@ func CheckEmpty(directory string) error {
 		return fmt.Errorf("disk: %w", err)
 	}
 	for _, f := range files {
-		if name := f.Name(); !slices.Contains([]string{"lost+found", unfinished, auditLog}, name) {
+		if name := f.Name(); !slices.Contains([]string{"lost+found", stagingDir, auditLogDir}, name) {
 			return fmt.Errorf("%w: %s contains %s", ErrNotEmpty, directory, name)
 		}
 	}
@@ -49,50 +49,50 @@ func Create(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) e
 	if err := CheckEmpty(cfg.Directory); err != nil {
 		return err
 	}
-	if err := prepare(cfg, logger, fill); err != nil {
+	if err := stageContents(cfg, logger, fill); err != nil {
 		return err
 	}
-	return publish(cfg.Directory)
+	return commitStagedContents(cfg.Directory)
 }
 
 // Replace replaces the contents of a stopped node's data directory. It moves the old contents to a
 // subdirectory and returns its path.
 func Replace(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) (old string, err error) {
-	held, err := lock(cfg.Directory)
+	held, err := lockDirectory(cfg.Directory)
 	if err != nil {
 		return "", err
 	}
 	defer held.Close()
-	if err := prepare(cfg, logger, fill); err != nil {
+	if err := stageContents(cfg, logger, fill); err != nil {
 		return "", err
 	}
-	old = filepath.Join(cfg.Directory, fmt.Sprintf("%s%d", retired, cfg.Identity.Epoch))
+	old = filepath.Join(cfg.Directory, fmt.Sprintf("%s%d", replacedDirPrefix, cfg.Identity.Epoch))
 	if err := os.Mkdir(old, 0o700); err != nil {
 		return "", fmt.Errorf("disk: %w", err)
 	}
-	for _, name := range slices.Backward(contents()) { // move the identity first, so that a node cannot start on partial data
+	for _, name := range slices.Backward(dataDirEntries()) { // move the identity first, so that a node cannot start on partial data
 		if err := os.Rename(filepath.Join(cfg.Directory, name), filepath.Join(old, name)); err != nil {
 			return "", fmt.Errorf("disk: %w", err)
 		}
 	}
-	return old, errors.Join(SyncDir(old), publish(cfg.Directory))
+	return old, errors.Join(SyncDir(old), commitStagedContents(cfg.Directory))
 }
 
-// Undo rolls back an interrupted Replace. This is safe because a node cannot use the new contents
+// RollBackReplace rolls back an interrupted Replace. This is safe because a node cannot use the new contents
 // until the identity file is in place.
-func Undo(directory string) error {
-	if !begun(directory) {
+func RollBackReplace(directory string) error {
+	if !hasStagingDir(directory) {
 		return nil
 	}
 	if _, err := os.Lstat(filepath.Join(directory, identityFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	moved, err := filepath.Glob(filepath.Join(directory, retired+"*", identityFile)) // sorted by epoch
+	moved, err := filepath.Glob(filepath.Join(directory, replacedDirPrefix+"*", identityFile)) // sorted by epoch
 	if err != nil || len(moved) == 0 {
 		return err
 	}
 	old := filepath.Dir(moved[len(moved)-1])
-	for _, name := range contents() {
+	for _, name := range dataDirEntries() {
 		from, to := filepath.Join(old, name), filepath.Join(directory, name)
 		if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 			continue // it has not been moved
@@ -104,16 +104,16 @@ func Undo(directory string) error {
 	return errors.Join(os.Remove(old), SyncDir(directory))
 }
 
-// begun reports whether the directory has an unfinished Create or Replace.
-func begun(directory string) bool {
-	_, err := os.Lstat(filepath.Join(directory, unfinished))
+// hasStagingDir reports whether the directory has an unfinished Create or Replace.
+func hasStagingDir(directory string) bool {
+	_, err := os.Lstat(filepath.Join(directory, stagingDir))
 	return err == nil
 }
 
-// prepare writes the new contents to the staging directory.
-func prepare(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) error {
+// stageContents writes the new contents to the staging directory.
+func stageContents(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) error {
 	target := cfg.Directory
-	cfg.Directory = filepath.Join(target, unfinished)
+	cfg.Directory = filepath.Join(target, stagingDir)
 	if err := os.RemoveAll(cfg.Directory); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
@@ -121,16 +121,16 @@ func prepare(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) 
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(cfg.Directory))
 	}
-	if err := errors.Join(fill(d.Stores()), d.Close()); err != nil {
+	if err := errors.Join(fill(d.RaftStores()), d.Close()); err != nil {
 		return errors.Join(err, os.RemoveAll(cfg.Directory))
 	}
-	return inherit(target, cfg.Directory)
+	return copyOwnership(target, cfg.Directory)
 }
 
-// publish moves the staged contents into place.
-func publish(directory string) error {
-	from := filepath.Join(directory, unfinished)
-	for _, name := range contents() {
+// commitStagedContents moves the staged contents into place.
+func commitStagedContents(directory string) error {
+	from := filepath.Join(directory, stagingDir)
+	for _, name := range dataDirEntries() {
 		if name == identityFile {
 			if err := SyncDir(directory); err != nil {
 				return fmt.Errorf("disk: %w", err)
@@ -146,13 +146,13 @@ func publish(directory string) error {
 	return SyncDir(directory)
 }
 
-// GiveToOwner changes the owner of all files in a data directory to match the directory. Call it after
+// ChownToDirOwner changes the owner of all files in a data directory to match the directory. Call it after
 // opening the directory as root, which may create files.
-func GiveToOwner(directory string) error { return inherit(directory, directory) }
+func ChownToDirOwner(directory string) error { return copyOwnership(directory, directory) }
 
-// inherit recursively copies ownership from one directory to another. This lets the node's user access
+// copyOwnership recursively copies ownership from one directory to another. This lets the node's user access
 // files that were created by root.
-func inherit(from, to string) error {
+func copyOwnership(from, to string) error {
 	info, err := os.Stat(from)
 	if err != nil {
 		return fmt.Errorf("disk: %w", err)

@@ -21,23 +21,23 @@ import (
 type Directory struct {
 	path     string
 	identity Identity
-	lock     *os.File
-	// meta stores the log's segment list, the term and the vote. The directory closes it, because
+	lockFile *os.File
+	// metaStore stores the log's segment list, the term and the vote. The directory closes it, because
 	// raft-wal leaves it open and locked.
-	meta   metadb.BoltMetaDB
-	stores *stores.Stores
-	files  *trackedFiles
+	metaStore metadb.BoltMetaDB
+	stores    *stores.Stores
+	tracker   *fileTracker
 }
 
 // Open opens or creates the directory, locks it against other processes, and checks that it belongs
-// to this node and that its newest snapshot is intact. Errors wrap ErrLocked, ErrForeign,
-// ErrDamaged or ErrNoSpace, or come from the file system.
+// to this node and that its newest snapshot is intact. Errors wrap ErrLocked, ErrIdentityMismatch,
+// ErrCorrupt or ErrNoSpace, or come from the file system.
 func Open(cfg Config, logger *slog.Logger) (*Directory, error) {
-	return open(cfg, logger, logFiles())
+	return openWithVFS(cfg, logger, newLogVFS())
 }
 
-// open is like Open, but takes the log's file system as an argument so that tests can inject faults.
-func open(cfg Config, logger *slog.Logger, vfs types.VFS) (*Directory, error) {
+// openWithVFS is like Open, but takes the log's file system as an argument so that tests can inject faults.
+func openWithVFS(cfg Config, logger *slog.Logger, vfs types.VFS) (*Directory, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -45,40 +45,40 @@ func open(cfg Config, logger *slog.Logger, vfs types.VFS) (*Directory, error) {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
 	d := &Directory{path: cfg.Directory}
-	if err := d.fill(cfg, logger, vfs); err != nil {
+	if err := d.lockAndOpenStores(cfg, logger, vfs); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err error) {
-	d.lock, err = lock(cfg.Directory)
+func (d *Directory) lockAndOpenStores(cfg Config, logger *slog.Logger, vfs types.VFS) (err error) {
+	d.lockFile, err = lockDirectory(cfg.Directory)
 	if err != nil {
 		return err
 	}
-	if err := checkSpace(cfg); err != nil {
+	if err := checkFreeSpace(cfg); err != nil {
 		return err
 	}
-	d.identity, err = claim(cfg.Directory, cfg.Identity)
+	d.identity, err = checkOrWriteIdentity(cfg.Directory, cfg.Identity)
 	if err != nil {
 		return err
 	}
 	if err := makeDirs(cfg.Directory); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
-	logs := filepath.Join(cfg.Directory, logDir)
-	if err := resyncFile(filepath.Join(logs, metadb.FileName)); err != nil {
+	logPath := filepath.Join(cfg.Directory, logDir)
+	if err := resyncFile(filepath.Join(logPath, metadb.FileName)); err != nil {
 		return fmt.Errorf("disk: failed to sync %s: %w", metadb.FileName, err)
 	}
-	if err := checkLogFiles(&d.meta, logs); err != nil {
+	if err := checkLogFiles(&d.metaStore, logPath); err != nil {
 		return err
 	}
-	d.files = &trackedFiles{Files: osFiles{vfs}, meta: &d.meta, segments: map[string]*trackedFile{}}
+	d.tracker = &fileTracker{Files: osFiles{vfs}, metaStore: &d.metaStore, segmentsByName: map[string]*trackedFile{}}
 	d.stores, err = stores.Open(stores.Config{
-		LogDir:      logs,
+		LogDir:      logPath,
 		SnapshotDir: filepath.Join(cfg.Directory, snapshotDir),
-		Files:       d.files,
-		Meta:        trackedMeta{&d.meta, d.files},
+		Files:       d.tracker,
+		MetaStore:   trackedMetaStore{&d.metaStore, d.tracker},
 		SegmentSize: cfg.SegmentSize,
 		Clock:       clockwork.NewRealClock(),
 		Logger:      logger,
@@ -86,17 +86,17 @@ func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err er
 	if err != nil {
 		return err
 	}
-	return d.files.trackLayout(cfg.Directory)
+	return d.tracker.trackFixedEntries(cfg.Directory)
 }
 
-func checkSpace(cfg Config) error {
-	have, err := Free(cfg.Directory)
+func checkFreeSpace(cfg Config) error {
+	have, err := FreeBytes(cfg.Directory)
 	if err != nil {
 		return fmt.Errorf("disk: failed to check free space in %s: %w", cfg.Directory, err)
 	}
-	if have < cfg.MinFree {
+	if have < cfg.MinFreeBytes {
 		return fmt.Errorf("%w: %s has %d MiB free but needs at least %d MiB; free some space or lower the limit",
-			ErrNoSpace, cfg.Directory, have>>20, cfg.MinFree>>20)
+			ErrNoSpace, cfg.Directory, have>>20, cfg.MinFreeBytes>>20)
 	}
 	return nil
 }
@@ -113,18 +113,18 @@ func makeDirs(path string) error {
 // Identity returns the identity of the directory's owner.
 func (d *Directory) Identity() Identity { return d.identity }
 
-// Stores returns the stores for raftwire.Open.
-func (d *Directory) Stores() raftwire.Stores { return d.stores.Stores() }
+// RaftStores returns the stores for raftwire.Open.
+func (d *Directory) RaftStores() raftwire.Stores { return d.stores.RaftStores() }
 
-// Free returns the number of bytes that can still be written to the file system.
-func (d *Directory) Free() (uint64, error) { return Free(d.path) }
+// FreeBytes returns the number of bytes that can still be written to the file system.
+func (d *Directory) FreeBytes() (uint64, error) { return FreeBytes(d.path) }
 
-// Verify returns ErrDataLost if any file in use by the stores would be missing after a restart.
-func (d *Directory) Verify() error { return d.files.verifyAll() }
+// VerifyFiles returns ErrDataLost if any file in use by the stores would be missing after a restart.
+func (d *Directory) VerifyFiles() error { return d.tracker.verifyAll() }
 
-// Probe checks that the directory accepts new files and durable writes. It blocks while the disk
+// ProbeWrites checks that the directory accepts new files and durable writes. It blocks while the disk
 // is stalled.
-func (d *Directory) Probe() error {
+func (d *Directory) ProbeWrites() error {
 	for _, name := range []string{logDir, snapshotDir} {
 		if err := CheckWritable(filepath.Join(d.path, name)); err != nil {
 			return err
@@ -144,9 +144,9 @@ func (d *Directory) Close() error {
 	if d.stores != nil {
 		problems = append(problems, d.stores.Close())
 	}
-	problems = append(problems, d.meta.Close())
-	if d.lock != nil {
-		problems = append(problems, d.lock.Close())
+	problems = append(problems, d.metaStore.Close())
+	if d.lockFile != nil {
+		problems = append(problems, d.lockFile.Close())
 	}
 	return errors.Join(problems...)
 }

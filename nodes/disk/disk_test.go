@@ -23,33 +23,33 @@ import (
 
 var testIdentity = Identity{Cluster: "c1", Node: "n1", Epoch: 3}
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func testConfig(t *testing.T) Config {
 	t.Helper()
-	return configAt(filepath.Join(t.TempDir(), "data"))
+	return testConfigForDir(filepath.Join(t.TempDir(), "data"))
 }
 
-func configAt(directory string) Config {
+func testConfigForDir(directory string) Config {
 	cfg := DefaultConfig()
 	cfg.Directory, cfg.Identity = directory, testIdentity
-	cfg.MinFree, cfg.SegmentSize = 0, minSegment
+	cfg.MinFreeBytes, cfg.SegmentSize = 0, minSegmentSize
 	return cfg
 }
 
 func mustOpen(t *testing.T, cfg Config) *Directory {
 	t.Helper()
-	d, err := Open(cfg, quiet())
+	d, err := Open(cfg, discardLogger())
 	require.NoError(t, err)
 	return d
 }
 
-// cannotOpen asserts that Open fails with the given error, and that the message contains the given substrings.
-func cannotOpen(t *testing.T, cfg Config, want error, words ...string) {
+// requireOpenFails asserts that Open fails with the given error, and that the message contains the given substrings.
+func requireOpenFails(t *testing.T, cfg Config, want error, wantMessage ...string) {
 	t.Helper()
-	_, err := Open(cfg, quiet())
+	_, err := Open(cfg, discardLogger())
 	require.ErrorIs(t, err, want)
-	for _, word := range words {
+	for _, word := range wantMessage {
 		require.ErrorContains(t, err, word)
 	}
 }
@@ -86,8 +86,8 @@ func TestForeignDirectoryIsRejected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			foreign := cfg
 			change(&foreign.Identity)
-			cannotOpen(t, foreign, ErrForeign, cfg.Directory, `cluster "c1", node "n1", epoch 3`, "check")
-			_, err := Open(foreign, quiet())
+			requireOpenFails(t, foreign, ErrIdentityMismatch, cfg.Directory, `cluster "c1", node "n1", epoch 3`, "check")
+			_, err := Open(foreign, discardLogger())
 			require.NotContains(t, err.Error(), "remove", "the directory may have the only data of another node")
 		})
 	}
@@ -96,36 +96,36 @@ func TestForeignDirectoryIsRejected(t *testing.T) {
 func TestSecondProcessIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
-	cannotOpen(t, cfg, ErrLocked, cfg.Directory)
+	requireOpenFails(t, cfg, ErrLocked, cfg.Directory)
 	require.NoError(t, d.Close())
 	require.NoError(t, mustOpen(t, cfg).Close())
 }
 
-func TestDamagedIdentityIsRejected(t *testing.T) {
+func TestCorruptIdentityFileIsRejected(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty":         "",
 		"no JSON":       "node=n1",
 		"unknown field": `{"format":10,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
 		"no format":     `{"cluster":"c1","node":"n1","epoch":3}`,
 		"incomplete":    `{"format":10,"cluster":"c1","node":"n1"}`,
-		"huge":          string(bytes.Repeat([]byte(" "), maxIdentity+1)),
+		"huge":          string(bytes.Repeat([]byte(" "), maxIdentityFileSize+1)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t)
 			require.NoError(t, mustOpen(t, cfg).Close())
 			require.NoError(t, os.WriteFile(filepath.Join(cfg.Directory, identityFile), []byte(content), 0o600))
-			cannotOpen(t, cfg, ErrDamaged, identityFile)
+			requireOpenFails(t, cfg, ErrCorrupt, identityFile)
 		})
 	}
 	t.Run("lost beside data", func(t *testing.T) {
 		cfg := testConfig(t)
 		require.NoError(t, mustOpen(t, cfg).Close())
 		require.NoError(t, os.Remove(filepath.Join(cfg.Directory, identityFile)))
-		cannotOpen(t, cfg, ErrDamaged, "identity.json is missing")
+		requireOpenFails(t, cfg, ErrCorrupt, "identity.json is missing")
 	})
 }
 
-func TestOtherFormatsAreRejected(t *testing.T) {
+func TestUnsupportedFormatVersionsAreRejected(t *testing.T) {
 	for advice, content := range map[string]string{
 		"start a new cluster": `{"format":7,"cluster":"c1","node":"n1","retired":3}`,
 		"upgrade this node":   `{"format":11,"cluster":"c1","node":"n1","color":"red"}`,
@@ -133,7 +133,7 @@ func TestOtherFormatsAreRejected(t *testing.T) {
 		cfg := testConfig(t)
 		require.NoError(t, mustOpen(t, cfg).Close())
 		require.NoError(t, os.WriteFile(filepath.Join(cfg.Directory, identityFile), []byte(content), 0o600))
-		cannotOpen(t, cfg, ErrFormat, advice)
+		requireOpenFails(t, cfg, ErrUnsupportedFormat, advice)
 	}
 }
 
@@ -149,11 +149,11 @@ func TestReadIdentity(t *testing.T) {
 
 func TestTooLittleSpaceIsRejected(t *testing.T) {
 	cfg := testConfig(t)
-	cfg.MinFree = 1 << 62
-	cannotOpen(t, cfg, ErrNoSpace, cfg.Directory, "free some space")
+	cfg.MinFreeBytes = 1 << 62
+	requireOpenFails(t, cfg, ErrNoSpace, cfg.Directory, "free some space")
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"no directory":  func(c *Config) { c.Directory = "" },
 		"no cluster":    func(c *Config) { c.Identity.Cluster = "" },
@@ -164,39 +164,39 @@ func TestConfigIsChecked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t)
 			change(&cfg)
-			_, err := Open(cfg, quiet())
+			_, err := Open(cfg, discardLogger())
 			require.ErrorContains(t, err, "disk: ")
 		})
 	}
 	require.Error(t, DefaultConfig().Validate())
 }
 
-func TestLogAndVotesSurviveAReopening(t *testing.T) {
+func TestLogAndVotesSurviveReopen(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
 	// These entries fill more than one segment.
 	for index := uint64(1); index <= 100; index++ {
 		e := &raft.Log{Index: index, Term: 1, Data: bytes.Repeat([]byte{byte(index)}, 2000)}
-		require.NoError(t, d.Stores().Log.StoreLog(e))
+		require.NoError(t, d.RaftStores().Log.StoreLog(e))
 	}
-	require.NoError(t, d.Stores().Stable.Set([]byte("vote"), []byte("n2 in 7")))
+	require.NoError(t, d.RaftStores().Stable.Set([]byte("vote"), []byte("n2 in 7")))
 	require.NoError(t, d.Close())
 	d = mustOpen(t, cfg)
 	defer d.Close()
 	for index := uint64(1); index <= 100; index++ {
 		var e raft.Log
-		require.NoError(t, d.Stores().Log.GetLog(index, &e))
+		require.NoError(t, d.RaftStores().Log.GetLog(index, &e))
 		require.Equal(t, bytes.Repeat([]byte{byte(index)}, 2000), e.Data)
 	}
-	vote, err := d.Stores().Stable.Get([]byte("vote"))
+	vote, err := d.RaftStores().Stable.Get([]byte("vote"))
 	require.NoError(t, err)
 	require.Equal(t, "n2 in 7", string(vote))
-	free, err := d.Free()
+	free, err := d.FreeBytes()
 	require.NoError(t, err)
 	require.NotZero(t, free)
 }
 
-func snapshotOf(t *testing.T, d *Directory, index uint64, content string) string {
+func writeSnapshot(t *testing.T, d *Directory, index uint64, content string) string {
 	t.Helper()
 	sink := beginSnapshot(t, d, index)
 	_, err := io.WriteString(sink, content)
@@ -208,19 +208,19 @@ func snapshotOf(t *testing.T, d *Directory, index uint64, content string) string
 func beginSnapshot(t *testing.T, d *Directory, index uint64) raft.SnapshotSink {
 	t.Helper()
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}}}
-	sink, err := d.Stores().Snapshots.Create(1, index, 2, members, 1, nil)
+	sink, err := d.RaftStores().Snapshots.Create(1, index, 2, members, 1, nil)
 	require.NoError(t, err)
 	return sink
 }
 
-func TestSnapshotSurvivesAReopening(t *testing.T) {
+func TestSnapshotSurvivesReopen(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
-	id := snapshotOf(t, d, 10, "the state")
+	id := writeSnapshot(t, d, 10, "the state")
 	require.NoError(t, d.Close())
 	d = mustOpen(t, cfg)
 	defer d.Close()
-	meta, source, err := d.Stores().Snapshots.Open(id)
+	meta, source, err := d.RaftStores().Snapshots.Open(id)
 	require.NoError(t, err)
 	defer source.Close()
 	content, err := io.ReadAll(source)
@@ -236,16 +236,16 @@ func TestSnapshotRetention(t *testing.T) {
 	d := mustOpen(t, testConfig(t))
 	defer d.Close()
 	for index := uint64(1); index <= 5; index++ {
-		snapshotOf(t, d, index*100, fmt.Sprint(index))
+		writeSnapshot(t, d, index*100, fmt.Sprint(index))
 	}
-	kept, err := d.Stores().Snapshots.List()
+	kept, err := d.RaftStores().Snapshots.List()
 	require.NoError(t, err)
-	require.Len(t, kept, stores.KeptSnapshots)
+	require.Len(t, kept, stores.RetainedSnapshots)
 	require.EqualValues(t, 500, kept[0].Index)
 	require.EqualValues(t, 400, kept[1].Index)
 }
 
-func TestUnfinishedSnapshotLeavesNothing(t *testing.T) {
+func TestUnfinishedSnapshotIsDeleted(t *testing.T) {
 	for name, end := range map[string]func(t *testing.T, sink raft.SnapshotSink){
 		"cancelled": func(t *testing.T, sink raft.SnapshotSink) {
 			t.Helper()
@@ -264,7 +264,7 @@ func TestUnfinishedSnapshotLeavesNothing(t *testing.T) {
 			require.NoError(t, d.Close())
 			d = mustOpen(t, cfg)
 			defer d.Close()
-			kept, err := d.Stores().Snapshots.List()
+			kept, err := d.RaftStores().Snapshots.List()
 			require.NoError(t, err)
 			require.Empty(t, kept)
 			files, err := os.ReadDir(filepath.Join(cfg.Directory, snapshotDir))
@@ -274,10 +274,10 @@ func TestUnfinishedSnapshotLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestDamagedSnapshotIsRejected(t *testing.T) {
+func TestCorruptSnapshotIsRejected(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
-	id := snapshotOf(t, d, 10, "the state")
+	id := writeSnapshot(t, d, 10, "the state")
 	path := filepath.Join(cfg.Directory, snapshotDir, id+".snapshot")
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -286,7 +286,7 @@ func TestDamagedSnapshotIsRejected(t *testing.T) {
 	rejected := func(t *testing.T, content []byte) {
 		t.Helper()
 		require.NoError(t, os.WriteFile(path, content, 0o600))
-		cannotOpen(t, cfg, ErrDamaged, path)
+		requireOpenFails(t, cfg, ErrCorrupt, path)
 	}
 	t.Run("torn anywhere", func(t *testing.T) {
 		for length := range whole {
@@ -304,7 +304,7 @@ func TestDamagedSnapshotIsRejected(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, whole, 0o600))
 		other := filepath.Join(filepath.Dir(path), "other"+".snapshot")
 		require.NoError(t, os.Rename(path, other))
-		cannotOpen(t, cfg, ErrDamaged, other)
+		requireOpenFails(t, cfg, ErrCorrupt, other)
 		require.NoError(t, os.Rename(other, path))
 		require.NoError(t, mustOpen(t, cfg).Close())
 	})
@@ -314,14 +314,14 @@ func TestDamagedSnapshotIsRejected(t *testing.T) {
 		flipped := bytes.Clone(whole)
 		flipped[12] ^= 4
 		require.NoError(t, os.WriteFile(path, flipped, 0o600))
-		_, _, err := d.Stores().Snapshots.Open(id)
-		require.ErrorIs(t, err, ErrDamaged)
+		_, _, err := d.RaftStores().Snapshots.Open(id)
+		require.ErrorIs(t, err, ErrCorrupt)
 	})
 	t.Run("a name that leads elsewhere", func(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, whole, 0o600))
 		d := mustOpen(t, cfg)
 		defer d.Close()
-		_, _, err := d.Stores().Snapshots.Open("../" + identityFile)
+		_, _, err := d.RaftStores().Snapshots.Open("../" + identityFile)
 		require.Error(t, err)
 	})
 }
@@ -331,7 +331,7 @@ func TestDamagedSnapshotIsRejected(t *testing.T) {
 func TestCloseLogDuringCalls(t *testing.T) {
 	for range 20 {
 		d := mustOpen(t, testConfig(t))
-		log := d.Stores().Log
+		log := d.RaftStores().Log
 		require.NoError(t, log.StoreLog(&raft.Log{Index: 1, Term: 1, Data: []byte("x")}))
 		var calls sync.WaitGroup
 		for _, call := range []func() error{
@@ -339,7 +339,7 @@ func TestCloseLogDuringCalls(t *testing.T) {
 			func() error { _, err := log.LastIndex(); return err },
 			func() error { return log.GetLog(1, new(raft.Log)) },
 			func() error { return log.DeleteRange(7, 9) },
-			func() error { _, err := d.Stores().Stable.GetUint64([]byte("term")); return err },
+			func() error { _, err := d.RaftStores().Stable.GetUint64([]byte("term")); return err },
 		} {
 			calls.Go(func() {
 				for open := true; open; {

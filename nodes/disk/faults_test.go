@@ -27,15 +27,15 @@ type faultyFiles struct {
 	createErr, writeErr, syncErr atomic.Pointer[error]
 }
 
-func raise(at *atomic.Pointer[error]) error {
-	if err := at.Load(); err != nil {
+func loadInjectedError(injected *atomic.Pointer[error]) error {
+	if err := injected.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
 func (v *faultyFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	if err := raise(&v.createErr); err != nil {
+	if err := loadInjectedError(&v.createErr); err != nil {
 		return nil, err
 	}
 	f, err := v.VFS.Create(dir, name, size)
@@ -49,36 +49,36 @@ func (v *faultyFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 
 type faultyFile struct {
 	types.WritableFile
-	v *faultyFiles
+	vfs *faultyFiles
 }
 
 // WriteAt writes half of the data when it fails, as a full disk does.
-func (f *faultyFile) WriteAt(p []byte, at int64) (int, error) {
-	if err := raise(&f.v.writeErr); err != nil {
-		n, _ := f.WritableFile.WriteAt(p[:len(p)/2], at)
+func (f *faultyFile) WriteAt(p []byte, offset int64) (int, error) {
+	if err := loadInjectedError(&f.vfs.writeErr); err != nil {
+		n, _ := f.WritableFile.WriteAt(p[:len(p)/2], offset)
 		return n, err
 	}
-	return f.WritableFile.WriteAt(p, at)
+	return f.WritableFile.WriteAt(p, offset)
 }
 
 func (f *faultyFile) Sync() error {
-	if err := raise(&f.v.syncErr); err != nil {
+	if err := loadInjectedError(&f.vfs.syncErr); err != nil {
 		return err
 	}
 	return f.WritableFile.Sync()
 }
 
-func entry(index uint64) *raft.Log {
+func testLogEntry(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: []byte(strings.Repeat("x", 3000))}
 }
 
-// TestNothingAcknowledgedIsLost fills the log on a failing disk, opens the directory again without
+// TestAcknowledgedEntriesSurviveDiskFaults fills the log on a failing disk, opens the directory again without
 // the fault, and checks that all acknowledged entries are there.
-func TestNothingAcknowledgedIsLost(t *testing.T) {
+func TestAcknowledgedEntriesSurviveDiskFaults(t *testing.T) {
 	noSpace, broken := error(syscall.ENOSPC), error(syscall.EIO)
 	for name, c := range map[string]struct {
-		fault func(v *faultyFiles)
-		words string
+		fault       func(v *faultyFiles)
+		wantMessage string
 	}{
 		"disk full while writing":    {func(v *faultyFiles) { v.writeErr.Store(&noSpace) }, "no space left on device"},
 		"disk full at a new segment": {func(v *faultyFiles) { v.createErr.Store(&noSpace) }, "create the next segment: 65536 bytes in "},
@@ -88,52 +88,52 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t)
 			vfs := &faultyFiles{VFS: fs.New()}
-			d, err := open(cfg, quiet(), vfs)
+			d, err := openWithVFS(cfg, discardLogger(), vfs)
 			require.NoError(t, err)
 			var acknowledged uint64
 			for index := uint64(1); index <= 5; index++ {
-				require.NoError(t, d.Stores().Log.StoreLog(entry(index)))
+				require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(index)))
 				acknowledged = index
 			}
 			c.fault(vfs)
 			for err == nil && acknowledged < 1000 {
-				err = d.Stores().Log.StoreLog(entry(acknowledged + 1))
+				err = d.RaftStores().Log.StoreLog(testLogEntry(acknowledged + 1))
 				if err == nil {
 					acknowledged++
 				}
 			}
-			require.ErrorContains(t, err, c.words)
+			require.ErrorContains(t, err, c.wantMessage)
 			require.NoError(t, d.Close())
 
 			d = mustOpen(t, cfg)
 			defer d.Close()
-			last, err := d.Stores().Log.LastIndex()
+			last, err := d.RaftStores().Log.LastIndex()
 			require.NoError(t, err)
 			require.GreaterOrEqual(t, last, acknowledged)
 			for index := uint64(1); index <= acknowledged; index++ {
 				var e raft.Log
-				require.NoError(t, d.Stores().Log.GetLog(index, &e))
-				require.Equal(t, entry(index).Data, e.Data)
+				require.NoError(t, d.RaftStores().Log.GetLog(index, &e))
+				require.Equal(t, testLogEntry(index).Data, e.Data)
 			}
-			require.NoError(t, d.Stores().Log.StoreLog(entry(last+1)), "and it goes on")
+			require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(last+1)), "and it goes on")
 		})
 	}
 }
 
-const limitedVar = "DISK_TEST_LIMITED_DIRECTORY"
+const sizeLimitedDirEnv = "DISK_TEST_LIMITED_DIRECTORY"
 
 // TestMain lets the test binary run itself as a child process with a file size limit.
 func TestMain(m *testing.M) {
-	if directory := os.Getenv(limitedVar); directory != "" {
-		os.Exit(limited(directory))
+	if directory := os.Getenv(sizeLimitedDirEnv); directory != "" {
+		os.Exit(runSizeLimitedChild(directory))
 	}
 	os.Exit(m.Run())
 }
 
-// limited writes snapshots under a file size limit and returns an exit code.
-func limited(directory string) int {
+// runSizeLimitedChild writes snapshots under a file size limit and returns an exit code.
+func runSizeLimitedChild(directory string) int {
 	signal.Ignore(syscall.SIGXFSZ)
-	d, err := Open(configAt(directory), quiet())
+	d, err := Open(testConfigForDir(directory), discardLogger())
 	if err != nil {
 		os.Stdout.WriteString(err.Error())
 		return 2
@@ -142,7 +142,7 @@ func limited(directory string) int {
 		os.Stdout.WriteString(err.Error())
 		return 2
 	}
-	sink, err := d.Stores().Snapshots.Create(1, 20, 2, raft.Configuration{}, 1, nil)
+	sink, err := d.RaftStores().Snapshots.Create(1, 20, 2, raft.Configuration{}, 1, nil)
 	for i := 0; i < 1000 && err == nil; i++ {
 		_, err = sink.Write(make([]byte, 10<<10))
 	}
@@ -157,17 +157,17 @@ func limited(directory string) int {
 }
 
 // The kernel rejects the snapshot writes because of a file size limit.
-func TestSnapshotThatDoesNotFit(t *testing.T) {
+func TestOversizedSnapshotKeepsPreviousOne(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux")
 	}
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
-	snapshotOf(t, d, 10, "the older state")
+	writeSnapshot(t, d, 10, "the older state")
 	require.NoError(t, d.Close())
 
 	child := exec.CommandContext(t.Context(), os.Args[0])
-	child.Env = append(os.Environ(), limitedVar+"="+cfg.Directory)
+	child.Env = append(os.Environ(), sizeLimitedDirEnv+"="+cfg.Directory)
 	child.WaitDelay = time.Minute
 	out, err := child.Output()
 	var exit *exec.ExitError
@@ -177,7 +177,7 @@ func TestSnapshotThatDoesNotFit(t *testing.T) {
 
 	d = mustOpen(t, cfg)
 	defer d.Close()
-	kept, err := d.Stores().Snapshots.List()
+	kept, err := d.RaftStores().Snapshots.List()
 	require.NoError(t, err)
 	require.Len(t, kept, 1)
 	require.EqualValues(t, 10, kept[0].Index)

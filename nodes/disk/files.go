@@ -42,7 +42,7 @@ func SyncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-func readBounded(path string, limit int64) ([]byte, error) {
+func readFileWithLimit(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -50,14 +50,14 @@ func readBounded(path string, limit int64) ([]byte, error) {
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(data)) > limit {
-		err = fmt.Errorf("%w: %s is larger than %d bytes", ErrDamaged, path, limit)
+		err = fmt.Errorf("%w: %s is larger than %d bytes", ErrCorrupt, path, limit)
 	}
 	return data, err
 }
 
-// lock locks the directory for this process. The lock is released when the file is closed or the
+// lockDirectory locks the directory for this process. The lock is released when the file is closed or the
 // process exits for any reason.
-func lock(directory string) (*os.File, error) {
+func lockDirectory(directory string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(directory, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
@@ -72,8 +72,8 @@ func lock(directory string) (*os.File, error) {
 	return f, nil
 }
 
-// Free returns the number of bytes available on the file system that contains directory.
-func Free(directory string) (uint64, error) {
+// FreeBytes returns the number of bytes available on the file system that contains directory.
+func FreeBytes(directory string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(directory, &s); err != nil {
 		return 0, err

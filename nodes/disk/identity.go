@@ -21,56 +21,56 @@ type identityRecord struct {
 	Identity
 }
 
-// identityFormat is the format version of the whole directory. Lower numbers belong to pre-release builds.
-const identityFormat = 10
+// dataFormatVersion is the format version of the whole directory. Lower numbers belong to pre-release builds.
+const dataFormatVersion = 10
 
-// checkFormat checks the format version in an identity file. It ignores all other fields, which depend on the format.
-func checkFormat(path string, data []byte) error {
+// checkFormatVersion checks the format version in an identity file. It ignores all other fields, which depend on the format.
+func checkFormatVersion(path string, data []byte) error {
 	var record struct {
 		Format int `json:"format"`
 	}
 	switch err := json.Unmarshal(data, &record); {
 	case err != nil:
-		return fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	case record.Format <= 0:
-		return fmt.Errorf("%w: %s has no format version", ErrDamaged, path)
-	case record.Format < identityFormat:
+		return fmt.Errorf("%w: %s has no format version", ErrCorrupt, path)
+	case record.Format < dataFormatVersion:
 		return fmt.Errorf("%w: %s was written by a pre-release build (format %d; this binary requires %d): use that build, "+
 			"or stop all clients and start a new cluster with empty data directories",
-			ErrFormat, filepath.Dir(path), record.Format, identityFormat)
-	case record.Format > identityFormat:
+			ErrUnsupportedFormat, filepath.Dir(path), record.Format, dataFormatVersion)
+	case record.Format > dataFormatVersion:
 		return fmt.Errorf("%w: %s was written by a newer version (format %d; this binary requires %d): upgrade this node",
-			ErrFormat, filepath.Dir(path), record.Format, identityFormat)
+			ErrUnsupportedFormat, filepath.Dir(path), record.Format, dataFormatVersion)
 	}
 	return nil
 }
 
 // ReadIdentity returns the identity of the directory's owner. Its error wraps fs.ErrNotExist if the
-// directory has no owner yet, ErrFormat if it has another format, and ErrDamaged if the file is malformed.
+// directory has no owner yet, ErrUnsupportedFormat if it has another format, and ErrCorrupt if the file is malformed.
 func ReadIdentity(directory string) (Identity, error) {
 	path := filepath.Join(directory, identityFile)
-	data, err := readBounded(path, maxIdentity)
+	data, err := readFileWithLimit(path, maxIdentityFileSize)
 	if err != nil {
 		return Identity{}, err
 	}
-	if err := checkFormat(path, data); err != nil {
+	if err := checkFormatVersion(path, data); err != nil {
 		return Identity{}, err
 	}
 	var record identityRecord
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&record); err != nil {
-		return Identity{}, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+		return Identity{}, fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	}
 	if record.Cluster == "" || record.Node == "" || record.Epoch == 0 {
-		return Identity{}, fmt.Errorf("%w: %s is incomplete", ErrDamaged, path)
+		return Identity{}, fmt.Errorf("%w: %s is incomplete", ErrCorrupt, path)
 	}
 	return record.Identity, nil
 }
 
-// claim checks that the directory has the expected identity, or writes the identity if the directory
+// checkOrWriteIdentity checks that the directory has the expected identity, or writes the identity if the directory
 // is new. It returns the identity with the epoch filled in.
-func claim(directory string, want Identity) (Identity, error) {
+func checkOrWriteIdentity(directory string, want Identity) (Identity, error) {
 	have, err := ReadIdentity(directory)
 	if errors.Is(err, fs.ErrNotExist) {
 		return writeIdentity(directory, want)
@@ -81,7 +81,7 @@ func claim(directory string, want Identity) (Identity, error) {
 	want.Epoch = cmp.Or(want.Epoch, have.Epoch)
 	if have != want {
 		return Identity{}, fmt.Errorf("%w: %s belongs to cluster %q, node %q, epoch %d, not to cluster %q, node %q, epoch %d: "+
-			"check the data directory and the configuration", ErrForeign, directory,
+			"check the data directory and the configuration", ErrIdentityMismatch, directory,
 			have.Cluster, have.Node, have.Epoch, want.Cluster, want.Node, want.Epoch)
 	}
 	return have, nil
@@ -89,18 +89,18 @@ func claim(directory string, want Identity) (Identity, error) {
 
 // writeIdentity writes the identity of a new directory.
 func writeIdentity(directory string, identity Identity) (Identity, error) {
-	if begun(directory) { // an empty node could bootstrap a new cluster and reissue old tokens
+	if hasStagingDir(directory) { // an empty node could bootstrap a new cluster and reissue old tokens
 		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s is in progress or was interrupted: run the same command again; "+
 			"to start with an empty disk instead, remove the directory",
-			ErrDamaged, directory)
+			ErrCorrupt, directory)
 	}
 	for _, name := range []string{logDir, snapshotDir} {
 		if _, err := os.Stat(filepath.Join(directory, name)); err == nil {
-			return Identity{}, fmt.Errorf("%w: %s has data, but its %s is missing", ErrDamaged, directory, identityFile)
+			return Identity{}, fmt.Errorf("%w: %s has data, but its %s is missing", ErrCorrupt, directory, identityFile)
 		}
 	}
 	identity.Epoch = cmp.Or(identity.Epoch, 1)
-	data, err := json.MarshalIndent(identityRecord{Format: identityFormat, Identity: identity}, "", "  ")
+	data, err := json.MarshalIndent(identityRecord{Format: dataFormatVersion, Identity: identity}, "", "  ")
 	if err != nil {
 		return Identity{}, err
 	}

@@ -3,10 +3,9 @@
 package disk
 
 const (
-	minSegment = 64 << 10
-	maxSegment = 1 << 30
-	// maxIdentity is the maximum size of the identity file.
-	maxIdentity = 64 << 10
+	minSegmentSize      = 64 << 10
+	maxSegmentSize      = 1 << 30
+	maxIdentityFileSize = 64 << 10
 )
 
 // Names of the files and directories in a data directory.

@@ -9,48 +9,48 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// zeroes is used to zero-fill a segment ahead of the write position. An append that has to extend the
+// zeroFillBuffer is used to zero-fill a segment ahead of the write position. An append that has to extend the
 // zeroed region takes about twice as long.
-var zeroes [128 << 10]byte
+var zeroFillBuffer [128 << 10]byte
 
-func logFiles() types.VFS { return zeroing{fs.New()} }
+func newLogVFS() types.VFS { return zeroFillVFS{fs.New()} }
 
-// zeroing creates segments that are zero-filled ahead of the write position. The first write to a preallocated
+// zeroFillVFS creates segments that are zero-filled ahead of the write position. The first write to a preallocated
 // block updates the file's extents, so without this most appends would also have to sync metadata.
-type zeroing struct{ *fs.FS }
+type zeroFillVFS struct{ *fs.FS }
 
 // Create implements types.VFS.
-func (z zeroing) Create(dir, name string, size uint64) (types.WritableFile, error) {
+func (z zeroFillVFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	created, err := z.FS.Create(dir, name, size)
-	if file, is := created.(*fs.File); is {
-		return &segment{File: file, size: int64(size)}, nil
+	if file, ok := created.(*fs.File); ok {
+		return &zeroFillSegment{File: file, preallocatedSize: int64(size)}, nil
 	}
 	return created, err
 }
 
-// segment is a newly created, preallocated log file. It is not safe for concurrent use.
-type segment struct {
+// zeroFillSegment is a newly created, preallocated log file. It is not safe for concurrent use.
+type zeroFillSegment struct {
 	*fs.File
-	// written is the highest offset written so far. It is safe to write zeroes past it.
-	written, size int64
-	synced        bool
+	// writtenOffset is the highest offset written so far. It is safe to write zeroes past it.
+	writtenOffset, preallocatedSize int64
+	hasSyncedOnce                   bool
 }
 
 // WriteAt implements io.WriterAt.
-func (s *segment) WriteAt(p []byte, at int64) (int, error) {
-	if end := at + int64(len(p)); end > s.written {
-		s.written = max(end, min(end+int64(len(zeroes)), s.size))
-		if _, err := s.File.WriteAt(zeroes[:s.written-end], end); err != nil {
+func (s *zeroFillSegment) WriteAt(p []byte, offset int64) (int, error) {
+	if end := offset + int64(len(p)); end > s.writtenOffset {
+		s.writtenOffset = max(end, min(end+int64(len(zeroFillBuffer)), s.preallocatedSize))
+		if _, err := s.File.WriteAt(zeroFillBuffer[:s.writtenOffset-end], end); err != nil {
 			return 0, err
 		}
 	}
-	return s.File.WriteAt(p, at)
+	return s.File.WriteAt(p, offset)
 }
 
 // Sync flushes everything except the modification time to disk.
-func (s *segment) Sync() error {
-	if !s.synced {
-		s.synced = true
+func (s *zeroFillSegment) Sync() error {
+	if !s.hasSyncedOnce {
+		s.hasSyncedOnce = true
 		return s.File.Sync() // also syncs the directory
 	}
 	err := error(unix.EINTR)
@@ -63,9 +63,9 @@ func (s *segment) Sync() error {
 	return nil
 }
 
-// knownIntact is the fast path for verifyPath. It uses statx to avoid reading timestamps, because on
+// isIntactFastPath is the fast path for verifyPath. It uses statx to avoid reading timestamps, because on
 // Linux 6.13 and later, reading them forces the next append to update the inode.
-func knownIntact(path string, info os.FileInfo) bool {
+func isIntactFastPath(path string, info os.FileInfo) bool {
 	const fields = unix.STATX_INO | unix.STATX_SIZE
 	var now unix.Statx_t
 	was, ok := info.Sys().(*syscall.Stat_t)

@@ -9,18 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestZeroesNeitherReplaceDataNorEnlargeASegment(t *testing.T) {
-	const step = len(zeroes)
+func TestZeroFillPreservesDataAndSegmentSize(t *testing.T) {
+	const step = len(zeroFillBuffer)
 	dir, want := t.TempDir(), make([]byte, 4*step)
-	file, err := logFiles().Create(dir, "segment", uint64(len(want)))
+	file, err := newLogVFS().Create(dir, "segment", uint64(len(want)))
 	require.NoError(t, err)
 	defer file.Close()
-	for i, write := range []struct{ at, length int }{{0, 9}, {9, 2 * step}, {1, 1}, {3 * step, 99}, {4*step - 1, 9}, {4 * step, 1}} {
+	for i, write := range []struct{ offset, length int }{{0, 9}, {9, 2 * step}, {1, 1}, {3 * step, 99}, {4*step - 1, 9}, {4 * step, 1}} {
 		data := bytes.Repeat([]byte{byte(i + 1)}, write.length)
-		_, err := file.WriteAt(data, int64(write.at))
+		_, err := file.WriteAt(data, int64(write.offset))
 		require.NoError(t, err)
 		require.NoError(t, file.Sync())
-		want = append(want, data[copy(want[write.at:], data):]...)
+		want = append(want, data[copy(want[write.offset:], data):]...)
 		got, err := os.ReadFile(filepath.Join(dir, "segment"))
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(want, got), "after write %d", i)

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-func logFiles() types.VFS { return fs.New() }
+func newLogVFS() types.VFS { return fs.New() }
 
-// knownIntact is the fast path for verifyPath. It is only implemented on Linux.
-func knownIntact(string, os.FileInfo) bool { return false }
+// isIntactFastPath is the fast path for verifyPath. It is only implemented on Linux.
+func isIntactFastPath(string, os.FileInfo) bool { return false }

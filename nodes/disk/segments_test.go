@@ -18,7 +18,7 @@ func requireEntries(t *testing.T, d *Directory, entries map[uint64]uint64) {
 	t.Helper()
 	for index, term := range entries {
 		var e raft.Log
-		require.NoError(t, d.Stores().Log.GetLog(index, &e), "entry %d", index)
+		require.NoError(t, d.RaftStores().Log.GetLog(index, &e), "entry %d", index)
 		require.Equal(t, term, e.Term, "entry %d", index)
 	}
 }
@@ -30,13 +30,13 @@ func TestReopenAfterTailTruncation(t *testing.T) {
 	d := mustOpen(t, cfg)
 	want := map[uint64]uint64{}
 	for index := uint64(1); index <= 10; index++ {
-		require.NoError(t, d.Stores().Log.StoreLog(entry(index)))
+		require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(index)))
 	}
-	require.NoError(t, d.Stores().Log.DeleteRange(7, 10))
+	require.NoError(t, d.RaftStores().Log.DeleteRange(7, 10))
 	for index := uint64(7); index <= 12; index++ {
-		e := entry(index)
+		e := testLogEntry(index)
 		e.Term = 2
-		require.NoError(t, d.Stores().Log.StoreLog(e))
+		require.NoError(t, d.RaftStores().Log.StoreLog(e))
 	}
 	for index := uint64(1); index <= 12; index++ {
 		want[index] = 1 + min(index/7, 1)
@@ -45,7 +45,7 @@ func TestReopenAfterTailTruncation(t *testing.T) {
 		requireEntries(t, d, want)
 		require.NoError(t, d.Close())
 		d = mustOpen(t, cfg)
-		last, err := d.Stores().Log.LastIndex()
+		last, err := d.RaftStores().Log.LastIndex()
 		require.NoError(t, err)
 		require.EqualValues(t, 12, last)
 	}
@@ -71,18 +71,18 @@ func TestCrashDuringSegmentRotation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t)
 			d := mustOpen(t, cfg)
-			logs := filepath.Join(cfg.Directory, logDir)
+			logPath := filepath.Join(cfg.Directory, logDir)
 			var index uint64
-			for segmentFiles(t, logs) < 2 {
+			for countSegmentFiles(t, logPath) < 2 {
 				index++
-				require.NoError(t, d.Stores().Log.StoreLog(entry(index)))
+				require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(index)))
 			}
 			require.NoError(t, d.Close())
-			filled, end := revertSeal(t, logs)
-			tear(t, filepath.Join(logs, filled), end)
+			filled, end := unsealFirstSegment(t, logPath)
+			tear(t, filepath.Join(logPath, filled), end)
 
 			d = mustOpen(t, cfg)
-			last, err := d.Stores().Log.LastIndex()
+			last, err := d.RaftStores().Log.LastIndex()
 			require.NoError(t, err)
 			require.Greater(t, last, uint64(10))
 			want := map[uint64]uint64{}
@@ -92,7 +92,7 @@ func TestCrashDuringSegmentRotation(t *testing.T) {
 			requireEntries(t, d, want)
 			for range 40 { // enough to fill the next segment, too
 				last++
-				require.NoError(t, d.Stores().Log.StoreLog(entry(last)), "and it goes on")
+				require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(last)), "and it goes on")
 				want[last] = 1
 			}
 			require.NoError(t, d.Close())
@@ -103,19 +103,19 @@ func TestCrashDuringSegmentRotation(t *testing.T) {
 	}
 }
 
-func segmentFiles(t *testing.T, logs string) int {
+func countSegmentFiles(t *testing.T, logPath string) int {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(logs, "*.wal"))
+	files, err := filepath.Glob(filepath.Join(logPath, "*.wal"))
 	require.NoError(t, err)
 	return len(files)
 }
 
-// revertSeal restores the segment list from before the first segment was recorded as full. It
+// unsealFirstSegment restores the segment list from before the first segment was recorded as full. It
 // returns that segment's file and the end of its data.
-func revertSeal(t *testing.T, logs string) (file string, end int64) {
+func unsealFirstSegment(t *testing.T, logPath string) (file string, end int64) {
 	t.Helper()
 	var meta metadb.BoltMetaDB
-	state, err := meta.Load(logs)
+	state, err := meta.Load(logPath)
 	require.NoError(t, err)
 	first := &state.Segments[0]
 	require.False(t, first.SealTime.IsZero())
@@ -126,7 +126,7 @@ func revertSeal(t *testing.T, logs string) (file string, end int64) {
 	state.NextSegmentID = first.ID + 1
 	require.NoError(t, meta.CommitState(state))
 	require.NoError(t, meta.Close())
-	files, err := filepath.Glob(filepath.Join(logs, "*.wal"))
+	files, err := filepath.Glob(filepath.Join(logPath, "*.wal"))
 	require.NoError(t, err)
 	for _, other := range files[1:] {
 		require.NoError(t, os.Remove(other))

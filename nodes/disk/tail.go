@@ -16,62 +16,62 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// tailKey is the key of the tailRecord in the stable store.
-const tailKey = "disk/tail"
+// tailSegmentKey is the key of the tailSegmentRecord in the stable store.
+const tailSegmentKey = "disk/tail"
 
-// tailRecord identifies the newest segment that may contain acknowledged entries. raft-wal adds a segment to its
+// tailSegmentRecord identifies the newest segment that may contain acknowledged entries. raft-wal adds a segment to its
 // metadata before creating the file, so the metadata alone cannot distinguish a crash from a lost file.
-type tailRecord struct {
+type tailSegmentRecord struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
 }
 
-// recordTail stores the tailRecord of a segment that has been synced.
-func recordTail(meta types.MetaStore, f *trackedFile) error {
+// saveTailSegment stores the tailSegmentRecord of a segment that has been synced.
+func saveTailSegment(meta types.MetaStore, f *trackedFile) error {
 	if err := SyncDir(filepath.Dir(f.path)); err != nil {
 		return err
 	}
-	value, err := json.Marshal(tailRecord{f.info.Name(), f.info.Size()})
+	value, err := json.Marshal(tailSegmentRecord{f.info.Name(), f.info.Size()})
 	if err != nil {
 		return err
 	}
-	return meta.SetStable([]byte(tailKey), value)
+	return meta.SetStable([]byte(tailSegmentKey), value)
 }
 
-// checkLogFiles returns ErrDamaged if a log file is missing. Without this check, raft-wal would
+// checkLogFiles returns ErrCorrupt if a log file is missing. Without this check, raft-wal would
 // silently recreate a missing last segment, or delete all segments if the metadata file was lost.
-func checkLogFiles(meta types.MetaStore, logs string) error {
-	lost := func(name string) error {
+func checkLogFiles(meta types.MetaStore, logPath string) error {
+	missingFileError := func(name string) error {
 		return fmt.Errorf("%w: %s is missing or truncated: put it back if it was moved; "+
-			"otherwise treat the disk as lost and see docs/troubleshoot/disaster-recovery.md", ErrDamaged, filepath.Join(logs, name))
+			"otherwise treat the disk as lost and see docs/troubleshoot/disaster-recovery.md", ErrCorrupt, filepath.Join(logPath, name))
 	}
-	state, err := meta.Load(logs)
+	state, err := meta.Load(logPath)
 	if err != nil {
-		return fmt.Errorf("disk: failed to open the log in %s: %w", logs, err)
+		return fmt.Errorf("disk: failed to open the log in %s: %w", logPath, err)
 	}
 	if len(state.Segments) == 0 {
-		files, err := os.ReadDir(logs)
+		files, err := os.ReadDir(logPath)
 		if slices.ContainsFunc(files, func(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".wal" }) {
-			return lost(metadb.FileName)
+			return missingFileError(metadb.FileName)
 		}
 		return err
 	}
-	var tail tailRecord
-	value, err := meta.GetStable([]byte(tailKey))
+	var tail tailSegmentRecord
+	value, err := meta.GetStable([]byte(tailSegmentKey))
 	if len(value) > 0 {
 		err = json.Unmarshal(value, &tail)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrDamaged, filepath.Join(logs, metadb.FileName), err)
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, filepath.Join(logPath, metadb.FileName), err)
 	}
 	for _, s := range state.Segments {
 		name := walsegment.FileName(s)
 		if s.SealTime.IsZero() && name != tail.Name {
 			continue // it has no acknowledged entries yet
 		}
-		info, err := os.Stat(filepath.Join(logs, name))
+		info, err := os.Stat(filepath.Join(logPath, name))
 		if errors.Is(err, fs.ErrNotExist) || err == nil && name == tail.Name && info.Size() < tail.Size {
-			return lost(name)
+			return missingFileError(name)
 		}
 	}
 	return nil

@@ -19,36 +19,36 @@ import (
 	"lockstep/nodes/disk/stores"
 )
 
-// trackedFiles tracks the files needed for a restart. Writes to an open file still succeed after it
+// fileTracker tracks the files needed for a restart. Writes to an open file still succeed after it
 // has been deleted, moved or mounted over, so each sync also checks that the paths are intact.
-type trackedFiles struct {
+type fileTracker struct {
 	stores.Files
-	meta types.MetaStore
+	metaStore types.MetaStore
 
 	mu sync.Mutex
-	// layout lists the fixed files and subdirectories of the data directory.
-	layout   []*trackedFile
-	segments map[string]*trackedFile
-	// snapshot is the newest snapshot, or nil. Older ones are not needed for a restart.
-	snapshot *trackedFile
+	// fixedEntries lists the fixed files and subdirectories of the data directory.
+	fixedEntries   []*trackedFile
+	segmentsByName map[string]*trackedFile
+	// newestSnapshot may be nil. Older snapshots are not needed for a restart.
+	newestSnapshot *trackedFile
 }
 
 // trackedFile pairs a path with the file that it is expected to refer to.
 type trackedFile struct {
-	path string
-	info fs.FileInfo
-	last atomic.Pointer[lastWrite]
+	path      string
+	info      fs.FileInfo
+	lastWrite atomic.Pointer[writeFingerprint]
 }
 
-// lastWrite holds the final bytes of a segment's latest write, which include a checksum. It is used to
+// writeFingerprint holds the final bytes of a segment's latest write, which include a checksum. It is used to
 // detect that the segment was overwritten in place with an older copy.
-type lastWrite struct {
+type writeFingerprint struct {
 	file   types.ReadableFile
 	offset int64
 	data   []byte
 }
 
-const lastWriteBytes = 16
+const fingerprintBytes = 16
 
 func newTrackedFile(path string) (*trackedFile, error) {
 	info, err := os.Stat(path)
@@ -56,7 +56,7 @@ func newTrackedFile(path string) (*trackedFile, error) {
 }
 
 func (f *trackedFile) verifyPath() error {
-	if knownIntact(f.path, f.info) {
+	if isIntactFastPath(f.path, f.info) {
 		return nil
 	}
 	switch now, err := os.Stat(f.path); {
@@ -71,7 +71,7 @@ func (f *trackedFile) verifyPath() error {
 }
 
 func (f *trackedFile) verifyLastWrite() error {
-	last := f.last.Load()
+	last := f.lastWrite.Load()
 	if last == nil {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (f *trackedFile) verifyLastWrite() error {
 	return nil
 }
 
-func (t *trackedFiles) trackLayout(directory string) error {
+func (t *fileTracker) trackFixedEntries(directory string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range []string{identityFile, lockFile, snapshotDir, filepath.Join(logDir, metadb.FileName)} {
@@ -91,13 +91,13 @@ func (t *trackedFiles) trackLayout(directory string) error {
 		if err != nil {
 			return err
 		}
-		t.layout = append(t.layout, f)
+		t.fixedEntries = append(t.fixedEntries, f)
 	}
 	return nil
 }
 
 // track remembers a file if it is a segment or the newest snapshot.
-func (t *trackedFiles) track(dir, name string) (*trackedFile, error) {
+func (t *fileTracker) track(dir, name string) (*trackedFile, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f, err := newTrackedFile(filepath.Join(dir, name))
@@ -105,74 +105,74 @@ func (t *trackedFiles) track(dir, name string) (*trackedFile, error) {
 	case err != nil:
 		return nil, err
 	case filepath.Base(dir) == logDir:
-		t.segments[name] = f
-	case filepath.Ext(name) == stores.SnapshotSuffix && (t.snapshot == nil || f.path > t.snapshot.path): // names sort by index
-		t.snapshot = f
+		t.segmentsByName[name] = f
+	case filepath.Ext(name) == stores.SnapshotSuffix && (t.newestSnapshot == nil || f.path > t.newestSnapshot.path): // names sort by index
+		t.newestSnapshot = f
 	}
 	return f, nil
 }
 
-// verify checks all tracked files except the segments, since there can be any number of those.
-func (t *trackedFiles) verify() (err error) {
+// verifyNonSegmentFiles checks all tracked files except the segments, since there can be any number of those.
+func (t *fileTracker) verifyNonSegmentFiles() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, f := range t.layout {
+	for _, f := range t.fixedEntries {
 		err = cmp.Or(err, f.verifyPath())
 	}
-	if t.snapshot != nil {
-		err = cmp.Or(err, t.snapshot.verifyPath())
+	if t.newestSnapshot != nil {
+		err = cmp.Or(err, t.newestSnapshot.verifyPath())
 	}
 	return err
 }
 
-func (t *trackedFiles) verifyAll() error {
-	err := t.verify()
+func (t *fileTracker) verifyAll() error {
+	err := t.verifyNonSegmentFiles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, f := range t.segments {
+	for _, f := range t.segmentsByName {
 		err = cmp.Or(err, f.verifyPath(), f.verifyLastWrite())
 	}
 	return err
 }
 
-// forget stops tracking a file. It must be called before deliberately removing or replacing one.
-func (t *trackedFiles) forget(name string) {
+// untrack stops tracking a file. It must be called before deliberately removing or replacing one.
+func (t *fileTracker) untrack(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.segments, name)
-	if t.snapshot != nil && filepath.Base(t.snapshot.path) == name {
-		t.snapshot = nil
+	delete(t.segmentsByName, name)
+	if t.newestSnapshot != nil && filepath.Base(t.newestSnapshot.path) == name {
+		t.newestSnapshot = nil
 	}
 }
 
 // Create implements stores.Files.
-func (t *trackedFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+func (t *fileTracker) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	file, err := t.Files.Create(dir, name, size)
 	if err != nil {
 		return nil, err
 	}
-	return t.writer(dir, name, file)
+	return t.newTrackedWriter(dir, name, file)
 }
 
 // OpenWriter implements stores.Files.
-func (t *trackedFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+func (t *fileTracker) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := t.Files.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
 	}
-	return t.writer(dir, name, file)
+	return t.newTrackedWriter(dir, name, file)
 }
 
-func (t *trackedFiles) writer(dir, name string, file types.WritableFile) (types.WritableFile, error) {
+func (t *fileTracker) newTrackedWriter(dir, name string, file types.WritableFile) (types.WritableFile, error) {
 	tracked, err := t.track(dir, name)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &trackedWriter{WritableFile: file, tracked: tracked, files: t, unrecorded: filepath.Base(dir) == logDir}, nil
+	return &trackedWriter{WritableFile: file, trackedFile: tracked, tracker: t, needsTailRecord: filepath.Base(dir) == logDir}, nil
 }
 
 // OpenReader implements stores.Files.
-func (t *trackedFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
+func (t *fileTracker) OpenReader(dir, name string) (types.ReadableFile, error) {
 	if _, err := t.track(dir, name); err != nil {
 		return nil, err
 	}
@@ -180,8 +180,8 @@ func (t *trackedFiles) OpenReader(dir, name string) (types.ReadableFile, error) 
 }
 
 // Rename implements stores.Files.
-func (t *trackedFiles) Rename(dir, from, to string) error {
-	t.forget(to)
+func (t *fileTracker) Rename(dir, from, to string) error {
+	t.untrack(to)
 	if err := t.Files.Rename(dir, from, to); err != nil {
 		return err
 	}
@@ -190,52 +190,52 @@ func (t *trackedFiles) Rename(dir, from, to string) error {
 }
 
 // Delete implements stores.Files.
-func (t *trackedFiles) Delete(dir, name string) error {
-	t.forget(name)
+func (t *fileTracker) Delete(dir, name string) error {
+	t.untrack(name)
 	return t.Files.Delete(dir, name)
 }
 
 // trackedWriter rejects writes that would be lost on restart.
 type trackedWriter struct {
 	types.WritableFile
-	tracked *trackedFile
-	files   *trackedFiles
-	// unrecorded is set for a segment until its tailRecord is stored.
-	unrecorded bool
+	trackedFile *trackedFile
+	tracker     *fileTracker
+	// needsTailRecord is set for a segment until its tailSegmentRecord is stored.
+	needsTailRecord bool
 }
 
 // WriteAt implements io.WriterAt.
-func (w *trackedWriter) WriteAt(p []byte, at int64) (int, error) {
-	if err := w.tracked.verifyLastWrite(); err != nil {
+func (w *trackedWriter) WriteAt(p []byte, offset int64) (int, error) {
+	if err := w.trackedFile.verifyLastWrite(); err != nil {
 		return 0, err
 	}
-	n, err := w.WritableFile.WriteAt(p, at)
-	from := max(0, n-lastWriteBytes)
-	w.tracked.last.Store(&lastWrite{w.WritableFile, at + int64(from), bytes.Clone(p[from:n])})
+	n, err := w.WritableFile.WriteAt(p, offset)
+	from := max(0, n-fingerprintBytes)
+	w.trackedFile.lastWrite.Store(&writeFingerprint{w.WritableFile, offset + int64(from), bytes.Clone(p[from:n])})
 	return n, err
 }
 
 // Sync implements types.WritableFile.
 func (w *trackedWriter) Sync() error {
 	err := w.WritableFile.Sync()
-	err = cmp.Or(w.tracked.verifyPath(), w.files.verify(), err)
-	if err == nil && w.unrecorded && w.tracked.last.Load() != nil {
-		err = recordTail(w.files.meta, w.tracked)
-		w.unrecorded = err != nil
+	err = cmp.Or(w.trackedFile.verifyPath(), w.tracker.verifyNonSegmentFiles(), err)
+	if err == nil && w.needsTailRecord && w.trackedFile.lastWrite.Load() != nil {
+		err = saveTailSegment(w.tracker.metaStore, w.trackedFile)
+		w.needsTailRecord = err != nil
 	}
 	return err
 }
 
-// trackedMeta wraps the metadata store to verify the tracked files whenever the term or vote is updated.
-type trackedMeta struct {
+// trackedMetaStore wraps the metadata store to verify the tracked files whenever the term or vote is updated.
+type trackedMetaStore struct {
 	types.MetaStore
-	files *trackedFiles
+	tracker *fileTracker
 }
 
 // SetStable implements types.MetaStore.
-func (m trackedMeta) SetStable(key, value []byte) error {
-	if err := m.files.verify(); err != nil { // bbolt crashes on a truncated file
+func (m trackedMetaStore) SetStable(key, value []byte) error {
+	if err := m.tracker.verifyNonSegmentFiles(); err != nil { // bbolt crashes on a truncated file
 		return err
 	}
-	return cmp.Or(m.MetaStore.SetStable(key, value), m.files.verifyAll())
+	return cmp.Or(m.MetaStore.SetStable(key, value), m.tracker.verifyAll())
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestChangedFilesFailWrites(t *testing.T) {
+func TestWritesFailAfterExternalFileChange(t *testing.T) {
 	// Each change is passed a path and its counterpart in an older copy of the directory.
 	remove := func(path, _ string) error { return os.RemoveAll(path) }
 	replace := func(path, old string) error { return errors.Join(os.Rename(path, old+".moved"), os.Rename(old, path)) }
@@ -40,18 +40,18 @@ func TestChangedFilesFailWrites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg, old := testConfig(t), t.TempDir()
 			d := mustOpen(t, cfg)
-			require.NoError(t, d.Stores().Log.StoreLog(entry(1)))
-			snapshotOf(t, d, 1, "state")
+			require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(1)))
+			writeSnapshot(t, d, 1, "state")
 			require.NoError(t, os.CopyFS(old, os.DirFS(cfg.Directory)))
-			require.NoError(t, d.Stores().Log.StoreLog(entry(2)))
-			require.NoError(t, errors.Join(d.Probe(), d.Verify()))
+			require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(2)))
+			require.NoError(t, errors.Join(d.ProbeWrites(), d.VerifyFiles()))
 
 			names, err := fs.Glob(os.DirFS(old), c.pattern)
 			require.NoError(t, err)
 			require.NoError(t, c.change(filepath.Join(cfg.Directory, names[0]), filepath.Join(old, names[0])))
-			assert.ErrorIs(t, d.Verify(), ErrDataLost)
-			assert.ErrorIs(t, d.Stores().Stable.SetUint64([]byte("term"), 2), ErrDataLost)
-			assert.ErrorIs(t, d.Stores().Log.StoreLog(entry(3)), ErrDataLost)
+			assert.ErrorIs(t, d.VerifyFiles(), ErrDataLost)
+			assert.ErrorIs(t, d.RaftStores().Stable.SetUint64([]byte("term"), 2), ErrDataLost)
+			assert.ErrorIs(t, d.RaftStores().Log.StoreLog(testLogEntry(3)), ErrDataLost)
 		})
 	}
 }
@@ -59,13 +59,13 @@ func TestChangedFilesFailWrites(t *testing.T) {
 func TestOlderSnapshotMayBeDeleted(t *testing.T) {
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)
-	older := snapshotOf(t, d, 1, "state")
-	snapshotOf(t, d, 2, "state")
+	older := writeSnapshot(t, d, 1, "state")
+	writeSnapshot(t, d, 2, "state")
 	require.NoError(t, os.Remove(filepath.Join(cfg.Directory, snapshotDir, older+".snapshot")))
-	assert.NoError(t, d.Verify())
+	assert.NoError(t, d.VerifyFiles())
 }
 
-func TestLogWithALostFileDoesNotOpen(t *testing.T) {
+func TestOpenFailsWithMissingLogFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		pattern string
 		change  func(path string) error
@@ -80,21 +80,21 @@ func TestLogWithALostFileDoesNotOpen(t *testing.T) {
 			cfg := testConfig(t)
 			d := mustOpen(t, cfg)
 			for index := range uint64(entries) {
-				require.NoError(t, d.Stores().Log.StoreLog(entry(index+1)))
+				require.NoError(t, d.RaftStores().Log.StoreLog(testLogEntry(index+1)))
 			}
-			require.NoError(t, errors.Join(d.Stores().Log.DeleteRange(1, 30), d.Close()))
+			require.NoError(t, errors.Join(d.RaftStores().Log.DeleteRange(1, 30), d.Close()))
 			paths, err := filepath.Glob(filepath.Join(cfg.Directory, logDir, c.pattern))
 			require.NoError(t, err)
 			path := paths[len(paths)-1]
 			saved, err := os.ReadFile(path)
 			require.NoError(t, errors.Join(err, c.change(path)))
 			for range 2 {
-				cannotOpen(t, cfg, ErrDamaged, path)
+				requireOpenFails(t, cfg, ErrCorrupt, path)
 			}
 
 			require.NoError(t, os.WriteFile(path, saved, 0o600))
 			d = mustOpen(t, cfg)
-			last, err := d.Stores().Log.LastIndex()
+			last, err := d.RaftStores().Log.LastIndex()
 			require.NoError(t, errors.Join(err, d.Close()))
 			assert.EqualValues(t, entries, last)
 		})

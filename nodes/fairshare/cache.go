@@ -5,39 +5,37 @@ import "sync"
 // Cache stores items that clients can resend, such as scripts. When it is full, it evicts the oldest
 // item of the principal using the most space. It is safe for concurrent use.
 type Cache[V any] struct {
-	// each and all are the per-principal and total size limits, in bytes.
-	each, all int
+	maxPrincipalBytes, maxTotalBytes int
 
-	mu    sync.RWMutex
-	bytes int
-	of    map[string]*cached[V]
+	mu          sync.RWMutex
+	totalBytes  int
+	byPrincipal map[string]*principalCache[V]
 }
 
-// cached holds one principal's items. order is sorted oldest first.
-type cached[V any] struct {
-	bytes int
-	items map[string]V
-	order []sized
+// principalCache holds one principal's items. insertionOrder is sorted oldest first.
+type principalCache[V any] struct {
+	usedBytes      int
+	items          map[string]V
+	insertionOrder []cacheEntry
 }
 
-type sized struct {
-	name  string
-	bytes int
+type cacheEntry struct {
+	name      string
+	sizeBytes int
 }
 
-// itemBytes is the estimated overhead per item.
-const itemBytes = 256
+const itemOverheadBytes = 256
 
 // NewCache returns an empty Cache with the given per-principal and total byte limits.
-func NewCache[V any](each, all int) *Cache[V] {
-	return &Cache[V]{each: each, all: all, of: map[string]*cached[V]{}}
+func NewCache[V any](maxPrincipalBytes, maxTotalBytes int) *Cache[V] {
+	return &Cache[V]{maxPrincipalBytes: maxPrincipalBytes, maxTotalBytes: maxTotalBytes, byPrincipal: map[string]*principalCache[V]{}}
 }
 
 // Get looks up a principal's item by name.
 func (c *Cache[V]) Get(principal, name string) (item V, found bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if own := c.of[principal]; own != nil {
+	if own := c.byPrincipal[principal]; own != nil {
 		item, found = own.items[name]
 	}
 	return item, found
@@ -47,50 +45,50 @@ func (c *Cache[V]) Get(principal, name string) (item V, found bool) {
 func (c *Cache[V]) Put(principal, name string, item V, bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.of[principal]
+	own := c.byPrincipal[principal]
 	if own == nil {
-		own = &cached[V]{items: map[string]V{}}
-		c.of[principal] = own
+		own = &principalCache[V]{items: map[string]V{}}
+		c.byPrincipal[principal] = own
 	} else if _, found := own.items[name]; found {
 		return
 	}
-	bytes += itemBytes
-	own.items[name], own.order = item, append(own.order, sized{name, bytes})
-	own.bytes, c.bytes = own.bytes+bytes, c.bytes+bytes
-	for own.bytes > c.each {
-		c.dropOldest(principal)
+	bytes += itemOverheadBytes
+	own.items[name], own.insertionOrder = item, append(own.insertionOrder, cacheEntry{name, bytes})
+	own.usedBytes, c.totalBytes = own.usedBytes+bytes, c.totalBytes+bytes
+	for own.usedBytes > c.maxPrincipalBytes {
+		c.evictOldest(principal)
 	}
-	for c.bytes > c.all {
-		c.dropOldest(c.largest())
+	for c.totalBytes > c.maxTotalBytes {
+		c.evictOldest(c.largestPrincipal())
 	}
 }
 
-// Forget removes all of a principal's items.
-func (c *Cache[V]) Forget(principal string) {
+// RemovePrincipal removes all of a principal's items.
+func (c *Cache[V]) RemovePrincipal(principal string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.of[principal] != nil {
-		c.dropOldest(principal)
+	for c.byPrincipal[principal] != nil {
+		c.evictOldest(principal)
 	}
 }
 
-func (c *Cache[V]) largest() (principal string) {
-	limit := 0
-	for name, own := range c.of {
-		if own.bytes > limit || own.bytes == limit && name < principal {
-			principal, limit = name, own.bytes
+func (c *Cache[V]) largestPrincipal() (principal string) {
+	maxBytes := 0
+	for name, own := range c.byPrincipal {
+		if own.usedBytes > maxBytes || own.usedBytes == maxBytes && name < principal {
+			principal, maxBytes = name, own.usedBytes
 		}
 	}
 	return principal
 }
 
-func (c *Cache[V]) dropOldest(principal string) {
-	own := c.of[principal]
-	oldest := own.order[0]
+func (c *Cache[V]) evictOldest(principal string) {
+	own := c.byPrincipal[principal]
+	oldest := own.insertionOrder[0]
 	delete(own.items, oldest.name)
-	own.bytes, c.bytes = own.bytes-oldest.bytes, c.bytes-oldest.bytes
-	own.order = own.order[1:]
-	if len(own.order) == 0 {
-		delete(c.of, principal)
+	own.usedBytes, c.totalBytes = own.usedBytes-oldest.sizeBytes, c.totalBytes-oldest.sizeBytes
+	own.insertionOrder = own.insertionOrder[1:]
+	if len(own.insertionOrder) == 0 {
+		delete(c.byPrincipal, principal)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"lockstep/nodes/fairshare"
 )
 
-// Each step is a principal and an item name, or "-" to call Forget. The limits are three items per
+// Each step is a principal and an item name, or "-" to call RemovePrincipal. The limits are three items per
 // principal and five in total.
 func TestCache(t *testing.T) {
 	const item = 256 // the size of an empty item
@@ -26,7 +26,7 @@ func TestCache(t *testing.T) {
 		cache := fairshare.NewCache[string](3*item, 5*item)
 		for step := range strings.FieldsSeq(c.steps) {
 			if step[1] == '-' {
-				cache.Forget(step[:1])
+				cache.RemovePrincipal(step[:1])
 			} else {
 				cache.Put(step[:1], step[1:], step, map[byte]int{'L': item, 'H': 9 * item}[step[1]])
 			}

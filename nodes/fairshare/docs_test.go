@@ -11,13 +11,13 @@ import (
 func TestReferenceDocs(t *testing.T) {
 	rows := [][]string{{"Resource", "Per principal", "Per node"}}
 	limits := fairshare.DefaultLimits()
-	for _, k := range fairshare.Kinds() {
-		rows = append(rows, []string{docgen.Text(k.String()), shown(limits[k]), shown(2 * limits[k])})
+	for _, k := range fairshare.AllResources() {
+		rows = append(rows, []string{docgen.Text(k.String()), formatLimit(limits[k]), formatLimit(2 * limits[k])})
 	}
 	docgen.Sync(t, "../../docs/reference/limits.md", "shares", docgen.Table(rows))
 }
 
-func shown(n int64) string {
+func formatLimit(n int64) string {
 	switch {
 	case n >= 64<<20: // only byte limits are this large
 		return fmt.Sprintf("%d MiB", n>>20)

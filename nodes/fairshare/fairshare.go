@@ -8,230 +8,230 @@ import (
 	"lockstep/api/capacity"
 )
 
-// Fits reports whether a principal can allocate n more units of a resource. own is the principal's
+// CanAllocate reports whether a principal can allocate n more units of a resource. own is the principal's
 // current usage, used is the total across all principals, and limit is the most that one principal can
 // use on an otherwise idle node.
 //
 // Total capacity is twice limit, and no principal can use more than the amount left free. One greedy
 // principal leaves half of the capacity free, two leave a third, and so on.
-func Fits(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
+func CanAllocate(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
 
-// Observe adds a resource's usage to the capacity report. It is for resources whose limit is enforced with Fits.
-func Observe(r capacity.Report, l *capacity.Limit, top capacity.Top, used, limit int64) {
+// ReportUsage adds a resource's usage to the capacity report. It is for resources whose limit is enforced with CanAllocate.
+func ReportUsage(r capacity.Report, l *capacity.Limit, top capacity.Top, used, limit int64) {
 	r.ObserveShared(l, top, used, 2*limit, 1)
 }
 
-// FitsOperator is like Fits, but lets operators use the reserved capacity. It only calls operator if Fits fails.
-func FitsOperator(own, n, used, limit int64, operator func() bool) bool {
-	return Fits(own, n, used, limit) || used+n <= 2*limit+Reserved(limit) && operator()
+// CanAllocateWithReserve lets operators also use the reserved capacity. It only calls isOperator if CanAllocate fails.
+func CanAllocateWithReserve(own, n, used, limit int64, isOperator func() bool) bool {
+	return CanAllocate(own, n, used, limit) || used+n <= 2*limit+OperatorReserve(limit) && isOperator()
 }
 
-// Reserved returns the extra capacity set aside for operators, so that they can still diagnose and fix
+// OperatorReserve returns the extra capacity set aside for operators, so that they can still diagnose and fix
 // an overloaded node.
-func Reserved(limit int64) int64 { return max(1, limit/16) }
+func OperatorReserve(limit int64) int64 { return max(1, limit/16) }
 
-// Kind identifies a type of node resource that clients consume, such as connections or buffer memory.
-type Kind uint8
+// Resource identifies a type of node resource that clients consume, such as connections or buffer memory.
+type Resource uint8
 
 // Resource kinds. Byte counts refer to memory usage.
 const (
-	// Connections counts client connections to this node.
-	Connections Kind = iota
-	// Streams counts the streams on client connections.
-	Streams
-	// Relays counts the streams opened to the leader on behalf of clients.
-	Relays
-	// Frames counts the bytes buffered for requests that are incomplete or waiting for the leader.
-	Frames
-	// Responses counts the bytes of responses and events that clients have not read yet.
-	Responses
-	// Reads counts reads in progress.
-	Reads
-	// Bindings counts session bindings across all connections and streams.
-	Bindings
-	// Searches counts audit log searches in progress.
-	Searches
+	// ResourceConnections counts client connections to this node.
+	ResourceConnections Resource = iota
+	// ResourceStreams counts the streams on client connections.
+	ResourceStreams
+	// ResourceRelays counts the streams opened to the leader on behalf of clients.
+	ResourceRelays
+	// ResourceRequestBytes counts the bytes buffered for requests that are incomplete or waiting for the leader.
+	ResourceRequestBytes
+	// ResourceResponseBytes counts the bytes of responses and events that clients have not read yet.
+	ResourceResponseBytes
+	// ResourceReads counts reads in progress.
+	ResourceReads
+	// ResourceBindings counts session bindings across all connections and streams.
+	ResourceBindings
+	// ResourceSearches counts audit log searches in progress.
+	ResourceSearches
 
-	kinds
+	numResources
 )
 
-// texts holds each kind's capacity entry, along with the name and advice used in errors.
-var texts = [kinds]struct {
-	limit        *capacity.Limit
-	name, advice string
+// resourceInfo holds each resource's capacity entry, along with the name and advice used in errors.
+var resourceInfo = [numResources]struct {
+	capacityLimit            *capacity.Limit
+	displayName, errorAdvice string
 }{
-	Connections: {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
-	Streams:     {capacity.Streams, "streams", "close unused streams or use another node"},
-	Relays:      {capacity.Relays, "streams relayed to the leader", "close unused streams or connect to the leader"},
-	Frames:      {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
-	Responses:   {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
-	Reads:       {capacity.Reads, "reads in progress", "wait for some to finish"},
-	Bindings:    {capacity.Bindings, "sessions bound on connections", "close connections that you do not need"},
-	Searches:    {capacity.Searches, "audit log searches in progress", "wait for one to finish"},
+	ResourceConnections:   {capacity.Connections, "connections", "close unused connections, share one between goroutines, or use another node"},
+	ResourceStreams:       {capacity.Streams, "streams", "close unused streams or use another node"},
+	ResourceRelays:        {capacity.Relays, "streams relayed to the leader", "close unused streams or connect to the leader"},
+	ResourceRequestBytes:  {capacity.RequestBytes, "bytes of unfinished requests", "send fewer large requests at once"},
+	ResourceResponseBytes: {capacity.ResponseBytes, "bytes of unread responses", "read pending responses first"},
+	ResourceReads:         {capacity.Reads, "reads in progress", "wait for some to finish"},
+	ResourceBindings:      {capacity.Bindings, "sessions bound on connections", "close connections that you do not need"},
+	ResourceSearches:      {capacity.Searches, "audit log searches in progress", "wait for one to finish"},
 }
 
-// String returns the name of the kind.
-func (k Kind) String() string { return texts[k].name }
+// String returns the name of the resource.
+func (k Resource) String() string { return resourceInfo[k].displayName }
 
-// Label returns the name of the kind in metrics.
-func (k Kind) Label() string { return texts[k].limit.Name }
+// MetricLabel returns the name of the resource in metrics.
+func (k Resource) MetricLabel() string { return resourceInfo[k].capacityLimit.Name }
 
-// Kinds returns all kinds.
-func Kinds() []Kind {
-	all := make([]Kind, kinds)
+// AllResources returns all resources.
+func AllResources() []Resource {
+	all := make([]Resource, numResources)
 	for k := range all {
-		all[k] = Kind(k)
+		all[k] = Resource(k)
 	}
 	return all
 }
 
-// Limits holds the per-principal maximum for each kind. The total for all principals is twice that.
-type Limits [kinds]int64
+// Limits holds the per-principal maximum for each resource. The total for all principals is twice that.
+type Limits [numResources]int64
 
 // DefaultLimits returns limits sized for a few GB of memory and thousands of clients per principal.
 func DefaultLimits() Limits {
 	return Limits{
-		Connections: 16 << 10,
-		Streams:     48 << 10,
-		Relays:      6 << 10,
-		Frames:      128 << 20,
-		Responses:   128 << 20,
-		Reads:       16 << 10,
-		Bindings:    512 << 10,
-		Searches:    2,
+		ResourceConnections:   16 << 10,
+		ResourceStreams:       48 << 10,
+		ResourceRelays:        6 << 10,
+		ResourceRequestBytes:  128 << 20,
+		ResourceResponseBytes: 128 << 20,
+		ResourceReads:         16 << 10,
+		ResourceBindings:      512 << 10,
+		ResourceSearches:      2,
 	}
 }
 
-// FullError reports that a principal has reached its limit for a resource.
-type FullError struct {
+// LimitError reports that a principal has reached its limit for a resource.
+type LimitError struct {
 	Principal string
-	Kind      Kind
-	// Own is the principal's current usage, and Max is its limit on an otherwise idle node.
-	Own, Max int64
+	Resource  Resource
+	// InUse is the principal's current usage, and Max is its limit on an otherwise idle node.
+	InUse, Max int64
 }
 
 // Error implements error.
-func (e *FullError) Error() string {
+func (e *LimitError) Error() string {
 	return fmt.Sprintf("reached the fair share limit for %s on this node: %d in use (max %d); %s (principal %q)",
-		e.Kind, e.Own, e.Max, texts[e.Kind].advice, e.Principal)
+		e.Resource, e.InUse, e.Max, resourceInfo[e.Resource].errorAdvice, e.Principal)
 }
 
-// Table tracks a node's resource usage by principal. It is safe for concurrent use.
-type Table struct {
+// UsageTable tracks a node's resource usage by principal. It is safe for concurrent use.
+type UsageTable struct {
 	limits Limits
-	// operator reports whether a principal can use the reserved capacity.
-	operator func(principal string) bool
-	used     [kinds]atomic.Int64
-	rejected [kinds]atomic.Uint64
+	// isOperator reports whether a principal can use the reserved capacity.
+	isOperator      func(principal string) bool
+	totalUsage      [numResources]atomic.Int64
+	rejectionCounts [numResources]atomic.Uint64
 
-	mu sync.Mutex
-	of map[string]*Account
-	// spent holds each principal's rate limit state. It outlives the Account, so that reconnecting does
+	mu       sync.Mutex
+	accounts map[string]*Account
+	// rateLimiters holds each principal's rate limit state. It outlives the Account, so that reconnecting does
 	// not reset the limits.
-	spent map[string]*spent
+	rateLimiters map[string]*principalLimiters
 }
 
-// New returns an empty Table. The operator callback reports whether a principal that has reached its
+// New returns an empty UsageTable. isOperator reports whether a principal that has reached its
 // limit may use the reserved capacity.
-func New(limits Limits, operator func(principal string) bool) *Table {
-	return &Table{limits: limits, operator: operator, of: map[string]*Account{}, spent: map[string]*spent{}}
+func New(limits Limits, isOperator func(principal string) bool) *UsageTable {
+	return &UsageTable{limits: limits, isOperator: isOperator, accounts: map[string]*Account{}, rateLimiters: map[string]*principalLimiters{}}
 }
 
 // Account tracks one principal's resource usage.
 type Account struct {
-	// Working is a semaphore with one slot. A gateway holds it while it does heavy work for the principal.
-	Working chan struct{}
+	// HeavyWorkSem is a semaphore with one slot. A gateway holds it while it does heavy work for the principal.
+	HeavyWorkSem chan struct{}
 
-	table     *Table
-	principal string
-	own       [kinds]atomic.Int64
-	pausing   atomic.Int64
-	entered   int // guarded by table.mu
-	*spent
+	table         *UsageTable
+	principal     string
+	usage         [numResources]atomic.Int64
+	pausedStreams atomic.Int64
+	refCount      int // guarded by table.mu
+	*principalLimiters
 }
 
-// Enter returns the account of a principal. The caller must call Leave.
-func (t *Table) Enter(principal string) *Account {
+// RefAccount returns the account of a principal. The caller must call Unref.
+func (t *UsageTable) RefAccount(principal string) *Account {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := t.of[principal]
+	a := t.accounts[principal]
 	if a == nil {
-		a = &Account{Working: make(chan struct{}, 1), table: t, principal: principal, spent: t.spentBy(principal)}
-		t.of[principal] = a
+		a = &Account{HeavyWorkSem: make(chan struct{}, 1), table: t, principal: principal, principalLimiters: t.limitersForLocked(principal)}
+		t.accounts[principal] = a
 	}
-	a.entered++
+	a.refCount++
 	return a
 }
 
-// Leave releases the reference obtained by Enter. Resources can still be released through the account afterward.
-func (a *Account) Leave() {
+// Unref releases the reference obtained by RefAccount. Resources can still be released through the account afterward.
+func (a *Account) Unref() {
 	a.table.mu.Lock()
 	defer a.table.mu.Unlock()
-	a.entered--
-	if a.entered == 0 {
-		delete(a.table.of, a.principal)
+	a.refCount--
+	if a.refCount == 0 {
+		delete(a.table.accounts, a.principal)
 	}
 }
 
-// Take allocates n units of a resource, or returns a *FullError.
-func (a *Account) Take(k Kind, n int64) error {
-	if err := a.fits(k, n); err != nil {
+// Allocate allocates n units of a resource, or returns a *LimitError.
+func (a *Account) Allocate(k Resource, n int64) error {
+	if err := a.checkAllocation(k, n); err != nil {
 		return err
 	}
-	a.Add(k, n)
+	a.AdjustUsage(k, n)
 	return nil
 }
 
-// Check returns a *FullError if the principal has reached its limit for a resource.
-func (a *Account) Check(k Kind) error { return a.fits(k, 1) }
+// CheckCapacity returns a *LimitError if the principal has reached its limit for a resource.
+func (a *Account) CheckCapacity(k Resource) error { return a.checkAllocation(k, 1) }
 
-func (a *Account) fits(k Kind, n int64) error {
+func (a *Account) checkAllocation(k Resource, n int64) error {
 	if a.hasCapacity(k, n) {
 		return nil
 	}
-	a.table.rejected[k].Add(1)
-	return &FullError{Principal: a.principal, Kind: k, Own: a.own[k].Load(), Max: a.table.limits[k]}
+	a.table.rejectionCounts[k].Add(1)
+	return &LimitError{Principal: a.principal, Resource: k, InUse: a.usage[k].Load(), Max: a.table.limits[k]}
 }
 
-func (a *Account) hasCapacity(k Kind, n int64) bool {
-	return FitsOperator(a.own[k].Load(), n, a.table.used[k].Load(), a.table.limits[k], func() bool { return a.table.operator(a.principal) })
+func (a *Account) hasCapacity(k Resource, n int64) bool {
+	return CanAllocateWithReserve(a.usage[k].Load(), n, a.table.totalUsage[k].Load(), a.table.limits[k], func() bool { return a.table.isOperator(a.principal) })
 }
 
-// Add adjusts usage by n without checking the limit. Pass a negative n to release.
-func (a *Account) Add(k Kind, n int64) {
-	a.own[k].Add(n)
-	a.table.used[k].Add(n)
+// AdjustUsage adjusts usage by n without checking the limit. Pass a negative n to release.
+func (a *Account) AdjustUsage(k Resource, n int64) {
+	a.usage[k].Add(n)
+	a.table.totalUsage[k].Add(n)
 }
 
-// Pause adjusts the number of the principal's streams that are paused for backpressure, and returns
+// AdjustPausedStreams adjusts the number of the principal's streams that are paused for backpressure, and returns
 // the new count.
-func (a *Account) Pause(change int64) int64 { return a.pausing.Add(change) }
+func (a *Account) AdjustPausedStreams(change int64) int64 { return a.pausedStreams.Add(change) }
 
-// Full reports whether the principal has reached its limit for a resource.
-func (a *Account) Full(k Kind) bool {
+// IsAtLimit reports whether the principal has reached its limit for a resource.
+func (a *Account) IsAtLimit(k Resource) bool {
 	return !a.hasCapacity(k, 1)
 }
 
 // Usage holds the total usage of a resource and the number of rejected allocations.
 type Usage struct {
-	Used     int64
-	Rejected uint64
+	Used          int64
+	RejectedCount uint64
 }
 
 // Usage returns the current usage of the given resource.
-func (t *Table) Usage(k Kind) Usage {
-	return Usage{Used: t.used[k].Load(), Rejected: t.rejected[k].Load()}
+func (t *UsageTable) Usage(k Resource) Usage {
+	return Usage{Used: t.totalUsage[k].Load(), RejectedCount: t.rejectionCounts[k].Load()}
 }
 
-// Measure adds the usage of every resource to the capacity report.
-func (t *Table) Measure(r capacity.Report) {
+// MeasureCapacity adds the usage of every resource to the capacity report.
+func (t *UsageTable) MeasureCapacity(r capacity.Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for k := range kinds {
+	for k := range numResources {
 		var top capacity.Top
-		for principal, a := range t.of {
-			top = top.Max(capacity.Principal(principal, a.own[k].Load()))
+		for principal, a := range t.accounts {
+			top = top.Max(capacity.Principal(principal, a.usage[k].Load()))
 		}
-		Observe(r, texts[k].limit, top, t.used[k].Load(), t.limits[k])
+		ReportUsage(r, resourceInfo[k].capacityLimit, top, t.totalUsage[k].Load(), t.limits[k])
 	}
 }

@@ -9,97 +9,100 @@ import (
 )
 
 const (
-	// arrivingPerSecond limits the bandwidth of a non-operator's large requests, in bytes per second, so
+	// requestBytesPerSecond limits the bandwidth of a non-operator's large requests, in bytes per second, so
 	// that they do not delay other traffic. Only ACL updates are legitimately large.
-	arrivingPerSecond = 1 << 20
-	// A node spends at most 1/workShare of a CPU on one principal's large responses.
-	workShare = 20
-	// workBurst is the CPU time that an idle principal may use without waiting.
-	workBurst = 200 * time.Millisecond
-	// smallWork is the threshold below which CPU time is not charged.
-	smallWork = 100 * time.Microsecond
-	// MaxChargedWork caps a single charge, in case the process was suspended during the measurement.
+	requestBytesPerSecond = 1 << 20
+	// A node spends at most 1/cpuShareDivisor of a CPU on one principal's large responses.
+	cpuShareDivisor = 20
+	// cpuTimeBurst is the CPU time that an idle principal may use without waiting.
+	cpuTimeBurst = 200 * time.Millisecond
+	// minChargedCPUTime is the threshold below which CPU time is not charged.
+	minChargedCPUTime = 100 * time.Microsecond
+	// MaxChargedCPUTime caps a single charge, in case the process was suspended during the measurement.
 	// Longer work must be split up.
-	MaxChargedWork = 100 * time.Millisecond
-	// maxEstimate caps the estimated cost of a response at enough for one page of list results. History
+	MaxChargedCPUTime = 100 * time.Millisecond
+	// maxCPUTimeEstimate caps the estimated cost of a response at enough for one page of list results. History
 	// searches can take much longer, and would otherwise inflate the estimate for later reads.
-	maxEstimate = 2 * time.Millisecond
+	maxCPUTimeEstimate = 2 * time.Millisecond
 )
 
 var (
-	// arrivalLimit is the rate limit for incoming data, in bytes.
-	arrivalLimit = ratelimit.Limit{PerSecond: arrivingPerSecond, Burst: arrivingPerSecond}
-	// overheadLimit is the rate limit for protocol overhead, in bytes. Traffic at this rate uses a few
+	// requestBytesLimit is the rate limit for incoming data, in bytes.
+	requestBytesLimit = ratelimit.Limit{PerSecond: requestBytesPerSecond, Burst: requestBytesPerSecond}
+	// overheadBytesLimit is the rate limit for protocol overhead, in bytes. Traffic at this rate uses a few
 	// percent of a CPU core.
-	overheadLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
-	// workLimit is the rate limit for CPU time, in seconds.
-	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workBurst.Seconds()}
+	overheadBytesLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
+	// cpuTimeLimit is the rate limit for CPU time, in seconds.
+	cpuTimeLimit = ratelimit.Limit{PerSecond: 1.0 / cpuShareDivisor, Burst: cpuTimeBurst.Seconds()}
 )
 
-// pruneThreshold is the table size at which rate limit state is discarded for principals that are
+// limiterPruneThreshold is the table size at which rate limit state is discarded for principals that are
 // disconnected and within their limits.
-const pruneThreshold = 1024
+const limiterPruneThreshold = 1024
 
-// spent holds a principal's token buckets, which persist across connections.
-type spent struct {
-	arrived, overhead, worked ratelimit.TokenBucket
-	// done is charged the measured CPU time only, whereas worked is also charged estimates.
-	done ratelimit.TokenBucket
-	// usual is the estimated cost of a large response, in nanoseconds. It decays slowly.
-	usual atomic.Int64
+// principalLimiters holds a principal's token buckets, which persist across connections.
+type principalLimiters struct {
+	requestBytes, overheadBytes, reservedCPUTime ratelimit.TokenBucket
+	// measuredCPUTime is charged the measured CPU time only, whereas reservedCPUTime is also charged
+	// estimates.
+	measuredCPUTime ratelimit.TokenBucket
+	// cpuTimeEstimate is the estimated cost of a large response, in nanoseconds. It decays slowly.
+	cpuTimeEstimate atomic.Int64
 }
 
-func (s *spent) overdrawn() bool {
-	return s.arrived.Overdrawn() || s.overhead.Overdrawn() || s.done.Overdrawn()
+func (s *principalLimiters) isOverdrawn() bool {
+	return s.requestBytes.Overdrawn() || s.overheadBytes.Overdrawn() || s.measuredCPUTime.Overdrawn()
 }
 
-// spentBy returns a principal's token buckets, creating them if necessary. t.mu must be held.
-func (t *Table) spentBy(principal string) *spent {
-	s := t.spent[principal]
+// limitersForLocked returns a principal's token buckets, creating them if necessary. t.mu must be held.
+func (t *UsageTable) limitersForLocked(principal string) *principalLimiters {
+	s := t.rateLimiters[principal]
 	if s == nil {
-		if len(t.spent) >= pruneThreshold {
-			maps.DeleteFunc(t.spent, func(principal string, s *spent) bool { return t.of[principal] == nil && !s.overdrawn() })
+		if len(t.rateLimiters) >= limiterPruneThreshold {
+			maps.DeleteFunc(t.rateLimiters, func(principal string, s *principalLimiters) bool {
+				return t.accounts[principal] == nil && !s.isOverdrawn()
+			})
 		}
-		s = new(spent)
-		t.spent[principal] = s
+		s = new(principalLimiters)
+		t.rateLimiters[principal] = s
 	}
 	return s
 }
 
-// ChargeBytes returns how long to wait before the node reads n more bytes of a large request.
-func (a *Account) ChargeBytes(n int, now time.Time) (wait time.Duration) {
-	if a.table.operator(a.principal) {
+// ChargeRequestBytes returns how long to wait before the node reads n more bytes of a large request.
+func (a *Account) ChargeRequestBytes(n int, now time.Time) (wait time.Duration) {
+	if a.table.isOperator(a.principal) {
 		return 0
 	}
-	return a.arrived.Take(arrivalLimit, float64(n), now)
+	return a.requestBytes.Take(requestBytesLimit, float64(n), now)
 }
 
 // ChargeOverhead charges n bytes of input that are not part of a request, and returns how long to wait.
 func (a *Account) ChargeOverhead(n int, now time.Time) (wait time.Duration) {
-	return a.overhead.Take(overheadLimit, float64(n), now)
+	return a.overheadBytes.Take(overheadBytesLimit, float64(n), now)
 }
 
-// ReserveWork charges the estimated cost of a large response and returns how long to wait before
-// building it. Call SettleWork afterward to correct the estimate.
-func (a *Account) ReserveWork(now time.Time) (wait, counted time.Duration) {
-	counted = time.Duration(a.usual.Load())
-	return a.worked.Take(workLimit, counted.Seconds(), now), counted
+// ReserveCPUTime charges the estimated cost of a large response and returns how long to wait before
+// building it. Call SettleCPUTime afterward to correct the estimate.
+func (a *Account) ReserveCPUTime(now time.Time) (wait, reserved time.Duration) {
+	reserved = time.Duration(a.cpuTimeEstimate.Load())
+	return a.reservedCPUTime.Take(cpuTimeLimit, reserved.Seconds(), now), reserved
 }
 
-// SettleWork replaces the ReserveWork estimate with the actual time, which is 0 if no response was built.
-func (a *Account) SettleWork(took, counted time.Duration, now time.Time) {
-	if took <= smallWork {
+// SettleCPUTime replaces the ReserveCPUTime estimate with the actual time, which is 0 if no response was built.
+func (a *Account) SettleCPUTime(took, reserved time.Duration, now time.Time) {
+	if took <= minChargedCPUTime {
 		took = 0
 	}
-	took = min(took, MaxChargedWork)
-	usual := a.usual.Load()
-	a.usual.Store(max(int64(min(took, maxEstimate)), usual-usual/8))
-	a.worked.Take(workLimit, (took - counted).Seconds(), now)
-	a.done.Take(workLimit, took.Seconds(), now)
+	took = min(took, MaxChargedCPUTime)
+	estimate := a.cpuTimeEstimate.Load()
+	a.cpuTimeEstimate.Store(max(int64(min(took, maxCPUTimeEstimate)), estimate-estimate/8))
+	a.reservedCPUTime.Take(cpuTimeLimit, (took - reserved).Seconds(), now)
+	a.measuredCPUTime.Take(cpuTimeLimit, took.Seconds(), now)
 }
 
-// WorkDebt returns the extra delay owed because earlier responses cost more than estimated. Without it, a
+// CPUDebtDelay returns the extra delay owed because earlier responses cost more than estimated. Without it, a
 // principal could lower the estimate with cheap requests and then queue thousands of expensive ones.
-func (a *Account) WorkDebt(now time.Time) (wait time.Duration) {
-	return a.done.Take(workLimit, 0, now)
+func (a *Account) CPUDebtDelay(now time.Time) (wait time.Duration) {
+	return a.measuredCPUTime.Take(cpuTimeLimit, 0, now)
 }

@@ -13,187 +13,189 @@ import (
 // least half of the voters have accepted its process. Each voter accepts one process per disk at a time,
 // and every quorum includes one of them.
 
-// addressCheck is a node's progress in confirming its advertised address.
-type addressCheck int
+// addressCheckState is a node's progress in confirming its advertised address.
+type addressCheckState int
 
 const (
 	// addressConfirmed means that the address does not prevent the node from joining.
-	addressConfirmed addressCheck = iota
-	// awaitingProbes means that the node must not dial its peers yet. A peer that accepted a copy would
+	addressConfirmed addressCheckState = iota
+	// addressAwaitingProbes means that the node must not dial its peers yet. A peer that accepted a copy would
 	// reject the original, even if the copy never joins.
-	awaitingProbes
-	// awaitingAcceptance means that half of the voters have responded at their stored addresses.
-	awaitingAcceptance
+	addressAwaitingProbes
+	// addressAwaitingAcceptance means that half of the voters have responded at their stored addresses.
+	addressAwaitingAcceptance
 )
 
-// beginMove records a move if the advertised address has changed since the last start. A mismatch with
+// beginAddressChange records a move if the advertised address has changed since the last start. A mismatch with
 // the cluster configuration is not enough, because a restart would then undo `members set-address`.
 //
 // A single voter has no peer that could reject a copy, or the disk that was left behind in a move. It
-// gets an *AddressError for any mismatch.
-func (k *Keeper) beginMove() error {
-	stored, members := k.storedAddress(), k.own().GetMembers()
-	if stored != k.cfg.Address && voters(members) == 1 && find(members, k.cfg.Node).GetVoter() {
-		return &AddressError{Node: k.cfg.Node, Advertised: k.cfg.Address, Stored: stored}
+// gets an *AddressMismatchError for any mismatch.
+func (k *Manager) beginAddressChange() error {
+	stored, members := k.storedAddress(), k.localLogInfo().GetMembers()
+	if stored != k.cfg.Address && countVoters(members) == 1 && findMember(members, k.cfg.Node).GetVoter() {
+		return &AddressMismatchError{Node: k.cfg.Node, AdvertisedAddress: k.cfg.Address, StoredAddress: stored}
 	}
-	if k.record.Address != k.cfg.Address {
+	if k.diskIdentity.Address != k.cfg.Address {
 		if stored != "" {
-			k.formerAddress = k.record.Address
+			k.formerAddress = k.diskIdentity.Address
 		}
-		k.record.Address, k.record.OldAddress = k.cfg.Address, stored
+		k.diskIdentity.Address, k.diskIdentity.OldAddress = k.cfg.Address, stored
 	}
 	if stored == k.cfg.Address {
-		k.record.OldAddress = ""
+		k.diskIdentity.OldAddress = ""
 	}
-	k.formerAddress = cmp.Or(k.record.OldAddress, k.formerAddress)
-	if k.record.OldAddress != "" || stored != "" && stored != k.cfg.Address {
-		k.addressCheck = awaitingProbes
+	k.formerAddress = cmp.Or(k.diskIdentity.OldAddress, k.formerAddress)
+	if k.diskIdentity.OldAddress != "" || stored != "" && stored != k.cfg.Address {
+		k.addressCheck = addressAwaitingProbes
 	}
 	return nil
 }
 
 // FormerAddress returns the address at which this disk's original would be running if the disk were a
 // copy. It is empty unless the node has started at a new address, with or without `members set-address`.
-func (k *Keeper) FormerAddress() string { return k.formerAddress }
+func (k *Manager) FormerAddress() string { return k.formerAddress }
 
-// MayDialPeers reports whether the node may connect to its peers. Until then, it must call RecordProbes.
-func (k *Keeper) MayDialPeers() bool {
+// MayDialPeers reports whether the node may connect to its peers. Until then, it must call RecordAddressProbes.
+func (k *Manager) MayDialPeers() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.addressCheck != awaitingProbes
+	return k.addressCheck != addressAwaitingProbes
 }
 
-// RecordProbes advances the address check with the responses from the stored addresses of the voters and
+// RecordAddressProbes advances the address check with the responses from the stored addresses of the voters and
 // of this node.
-func (k *Keeper) RecordProbes(probed map[string]*lockstepv1.PeerHandshake) {
+func (k *Manager) RecordAddressProbes(probed map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	// For example, the node was added under a DNS name and advertises its IP address.
-	isAtStoredAddress := k.record.OldAddress == "" && probed[k.cfg.Node].GetProcessId() == k.process
+	isAtStoredAddress := k.diskIdentity.OldAddress == "" && probed[k.cfg.Node].GetProcessId() == k.processID
 	switch {
-	case k.addressCheck != awaitingProbes:
+	case k.addressCheck != addressAwaitingProbes:
 	case isAtStoredAddress, k.hasNewerLogWithAddress(probed):
 		k.addressCheck = addressConfirmed
 	case k.includesHalfOfVoters(probed):
-		k.addressCheck = awaitingAcceptance
+		k.addressCheck = addressAwaitingAcceptance
 	}
 }
 
-// confirmAddress reports whether the node's address allows it to join, given the introductions that it has
+// confirmAddress reports whether the node's address allows it to join, given the handshakes that it has
 // accepted. k.mu must be held.
-func (k *Keeper) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
+func (k *Manager) confirmAddress(accepted map[string]*lockstepv1.PeerHandshake) bool {
 	mutual := maps.Clone(accepted)
-	maps.DeleteFunc(mutual, func(_ string, intro *lockstepv1.PeerHandshake) bool {
-		return intro.GetReceiverDiskState().GetProcessId() != k.process
+	maps.DeleteFunc(mutual, func(_ string, hs *lockstepv1.PeerHandshake) bool {
+		return hs.GetReceiverDiskState().GetProcessId() != k.processID
 	})
-	if k.hasNewerLogWithAddress(accepted) || k.addressCheck == awaitingAcceptance && k.includesHalfOfVoters(mutual) {
+	if k.hasNewerLogWithAddress(accepted) || k.addressCheck == addressAwaitingAcceptance && k.includesHalfOfVoters(mutual) {
 		k.addressCheck = addressConfirmed
 	}
 	return k.addressCheck == addressConfirmed
 }
 
 // hasNewerLogWithAddress reports whether the advertised address was stored while this node was down.
-func (k *Keeper) hasNewerLogWithAddress(intros map[string]*lockstepv1.PeerHandshake) bool {
-	own := k.own()
-	for _, intro := range intros {
-		isNewer := intro.GetClusterId() == k.record.Cluster && compare(intro, own) > 0
-		if isNewer && find(intro.GetMembers(), k.cfg.Node).GetAddress() == k.cfg.Address {
+func (k *Manager) hasNewerLogWithAddress(handshakes map[string]*lockstepv1.PeerHandshake) bool {
+	own := k.localLogInfo()
+	for _, hs := range handshakes {
+		isNewer := hs.GetClusterId() == k.diskIdentity.ClusterID && compareLogs(hs, own) > 0
+		if isNewer && findMember(hs.GetMembers(), k.cfg.Node).GetAddress() == k.cfg.Address {
 			return true
 		}
 	}
 	return false
 }
 
-// includesHalfOfVoters reports whether intros covers at least half of the voters, not counting this node
+// includesHalfOfVoters reports whether handshakes covers at least half of the voters, not counting this node
 // or any that has moved.
-func (k *Keeper) includesHalfOfVoters(intros map[string]*lockstepv1.PeerHandshake) bool {
-	members, unmovedVoters := k.own().GetMembers(), 0
-	for node, intro := range intros {
-		if node != k.cfg.Node && intro.GetClusterId() == k.record.Cluster && find(members, node).GetVoter() && intro.GetOldAddress() == "" {
+func (k *Manager) includesHalfOfVoters(handshakes map[string]*lockstepv1.PeerHandshake) bool {
+	members, unmovedVoters := k.localLogInfo().GetMembers(), 0
+	for node, hs := range handshakes {
+		if node != k.cfg.Node && hs.GetClusterId() == k.diskIdentity.ClusterID && findMember(members, node).GetVoter() && hs.GetOldAddress() == "" {
 			unmovedVoters++
 		}
 	}
-	return 2*unmovedVoters >= voters(members)
+	return 2*unmovedVoters >= countVoters(members)
 }
 
-// unconfirmedAddress explains what a node with an unconfirmed address is waiting for.
-func (k *Keeper) unconfirmedAddress() *lockstepv1.Problem {
-	return notYet("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
+// unconfirmedAddressProblem explains what a node with an unconfirmed address is waiting for.
+func (k *Manager) unconfirmedAddressProblem() *lockstepv1.Problem {
+	return transientProblem("%[1]s advertises %[3]s but is stored as %[2]s, so its disk may be a copy; "+
 		"it is waiting for %[4]d of the other voters to accept it: if it is a copy or was left behind in a move, stop it; "+
 		"otherwise start the other voters, or set advertise to %[2]s; "+
 		"if the cluster has a quorum, you can also run `lockstep members set-address %[1]s %[3]s`; "+
 		"if it has none and its old addresses are gone for good, "+
 		"run `lockstepd recover` on one node only, and add the others with empty data directories (docs/operate/nodes.md)",
-		k.cfg.Node, cmp.Or(k.storedAddress(), k.record.OldAddress), k.cfg.Address, (voters(k.own().GetMembers())+1)/2)
+		k.cfg.Node, cmp.Or(k.storedAddress(), k.diskIdentity.OldAddress), k.cfg.Address, (countVoters(k.localLogInfo().GetMembers())+1)/2)
 }
 
-// finishMove clears the move once the cluster has committed another address. k.mu must be held.
-func (k *Keeper) finishMove() {
-	if k.record.OldAddress != "" && k.storedAddress() != k.record.OldAddress && k.settled() {
-		k.record.OldAddress = ""
-		save(k.deps.Raft, recordKey, k.record)
+// finishAddressChange clears the move once the cluster has committed another address. k.mu must be held.
+func (k *Manager) finishAddressChange() {
+	if k.diskIdentity.OldAddress != "" && k.storedAddress() != k.diskIdentity.OldAddress && k.hasLeaderAndStableConfig() {
+		k.diskIdentity.OldAddress = ""
+		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
 	}
 }
 
-func (k *Keeper) storedAddress() string { return find(k.own().GetMembers(), k.cfg.Node).GetAddress() }
+func (k *Manager) storedAddress() string {
+	return findMember(k.localLogInfo().GetMembers(), k.cfg.Node).GetAddress()
+}
 
-// MovedFrom returns the node's old address if the cluster has not stored the new one yet, or "".
-func (k *Keeper) MovedFrom() string {
+// PendingOldAddress returns the node's old address if the cluster has not stored the new one yet, or "".
+func (k *Manager) PendingOldAddress() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.record.OldAddress
+	return k.diskIdentity.OldAddress
 }
 
 // RequestedAddresses returns the pending address changes by member. The result may be stale, because a
 // node can withdraw its request after connecting.
-func (k *Keeper) RequestedAddresses() map[string]string {
+func (k *Manager) RequestedAddresses() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	requested := make(map[string]string)
 	for _, m := range k.deps.Raft.Members() {
-		switch intro := k.heard[m.Node]; {
-		case m.Node == k.cfg.Node && k.record.OldAddress == m.Address:
+		switch hs := k.lastHandshakes[m.Node]; {
+		case m.Node == k.cfg.Node && k.diskIdentity.OldAddress == m.Address:
 			requested[m.Node] = k.cfg.Address
-		case intro.GetOldAddress() == m.Address:
-			requested[m.Node] = intro.GetNewAddress()
+		case hs.GetOldAddress() == m.Address:
+			requested[m.Node] = hs.GetNewAddress()
 		}
 	}
 	return requested
 }
 
-// AddressRequests returns a channel that is signaled when a node connects and requests an address change.
-func (k *Keeper) AddressRequests() <-chan struct{} { return k.addressRequests }
+// AddressRequestCh returns a channel that is signaled when a node connects and requests an address change.
+func (k *Manager) AddressRequestCh() <-chan struct{} { return k.addressRequestCh }
 
-func (k *Keeper) noteAddressRequest(intro *lockstepv1.PeerHandshake) {
-	if intro.GetOldAddress() == "" {
+func (k *Manager) signalAddressRequest(hs *lockstepv1.PeerHandshake) {
+	if hs.GetOldAddress() == "" {
 		return
 	}
 	select {
-	case k.addressRequests <- struct{}{}:
+	case k.addressRequestCh <- struct{}{}:
 	default:
 	}
 }
 
-// Process returns the most recently accepted process ID for a node, or 0.
-func (k *Keeper) Process(node string) uint64 {
+// ProcessID returns the most recently accepted process ID for a node, or 0.
+func (k *Manager) ProcessID(node string) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if node == k.cfg.Node {
-		return k.process
+		return k.processID
 	}
-	return k.memories[node].ProcessID
+	return k.peerDisks[node].ProcessID
 }
 
-// MarkCopy permanently disables this data directory. It is called when the node that it was copied
-// from is still running at the old address. The returned error wraps ErrOutdated.
-func (k *Keeper) MarkCopy() error {
+// DisableCopiedDisk permanently disables this data directory. It is called when the node that it was copied
+// from is still running at the old address. The returned error wraps ErrDiskDisabled.
+func (k *Manager) DisableCopiedDisk() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.record.DisabledReason = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
+	k.diskIdentity.DisabledReason = fmt.Sprintf("this data directory is a copy, because %s was already running at %s: "+
 		"use the original, and delete the copy once the original is serving; "+
 		"if the original is gone, keep the copy and see docs/troubleshoot/disaster-recovery.md; "+
 		"to move a node, stop it before you copy its data; to test with real data, use `lockstepd backup restore FILE --rehearse DIR`",
 		k.cfg.Node, k.formerAddress)
-	save(k.deps.Raft, recordKey, k.record)
-	return k.record.outdatedError()
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	return k.diskIdentity.outdatedError()
 }

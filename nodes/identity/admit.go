@@ -7,98 +7,98 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// Admit checks a peer's introduction and returns nil if the connection can be used.
-func (k *Keeper) Admit(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+// AdmitPeer checks a peer's handshake and returns nil if the connection can be used.
+func (k *Manager) AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.belongs() {
-		k.heard[node] = intro // needed for bootstrap
+	if !k.belongsToCluster() {
+		k.lastHandshakes[node] = hs // needed for bootstrap
 	}
-	about, problem := k.judge(node, intro)
+	faultyNode, problem := k.checkPeer(node, hs)
 	if problem == nil {
-		about, problem = node, k.remember(node, intro)
+		faultyNode, problem = node, k.recordPeer(node, hs)
 	}
-	k.agreed[node] = problem == nil
+	k.acceptedPeers[node] = problem == nil
 	if problem == nil {
-		k.heard[node], k.expelled = intro, nil
-		k.noteAddressRequest(intro)
-		if k.ready {
-			k.checkRollback(node, intro.GetReceiverDiskState())
+		k.lastHandshakes[node], k.reportedRemovalReason = hs, nil
+		k.signalAddressRequest(hs)
+		if k.hasJoined {
+			k.haltIfRolledBack(node, hs.GetReceiverDiskState())
 		}
 	}
 	switch {
-	case problem != nil && (k.ready || about == node):
-		k.rejected(node, problem)
+	case problem != nil && (k.hasJoined || faultyNode == node):
+		k.logPeerRejection(node, problem)
 	case problem != nil:
-		k.wait(problem)
-	case !k.ready:
-		problem = k.returned()
-		k.wait(problem)
+		k.setJoinWaitReason(problem)
+	case !k.hasJoined:
+		problem = k.tryRejoin()
+		k.setJoinWaitReason(problem)
 	}
 	return problem
 }
 
-// judge checks that the peer and this node can be members of the same cluster. If not, it returns the
+// checkPeer checks that the peer and this node can be members of the same cluster. If not, it returns the
 // node at fault and the problem. k.mu must be held.
-func (k *Keeper) judge(node string, intro *lockstepv1.PeerHandshake) (about string, _ *lockstepv1.Problem) {
-	theirs, mine := intro.GetClusterId(), k.record.Cluster
+func (k *Manager) checkPeer(node string, hs *lockstepv1.PeerHandshake) (faultyNode string, _ *lockstepv1.Problem) {
+	theirs, mine := hs.GetClusterId(), k.diskIdentity.ClusterID
 	switch {
-	case !k.belongs():
-		return k.cfg.Node, k.join(node, intro)
-	case theirs == "", theirs == mine && intro.GetLastIndex() == 0:
-		return node, k.checkEmptyPeer(node, intro)
+	case !k.belongsToCluster():
+		return k.cfg.Node, k.tryJoinCluster(node, hs)
+	case theirs == "", theirs == mine && hs.GetLastIndex() == 0:
+		return node, k.checkEmptyPeer(node, hs)
 	case theirs == mine:
-		return k.returning(node, intro)
+		return k.checkPeerWithData(node, hs)
 	default:
-		k.yield(node, intro)
-		if k.settled() && !intro.GetQuorumUncertain() { // a node that missed a restore has no leader, so it cannot grant locks
-			k.deps.SplitBrain.Rival(node, intro)
+		k.haltIfSuperseded(node, hs)
+		if k.hasLeaderAndStableConfig() && !hs.GetQuorumUncertain() { // a node that missed a restore has no leader, so it cannot grant locks
+			k.deps.SplitBrain.RecordRivalCluster(node, hs)
 		}
-		return k.cfg.Node, k.foreign(node, intro)
+		return k.cfg.Node, k.foreignClusterProblem(node, hs)
 	}
 }
 
-// returning checks a peer that already has data from this cluster. The peer must be a member. If the
+// checkPeerWithData checks a peer that already has data from this cluster. The peer must be a member. If the
 // two nodes disagree about a disk ID, the newer configuration wins.
-func (k *Keeper) returning(node string, intro *lockstepv1.PeerHandshake) (about string, _ *lockstepv1.Problem) {
-	newer, members := compare(intro, k.own()), k.roster()
+func (k *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) (faultyNode string, _ *lockstepv1.Problem) {
+	newer, members := compareLogs(hs, k.localLogInfo()), k.knownMembers()
 	switch {
-	case find(members, node) == nil && newer > 0 && find(intro.GetMembers(), node) != nil:
-		return node, k.unknown(node)
-	case find(members, node) == nil:
+	case findMember(members, node) == nil && newer > 0 && findMember(hs.GetMembers(), node) != nil:
+		return node, k.unconfirmedPeerProblem(node)
+	case findMember(members, node) == nil:
 		testprobe.Reached(testprobe.IdentityExpelled)
-		return node, expelled(node, k.cfg.Cluster)
-	case newer < 0 && !mayHave(members, node, intro.GetDiskId()):
-		return node, replaced(node, k.cfg.Cluster)
-	case newer >= 0 && !intro.GetQuorumUncertain() && find(intro.GetMembers(), k.cfg.Node) == nil:
-		why := expelled(k.cfg.Node, k.cfg.Cluster)
-		k.expelled = errorOf(why)
-		return k.cfg.Node, why
-	case find(intro.GetMembers(), k.cfg.Node) == nil: // the peer's configuration is older or uncommitted
-	case newer > 0 && !mayHave(intro.GetMembers(), k.cfg.Node, k.record.Disk):
+		return node, removedMemberProblem(node, k.cfg.Cluster)
+	case newer < 0 && !allowsDisk(members, node, hs.GetDiskId()):
+		return node, replacedDiskProblem(node, k.cfg.Cluster)
+	case newer >= 0 && !hs.GetQuorumUncertain() && findMember(hs.GetMembers(), k.cfg.Node) == nil:
+		reason := removedMemberProblem(k.cfg.Node, k.cfg.Cluster)
+		k.reportedRemovalReason = errorOf(reason)
+		return k.cfg.Node, reason
+	case findMember(hs.GetMembers(), k.cfg.Node) == nil: // the peer's configuration is older or uncommitted
+	case newer > 0 && !allowsDisk(hs.GetMembers(), k.cfg.Node, k.diskIdentity.DiskID):
 		if k.deps.Raft.LastIndex() == 0 {
-			return k.cfg.Node, notYet("%s has joined cluster %q with a new disk, but %s has not seen it yet", k.cfg.Node, k.cfg.Cluster, node)
+			return k.cfg.Node, transientProblem("%s has joined cluster %q with a new disk, but %s has not seen it yet", k.cfg.Node, k.cfg.Cluster, node)
 		}
-		return k.cfg.Node, replaced(k.cfg.Node, k.cfg.Cluster)
+		return k.cfg.Node, replacedDiskProblem(k.cfg.Node, k.cfg.Cluster)
 	}
 	return "", nil
 }
 
 // checkEmptyPeer checks a peer with an empty disk, which can join only if the configuration lists it.
-func (k *Keeper) checkEmptyPeer(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	members := k.roster()
+func (k *Manager) checkEmptyPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	members := k.knownMembers()
 	if len(members) == 0 {
-		return notYet("%s has only just joined and has not received the member list yet", k.cfg.Node)
+		return transientProblem("%s has only just joined and has not received the member list yet", k.cfg.Node)
 	}
-	if rejected := k.checkEmptyDisk(node, intro.GetDiskId(), members); rejected != nil || k.ahead == nil && k.deps.Raft.IsMembershipCommitted() {
+	if rejected := k.checkEmptyDisk(node, hs.GetDiskId(), members); rejected != nil || k.learnedConfig == nil && k.deps.Raft.IsMembershipCommitted() {
 		return rejected
 	}
-	return notYet("%s is waiting for the latest membership change to commit", k.cfg.Node)
+	return transientProblem("%s is waiting for the latest membership change to commit", k.cfg.Node)
 }
 
 // checkEmptyDisk returns a problem unless a node with an empty disk is allowed to join these members.
 // A voter with no recorded disk ID is rejected, because it may have voted using another disk.
-func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
+func (k *Manager) checkEmptyDisk(node, disk string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	for _, m := range members {
 		switch {
 		case m.GetNode() != node:
@@ -107,32 +107,32 @@ func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.Handsha
 			return nil
 		}
 		testprobe.Reached(testprobe.IdentityWiped)
-		return wiped(node, k.cfg.Cluster)
+		return wipedDiskProblem(node, k.cfg.Cluster)
 	}
-	return notAMember(node, k.cfg.Cluster, members)
+	return nonMemberProblem(node, k.cfg.Cluster, members)
 }
 
-// join handles an introduction while this node does not belong to a cluster yet.
-func (k *Keeper) join(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	if intro.GetClusterId() == "" || intro.GetBootstrapping() {
-		return k.form()
+// tryJoinCluster handles a handshake while this node does not belong to a cluster yet.
+func (k *Manager) tryJoinCluster(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	if hs.GetClusterId() == "" || hs.GetBootstrapping() {
+		return k.continueBootstrap()
 	}
-	if k.record.Cluster != "" {
-		if intro.GetClusterId() != k.record.Cluster ||
-			!slices.ContainsFunc(k.record.InitialMembers, func(m member) bool { return m.Node == node }) {
-			return k.foreign(node, intro)
+	if k.diskIdentity.ClusterID != "" {
+		if hs.GetClusterId() != k.diskIdentity.ClusterID ||
+			!slices.ContainsFunc(k.diskIdentity.InitialMembers, func(m initialMember) bool { return m.Node == node }) {
+			return k.foreignClusterProblem(node, hs)
 		}
-		return k.bootstrap() // the other members have finished bootstrapping
+		return k.bootstrapRaft() // the other members have finished bootstrapping
 	}
-	if rejected := k.checkInvitation(node, intro); rejected != nil {
+	if rejected := k.checkCanJoinVia(node, hs); rejected != nil {
 		return rejected
 	}
-	if k.ahead == nil || k.ahead.cluster != intro.GetClusterId() || find(k.ahead.members, node) == nil {
-		return notYet("%s will join cluster %q once a majority of voters confirms the invitation from %s", k.cfg.Node, k.cfg.Cluster, node)
+	if k.learnedConfig == nil || k.learnedConfig.clusterID != hs.GetClusterId() || findMember(k.learnedConfig.members, node) == nil {
+		return transientProblem("%s will join cluster %q once a majority of voters confirms the invitation from %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
 	testprobe.Reached(testprobe.IdentityJoined)
-	k.record.Cluster = intro.GetClusterId()
-	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Logger.Info("joining cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "through", node)
+	k.diskIdentity.ClusterID = hs.GetClusterId()
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	k.deps.Logger.Info("joining cluster", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID, "through", node)
 	return nil
 }

@@ -8,22 +8,22 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// ErrOutdated is returned by Open, or passed to Halt, when the disk is found to be a stale copy.
-var ErrOutdated = errors.New("identity: this data directory can no longer be used")
+// ErrDiskDisabled is returned by Open, or passed to Halt, when the disk is found to be a stale copy.
+var ErrDiskDisabled = errors.New("identity: this data directory can no longer be used")
 
-// ErrRolledBack is the ErrOutdated for a disk that is missing data that the node has acknowledged.
-var ErrRolledBack = fmt.Errorf("%w", ErrOutdated)
+// ErrRolledBack is the ErrDiskDisabled for a disk that is missing data that the node has acknowledged.
+var ErrRolledBack = fmt.Errorf("%w", ErrDiskDisabled)
 
-// ErrDiskRejected is wrapped by NotReadyReason and LeftOut if this node's disk is empty, replaced or an old copy.
+// ErrDiskRejected is wrapped by NotReadyReason and RemovalReason if this node's disk is empty, replaced or an old copy.
 var ErrDiskRejected = errors.New("identity: the cluster does not accept this disk")
 
-// AddressError is returned by Open if the only voter advertises an address that its log does not have.
-type AddressError struct{ Node, Advertised, Stored string }
+// AddressMismatchError is returned by Open if the only voter advertises an address that its log does not have.
+type AddressMismatchError struct{ Node, AdvertisedAddress, StoredAddress string }
 
-func (e *AddressError) Error() string {
+func (e *AddressMismatchError) Error() string {
 	return fmt.Sprintf("%[1]s advertises %[2]s, but the cluster's only voter is stored as %[3]s, so this data directory may be a copy: "+
 		"if %[1]s has run from another directory, use that one; otherwise set advertise to %[3]s, which `lockstep members set-address` "+
-		"can then change; for a snapshot of a cluster that has stopped for good, run `lockstepd recover`", e.Node, e.Advertised, e.Stored)
+		"can then change; for a snapshot of a cluster that has stopped for good, run `lockstepd recover`", e.Node, e.AdvertisedAddress, e.StoredAddress)
 }
 
 // errNoIdentity is returned by Open for a disk with a log but no identity. Every disk gets its identity before its first entry.
@@ -45,10 +45,10 @@ func errorOf(p *lockstepv1.Problem) error {
 	return errors.New(p.GetDetail())
 }
 
-// outdatedError returns the ErrOutdated for a disk that has been disabled.
-func (r record) outdatedError() error {
+// outdatedError returns the ErrDiskDisabled for a disk that has been disabled.
+func (r diskIdentity) outdatedError() error {
 	if r.RolledBack {
 		return detailedError{ErrRolledBack, r.DisabledReason}
 	}
-	return detailedError{ErrOutdated, r.DisabledReason}
+	return detailedError{ErrDiskDisabled, r.DisabledReason}
 }

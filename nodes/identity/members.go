@@ -13,145 +13,145 @@ import (
 // a member, because that peer could then overwrite its log. Instead, it confirms the claim with the
 // other voters in the peer's configuration. See nodes/DESIGN.md for the safety argument.
 
-// newerConfig is a cluster configuration that was learned from peers and is not in this node's log yet.
-type newerConfig struct {
-	cluster string
-	members []*lockstepv1.HandshakeMember
-	// end is the oldest log position among the voters that confirmed the configuration. Once our log
+// learnedConfig is a cluster configuration that was learned from peers and is not in this node's log yet.
+type learnedConfig struct {
+	clusterID string
+	members   []*lockstepv1.HandshakeMember
+	// oldestConfirmingLog is the oldest log position among the voters that confirmed the configuration. Once our log
 	// reaches it, our log contains the configuration too.
-	end *lockstepv1.PeerHandshake
-	// alone is set if only one voter confirmed the configuration. That is only sufficient if this node's disk is empty.
-	alone bool
+	oldestConfirmingLog *lockstepv1.PeerHandshake
+	// hasSingleWitness is set if only one voter confirmed the configuration. That is only sufficient if this node's disk is empty.
+	hasSingleWitness bool
 }
 
-// roster returns the known members. While a membership change is uncommitted, it also includes the
+// knownMembers returns the known members. While a membership change is uncommitted, it also includes the
 // previous members, whose votes may still be needed. k.mu must be held.
-func (k *Keeper) roster() []*lockstepv1.HandshakeMember {
-	own := k.own()
-	if k.ahead != nil && compare(own, k.ahead.end) < 0 {
-		return k.ahead.members
+func (k *Manager) knownMembers() []*lockstepv1.HandshakeMember {
+	own := k.localLogInfo()
+	if k.learnedConfig != nil && compareLogs(own, k.learnedConfig.oldestConfirmingLog) < 0 {
+		return k.learnedConfig.members
 	}
-	k.ahead = nil
+	k.learnedConfig = nil
 	members := own.GetMembers()
-	for _, m := range listed(k.deps.Raft.CommittedMembers()) {
-		if find(members, m.GetNode()) == nil {
+	for _, m := range toHandshakeMembers(k.deps.Raft.CommittedMembers()) {
+		if findMember(members, m.GetNode()) == nil {
 			members = append(members, m)
 		}
 	}
 	return members
 }
 
-// NonMember reports whether a node is known not to be a member of this node's cluster.
-func (k *Keeper) NonMember(node string) bool {
+// IsNonMember reports whether a node is known not to be a member of this node's cluster.
+func (k *Manager) IsNonMember(node string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.belongs() && find(k.roster(), node) == nil
+	return k.belongsToCluster() && findMember(k.knownMembers(), node) == nil
 }
 
-// LeftOut returns an error if this node is no longer a member.
-func (k *Keeper) LeftOut() error {
+// RemovalReason returns an error if this node is no longer a member.
+func (k *Manager) RemovalReason() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.leftOut()
+	return k.removalReasonLocked()
 }
 
-// leftOut implements LeftOut. k.mu must be held.
-func (k *Keeper) leftOut() error {
+// removalReasonLocked implements RemovalReason. k.mu must be held.
+func (k *Manager) removalReasonLocked() error {
 	if leader, _ := k.deps.Raft.Leader(); leader != "" {
 		return nil
 	}
-	if members := k.roster(); len(members) > 0 && find(members, k.cfg.Node) == nil {
-		return errorOf(expelled(k.cfg.Node, k.cfg.Cluster))
+	if members := k.knownMembers(); len(members) > 0 && findMember(members, k.cfg.Node) == nil {
+		return errorOf(removedMemberProblem(k.cfg.Node, k.cfg.Cluster))
 	}
-	return k.expelled
+	return k.reportedRemovalReason
 }
 
-// Relays reports whether the leader can accept requests relayed by node. A relaying node is trusted to
+// MayRelay reports whether the leader can accept requests relayed by node. A relaying node is trusted to
 // report the client's principal, so it must be in the committed configuration.
-func (k *Keeper) Relays(node string) bool {
-	is := func(m raftwire.Server) bool { return m.Node == node }
-	return slices.ContainsFunc(k.deps.Raft.Members(), is) && slices.ContainsFunc(k.deps.Raft.CommittedMembers(), is)
+func (k *Manager) MayRelay(node string) bool {
+	isNode := func(m raftwire.Server) bool { return m.Node == node }
+	return slices.ContainsFunc(k.deps.Raft.Members(), isNode) && slices.ContainsFunc(k.deps.Raft.CommittedMembers(), isNode)
 }
 
-// Witnesses returns the nodes and addresses to contact in order to verify a peer's member list. It
+// MembershipWitnesses returns the nodes and addresses to contact in order to verify a peer's member list. It
 // returns nil if no verification is needed.
-func (k *Keeper) Witnesses(node string, intro *lockstepv1.PeerHandshake) map[string]string {
+func (k *Manager) MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	members, known := intro.GetMembers(), k.roster()
-	joins := k.record.Cluster == "" && intro.GetClusterId() != "" && !intro.GetBootstrapping()
+	members, known := hs.GetMembers(), k.knownMembers()
+	joins := k.diskIdentity.ClusterID == "" && hs.GetClusterId() != "" && !hs.GetBootstrapping()
 	switch {
-	case !joins && (!k.belongs() || intro.GetClusterId() != k.record.Cluster),
-		compare(intro, k.own()) <= 0, find(members, node) == nil, !mayHave(members, k.cfg.Node, k.record.Disk),
-		sameMembers(members, known) && (k.ahead == nil || k.ahead.cluster == intro.GetClusterId()),
+	case !joins && (!k.belongsToCluster() || hs.GetClusterId() != k.diskIdentity.ClusterID),
+		compareLogs(hs, k.localLogInfo()) <= 0, findMember(members, node) == nil, !allowsDisk(members, k.cfg.Node, k.diskIdentity.DiskID),
+		sameMembers(members, known) && (k.learnedConfig == nil || k.learnedConfig.clusterID == hs.GetClusterId()),
 		// A node that has joined will receive the change through Raft.
-		k.ready && find(known, node) != nil && (k.ahead == nil || !k.ahead.alone):
+		k.hasJoined && findMember(known, node) != nil && (k.learnedConfig == nil || !k.learnedConfig.hasSingleWitness):
 		return nil
 	}
-	ask := make(map[string]string)
-	for _, m := range slices.Concat(k.own().GetMembers(), members) {
-		if m.GetVoter() && m.GetNode() != node && m.GetNode() != k.cfg.Node && len(ask) < maxWitnesses {
-			ask[m.GetNode()] = m.GetAddress()
+	addresses := make(map[string]string)
+	for _, m := range slices.Concat(k.localLogInfo().GetMembers(), members) {
+		if m.GetVoter() && m.GetNode() != node && m.GetNode() != k.cfg.Node && len(addresses) < maxWitnesses {
+			addresses[m.GetNode()] = m.GetAddress()
 		}
 	}
-	return ask
+	return addresses
 }
 
 // maxWitnesses limits the number of connections that an unknown peer can trigger. It is larger than
 // any real cluster.
 const maxWitnesses = 32
 
-// Confirm adopts a peer's member list if enough of the nodes returned by Witnesses agree that the peer
+// ConfirmMembership adopts a peer's member list if enough of the nodes returned by MembershipWitnesses agree that the peer
 // is a member. Together with the peer and this node, they must form a majority of the voters in the
 // new list. If the peer is not in our own list, a majority of the voters in that list is also
 // sufficient. A node that has data never adopts a list based on the peer's claim alone.
-func (k *Keeper) Confirm(node string, intro *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
+func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	own, next := k.own(), newerConfig{cluster: intro.GetClusterId(), members: intro.GetMembers(), end: intro}
-	agree := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
+	own, next := k.localLogInfo(), learnedConfig{clusterID: hs.GetClusterId(), members: hs.GetMembers(), oldestConfirmingLog: hs}
+	countConfirmations := func(members []*lockstepv1.HandshakeMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
-			heard := witnesses[m.GetNode()]
+			response := witnesses[m.GetNode()]
 			if m.GetNode() == node {
-				heard = intro
+				response = hs
 			}
 			switch {
-			case find(members[:i], m.GetNode()) != nil:
+			case findMember(members[:i], m.GetNode()) != nil:
 				return 0, 0, false // invalid configuration: duplicate node
 			case !m.GetVoter():
 				continue
 			case m.GetNode() == k.cfg.Node:
 				itself = 1
-			case heard.GetClusterId() == next.cluster && mayHave(heard.GetMembers(), node, intro.GetDiskId()) && compare(heard, own) > 0:
+			case response.GetClusterId() == next.clusterID && allowsDisk(response.GetMembers(), node, hs.GetDiskId()) && compareLogs(response, own) > 0:
 				others++
-				if compare(heard, next.end) < 0 {
-					next.end = heard
+				if compareLogs(response, next.oldestConfirmingLog) < 0 {
+					next.oldestConfirmingLog = response
 				}
 			}
 			voters++
 		}
 		return others, voters, others > 0 && 2*(others+itself) > voters
 	}
-	_, _, vouched := agree(own.GetMembers())
-	if !vouched || find(own.GetMembers(), node) != nil { // a known peer may have been removed, so it cannot vouch for itself
-		others, voters, enough := agree(intro.GetMembers())
-		next.alone = others == 1
-		if !enough || next.alone && (own.GetLastIndex() > 0 || voters > 1) {
+	_, _, confirmedByOwnVoters := countConfirmations(own.GetMembers())
+	if !confirmedByOwnVoters || findMember(own.GetMembers(), node) != nil { // a known peer may have been removed, so it cannot vouch for itself
+		others, voters, enough := countConfirmations(hs.GetMembers())
+		next.hasSingleWitness = others == 1
+		if !enough || next.hasSingleWitness && (own.GetLastIndex() > 0 || voters > 1) {
 			return
 		}
 	}
-	old, joins := k.ahead, k.record.Cluster == ""
-	if old == nil || old.alone && !next.alone || old.alone == next.alone && (joins || compare(next.end, old.end) > 0) {
-		k.ahead = &next
-		if !next.alone {
+	old, joins := k.learnedConfig, k.diskIdentity.ClusterID == ""
+	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestConfirmingLog, old.oldestConfirmingLog) > 0) {
+		k.learnedConfig = &next
+		if !next.hasSingleWitness {
 			testprobe.Reached(testprobe.IdentityLearned)
-			k.deps.Logger.Info("membership changed while this node was offline", "members", names(next.members))
+			k.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
 		}
 	}
 }
 
-func find(members []*lockstepv1.HandshakeMember, node string) *lockstepv1.HandshakeMember {
+func findMember(members []*lockstepv1.HandshakeMember, node string) *lockstepv1.HandshakeMember {
 	if i := slices.IndexFunc(members, func(m *lockstepv1.HandshakeMember) bool { return m.GetNode() == node }); i >= 0 {
 		return members[i]
 	}
@@ -166,9 +166,9 @@ func sameMembers(a, b []*lockstepv1.HandshakeMember) bool {
 	})
 }
 
-// mayHave reports whether members allows node to use the given disk. members must be newer than the
+// allowsDisk reports whether members allows node to use the given disk. members must be newer than the
 // configuration on that disk.
-func mayHave(members []*lockstepv1.HandshakeMember, node, disk string) bool {
-	m := find(members, node)
+func allowsDisk(members []*lockstepv1.HandshakeMember, node, disk string) bool {
+	m := findMember(members, node)
 	return m != nil && (m.GetDiskId() == "" || m.GetDiskId() == disk)
 }

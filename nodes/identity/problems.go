@@ -9,45 +9,44 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// pending is the error code for transient problems.
-const pending = lockstepv1.Code_CODE_NO_LEADER
+const codeTransient = lockstepv1.Code_CODE_NO_LEADER
 
-func notYet(format string, args ...any) *lockstepv1.Problem {
-	return &lockstepv1.Problem{Code: pending, Detail: fmt.Sprintf(format, args...)}
+func transientProblem(format string, args ...any) *lockstepv1.Problem {
+	return &lockstepv1.Problem{Code: codeTransient, Detail: fmt.Sprintf(format, args...)}
 }
 
-func problem(format string, args ...any) *lockstepv1.Problem {
+func noMemberProblem(format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: fmt.Sprintf(format, args...)}
 }
 
 // diskProblem is a problem that requires the node's latest disk or a member replacement.
 func diskProblem(format string, args ...any) *lockstepv1.Problem {
-	p := problem(format, args...)
+	p := noMemberProblem(format, args...)
 	p.DiskRejected = true
 	return p
 }
 
 // outdatedProblem reports why this disk has been disabled.
-func (r record) outdatedProblem() *lockstepv1.Problem {
+func (r diskIdentity) outdatedProblem() *lockstepv1.Problem {
 	if r.RolledBack {
 		return diskProblem("%s", r.DisabledReason)
 	}
-	return problem("%s", r.DisabledReason)
+	return noMemberProblem("%s", r.DisabledReason)
 }
 
-// awaitingInit reports that the node has no data and has not heard from any cluster.
-func awaitingInit(node, cluster string) *lockstepv1.Problem {
-	return notYet("%s has an empty data directory and is waiting for cluster %q: if the cluster is new, run `lockstep init` once; "+
+// awaitingInitProblem reports that the node has no data and has not heard from any cluster.
+func awaitingInitProblem(node, cluster string) *lockstepv1.Problem {
+	return transientProblem("%s has an empty data directory and is waiting for cluster %q: if the cluster is new, run `lockstep init` once; "+
 		"otherwise mount the data volume, start the other nodes, or restore a backup", node, cluster)
 }
 
-// clusterExists rejects a request to create a cluster.
-func clusterExists(cluster, node string) *lockstepv1.Problem {
-	return problem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
+// clusterExistsProblem rejects a request to create a cluster.
+func clusterExistsProblem(cluster, node string) *lockstepv1.Problem {
+	return noMemberProblem("cluster %q already exists on %s; see `lockstep status`", cluster, node)
 }
 
-// wiped reports that the cluster has a different disk ID on record for the node.
-func wiped(node, cluster string) *lockstepv1.Problem {
+// wipedDiskProblem reports that the cluster has a different disk ID on record for the node.
+func wipedDiskProblem(node, cluster string) *lockstepv1.Problem {
 	return diskProblem("%s has an empty disk, but cluster %q expects its previous disk, "+
 		"which is not mounted or was lost, wiped or replaced: "+
 		"restart the node with that disk; if the disk is lost and the other nodes have a quorum, run `lockstep members replace %s`; "+
@@ -56,39 +55,39 @@ func wiped(node, cluster string) *lockstepv1.Problem {
 		node, cluster, node, node)
 }
 
-// copied reports that the disk is a stale copy and is missing acknowledged data.
-func copied(node string) string {
+// staleDiskMessage reports that the disk is a stale copy and is missing acknowledged data.
+func staleDiskMessage(node string) string {
 	return fmt.Sprintf("the disk on %[1]s is missing data that the node has acknowledged: "+
 		"either it is an old copy, or a clone of the node has been started: %[2]s", node, raftwire.ReplaceDiskAdvice(node))
 }
 
-// replaced reports that the node is using a disk that has since been replaced.
-func replaced(node, cluster string) *lockstepv1.Problem {
+// replacedDiskProblem reports that the node is using a disk that has since been replaced.
+func replacedDiskProblem(node, cluster string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityReplaced)
 	return diskProblem("%s is using a disk that has been replaced in cluster %q: restart it with its most recent data directory; "+
 		"if that directory is lost, and %s", node, cluster, raftwire.ReplaceDiskAdvice(node))
 }
 
-// expelled reports that the node has data from the cluster but is not a member.
-func expelled(node, cluster string) *lockstepv1.Problem {
-	return problem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
+// removedMemberProblem reports that the node has data from the cluster but is not a member.
+func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
+	return noMemberProblem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
 		node, cluster, node)
 }
 
-// unknown reports that a peer's claim to be a member has not been confirmed yet.
-func (k *Keeper) unknown(node string) *lockstepv1.Problem {
+// unconfirmedPeerProblem reports that a peer's claim to be a member has not been confirmed yet.
+func (k *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityUnknown)
-	return notYet("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", k.cfg.Node, node)
+	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", k.cfg.Node, node)
 }
 
-// notAMember reports that the cluster is running and does not list the node as a member.
-func notAMember(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
+// nonMemberProblem reports that the cluster is running and does not list the node as a member.
+func nonMemberProblem(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityNonMember)
-	return problem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
-		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, names(members), node)
+	return noMemberProblem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
+		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, formatMemberNames(members), node)
 }
 
-func names(members []*lockstepv1.HandshakeMember) string {
+func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 	var all []string
 	for _, m := range members {
 		all = append(all, m.GetNode())
@@ -96,11 +95,11 @@ func names(members []*lockstepv1.HandshakeMember) string {
 	return strings.Join(all, ", ")
 }
 
-// foreign reports that the two disks belong to different clusters.
-func (k *Keeper) foreign(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+// foreignClusterProblem reports that the two disks belong to different clusters.
+func (k *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
 	testprobe.Reached(testprobe.IdentityForeign)
-	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
+	return noMemberProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one must start with empty data directories",
-		k.cfg.Node, node, k.cfg.Cluster, k.record.Cluster, intro.GetClusterId())
+		k.cfg.Node, node, k.cfg.Cluster, k.diskIdentity.ClusterID, hs.GetClusterId())
 }

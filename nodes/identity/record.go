@@ -15,19 +15,18 @@ import (
 
 // Keys under which a node stores its identity next to Raft's state.
 const (
-	recordKey   = "identity"
-	memoriesKey = "memories"
+	diskIdentityKey = "identity"
+	peerDisksKey    = "memories"
 )
 
-// record is the stored identity of a disk.
-type record struct {
-	// Disk is a random ID assigned when the disk is initialized.
-	Disk string `json:"disk"`
-	// Cluster is the ID of the cluster that the disk belongs to. It is empty until the disk joins
+type diskIdentity struct {
+	// DiskID is a random ID assigned when the disk is initialized.
+	DiskID string `json:"disk"`
+	// ClusterID is the ID of the cluster that the disk belongs to. It is empty until the disk joins
 	// or forms a cluster, and never changes afterwards.
-	Cluster string `json:"cluster,omitempty"`
+	ClusterID string `json:"cluster,omitempty"`
 	// InitialMembers lists the cluster's initial members. It is empty on nodes that were added later.
-	InitialMembers []member `json:"initial_members,omitempty"`
+	InitialMembers []initialMember `json:"initial_members,omitempty"`
 	// StartCount counts how many times the node has started from this disk and then contacted a peer. Silent
 	// is true until the current process contacts a peer. Starts without any contact are not counted, so
 	// that a stale copy cannot catch up with the original's count by restarting in isolation.
@@ -37,7 +36,7 @@ type record struct {
 	// to 0 once reached.
 	RestoreQuorum int `json:"restore_quorum,omitempty"`
 	// Recovery is set if the cluster was recovered from this disk alone.
-	Recovery *Recovery `json:"recovery,omitempty"`
+	Recovery *SingleNodeRecovery `json:"recovery,omitempty"`
 	// DisabledReason, if set, is the reason this disk was permanently disabled.
 	DisabledReason string `json:"disabled_reason,omitempty"`
 	// RolledBack is set along with Outdated if the disk is missing acknowledged data.
@@ -48,15 +47,15 @@ type record struct {
 	OldAddress string `json:"old_address,omitempty"`
 }
 
-type member struct {
+type initialMember struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	Disk    string `json:"disk"`
+	DiskID  string `json:"disk"`
 }
 
-// memory is the last known state of a peer's disk. Start, Term and Index never decrease on an intact disk.
-type memory struct {
-	Disk       string `json:"disk"`
+// peerDiskState is the last known state of a peer's disk. Start, Term and Index never decrease on an intact disk.
+type peerDiskState struct {
+	DiskID     string `json:"disk"`
 	StartCount uint64 `json:"start_count"`
 	ProcessID  uint64 `json:"process_id"`
 	Term       uint64 `json:"term"`
@@ -67,23 +66,23 @@ type memory struct {
 // randomID returns 128 random bits in hexadecimal.
 func randomID(r *rand.Rand) string { return fmt.Sprintf("%016x%016x", r.Uint64(), r.Uint64()) }
 
-// clusterID derives a cluster ID from the name, epoch and initial members. It is unique because the
+// deriveClusterID derives a cluster ID from the name, epoch and initial members. It is unique because the
 // members' disk IDs are random.
-func clusterID(name string, epoch uint64, charter []member) string {
-	agreed, err := json.Marshal(struct {
+func deriveClusterID(name string, epoch uint64, charter []initialMember) string {
+	encoded, err := json.Marshal(struct {
 		Name    string
 		Epoch   uint64
-		Members []member
+		Members []initialMember
 	}{name, epoch, charter})
 	if err != nil {
 		panic(err) // encoding strings and numbers cannot fail
 	}
-	sum := sha256.Sum256(agreed)
+	sum := sha256.Sum256(encoded)
 	return hex.EncodeToString(sum[:16])
 }
 
-// load reads a stored value into v, and reports whether the key exists.
-func load(raft Raft, key string, v any) (bool, error) {
+// loadJSON reads a stored value into v, and reports whether the key exists.
+func loadJSON(raft Raft, key string, v any) (bool, error) {
 	data, err := raft.LoadLocal(key)
 	if err != nil || data == nil {
 		return false, err
@@ -94,7 +93,7 @@ func load(raft Raft, key string, v any) (bool, error) {
 	return true, nil
 }
 
-func save(raft Raft, key string, v any) {
+func saveJSON(raft Raft, key string, v any) {
 	data, err := json.Marshal(v)
 	if err != nil {
 		panic(err) // encoding strings and numbers cannot fail
@@ -102,21 +101,20 @@ func save(raft Raft, key string, v any) {
 	raft.SaveLocal(key, data)
 }
 
-// servers returns the initial Raft configuration.
-func (r record) servers() []raftwire.Server {
+func (r diskIdentity) initialServers() []raftwire.Server {
 	var servers []raftwire.Server
 	for _, m := range r.InitialMembers {
-		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.Disk, Voter: true})
+		servers = append(servers, raftwire.Server{Node: m.Node, Address: m.Address, DiskID: m.DiskID, Voter: true})
 	}
 	return servers
 }
 
 // sortedMembers converts list to a sorted slice of members with no disk IDs.
-func sortedMembers(list map[string]string) []member {
-	var members []member
+func sortedMembers(list map[string]string) []initialMember {
+	var members []initialMember
 	for node, address := range maps.All(list) {
-		members = append(members, member{Node: node, Address: address})
+		members = append(members, initialMember{Node: node, Address: address})
 	}
-	slices.SortFunc(members, func(a, b member) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(members, func(a, b initialMember) int { return cmp.Compare(a.Node, b.Node) })
 	return members
 }

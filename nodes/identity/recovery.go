@@ -12,14 +12,14 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// Recovery describes a cluster that was recovered from a single node after a majority of the disks were lost.
+// SingleNodeRecovery describes a cluster that was recovered from a single node after a majority of the disks were lost.
 //
 // If an operator recovers several nodes by mistake, each becomes a separate cluster. To detect this, a recovered
 // node contacts the old members before it starts serving, and keeps doing so while it is the only voter.
 // Conflicts are resolved in favor of the cluster that has had multiple voters, then the one that has served
 // clients, and finally the one with the later epoch. The losing node halts permanently. If it served in a later
 // epoch, its error explains how to raise the surviving cluster's epoch.
-type Recovery struct {
+type SingleNodeRecovery struct {
 	// OldEpoch and Epoch are the epochs before and after the recovery.
 	OldEpoch uint64 `json:"old_epoch"`
 	Epoch    uint64 `json:"epoch"`
@@ -27,75 +27,75 @@ type Recovery struct {
 	FormerMembers map[string]string `json:"former_members"`
 	// FormerAddresses maps the old cluster's voters to their addresses, if it was recovered elsewhere.
 	FormerAddresses map[string]string `json:"former_addresses,omitempty"`
-	// Served is set once the cluster has started serving clients.
-	Served bool `json:"served,omitempty"`
-	// Rebuilt is set once the cluster has had multiple voters. From then on, it does not halt when it
+	// HasServed is set once the cluster has started serving clients.
+	HasServed bool `json:"served,omitempty"`
+	// HadMultipleVoters is set once the cluster has had multiple voters. From then on, it does not halt when it
 	// finds another recovered cluster.
-	Rebuilt bool `json:"rebuilt,omitempty"`
+	HadMultipleVoters bool `json:"rebuilt,omitempty"`
 }
 
-// RecoverAlone returns a new disk identity for a single-node recovery.
-func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error) {
+// NewRecoveredIdentity returns a new disk identity for a single-node recovery.
+func NewRecoveredIdentity(cluster string, recovery SingleNodeRecovery, r *rand.Rand) (RestoredIdentity, error) {
 	disk := randomID(r)
-	alone.Served = len(alone.FormerMembers) == 0 // there is no competing recovery to wait for
-	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Recovery: &alone}.renewed()
+	recovery.HasServed = len(recovery.FormerMembers) == 0 // there is no competing recovery to wait for
+	return diskIdentity{DiskID: disk, ClusterID: deriveClusterID(cluster, recovery.Epoch, []initialMember{{DiskID: disk}}), Recovery: &recovery}.toRestoredIdentity()
 }
 
-// Rivals returns the addresses of the old cluster's other members, which may also have been recovered.
+// FormerMembers returns the addresses of the old cluster's other members, which may also have been recovered.
 // It returns nil unless this node is the only voter in a recovered cluster.
-func (k *Keeper) Rivals() map[string]string {
+func (k *Manager) FormerMembers() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.alone() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
+	if k.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED {
 		return nil
 	}
-	return k.record.Recovery.FormerMembers
+	return k.diskIdentity.Recovery.FormerMembers
 }
 
-// oldClusterWatch is how long after a recovery at new addresses the node checks the old ones.
-const oldClusterWatch = 7 * 24 * time.Hour
+// oldAddressCheckPeriod is how long after a recovery at new addresses the node checks the old ones.
+const oldAddressCheckPeriod = 7 * 24 * time.Hour
 
 // OldClusterAddresses returns the addresses at which the cluster ran before a recent recovery moved it,
 // or nil. If the old nodes come back, they do not know this node's address and cannot report the conflict.
-func (k *Keeper) OldClusterAddresses(now time.Time) map[string]string {
+func (k *Manager) OldClusterAddresses(now time.Time) map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if r := k.record.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldClusterWatch {
+	if r := k.diskIdentity.Recovery; r != nil && now.Sub(time.Unix(int64(r.Epoch), 0)) < oldAddressCheckPeriod {
 		return r.FormerAddresses
 	}
 	return nil
 }
 
-// alone returns the recovery state to advertise in introductions. k.mu must be held.
-func (k *Keeper) alone() lockstepv1.RecoveryStage {
+// recoveryStage returns the recovery state to advertise in handshakes. k.mu must be held.
+func (k *Manager) recoveryStage() lockstepv1.RecoveryStage {
 	switch {
-	case k.record.Recovery == nil, voters(listed(k.deps.Raft.Members())) > 1:
+	case k.diskIdentity.Recovery == nil, countVoters(toHandshakeMembers(k.deps.Raft.Members())) > 1:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED
-	case k.record.Recovery.Rebuilt:
+	case k.diskIdentity.Recovery.HadMultipleVoters:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT
-	case k.record.Recovery.Served:
+	case k.diskIdentity.Recovery.HasServed:
 		return lockstepv1.RecoveryStage_RECOVERY_STAGE_SERVING
 	}
 	return lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING
 }
 
-// rebuilt sets Recovery.Rebuilt once the recovered cluster has multiple voters again. k.mu must be held.
-func (k *Keeper) rebuilt() {
-	if a := k.record.Recovery; a != nil && !a.Rebuilt && voters(listed(k.deps.Raft.Members())) > 1 && k.deps.Raft.IsMembershipCommitted() {
-		a.Rebuilt = true
-		save(k.deps.Raft, recordKey, k.record)
+// maybeMarkRebuilt sets SingleNodeRecovery.HadMultipleVoters once the recovered cluster has multiple voters again. k.mu must be held.
+func (k *Manager) maybeMarkRebuilt() {
+	if a := k.diskIdentity.Recovery; a != nil && !a.HadMultipleVoters && countVoters(toHandshakeMembers(k.deps.Raft.Members())) > 1 && k.deps.Raft.IsMembershipCommitted() {
+		a.HadMultipleVoters = true
+		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
 	}
 }
 
-// epoch returns the epoch of this node's data, or 0 if the cluster is still in its initial epoch.
-func (k *Keeper) epoch() uint64 {
+// restoredEpoch returns the epoch of this node's data, or 0 if the cluster is still in its initial epoch.
+func (k *Manager) restoredEpoch() uint64 {
 	if epoch := k.deps.Epoch(); epoch > 1 {
 		return epoch
 	}
 	return 0
 }
 
-func voters(members []*lockstepv1.HandshakeMember) (n int) {
+func countVoters(members []*lockstepv1.HandshakeMember) (n int) {
 	for _, m := range members {
 		if m.GetVoter() {
 			n++
@@ -104,50 +104,50 @@ func voters(members []*lockstepv1.HandshakeMember) (n int) {
 	return n
 }
 
-// takesPrecedence reports whether this recovered node can start serving, and persists the decision.
-// The node must first wait for quorumWait in case another node was also recovered. k.mu must be held.
-func (k *Keeper) takesPrecedence() bool {
-	if k.record.DisabledReason != "" || k.deps.Clock.Since(k.opened) < quorumWait {
+// tryServeAfterRecovery reports whether this recovered node can start serving, and persists the decision.
+// The node must first wait for allVotersTimeout in case another node was also recovered. k.mu must be held.
+func (k *Manager) tryServeAfterRecovery() bool {
+	if k.diskIdentity.DisabledReason != "" || k.deps.Clock.Since(k.startedAt) < allVotersTimeout {
 		return false
 	}
-	k.record.Recovery.Served = true
-	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Logger.Info("recovered cluster is now serving", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster)
+	k.diskIdentity.Recovery.HasServed = true
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	k.deps.Logger.Info("recovered cluster is now serving", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID)
 	return true
 }
 
 // recoveryWaitReason explains why a recovered node is not serving yet. k.mu must be held.
-func (k *Keeper) recoveryWaitReason() error {
+func (k *Manager) recoveryWaitReason() error {
 	return fmt.Errorf("%s will start serving as a single node shortly, unless %s was also recovered",
-		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Recovery.FormerMembers)), " or "))
+		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.diskIdentity.Recovery.FormerMembers)), " or "))
 }
 
-// yield halts this node if the peer was recovered separately and its cluster takes precedence (see
-// Recovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
+// haltIfSuperseded halts this node if the peer was recovered separately and its cluster takes precedence (see
+// SingleNodeRecovery). It ignores peers that are still in the old epoch. It also ignores peers that were not
 // members of the old cluster, because they may be part of a test restore. k.mu must be held.
-func (k *Keeper) yield(node string, intro *lockstepv1.PeerHandshake) {
-	mine := k.alone()
-	theirs := intro.GetRecoveryStage()
-	epoch := intro.GetEpoch()
+func (k *Manager) haltIfSuperseded(node string, hs *lockstepv1.PeerHandshake) {
+	mine := k.recoveryStage()
+	theirs := hs.GetRecoveryStage()
+	epoch := hs.GetEpoch()
 	if mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED || mine == lockstepv1.RecoveryStage_RECOVERY_STAGE_REBUILT ||
-		epoch <= k.record.Recovery.OldEpoch {
+		epoch <= k.diskIdentity.Recovery.OldEpoch {
 		return
 	}
-	if _, member := k.record.Recovery.FormerMembers[node]; !member {
+	if _, member := k.diskIdentity.Recovery.FormerMembers[node]; !member {
 		return
 	}
-	if voters(intro.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Recovery.Epoch), cmp.Compare(intro.GetClusterId(), k.record.Cluster)) < 0) {
+	if countVoters(hs.GetMembers()) < 2 && (theirs == lockstepv1.RecoveryStage_RECOVERY_STAGE_UNSPECIFIED ||
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.diskIdentity.Recovery.Epoch), cmp.Compare(hs.GetClusterId(), k.diskIdentity.ClusterID)) < 0) {
 		return
 	}
-	k.record.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
+	k.diskIdentity.DisabledReason = fmt.Sprintf("cluster %[1]q is already running in epoch %[2]d on %[3]s, but %[4]s was also recovered: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
 		k.cfg.Cluster, epoch, node, k.cfg.Node)
-	if own := k.record.Recovery; own.Served && epoch < own.Epoch {
-		k.record.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
+	if own := k.diskIdentity.Recovery; own.HasServed && epoch < own.Epoch {
+		k.diskIdentity.DisabledReason += fmt.Sprintf("; %s has served in a later epoch (%d), "+
 			"so its clients reject the surviving cluster, and fenced resources reject that cluster's tokens: "+
 			"back up and restore the surviving cluster to move it to a higher epoch", k.cfg.Node, own.Epoch)
 	}
-	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Halt(k.record.outdatedError())
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	k.deps.Halt(k.diskIdentity.outdatedError())
 }

@@ -25,15 +25,15 @@ func (*MemoryAuditLog) OnApply(*engine.Engine, *replica.AppliedEntry) {}
 func (*MemoryAuditLog) OnRestore(*engine.Engine) {}
 
 // Search always returns an empty result.
-func (*MemoryAuditLog) Search(context.Context, audit.Query) (audit.Found, error) {
-	return audit.Found{}, nil
+func (*MemoryAuditLog) Search(context.Context, audit.Query) (audit.SearchResult, error) {
+	return audit.SearchResult{}, nil
 }
 
-// Lost returns 0.
-func (*MemoryAuditLog) Lost() uint64 { return 0 }
+// LostRecords returns 0.
+func (*MemoryAuditLog) LostRecords() uint64 { return 0 }
 
-// Note implements audit.Log.
-func (n *MemoryAuditLog) Note(r audit.Record) {
+// AddRecord implements audit.Log.
+func (n *MemoryAuditLog) AddRecord(r audit.Record) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.records = append(n.records, r)

@@ -34,7 +34,7 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.Purpose) (
 	tb.Helper()
 	stream, err := conn.OpenStream(context.Background(), purpose)
 	require.NoError(tb, err)
-	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version}
+	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.ProtocolVersion}
 	frame, err := transport.AppendMessage(nil, hello)
 	require.NoError(tb, err)
 	_, err = stream.Write(frame)

@@ -15,138 +15,137 @@ import (
 )
 
 const (
-	// queueBytes is the size of the send queue for each peer.
-	queueBytes = 256 << 10
-	// historyBytes is the queue length above which large replies are rejected, to leave space for quorum
+	// sendQueueBytes is the size of the send queue for each peer.
+	sendQueueBytes = 256 << 10
+	// largeReplyQueueLimit is the queue length above which large replies are rejected, to leave space for quorum
 	// checks on the same stream.
-	historyBytes = queueBytes / 4
-	// openTimeout is the time limit for opening a stream to a peer.
-	openTimeout = time.Second
+	largeReplyQueueLimit = sendQueueBytes / 4
+	streamOpenTimeout    = time.Second
 )
 
 // ErrNoResponse means that a node is unreachable or did not respond.
 var ErrNoResponse = errors.New("peerrpc: no response")
 
-// Peers opens and accepts streams between nodes. *peers.Manager implements it.
-type Peers interface {
-	Open(
+// StreamManager opens and accepts streams between nodes. *peers.Manager implements it.
+type StreamManager interface {
+	OpenStream(
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
-	) (*peers.Outbound, error)
-	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
+	) (*peers.OutboundStream, error)
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
 }
 
-// Responder handles requests from other nodes.
-type Responder interface {
+// RequestHandler handles requests from other nodes.
+type RequestHandler interface {
 	// Term returns this node's current, durable term. It returns false if Raft has not loaded its
 	// state yet, or has stopped.
 	Term() (uint64, bool)
 	// ReadIndex runs a quorum check and calls done with the commit index, or with a problem if the check fails.
 	ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem))
-	// View returns this node's view of the leader, or nil if Raft has not loaded its state yet.
-	View() *lockstepv1.LeaderProbeReply
-	// History searches the local audit log and calls done once with the results or a problem. Canceling
+	// LeaderView returns this node's view of the leader, or nil if Raft has not loaded its state yet.
+	LeaderView() *lockstepv1.LeaderProbeReply
+	// SearchHistory searches the local audit log and calls done once with the results or a problem. Canceling
 	// ctx stops the search.
-	History(ctx context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem))
-	// Abilities returns this node's supported cluster version, certificates, digests and health.
-	Abilities() *lockstepv1.CapabilitiesReply
-	// ProbedStatus returns this node's status, or nil if Raft has not loaded its state yet. It may block briefly.
-	ProbedStatus() *lockstepv1.Status
+	SearchHistory(ctx context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem))
+	// Capabilities returns this node's supported cluster version, certificates, digests and health.
+	Capabilities() *lockstepv1.CapabilitiesReply
+	// StatusForPeer returns this node's status, or nil if Raft has not loaded its state yet. It may block briefly.
+	StatusForPeer() *lockstepv1.Status
 	// FindCredentials closes all revoked connections, and returns the matching credentials that this node has seen.
 	FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials
 }
 
-// Caller sends and serves peer requests, using one stream per node. It is safe for concurrent use.
-type Caller struct {
-	peers     Peers
-	responses Responder
-	logger    *slog.Logger
-	ctx       context.Context
+// Endpoint sends and serves peer requests, using one stream per node. It is safe for concurrent use.
+type Endpoint struct {
+	peers   StreamManager
+	handler RequestHandler
+	logger  *slog.Logger
+	ctx     context.Context
 
-	mu      sync.Mutex
-	streams map[string]*peerStream
-	next    uint64
+	mu            sync.Mutex
+	streamsByNode map[string]*peerStream
+	lastRequestID uint64
 }
 
-// New returns a Caller and registers its handler with p. Canceling ctx closes all streams.
-func New(ctx context.Context, p Peers, responses Responder, logger *slog.Logger) *Caller {
-	a := &Caller{peers: p, responses: responses, logger: logger, ctx: ctx, streams: map[string]*peerStream{}}
-	p.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, a.serve)
+// New returns an Endpoint and registers its handler with p. Canceling ctx closes all streams.
+func New(ctx context.Context, p StreamManager, handler RequestHandler, logger *slog.Logger) *Endpoint {
+	a := &Endpoint{peers: p, handler: handler, logger: logger, ctx: ctx, streamsByNode: map[string]*peerStream{}}
+	p.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, a.serveStream)
 	return a
 }
 
-// Reply receives the reply to a request, or nil if there is none.
-type Reply func(*lockstepv1.PeerReply)
+// ReplyFunc receives the reply to a request, or nil if there is none.
+type ReplyFunc func(*lockstepv1.PeerReply)
 
-// Ask sends a request and calls reply exactly once. It passes nil if the stream fails or the peer has
+// SendRequest sends a request and calls reply exactly once. It passes nil if the stream fails or the peer has
 // not loaded its state yet.
-func (a *Caller) Ask(node string, q *lockstepv1.PeerRequest, reply Reply) {
+func (a *Endpoint) SendRequest(node string, q *lockstepv1.PeerRequest, reply ReplyFunc) {
 	a.mu.Lock()
-	a.next++
-	q.Id = a.next
-	l := a.streams[node]
+	a.lastRequestID++
+	q.Id = a.lastRequestID
+	l := a.streamsByNode[node]
 	if l == nil {
-		l = &peerStream{asker: a, node: node, open: map[uint64]Reply{}}
-		a.streams[node] = l
+		l = &peerStream{endpoint: a, node: node, pendingReplies: map[uint64]ReplyFunc{}}
+		a.streamsByNode[node] = l
 		go l.run()
 	}
 	l.enqueue(q, reply)
 	a.mu.Unlock()
 }
 
-func (a *Caller) drop(l *peerStream) {
+func (a *Endpoint) removeStream(l *peerStream) {
 	a.mu.Lock()
-	if a.streams[l.node] == l {
-		delete(a.streams, l.node)
+	if a.streamsByNode[l.node] == l {
+		delete(a.streamsByNode, l.node)
 	}
 	a.mu.Unlock()
 }
 
 // peerStream carries requests to one node. If it closes, the next request opens a new stream.
 type peerStream struct {
-	asker *Caller
-	node  string
+	endpoint *Endpoint
+	node     string
 
-	mu     sync.Mutex
-	early  []*lockstepv1.PeerRequest // queued until the stream is open
-	writer *transport.FrameWriter
-	open   map[uint64]Reply
-	ended  bool
-	out    *peers.Outbound
-	// probeDone stops the stall timer. It is non-nil while a padding frame is waiting to be echoed.
-	probeDone func()
+	mu             sync.Mutex
+	queuedRequests []*lockstepv1.PeerRequest // queued until the stream is open
+	writer         *transport.FrameWriter
+	pendingReplies map[uint64]ReplyFunc
+	closed         bool
+	outbound       *peers.OutboundStream
+	// stopStallTimer is non-nil while a padding frame is waiting to be echoed.
+	stopStallTimer func()
 }
 
 // writeLocked queues a request. View requests act as liveness probes, so they are preceded by a
 // padding frame. One padding frame in flight is enough, because the stream is ordered.
 func (l *peerStream) writeLocked(q *lockstepv1.PeerRequest) error {
-	if q.GetLeaderProbe() != nil && l.probeDone == nil {
-		if err := l.writer.TryEnqueue(peers.Padding()); err != nil {
+	if q.GetLeaderProbe() != nil && l.stopStallTimer == nil {
+		if err := l.writer.TryEnqueue(peers.PaddingFrame()); err != nil {
 			return err
 		}
-		l.probeDone = l.out.Expect()
+		l.stopStallTimer = l.outbound.StartStallTimer()
 	}
 	return l.writer.TryEnqueueMessage(q)
 }
 
-func (l *peerStream) endProbe() {
+func (l *peerStream) endStallProbe() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.probeDone != nil {
-		l.probeDone()
-		l.probeDone = nil
+	if l.stopStallTimer != nil {
+		l.stopStallTimer()
+		l.stopStallTimer = nil
 	}
 }
 
-func (l *peerStream) enqueue(q *lockstepv1.PeerRequest, reply Reply) {
+func (l *peerStream) enqueue(q *lockstepv1.PeerRequest, reply ReplyFunc) {
 	l.mu.Lock()
-	ended := l.ended
+	ended := l.closed
 	if !ended {
-		l.open[q.GetId()] = reply
+		l.pendingReplies[q.GetId()] = reply
 		switch {
 		case l.writer == nil:
-			l.early = append(l.early, q)
+			l.queuedRequests = append(l.queuedRequests, q)
 		case l.writeLocked(q) != nil:
-			delete(l.open, q.GetId())
+			delete(l.pendingReplies, q.GetId())
 			ended = true
 		}
 	}
@@ -157,50 +156,50 @@ func (l *peerStream) enqueue(q *lockstepv1.PeerRequest, reply Reply) {
 }
 
 func (l *peerStream) run() {
-	err := l.converse()
-	l.asker.drop(l)
+	err := l.openAndReadReplies()
+	l.endpoint.removeStream(l)
 	l.mu.Lock()
-	l.ended = true
-	open := l.open
-	l.open = nil
+	l.closed = true
+	pending := l.pendingReplies
+	l.pendingReplies = nil
 	l.mu.Unlock()
-	l.endProbe()
-	if err != nil && !errors.Is(err, io.EOF) && l.asker.ctx.Err() == nil {
-		l.asker.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
+	l.endStallProbe()
+	if err != nil && !errors.Is(err, io.EOF) && l.endpoint.ctx.Err() == nil {
+		l.endpoint.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
 	}
-	for _, reply := range open {
+	for _, reply := range pending {
 		testprobe.Reached(testprobe.PeerCallsLost)
 		reply(nil)
 	}
 }
 
-func (l *peerStream) converse() error {
-	ctx, cancel := context.WithTimeout(l.asker.ctx, openTimeout)
+func (l *peerStream) openAndReadReplies() error {
+	ctx, cancel := context.WithTimeout(l.endpoint.ctx, streamOpenTimeout)
 	defer cancel()
-	out, err := l.asker.peers.Open(ctx, l.node, lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
+	out, err := l.endpoint.peers.OpenStream(ctx, l.node, lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
 	if err != nil {
 		return err
 	}
 	defer out.Stream.Reset()
-	writer := transport.NewFrameWriter(out.Stream, queueBytes)
+	writer := transport.NewFrameWriter(out.Stream, sendQueueBytes)
 	defer writer.Fail(ErrNoResponse)
 	l.mu.Lock()
-	l.writer, l.out = writer, out
-	for _, q := range l.early {
+	l.writer, l.outbound = writer, out
+	for _, q := range l.queuedRequests {
 		if err := l.writeLocked(q); err != nil {
 			l.mu.Unlock()
 			return err
 		}
 	}
-	l.early = nil
+	l.queuedRequests = nil
 	l.mu.Unlock()
 	for {
 		frame, err := out.Read()
 		if err != nil {
 			return err
 		}
-		if peers.IsPadding(frame) {
-			l.endProbe()
+		if peers.IsPaddingFrame(frame) {
+			l.endStallProbe()
 			continue
 		}
 		reply := &lockstepv1.PeerReply{}
@@ -208,8 +207,8 @@ func (l *peerStream) converse() error {
 			return err
 		}
 		l.mu.Lock()
-		done := l.open[reply.GetId()]
-		delete(l.open, reply.GetId())
+		done := l.pendingReplies[reply.GetId()]
+		delete(l.pendingReplies, reply.GetId())
 		l.mu.Unlock()
 		if reply.GetBody() == nil {
 			reply = nil
@@ -220,17 +219,17 @@ func (l *peerStream) converse() error {
 	}
 }
 
-// serve handles an inbound request stream.
-func (a *Caller) serve(ctx context.Context, in *peers.Inbound) {
+// serveStream handles an inbound request stream.
+func (a *Endpoint) serveStream(ctx context.Context, in *peers.InboundStream) {
 	defer in.Stream.Reset()
-	writer := transport.NewFrameWriter(in.Stream, queueBytes)
+	writer := transport.NewFrameWriter(in.Stream, sendQueueBytes)
 	defer writer.Fail(ErrNoResponse)
 	for {
-		frame, err := in.Frames.Read()
+		frame, err := in.FrameReader.Read()
 		if err != nil {
 			return
 		}
-		if peers.IsPadding(frame) {
+		if peers.IsPaddingFrame(frame) {
 			if writer.TryEnqueue(frame) != nil {
 				return
 			}
@@ -240,38 +239,38 @@ func (a *Caller) serve(ctx context.Context, in *peers.Inbound) {
 		if err := transport.DecodeMessage(frame, q); err != nil {
 			return
 		}
-		a.respond(ctx, responder{in.Stream, writer, q.GetId()}, q)
+		a.handleRequest(ctx, replySender{in.Stream, writer, q.GetId()}, q)
 	}
 }
 
-// responder sends the reply to one request.
-type responder struct {
-	stream transport.Stream
-	writer *transport.FrameWriter
-	id     uint64
+// replySender sends the reply to one request.
+type replySender struct {
+	stream    transport.Stream
+	writer    *transport.FrameWriter
+	requestID uint64
 }
 
 // send queues a reply. If the queue is full, it resets the stream so that the peer does not wait forever.
-func (r responder) send(reply *lockstepv1.PeerReply) {
-	reply.Id = r.id
+func (r replySender) send(reply *lockstepv1.PeerReply) {
+	reply.Id = r.requestID
 	if r.writer.TryEnqueueMessage(reply) != nil {
 		r.stream.Reset()
 	}
 }
 
-// respond handles a request and sends exactly one reply, possibly asynchronously. The reply has no
+// handleRequest handles a request and sends exactly one reply, possibly asynchronously. The reply has no
 // body if Raft has not loaded its state yet.
-func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerRequest) {
+func (a *Endpoint) handleRequest(ctx context.Context, r replySender, q *lockstepv1.PeerRequest) {
 	reply := &lockstepv1.PeerReply{}
 	switch body := q.GetBody().(type) {
 	case *lockstepv1.PeerRequest_QuorumCheck:
-		term, ready := a.responses.Term()
+		term, ready := a.handler.Term()
 		if ready {
 			reply.Body = &lockstepv1.PeerReply_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckReply{Term: term, Nonce: body.QuorumCheck.GetNonce()}}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
-		a.responses.ReadIndex(func(index *lockstepv1.ReadIndexReply, problem *lockstepv1.Problem) {
+		a.handler.ReadIndex(func(index *lockstepv1.ReadIndexReply, problem *lockstepv1.Problem) {
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			} else {
@@ -280,32 +279,32 @@ func (a *Caller) respond(ctx context.Context, r responder, q *lockstepv1.PeerReq
 			r.send(reply)
 		})
 	case *lockstepv1.PeerRequest_Capabilities:
-		reply.Body = &lockstepv1.PeerReply_Capabilities{Capabilities: a.responses.Abilities()}
+		reply.Body = &lockstepv1.PeerReply_Capabilities{Capabilities: a.handler.Capabilities()}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_LeaderProbe:
-		if view := a.responses.View(); view != nil {
+		if view := a.handler.LeaderView(); view != nil {
 			reply.Body = &lockstepv1.PeerReply_LeaderProbe{LeaderProbe: view}
 		}
 		r.send(reply)
 	case *lockstepv1.PeerRequest_Status:
 		go func() { // do not block urgent requests on the same stream
-			if status := a.responses.ProbedStatus(); status != nil {
+			if status := a.handler.StatusForPeer(); status != nil {
 				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
 			}
 			r.send(reply)
 		}()
 	case *lockstepv1.PeerRequest_FindCredentials:
 		go func() {
-			found := a.responses.FindCredentials(body.FindCredentials)
-			if r.writer.Pending() <= historyBytes {
+			found := a.handler.FindCredentials(body.FindCredentials)
+			if r.writer.Pending() <= largeReplyQueueLimit {
 				reply.Body = &lockstepv1.PeerReply_Credentials{Credentials: found}
 			}
 			r.send(reply)
 		}()
 	case *lockstepv1.PeerRequest_History:
-		a.responses.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
+		a.handler.SearchHistory(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply.Body = &lockstepv1.PeerReply_History{History: found}
-			if problem == nil && r.writer.Pending() > historyBytes {
+			if problem == nil && r.writer.Pending() > largeReplyQueueLimit {
 				problem = &lockstepv1.Problem{
 					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "send queue is full; try again",
 				}

@@ -21,71 +21,71 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// node both sends and serves peer requests.
-type node struct {
-	peers *peers.Manager
-	asker *peerrpc.Caller
-	term  uint64
-	ready bool
-	index uint64
-	// If postpones is set, history searches are queued in postponed.
-	postpones bool
-	postponed []func(*lockstepv1.History, *lockstepv1.Problem)
+// testNode both sends and serves peer requests.
+type testNode struct {
+	peers       *peers.Manager
+	endpoint    *peerrpc.Endpoint
+	term        uint64
+	stateLoaded bool
+	commitIndex uint64
+	// If defersSearches is set, history searches are queued in deferredSearches.
+	defersSearches   bool
+	deferredSearches []func(*lockstepv1.History, *lockstepv1.Problem)
 }
 
-func (n *node) Term() (uint64, bool) { return n.term, n.ready }
+func (n *testNode) Term() (uint64, bool) { return n.term, n.stateLoaded }
 
-func (n *node) History(_ context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
-	if n.postpones {
-		n.postponed = append(n.postponed, done)
+func (n *testNode) SearchHistory(_ context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
+	if n.defersSearches {
+		n.deferredSearches = append(n.deferredSearches, done)
 		return
 	}
 	done(&lockstepv1.History{Records: [][]byte{[]byte(q.GetPrefix())}}, nil)
 }
 
-func (n *node) FindCredentials(*lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
+func (n *testNode) FindCredentials(*lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
 	return nil
 }
 
-func (n *node) ProbedStatus() *lockstepv1.Status { return nil }
+func (n *testNode) StatusForPeer() *lockstepv1.Status { return nil }
 
-func (n *node) Abilities() *lockstepv1.CapabilitiesReply { return nil }
+func (n *testNode) Capabilities() *lockstepv1.CapabilitiesReply { return nil }
 
-func (n *node) View() *lockstepv1.LeaderProbeReply {
-	if !n.ready {
+func (n *testNode) LeaderView() *lockstepv1.LeaderProbeReply {
+	if !n.stateLoaded {
 		return nil
 	}
 	return &lockstepv1.LeaderProbeReply{Term: n.term}
 }
 
-func (n *node) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
-	if n.index == 0 {
+func (n *testNode) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
+	if n.commitIndex == 0 {
 		done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER})
 		return
 	}
-	done(&lockstepv1.ReadIndexReply{Index: n.index}, nil)
+	done(&lockstepv1.ReadIndexReply{Index: n.commitIndex}, nil)
 }
 
-// pair runs f with two connected nodes in virtual time.
-func pair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *node)) {
+// withNodePair runs f with two connected nodes in virtual time.
+func withNodePair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *testNode)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := simnet.New(clocks.Steady(), simnet.DefaultConfig())
 		defer net.Close()
 		ctx, cancel := context.WithCancel(context.Background())
-		start := func(name string) *node {
+		start := func(name string) *testNode {
 			host := net.Host(name, simnet.AsNode(name))
 			cfg := peers.DefaultConfig()
 			cfg.Node, cfg.Cluster, cfg.Epoch = name, "c", 1
-			n := &node{term: 7, ready: true, index: 42}
+			n := &testNode{term: 7, stateLoaded: true, commitIndex: 42}
 			var err error
 			n.peers, err = peers.New(cfg, peers.Deps{
 				Network: host, Clocks: clocks.Steady(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.DiscardHandler),
-				Welcome: func() *lockstepv1.Welcome { return &lockstepv1.Welcome{} },
+				NewWelcome: func() *lockstepv1.Welcome { return &lockstepv1.Welcome{} },
 			})
 			require.NoError(t, err)
-			n.peers.Identify(peerstest.AcceptAll(name))
-			n.asker = peerrpc.New(ctx, n.peers, n, slog.New(slog.DiscardHandler))
+			n.peers.SetIdentity(peerstest.AcceptAllIdentity(name))
+			n.endpoint = peerrpc.New(ctx, n.peers, n, slog.New(slog.DiscardHandler))
 			l, err := host.Listen(name + ":1")
 			require.NoError(t, err)
 			go n.peers.Serve(ctx, l)
@@ -95,7 +95,7 @@ func pair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *node)) {
 		members := map[string]string{"a": "a:1", "b": "b:1"}
 		a.peers.SetMembers(members)
 		b.peers.SetMembers(members)
-		require.NoError(t, a.peers.Await(ctx, "b"))
+		require.NoError(t, a.peers.AwaitConnected(ctx, "b"))
 		f(t, net, a, b)
 		cancel()
 		a.peers.Close()
@@ -103,87 +103,87 @@ func pair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *node)) {
 	})
 }
 
-func confirmation(nonce uint64) *lockstepv1.PeerRequest {
+func newConfirmRequest(nonce uint64) *lockstepv1.PeerRequest {
 	return &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_QuorumCheck{QuorumCheck: &lockstepv1.QuorumCheckRequest{Term: 7, Nonce: nonce}},
 	}
 }
 
-func history() *lockstepv1.PeerRequest {
+func newHistoryRequest() *lockstepv1.PeerRequest {
 	return &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: &lockstepv1.ListHistory{}}}
 }
 
-// ask sends a request and returns the channel that receives its reply.
-func ask(a *node, to string, q *lockstepv1.PeerRequest) <-chan *lockstepv1.PeerReply {
+// sendRequest sends a request and returns the channel that receives its reply.
+func sendRequest(a *testNode, to string, q *lockstepv1.PeerRequest) <-chan *lockstepv1.PeerReply {
 	replies := make(chan *lockstepv1.PeerReply, 2)
-	a.asker.Ask(to, q, func(r *lockstepv1.PeerReply) { replies <- r })
+	a.endpoint.SendRequest(to, q, func(r *lockstepv1.PeerReply) { replies <- r })
 	return replies
 }
 
 func TestResponsesMatchCalls(t *testing.T) {
-	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
+	withNodePair(t, func(t *testing.T, _ *simnet.Net, a, b *testNode) {
 		b.term = 9
 		var open []<-chan *lockstepv1.PeerReply
 		for nonce := range uint64(20) {
-			open = append(open, ask(a, "b", confirmation(nonce)))
+			open = append(open, sendRequest(a, "b", newConfirmRequest(nonce)))
 		}
 		for nonce, replies := range open {
 			response := (<-replies).GetQuorumCheck()
 			assert.EqualValues(t, nonce, response.GetNonce())
 			assert.EqualValues(t, 9, response.GetTerm(), "the responding node's term")
 		}
-		index := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
+		index := sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.EqualValues(t, 42, (<-index).GetReadIndex().GetIndex())
-		view := ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}})
+		view := sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}})
 		assert.EqualValues(t, 9, (<-view).GetLeaderProbe().GetTerm())
-		b.index = 0
-		index = ask(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
+		b.commitIndex = 0
+		index = sendRequest(a, "b", &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}})
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, (<-index).GetProblem().GetCode())
 	})
 }
 
-func TestCallBeforeStateIsLoaded(t *testing.T) {
-	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
-		b.ready = false
-		silent := ask(a, "b", confirmation(1))
+func TestCallBeforeStateIsLoadedGetsNilReply(t *testing.T) {
+	withNodePair(t, func(t *testing.T, _ *simnet.Net, a, b *testNode) {
+		b.stateLoaded = false
+		replies := sendRequest(a, "b", newConfirmRequest(1))
 		clocks.Steady().Mono.Sleep(time.Second)
-		require.Len(t, silent, 1, "the request does not stay open")
-		assert.Nil(t, <-silent)
-		b.ready = true
-		assert.EqualValues(t, 2, (<-ask(a, "b", confirmation(2))).GetQuorumCheck().GetNonce())
-		assert.Empty(t, silent, "no late response either")
+		require.Len(t, replies, 1, "the request does not stay open")
+		assert.Nil(t, <-replies)
+		b.stateLoaded = true
+		assert.EqualValues(t, 2, (<-sendRequest(a, "b", newConfirmRequest(2))).GetQuorumCheck().GetNonce())
+		assert.Empty(t, replies, "no late response either")
 	})
 }
 
 func TestBrokenStreamIsReopened(t *testing.T) {
-	pair(t, func(t *testing.T, net *simnet.Net, a, b *node) {
-		b.postpones = true
-		open := ask(a, "b", history())
+	withNodePair(t, func(t *testing.T, net *simnet.Net, a, b *testNode) {
+		b.defersSearches = true
+		open := sendRequest(a, "b", newHistoryRequest())
 		synctest.Wait()
 		net.CutConnections("a", "b")
 		assert.Nil(t, <-open)
-		require.Eventually(t, func() bool { return (<-ask(a, "b", confirmation(2))).GetQuorumCheck().GetNonce() == 2 },
+		require.Eventually(t, func() bool { return (<-sendRequest(a, "b", newConfirmRequest(2))).GetQuorumCheck().GetNonce() == 2 },
 			time.Minute, 10*time.Millisecond)
-		assert.Nil(t, <-ask(a, "nobody", confirmation(3)), "unknown nodes cannot be asked")
+		assert.Nil(t, <-sendRequest(a, "nobody", newConfirmRequest(3)), "unknown nodes cannot be asked")
 		synctest.Wait()
 		assert.Empty(t, open, "told once")
 	})
 }
 
-func TestReplyThatDoesNotFitEndsTheStream(t *testing.T) {
-	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
-		b.postpones = true
+func TestFullReplyQueueResetsStream(t *testing.T) {
+	withNodePair(t, func(t *testing.T, _ *simnet.Net, a, b *testNode) {
+		b.defersSearches = true
 		var open []<-chan *lockstepv1.PeerReply
 		for range 20 {
-			open = append(open, ask(a, "b", history()))
+			open = append(open, sendRequest(a, "b", newHistoryRequest()))
 		}
 		clocks.Steady().Mono.Sleep(time.Second)
 		synctest.Wait()
 		reading := make(chan struct{})
-		a.asker.Ask("b", confirmation(1), func(*lockstepv1.PeerReply) { <-reading })
+		a.endpoint.SendRequest("b", newConfirmRequest(1), func(*lockstepv1.PeerReply) { <-reading })
 		clocks.Steady().Mono.Sleep(time.Second)
-		require.Len(t, b.postponed, len(open))
-		for _, done := range b.postponed {
+		require.Len(t, b.deferredSearches, len(open))
+		for _, done := range b.deferredSearches {
 			done(nil, &lockstepv1.Problem{Detail: strings.Repeat("x", 200<<10)})
 		}
 		close(reading)
@@ -195,9 +195,9 @@ func TestReplyThatDoesNotFitEndsTheStream(t *testing.T) {
 }
 
 func TestUnknownCallClosesStream(t *testing.T) {
-	pair(t, func(t *testing.T, _ *simnet.Net, a, _ *node) {
-		assert.Nil(t, <-ask(a, "b", &lockstepv1.PeerRequest{}))
-		out, err := a.peers.Open(t.Context(), "b", lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
+	withNodePair(t, func(t *testing.T, _ *simnet.Net, a, _ *testNode) {
+		assert.Nil(t, <-sendRequest(a, "b", &lockstepv1.PeerRequest{}))
+		out, err := a.peers.OpenStream(t.Context(), "b", lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)
 		require.NoError(t, err)
 		_, err = out.Stream.Write(transport.AppendFrame(nil, []byte{0xff, 0xff}))
 		require.NoError(t, err)

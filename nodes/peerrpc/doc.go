@@ -1,3 +1,3 @@
 // Package peerrpc implements the node-to-node requests that are not part of Raft, such as quorum checks, read
-// indexes and failure detector probes. The Responder passed to New handles incoming requests.
+// indexes and failure detector probes. The RequestHandler passed to New handles incoming requests.
 package peerrpc

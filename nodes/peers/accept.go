@@ -10,20 +10,19 @@ import (
 	"lockstep/transport"
 )
 
-// rejectFull rejects a stream from a client that has reached its stream limit.
-func (m *Manager) rejectFull(in *Inbound, why error) {
-	rejected := problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", why)
+func (m *Manager) rejectOverStreamLimit(in *InboundStream, reason error) {
+	rejected := newProblem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", reason)
 	rejected.RetryAfterNs = int64(time.Second)
-	m.rejections.note(in.Peer, nil, rejected)
+	m.rejections.recordRejection(in.Peer, nil, rejected)
 	if m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)) != nil {
 		in.Stream.Reset()
 		return
 	}
-	m.respondAndClose(in, rejected, nil /* introduction */)
-	m.pause(in.Conn.Context(), rejectionPause) // slow down clients that retry immediately
+	m.sendWelcomeAndClose(in, rejected, nil /* introduction */)
+	m.sleep(in.Conn.Context(), streamRejectionDelay) // slow down clients that retry immediately
 }
 
-func (m *Manager) pause(ctx context.Context, d time.Duration) {
+func (m *Manager) sleep(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return
 	}
@@ -35,142 +34,142 @@ func (m *Manager) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
+func (m *Manager) serveStream(ctx context.Context, in *InboundStream) {
 	conn, stream := in.Conn, in.Stream
-	h, rejected, err := m.handshake(in)
+	h, rejected, err := m.acceptHello(in)
 	switch {
 	case err != nil:
 		stream.Reset()
 	case rejected != nil:
-		m.rejections.note(in.Peer, in.Hello, rejected)
-		if intro := in.Hello.GetHandshake(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
-			m.identity.Overhear(in.Peer.Node, intro)
+		m.rejections.recordRejection(in.Peer, in.Hello, rejected)
+		if hs := in.Hello.GetHandshake(); hs != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
+			m.identity.RecordMisdirectedHandshake(in.Peer.Node, hs)
 		}
-		revoked := m.revoked(in.Peer)
-		if in.Peer.Node != "" && (revoked != nil || m.identity.NonMember(in.Peer.Node)) {
-			m.outsider(in.Peer, rejected)
+		revoked := m.revocationReason(in.Peer)
+		if in.Peer.Node != "" && (revoked != nil || m.identity.IsNonMember(in.Peer.Node)) {
+			m.reportNonMember(in.Peer, rejected)
 		}
-		m.respondAndClose(in, rejected, nil /* introduction */)
+		m.sendWelcomeAndClose(in, rejected, nil /* introduction */)
 		if revoked != nil {
 			conn.Close(revoked.Error()) // the client has read the reason
 		}
-		if in.Peer.Node != "" && !m.introduced(conn) {
+		if in.Peer.Node != "" && !m.hasCompletedHandshake(conn) {
 			conn.Close(rejected.GetDetail())
 		}
 	case in.Hello.GetHandshake() != nil:
-		m.serveIntroduction(ctx, in)
+		m.serveHandshake(ctx, in)
 	default:
-		m.handle(ctx, in, h)
+		m.runHandler(ctx, in, h)
 	}
 }
 
-// handle runs the stream's handler. Memory for client requests, including relayed ones, is charged to
-// the principal's account until acceptor.release is called.
-func (m *Manager) handle(ctx context.Context, in *Inbound, h Handler) {
+// runHandler runs the stream's handler. Memory for client requests, including relayed ones, is charged to
+// the principal's account until streamAcceptor.releaseStream is called.
+func (m *Manager) runHandler(ctx context.Context, in *InboundStream, h StreamHandler) {
 	if kind := in.Hello.GetKind(); in.Account == nil && kind != lockstepv1.Hello_KIND_PEER {
 		principal := in.Peer.Principal
 		if kind == lockstepv1.Hello_KIND_RELAY {
 			principal = in.Hello.GetRelayedPrincipal()
 		}
-		in.Account = m.shares.Enter(principal)
+		in.Account = m.fairShares.RefAccount(principal)
 	}
 	if in.Account != nil {
-		in.Frames.SetMeter(&frameMeter{in: in, manager: m, direct: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
+		in.FrameReader.SetMeter(&frameMeter{inbound: in, manager: m, isDirectClient: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
 	}
 	h(ctx, in)
-	if in.Next != nil {
+	if in.ServeNextFrame != nil {
 		in.Hello = nil
 	}
 }
 
 // frameMeter limits the memory and time that a stream spends on partially received requests.
 type frameMeter struct {
-	in      *Inbound
-	manager *Manager
-	direct  bool
+	inbound        *InboundStream
+	manager        *Manager
+	isDirectClient bool
 }
 
-// Keep implements transport.Meter.
-func (f *frameMeter) Keep(change int) error {
+// ReserveMemory implements transport.Meter.
+func (f *frameMeter) ReserveMemory(change int) error {
 	if change <= 0 {
-		f.in.Account.Add(fairshare.Frames, int64(change))
+		f.inbound.Account.AdjustUsage(fairshare.ResourceRequestBytes, int64(change))
 		return nil
 	}
-	return f.in.Account.Take(fairshare.Frames, int64(change))
+	return f.inbound.Account.Allocate(fairshare.ResourceRequestBytes, int64(change))
 }
 
-// heartbeatFrame is the maximum size of a heartbeat batch. Heartbeats are limited separately, so that
+// maxHeartbeatFrameBytes is the maximum size of a heartbeat batch. Heartbeats are limited separately, so that
 // large requests cannot delay them.
-const heartbeatFrame = 20 << 10
+const maxHeartbeatFrameBytes = 20 << 10
 
-// Expect implements transport.Meter. Large frames are rate-limited even if they fit in the buffer,
+// OnLargeFrame implements transport.Meter. Large frames are rate-limited even if they fit in the buffer,
 // because decoding time is proportional to size.
-func (f *frameMeter) Expect(length int) {
+func (f *frameMeter) OnLargeFrame(length int) {
 	switch {
-	case !f.direct: // already rate-limited by the relaying node
-	case f.in.Stream.Purpose() == transport.PurposeHeartbeat && length <= heartbeatFrame:
+	case !f.isDirectClient: // already rate-limited by the relaying node
+	case f.inbound.Stream.Purpose() == transport.PurposeHeartbeat && length <= maxHeartbeatFrameBytes:
 	default:
-		f.manager.pause(f.in.Conn.Context(), f.in.Account.ChargeBytes(length, f.manager.deps.Clocks.Mono.Now()))
+		f.manager.sleep(f.inbound.Conn.Context(), f.inbound.Account.ChargeRequestBytes(length, f.manager.deps.Clocks.Mono.Now()))
 	}
 }
 
-// Await implements transport.Meter. If setting the deadline fails, the next Read returns the error.
-func (f *frameMeter) Await(rest bool) {
-	var until time.Time
-	if rest {
-		until = f.manager.deps.Clocks.Mono.Now().Add(frameTimeout)
+// SetAwaitingPayload implements transport.Meter. If setting the deadline fails, the next Read returns the error.
+func (f *frameMeter) SetAwaitingPayload(awaiting bool) {
+	var deadline time.Time
+	if awaiting {
+		deadline = f.manager.deps.Clocks.Mono.Now().Add(partialFrameTimeout)
 	}
-	_ = f.in.Stream.SetReadDeadline(until)
+	_ = f.inbound.Stream.SetReadDeadline(deadline)
 }
 
-// handshake reads the Hello and sends the Welcome. If it returns an error, the handler and the
+// acceptHello reads the Hello and sends the Welcome. If it returns an error, the handler and the
 // problem are nil.
-func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
+func (m *Manager) acceptHello(in *InboundStream) (StreamHandler, *lockstepv1.Problem, error) {
 	// The deadline also applies while the other side reads a rejection.
 	if err := m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)); err != nil {
 		return nil, nil, err
 	}
-	first := transport.NewFrameReader(in.Stream, MaxHello)
+	frames := transport.NewFrameReader(in.Stream, MaxHelloBytes)
 	in.Hello = new(lockstepv1.Hello)
-	switch err := transport.ReadMessage(first, in.Hello); {
+	switch err := transport.ReadMessage(frames, in.Hello); {
 	case errors.Is(err, transport.ErrMalformed):
-		return nil, problem(lockstepv1.Code_CODE_INVALID, "the first frame is not a Hello"), nil
+		return nil, newProblem(lockstepv1.Code_CODE_INVALID, "the first frame is not a Hello"), nil
 	case errors.Is(err, transport.ErrFrameTooLarge):
-		return nil, problem(lockstepv1.Code_CODE_INVALID, "the Hello is larger than %d bytes", MaxHello), nil
+		return nil, newProblem(lockstepv1.Code_CODE_INVALID, "the Hello is larger than %d bytes", MaxHelloBytes), nil
 	case err != nil:
 		return nil, nil, err
 	}
-	if rejected := m.check(in.Peer, in.Hello, in.Stream.Purpose()); rejected != nil {
+	if rejected := m.checkHello(in.Peer, in.Hello, in.Stream.Purpose()); rejected != nil {
 		return nil, rejected, nil
 	}
 	if in.Hello.GetHandshake() != nil {
-		return nil, nil, nil // serveIntroduction sends the Welcome
+		return nil, nil, nil // serveHandshake sends the Welcome
 	}
 	switch kind := in.Hello.GetKind(); {
 	case kind == lockstepv1.Hello_KIND_CLIENT:
-	case !m.introduced(in.Conn) || m.identity.NonMember(in.Peer.Node):
-		return nil, problem(lockstepv1.Code_CODE_NOT_JOINED, "node %s has not completed the peer handshake", in.Peer.Node), nil
-	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.Relays(in.Peer.Node):
-		return nil, problem(lockstepv1.Code_CODE_NO_LEADER, "%s cannot confirm yet that %s is a member", m.cfg.Node, in.Peer.Node), nil
+	case !m.hasCompletedHandshake(in.Conn) || m.identity.IsNonMember(in.Peer.Node):
+		return nil, newProblem(lockstepv1.Code_CODE_NOT_JOINED, "node %s has not completed the peer handshake", in.Peer.Node), nil
+	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.MayRelay(in.Peer.Node):
+		return nil, newProblem(lockstepv1.Code_CODE_NO_LEADER, "%s cannot confirm yet that %s is a member", m.cfg.Node, in.Peer.Node), nil
 	}
-	if err := m.respond(in, nil /* rejected */, nil /* introduction */); err != nil {
+	if err := m.sendWelcome(in, nil /* rejected */, nil /* introduction */); err != nil {
 		return nil, nil, err
 	}
 	if err := m.setDeadlines(in.Stream, time.Time{}); err != nil {
 		return nil, nil, err
 	}
 	kind, purpose := in.Hello.GetKind(), in.Stream.Purpose()
-	first.SetLimit(maxFrame(kind, purpose))
-	in.Frames = first
-	return m.handler(kind, purpose), nil, nil
+	frames.SetLimit(maxFrameBytes(kind, purpose))
+	in.FrameReader = frames
+	return m.findHandler(kind, purpose), nil, nil
 }
 
-func (m *Manager) handler(kind lockstepv1.Hello_Kind, purpose transport.Purpose) Handler {
+func (m *Manager) findHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose) StreamHandler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.handlers[route{kind, purpose}]
+	return m.handlers[handlerKey{kind, purpose}]
 }
 
-func (m *Manager) setDeadlines(stream transport.Stream, at time.Time) error {
-	return errors.Join(stream.SetReadDeadline(at), stream.SetWriteDeadline(at))
+func (m *Manager) setDeadlines(stream transport.Stream, deadline time.Time) error {
+	return errors.Join(stream.SetReadDeadline(deadline), stream.SetWriteDeadline(deadline))
 }

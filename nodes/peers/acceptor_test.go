@@ -12,33 +12,33 @@ import (
 )
 
 func TestStreamCountedUntilFullyClosed(t *testing.T) {
-	for _, more := range []int{0, rejectedDrain + 1024} {
-		inWorld(t, func(t *testing.T, w *world) {
-			a := w.node("a")
-			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+	for _, more := range []int{0, maxDrainBytes + 1024} {
+		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+			a := w.startNode("a")
+			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
-			_, stream, err := greetRaw(t, w.dialRaw("x", simnet.AsClient("u"), "a"), transport.PurposeOps, hello)
+			_, stream, err := sendRawHello(t, w.dialRaw("x", simnet.AsClient("u"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			go stream.Write(append([]byte("\xff\xff\xff\xff"), make([]byte, more)...)) // the handler half-closes and returns
-			w.settle(time.Second)
-			require.EqualValues(t, 1, a.counts.streams.Load())
-			w.settle(time.Minute)
+			w.advanceTime(time.Second)
+			require.EqualValues(t, 1, a.counters.streams.Load())
+			w.advanceTime(time.Minute)
 			err = stream.CloseWrite()
 			if more == 0 {
 				require.NoError(t, err, "a slow reader gets no reset")
 			} else {
 				require.ErrorIs(t, err, transport.ErrReset)
 			}
-			w.settle(time.Second)
-			require.Zero(t, a.counts.streams.Load())
+			w.advanceTime(time.Second)
+			require.Zero(t, a.counters.streams.Load())
 		})
 	}
 }
 
 func TestFormerMemberStreamsAreLimited(t *testing.T) {
-	for streams, lasts := range map[int]time.Duration{0: outsiderTime, outsiderStreams + 1: 0} {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.node("a")
+	for streams, lasts := range map[int]time.Duration{0: nonMemberConnTimeout, maxNonMemberStreams + 1: 0} {
+		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+			w.startNode("a")
 			former, member := w.dialRaw("x", simnet.AsNode("former"), "a"), w.dialRaw("y", simnet.AsNode("b"), "a")
 			for range streams {
 				for _, conn := range []transport.Conn{former, member} {
@@ -47,32 +47,32 @@ func TestFormerMemberStreamsAreLimited(t *testing.T) {
 					stream.Write([]byte{0})
 				}
 			}
-			w.settle(lasts + time.Second)
+			w.advanceTime(lasts + time.Second)
 			require.Error(t, former.Context().Err())
 			require.NoError(t, member.Context().Err())
 		})
 	}
 }
 
-func TestReconnectingDoesNotAvoidTheShortStreamLimit(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		account := w.node("a").shares.Enter("u")
-		defer account.Leave()
-		debt := account.ChargeOverhead(16<<20, mono.Now()) // simulate overhead from earlier connections
-		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+func TestShortStreamLimitSurvivesReconnect(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		account := w.startNode("a").fairShares.RefAccount("u")
+		defer account.Unref()
+		debt := account.ChargeOverhead(16<<20, monoClock.Now()) // simulate overhead from earlier connections
+		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 		require.NoError(t, err)
-		began, conn := mono.Now(), w.dialRaw("x", simnet.AsClient("u"), "a")
+		startedAt, conn := monoClock.Now(), w.dialRaw("x", simnet.AsClient("u"), "a")
 		cancelStreams := func(n int) {
 			for range n {
-				_, stream, err := greetRaw(t, conn, transport.PurposeOps, hello)
+				_, stream, err := sendRawHello(t, conn, transport.PurposeOps, hello)
 				require.NoError(t, err)
 				stream.Reset()
-				w.settle(time.Millisecond)
+				w.advanceTime(time.Millisecond)
 			}
 		}
 		cancelStreams(10)
-		require.Less(t, mono.Since(began), time.Second, "ordinary clients of the principal do not wait")
+		require.Less(t, monoClock.Since(startedAt), time.Second, "ordinary clients of the principal do not wait")
 		cancelStreams(30)
-		require.GreaterOrEqual(t, mono.Since(began), debt)
+		require.GreaterOrEqual(t, monoClock.Since(startedAt), debt)
 	})
 }

@@ -8,48 +8,48 @@ import (
 	"lockstep/transport"
 )
 
-// Client is a client connection using any protocol. transport.Conn implements it.
-type Client interface {
+// ClientConn is a client connection using any protocol. transport.Conn implements it.
+type ClientConn interface {
 	Peer() transport.Peer
 	// Close closes the connection. It must not block.
-	Close(why string) error
+	Close(reason string) error
 }
 
-// Admit registers a connection from another protocol, such as HTTP or Redis, or returns the reason for
-// rejecting it. Registered connections are closed by DropRevoked, DropClients and Close. The caller
-// must call leave exactly once after the client disconnects.
-func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem) {
+// AdmitClient registers a connection from another protocol, such as HTTP or Redis, or returns the reason for
+// rejecting it. Registered connections are closed by DisconnectRevoked, DisconnectClients and Close. The caller
+// must call release exactly once after the client disconnects.
+func (m *Manager) AdmitClient(c ClientConn) (account *fairshare.Account, release func(), rejected *lockstepv1.Problem) {
 	peer := c.Peer()
 	if peer.Principal == "" || peer.Node != "" {
-		return nil, nil, problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not a client principal", peer.Principal)
+		return nil, nil, newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not a client principal", peer.Principal)
 	}
-	account = m.shares.Enter(peer.Principal)
-	if err := account.Take(fairshare.Connections, 1); err != nil {
-		account.Leave()
-		rejected = problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
+	account = m.fairShares.RefAccount(peer.Principal)
+	if err := account.Allocate(fairshare.ResourceConnections, 1); err != nil {
+		account.Unref()
+		rejected = newProblem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
 		rejected.RetryAfterNs = int64(time.Second)
 		return nil, nil, rejected
 	}
-	leave = func() {
+	release = func() {
 		m.mu.Lock()
 		delete(m.conns, c)
 		m.mu.Unlock()
-		account.Add(fairshare.Connections, -1)
-		account.Leave()
+		account.AdjustUsage(fairshare.ResourceConnections, -1)
+		account.Unref()
 	}
 	m.mu.Lock()
 	m.conns[c] = struct{}{}
-	m.seen.add(peer)
+	m.seenCredentials.add(peer)
 	closed := m.closed
 	m.mu.Unlock()
-	if err := m.revoked(peer); err != nil { // check after registering, to avoid racing with DropRevoked
-		rejected = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
+	if err := m.revocationReason(peer); err != nil { // check after registering, to avoid racing with DisconnectRevoked
+		rejected = newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
 	} else if closed {
-		rejected = problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
+		rejected = newProblem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
 	}
 	if rejected != nil {
-		leave()
+		release()
 		return nil, nil, rejected
 	}
-	return account, leave, nil
+	return account, release, nil
 }

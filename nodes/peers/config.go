@@ -21,20 +21,20 @@ type Config struct {
 	Cluster string
 	// Epoch is the epoch to use when Deps.Epoch does not provide one. It must not be 0.
 	Epoch uint64
-	// Agent is the optional binary name and version, which peers include in their logs.
-	Agent string
-	// DialGrace is how long the node with the higher ID waits for the other node to connect before
+	// UserAgent is the optional binary name and version, which peers include in their logs.
+	UserAgent string
+	// HigherIDDialDelay is how long the node with the higher ID waits for the other node to connect before
 	// it dials.
-	DialGrace time.Duration
+	HigherIDDialDelay time.Duration
 	// MaxStreams is the maximum number of concurrent streams per connection.
 	MaxStreams int
-	// Shares limits each principal's connections and other resources.
-	Shares fairshare.Limits
+	// ShareLimits limits each principal's connections and other resources.
+	ShareLimits fairshare.Limits
 }
 
 // DefaultConfig returns a Config with all fields set except Node, Cluster and Epoch.
 func DefaultConfig() Config {
-	return Config{DialGrace: 500 * time.Millisecond, MaxStreams: 4096, Shares: fairshare.DefaultLimits()}
+	return Config{HigherIDDialDelay: 500 * time.Millisecond, MaxStreams: 4096, ShareLimits: fairshare.DefaultLimits()}
 }
 
 // Validate returns an error describing every invalid field.
@@ -48,60 +48,61 @@ func (c Config) Validate() error {
 	reject(c.Node == "", "Node is empty")
 	reject(c.Cluster == "", "Cluster is empty")
 	reject(c.Epoch == 0, "Epoch is 0")
-	reject(c.DialGrace < 0, "DialGrace %v is negative", c.DialGrace)
+	reject(c.HigherIDDialDelay < 0, "HigherIDDialDelay %v is negative", c.HigherIDDialDelay)
 	reject(c.MaxStreams < 1, "MaxStreams %d must be at least 1", c.MaxStreams)
-	for _, k := range fairshare.Kinds() {
-		reject(c.Shares[k] < 1, "invalid Shares limit %d for %s: must be at least 1", c.Shares[k], k)
+	for _, k := range fairshare.AllResources() {
+		reject(c.ShareLimits[k] < 1, "invalid ShareLimits entry %d for %s: must be at least 1", c.ShareLimits[k], k)
 	}
 	return errors.Join(problems...)
 }
 
-// Deps are the dependencies of a Manager. All fields except Operator, Epoch, Revoked, Outsider and SecondProcess are required.
+// Deps are the dependencies of a Manager. IsOperator, Epoch, RevocationReason and the On callbacks are
+// optional.
 type Deps struct {
 	Network transport.Network
 	Clocks  clocks.Clocks
 	// Rand is used for dial backoff jitter. It must not be shared.
 	Rand   *rand.Rand
 	Logger *slog.Logger
-	// Welcome returns a Welcome with the leader and the members. The Manager fills in the other
+	// NewWelcome returns a Welcome with the leader and the members. The Manager fills in the other
 	// fields. It may be called from any goroutine.
-	Welcome func() *lockstepv1.Welcome
-	// Operator reports whether a principal may use the capacity reserved for operators. If it is nil, no
+	NewWelcome func() *lockstepv1.Welcome
+	// IsOperator reports whether a principal may use the capacity reserved for operators. If it is nil, no
 	// principal may.
-	Operator func(principal string) bool
+	IsOperator func(principal string) bool
 	// Epoch, if not nil, returns the epoch of the node's data, or 0 while the node has none. It must not
 	// block.
 	Epoch func() uint64
-	// Revoked returns an error if the peer's certificate has been revoked. It must be safe for
+	// RevocationReason returns an error if the peer's certificate has been revoked. It must be safe for
 	// concurrent use. If it is nil, certificates are accepted until they expire.
-	Revoked func(peer transport.Peer) error
-	// Outsider is called when a node certificate is rejected because it is revoked or the node is not a
+	RevocationReason func(peer transport.Peer) error
+	// OnNonMemberRejected is called when a node certificate is rejected because it is revoked or the node is not a
 	// member. Calls are limited to one per hour for each node and host. It must not block.
-	Outsider func(peer transport.Peer, why string)
-	// SecondProcess is called when a process is rejected because another process is running with the
+	OnNonMemberRejected func(peer transport.Peer, reason string)
+	// OnDuplicateProcess is called when a process is rejected because another process is running with the
 	// same disk ID. It must not block.
-	SecondProcess func(node string, process uint64, host string)
+	OnDuplicateProcess func(node string, process uint64, host string)
 }
 
-// Identity creates and validates the introductions that nodes exchange when they connect. It is implemented by
-// *identity.Keeper. Its methods must be safe for concurrent use and must not call the Manager.
-type Identity interface {
+// IdentityManager creates and validates the handshakes that nodes exchange when they connect. It is implemented by
+// *identity.Manager. Its methods must be safe for concurrent use and must not call the Manager.
+type IdentityManager interface {
 	// ClusterID returns the ID of the cluster that this node belongs to, or "".
 	ClusterID() string
-	Introduce(node string) *lockstepv1.PeerHandshake
-	// NonMember reports whether a node is known not to be a member of the cluster.
-	NonMember(node string) bool
-	// Relays reports whether a node may forward client requests to this node.
-	Relays(node string) bool
-	// Witnesses returns the IDs and addresses of any nodes that must be consulted to validate an
-	// introduction. Their responses are passed to Confirm.
-	Witnesses(node string, intro *lockstepv1.PeerHandshake) map[string]string
-	Confirm(node string, intro *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake)
-	// Admit returns nil to accept a node's connection, or the reason for rejecting it.
-	Admit(node string, intro *lockstepv1.PeerHandshake) *lockstepv1.Problem
-	// Overhear is called with the introduction of a node that reached this node while dialing a different one.
-	Overhear(node string, intro *lockstepv1.PeerHandshake)
-	// Rejected is called with the reason when another node rejected this one without introducing
-	// itself.
-	Rejected(why *lockstepv1.Problem)
+	NewHandshake(node string) *lockstepv1.PeerHandshake
+	// IsNonMember reports whether a node is known not to be a member of the cluster.
+	IsNonMember(node string) bool
+	// MayRelay reports whether a node may forward client requests to this node.
+	MayRelay(node string) bool
+	// MembershipWitnesses returns the IDs and addresses of any nodes that must be consulted to validate an
+	// handshake. Their responses are passed to ConfirmMembership.
+	MembershipWitnesses(node string, hs *lockstepv1.PeerHandshake) map[string]string
+	ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, witnesses map[string]*lockstepv1.PeerHandshake)
+	// AdmitPeer returns nil to accept a node's connection, or the reason for rejecting it.
+	AdmitPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem
+	// RecordMisdirectedHandshake is called with the handshake of a node that reached this node while dialing a different one.
+	RecordMisdirectedHandshake(node string, hs *lockstepv1.PeerHandshake)
+	// RecordRejectionByPeer is called with the reason when another node rejected this one without sending a
+	// handshake.
+	RecordRejectionByPeer(reason *lockstepv1.Problem)
 }

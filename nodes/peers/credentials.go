@@ -7,49 +7,49 @@ import (
 	"lockstep/transport"
 )
 
-// maxSeen is the maximum number of entries in each of the two seenCredentials maps.
-const maxSeen = 4096
+// maxSeenCredentials is the maximum number of entries in each of the two seenCredentials maps.
+const maxSeenCredentials = 4096
 
 // Credential identifies a certificate or password, using fields from transport.Peer.
 type Credential struct {
 	Principal, Serial string
-	// Issued is a Unix time in seconds.
-	Issued int64
+	// IssuedAtUnix is a Unix time in seconds.
+	IssuedAtUnix int64
 }
 
-func credentialOf(peer transport.Peer) Credential {
-	return Credential{Principal: peer.Principal, Serial: peer.Serial, Issued: peer.Issued.Unix()}
+func peerCredential(peer transport.Peer) Credential {
+	return Credential{Principal: peer.Principal, Serial: peer.Serial, IssuedAtUnix: peer.Issued.Unix()}
 }
 
 // seenCredentials tracks recently used credentials, so that operators can be warned when a revocation
 // matches nothing. The map values are always 0.
 type seenCredentials struct {
-	recent, older map[Credential]int
+	currentGeneration, previousGeneration map[Credential]int
 }
 
 func (s *seenCredentials) add(peer transport.Peer) {
-	if s.recent == nil || len(s.recent) == maxSeen {
-		s.older, s.recent = s.recent, map[Credential]int{}
+	if s.currentGeneration == nil || len(s.currentGeneration) == maxSeenCredentials {
+		s.previousGeneration, s.currentGeneration = s.currentGeneration, map[Credential]int{}
 	}
-	s.recent[credentialOf(peer)] = 0
+	s.currentGeneration[peerCredential(peer)] = 0
 }
 
-// Credentials returns the number of open connections for each recently used credential.
-func (m *Manager) Credentials() map[Credential]int {
+// ConnectionsByCredential returns the number of open connections for each recently used credential.
+func (m *Manager) ConnectionsByCredential() map[Credential]int {
 	all := map[Credential]int{}
 	m.mu.Lock()
-	maps.Copy(all, m.seen.older)
-	maps.Copy(all, m.seen.recent)
+	maps.Copy(all, m.seenCredentials.previousGeneration)
+	maps.Copy(all, m.seenCredentials.currentGeneration)
 	m.mu.Unlock()
 	counted := map[transport.Peer]bool{} // a gateway may admit several clients for one connection
-	for _, conn := range m.accepted() {
+	for _, conn := range m.sortedConns() {
 		peer := conn.Peer()
 		if _, err := netip.ParseAddr(peer.Address); err == nil {
 			continue // an address without a port is a placeholder for a host's Redis connections
 		}
-		if !counted[peer] && m.revoked(peer) == nil {
+		if !counted[peer] && m.revocationReason(peer) == nil {
 			counted[peer] = true
-			all[credentialOf(peer)]++
+			all[peerCredential(peer)]++
 		}
 	}
 	return all

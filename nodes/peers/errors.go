@@ -8,9 +8,9 @@ import (
 )
 
 var (
-	// ErrUnknownNode is returned by Open for a node that is not a member.
+	// ErrUnknownNode is returned by OpenStream for a node that is not a member.
 	ErrUnknownNode = errors.New("peers: unknown node")
-	// ErrNotConnected is returned by Open immediately if the last attempt to connect failed and the
+	// ErrNotConnected is returned by OpenStream immediately if the last attempt to connect failed and the
 	// next one has not begun. It wraps the cause.
 	ErrNotConnected = errors.New("peers: not connected")
 	// ErrClosed is returned by every call on a closed Manager.

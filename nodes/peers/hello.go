@@ -19,14 +19,14 @@ func SendHello(ctx context.Context, conn transport.Conn, purpose transport.Purpo
 	}
 	defer stream.Reset()
 	defer context.AfterFunc(ctx, stream.Reset)()
-	if err := send(stream, hello); err != nil {
+	if err := writeMessage(stream, hello); err != nil {
 		return nil, err
 	}
 	welcome := new(lockstepv1.Welcome)
 	return welcome, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
 }
 
-func send(stream transport.Stream, m proto.Message) error {
+func writeMessage(stream transport.Stream, m proto.Message) error {
 	frame, err := transport.AppendMessage(nil, m)
 	if err != nil {
 		return err
@@ -35,26 +35,26 @@ func send(stream transport.Stream, m proto.Message) error {
 	return err
 }
 
-// hello builds the Hello for an outgoing stream.
-func (m *Manager) hello(node string, kind lockstepv1.Hello_Kind, hello *lockstepv1.Hello) *lockstepv1.Hello {
+// newHello builds the Hello for an outgoing stream.
+func (m *Manager) newHello(node string, kind lockstepv1.Hello_Kind, hello *lockstepv1.Hello) *lockstepv1.Hello {
 	full := new(lockstepv1.Hello)
 	if hello != nil {
 		full = proto.CloneOf(hello)
 	}
 	full.Kind = kind
-	full.Version = Version
+	full.Version = ProtocolVersion
 	full.Cluster = m.cfg.Cluster
-	full.Epoch = m.epoch(nil)
-	full.Agent = m.cfg.Agent
+	full.Epoch = m.advertisedEpoch(nil)
+	full.Agent = m.cfg.UserAgent
 	full.FromNode = m.cfg.Node
 	full.ToNode = node
 	return full
 }
 
-// versionAdvice returns a hint for resolving a protocol version mismatch.
-func versionAdvice(hello *lockstepv1.Hello) string {
+// versionMismatchAdvice returns a hint for resolving a protocol version mismatch.
+func versionMismatchAdvice(hello *lockstepv1.Hello) string {
 	switch {
-	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT && hello.GetVersion() < Version:
+	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT && hello.GetVersion() < ProtocolVersion:
 		return "upgrade the lockstep CLI or rebuild the application with a newer client library"
 	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT:
 		return "upgrade the nodes or use a client that matches their version"
@@ -63,81 +63,81 @@ func versionAdvice(hello *lockstepv1.Hello) string {
 	}
 }
 
-// check validates a Hello and returns a problem if the stream must be rejected.
-func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.Purpose) *lockstepv1.Problem {
-	if hello.GetVersion() != Version {
-		return problem(lockstepv1.Code_CODE_INCOMPATIBLE_VERSION,
-			"this node uses protocol version %d, not %d: %s", Version, hello.GetVersion(), versionAdvice(hello))
+// checkHello validates a Hello and returns a problem if the stream must be rejected.
+func (m *Manager) checkHello(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.Purpose) *lockstepv1.Problem {
+	if hello.GetVersion() != ProtocolVersion {
+		return newProblem(lockstepv1.Code_CODE_INCOMPATIBLE_VERSION,
+			"this node uses protocol version %d, not %d: %s", ProtocolVersion, hello.GetVersion(), versionMismatchAdvice(hello))
 	}
 	var rejected *lockstepv1.Problem
 	switch kind := hello.GetKind(); kind {
 	case lockstepv1.Hello_KIND_CLIENT:
 		if peer.Node != "" {
-			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "the certificate belongs to node %s: use a client certificate", peer.Node)
+			return newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "the certificate belongs to node %s: use a client certificate", peer.Node)
 		}
 		if hello.GetHandshake() != nil { // the response would reveal every member's disk ID
-			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes may send an introduction")
+			return newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes may send an introduction")
 		}
-		rejected = m.checkClient(hello)
+		rejected = m.checkClientHello(hello)
 	case lockstepv1.Hello_KIND_RELAY, lockstepv1.Hello_KIND_PEER:
-		rejected = m.checkNode(peer, hello)
+		rejected = m.checkNodeHello(peer, hello)
 	case lockstepv1.Hello_KIND_UNSPECIFIED:
-		rejected = problem(lockstepv1.Code_CODE_INVALID, "the Hello has no kind")
+		rejected = newProblem(lockstepv1.Code_CODE_INVALID, "the Hello has no kind")
 	default:
-		rejected = problem(lockstepv1.Code_CODE_INVALID, "unknown Hello kind %d", kind)
+		rejected = newProblem(lockstepv1.Code_CODE_INVALID, "unknown Hello kind %d", kind)
 	}
-	if err := m.revoked(peer); rejected == nil && err != nil {
-		return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
+	if err := m.revocationReason(peer); rejected == nil && err != nil {
+		return newProblem(lockstepv1.Code_CODE_NOT_PERMITTED, "%v", err)
 	}
 	if rejected != nil || hello.GetHandshake() != nil {
 		return rejected
 	}
-	if m.handler(hello.GetKind(), purpose) == nil {
-		return problem(lockstepv1.Code_CODE_INVALID, "unsupported stream purpose %d for %s", purpose, hello.GetKind())
+	if m.findHandler(hello.GetKind(), purpose) == nil {
+		return newProblem(lockstepv1.Code_CODE_INVALID, "unsupported stream purpose %d for %s", purpose, hello.GetKind())
 	}
 	return nil
 }
 
-func (m *Manager) checkClient(hello *lockstepv1.Hello) *lockstepv1.Problem {
+func (m *Manager) checkClientHello(hello *lockstepv1.Hello) *lockstepv1.Problem {
 	if cluster := hello.GetCluster(); cluster != "" && cluster != m.cfg.Cluster {
-		return m.wrongCluster(cluster, "the endpoints")
+		return m.wrongClusterProblem(cluster, "the endpoints")
 	}
-	if epoch, mine := hello.GetEpoch(), m.epoch(hello); epoch != 0 && epoch != mine {
-		return problem(lockstepv1.Code_CODE_WRONG_EPOCH, "this cluster is in epoch %d, not %d: "+
+	if epoch, mine := hello.GetEpoch(), m.advertisedEpoch(hello); epoch != 0 && epoch != mine {
+		return newProblem(lockstepv1.Code_CODE_WRONG_EPOCH, "this cluster is in epoch %d, not %d: "+
 			"it was restored from a backup, which invalidated all earlier sessions; open a new session", mine, epoch)
 	}
 	mine := m.identity.ClusterID()
 	if id := hello.GetClusterId(); id != "" && mine != "" && id != mine {
-		return problem(lockstepv1.Code_CODE_WRONG_CLUSTER,
+		return newProblem(lockstepv1.Code_CODE_WRONG_CLUSTER,
 			"reached a different cluster that is also named %q (ID %s, expected %s): check the endpoints", m.cfg.Cluster, mine, id)
 	}
 	return nil
 }
 
-func (m *Manager) checkNode(peer transport.Peer, hello *lockstepv1.Hello) *lockstepv1.Problem {
+func (m *Manager) checkNodeHello(peer transport.Peer, hello *lockstepv1.Hello) *lockstepv1.Problem {
 	switch {
 	case peer.Node == "":
-		return problem(lockstepv1.Code_CODE_NOT_PERMITTED,
+		return newProblem(lockstepv1.Code_CODE_NOT_PERMITTED,
 			"%q does not have a node certificate: only nodes may send %s", peer.Principal, hello.GetKind())
 	case peer.Node != hello.GetFromNode():
-		return problem(lockstepv1.Code_CODE_NOT_PERMITTED,
+		return newProblem(lockstepv1.Code_CODE_NOT_PERMITTED,
 			"the certificate is for node %s, but the Hello is from node %q", peer.Node, hello.GetFromNode())
 	case hello.GetCluster() != m.cfg.Cluster:
-		return m.wrongCluster(hello.GetCluster(), "the cluster name and member addresses")
+		return m.wrongClusterProblem(hello.GetCluster(), "the cluster name and member addresses")
 	case hello.GetToNode() != m.cfg.Node:
-		return problem(lockstepv1.Code_CODE_INVALID,
+		return newProblem(lockstepv1.Code_CODE_INVALID,
 			"this is node %s, not %q: check the member addresses", m.cfg.Node, hello.GetToNode())
 	}
 	// Don't compare epochs, because a node with an empty disk does not have one yet. Nodes compare
-	// cluster IDs in their introductions instead.
+	// cluster IDs in their handshakes instead.
 	return nil
 }
 
-// epoch returns the epoch of this node's data. If the node has no data yet, it returns the highest
+// advertisedEpoch returns the epoch of this node's data. If the node has no data yet, it returns the highest
 // epoch seen from peers or in the given Hello, since that is the epoch it will replicate. If the disk
 // already has a cluster ID, epochs from other clusters are ignored. This keeps a node that missed a
 // restore from advertising the new epoch while it is still loading its old data.
-func (m *Manager) epoch(asks *lockstepv1.Hello) uint64 {
+func (m *Manager) advertisedEpoch(hello *lockstepv1.Hello) uint64 {
 	if m.deps.Epoch == nil {
 		return m.cfg.Epoch
 	}
@@ -145,14 +145,14 @@ func (m *Manager) epoch(asks *lockstepv1.Hello) uint64 {
 		return epoch
 	}
 	mine, epoch := m.identity.ClusterID(), m.cfg.Epoch
-	if mine == "" || asks.GetClusterId() == mine {
-		epoch = max(epoch, asks.GetEpoch())
+	if mine == "" || hello.GetClusterId() == mine {
+		epoch = max(epoch, hello.GetEpoch())
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for cluster, heard := range m.heard {
+	for cluster, peerEpoch := range m.peerEpochsByCluster {
 		if mine == "" || cluster == mine {
-			epoch = max(epoch, heard)
+			epoch = max(epoch, peerEpoch)
 		}
 	}
 	return epoch
@@ -161,55 +161,55 @@ func (m *Manager) epoch(asks *lockstepv1.Hello) uint64 {
 // observeEpoch records an epoch reported by a peer. If this changes the epoch that a node without data advertises, its
 // clients are disconnected. They would otherwise associate new sessions with the old epoch.
 func (m *Manager) observeEpoch(cluster string, epoch uint64) {
-	before := m.epoch(nil)
+	before := m.advertisedEpoch(nil)
 	m.mu.Lock()
-	m.heard[cluster] = max(m.heard[cluster], epoch)
+	m.peerEpochsByCluster[cluster] = max(m.peerEpochsByCluster[cluster], epoch)
 	m.mu.Unlock()
-	if m.epoch(nil) != before {
-		m.DropClients("cluster epoch changed; reconnect")
+	if m.advertisedEpoch(nil) != before {
+		m.DisconnectClients("cluster epoch changed; reconnect")
 	}
 }
 
-// DropClients disconnects all clients, causing them to reconnect or fail over.
-func (m *Manager) DropClients(why string) {
-	for _, conn := range m.accepted() {
+// DisconnectClients disconnects all clients, causing them to reconnect or fail over.
+func (m *Manager) DisconnectClients(reason string) {
+	for _, conn := range m.sortedConns() {
 		if conn.Peer().Node == "" {
-			conn.Close(why)
+			conn.Close(reason)
 		}
 	}
 }
 
-func (m *Manager) wrongCluster(theirs, suspect string) *lockstepv1.Problem {
-	return problem(lockstepv1.Code_CODE_WRONG_CLUSTER, "this is cluster %q, not %q: check %s", m.cfg.Cluster, theirs, suspect)
+func (m *Manager) wrongClusterProblem(theirs, suspect string) *lockstepv1.Problem {
+	return newProblem(lockstepv1.Code_CODE_WRONG_CLUSTER, "this is cluster %q, not %q: check %s", m.cfg.Cluster, theirs, suspect)
 }
 
-// respond sends the Welcome for a stream. rejected is nil if the stream is accepted.
-func (m *Manager) respond(in *Inbound, rejected *lockstepv1.Problem, introduction *lockstepv1.PeerHandshake) error {
-	response := m.deps.Welcome()
+// sendWelcome sends the Welcome for a stream. rejected is nil if the stream is accepted.
+func (m *Manager) sendWelcome(in *InboundStream, rejected *lockstepv1.Problem, handshake *lockstepv1.PeerHandshake) error {
+	response := m.deps.NewWelcome()
 	if response == nil || rejected.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED { // don't reveal member addresses
 		response = new(lockstepv1.Welcome)
 	}
 	response.ClusterId = m.identity.ClusterID()
-	response.Handshake = introduction
-	response.Version = Version
+	response.Handshake = handshake
+	response.Version = ProtocolVersion
 	response.Cluster = m.cfg.Cluster
-	response.Epoch = m.epoch(in.Hello)
+	response.Epoch = m.advertisedEpoch(in.Hello)
 	response.Node = m.cfg.Node
 	response.Problem = rejected
-	return send(in.Stream, response)
+	return writeMessage(in.Stream, response)
 }
 
-// respondAndClose sends the Welcome, waits for the peer to read it, and closes the stream. why is nil
+// sendWelcomeAndClose waits for the peer to read the Welcome before closing the stream. reason is nil
 // unless the stream is rejected.
-func (m *Manager) respondAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.PeerHandshake) {
+func (m *Manager) sendWelcomeAndClose(in *InboundStream, reason *lockstepv1.Problem, handshake *lockstepv1.PeerHandshake) {
 	defer in.Stream.Reset()
-	if m.respond(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {
+	if m.sendWelcome(in, reason, handshake) != nil || in.Stream.CloseWrite() != nil {
 		return
 	}
 	// Resetting the stream now could discard the response. The peer closes it after reading the response.
-	io.Copy(io.Discard, io.LimitReader(in.Stream, rejectedDrain))
+	io.Copy(io.Discard, io.LimitReader(in.Stream, maxDrainBytes))
 }
 
-func problem(code lockstepv1.Code, format string, args ...any) *lockstepv1.Problem {
+func newProblem(code lockstepv1.Code, format string, args ...any) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: code, Detail: fmt.Sprintf(format, args...)}
 }

@@ -10,76 +10,72 @@ import (
 	"lockstep/transport"
 )
 
-// link manages the connection to one peer, including redialing and resolving duplicate connections.
+// peerLink manages the connection to one peer, including redialing and resolving duplicate connections.
 //
-// The node with the lower ID dials. The other node waits DialGrace for that connection and then
+// The node with the lower ID dials. The other node waits HigherIDDialDelay for that connection and then
 // dials as well, since the network may work only in its direction. If both succeed at once, both
 // sides keep the connection that the node with the lower ID dialed.
-type link struct {
-	m    *Manager
-	node string
+type peerLink struct {
+	manager *Manager
+	peerID  string
 
-	mu      sync.Mutex
-	address string
-	conn    transport.Conn
-	// byLower reports whether the node with the lower ID dialed conn. since is when conn was
-	// established.
-	byLower bool
-	since   time.Time
-	// failure is the error of the last dial. It is nil during a dial and before the first one.
-	failure error
-	// rejection is the reason that either side rejected the last dial, if any. Unlike failure, it is not
-	// cleared while redialing.
-	rejection error
-	// changed is closed and replaced to wake waiters whenever the link's state changes.
-	changed chan struct{}
-	// gone is set once the link is closed. stop cancels its goroutine.
-	gone bool
-	stop context.CancelFunc
-	// hurry makes the next dial begin immediately.
-	hurry bool
-	// process is the peer's last accepted process ID. newcomer is the ID of a new process that could not be
-	// verified at the peer's address and must wait before it is accepted. asked is when that wait began.
-	process, newcomer uint64
-	asked             time.Time
+	mu              sync.Mutex
+	address         string
+	conn            transport.Conn
+	dialedByLowerID bool
+	connectedAt     time.Time
+	// lastDialErr is the error of the last dial. It is nil during a dial and before the first one.
+	lastDialErr error
+	// rejectionReason is why either side rejected the last dial. Unlike lastDialErr, it is not cleared
+	// while redialing.
+	rejectionReason error
+	// changedCh is closed and replaced to wake waiters whenever the link's state changes.
+	changedCh        chan struct{}
+	closed           bool
+	cancelDialLoop   context.CancelFunc
+	dialNowRequested bool
+	// candidateProcessID is a new process that could not be verified at the peer's address and must
+	// wait before it is accepted. candidateSince is when that wait began.
+	acceptedProcessID, candidateProcessID uint64
+	candidateSince                        time.Time
 }
 
-func newLink(m *Manager, node string) *link {
-	return &link{m: m, node: node, changed: make(chan struct{})}
+func newLink(m *Manager, node string) *peerLink {
+	return &peerLink{manager: m, peerID: node, changedCh: make(chan struct{})}
 }
 
 // setAddress sets the address for future dials. It does not affect an existing connection.
-func (l *link) setAddress(address string) {
+func (l *peerLink) setAddress(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.address = address
-	if l.stop != nil || l.gone {
+	if l.cancelDialLoop != nil || l.closed {
 		return
 	}
-	ctx, cancel := context.WithCancel(l.m.lifetime)
-	l.stop = cancel
-	l.m.running.Go(func() { l.run(ctx) })
+	ctx, cancel := context.WithCancel(l.manager.lifetimeCtx)
+	l.cancelDialLoop = cancel
+	l.manager.goroutines.Go(func() { l.runDialLoop(ctx) })
 }
 
-// adopt makes conn the link's connection, unless the existing one takes precedence.
-func (l *link) adopt(conn transport.Conn, dialedByLower bool) bool {
-	old, taken := l.replace(conn, dialedByLower, l.m.deps.Clocks.Mono.Now())
+// adoptConn makes conn the link's connection, unless the existing one takes precedence.
+func (l *peerLink) adoptConn(conn transport.Conn, dialedByLower bool) bool {
+	old, adopted := l.replaceConn(conn, dialedByLower, l.manager.deps.Clocks.Mono.Now())
 	if old != nil {
 		old.Close("replaced by a newer connection")
 	}
-	return taken
+	return adopted
 }
 
-func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (old transport.Conn, taken bool) {
+func (l *peerLink) replaceConn(conn transport.Conn, dialedByLower bool, now time.Time) (old transport.Conn, adopted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone {
+	if l.closed {
 		return nil, false
 	}
 	if l.conn != nil && l.conn.Context().Err() == nil {
 		// A second connection within dialTimeout may be a simultaneous dial. After that, the peer must
 		// have lost the old connection or be renewing it.
-		if l.byLower && !dialedByLower && now.Sub(l.since) < dialTimeout {
+		if l.dialedByLowerID && !dialedByLower && now.Sub(l.connectedAt) < dialTimeout {
 			testprobe.Reached(testprobe.PeersBothDialed)
 			return nil, false
 		}
@@ -87,50 +83,49 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 		old = l.conn
 	}
 	l.conn = conn
-	l.byLower = dialedByLower
-	l.since = now
-	l.failure, l.rejection = nil, nil
-	l.signal()
+	l.dialedByLowerID = dialedByLower
+	l.connectedAt = now
+	l.lastDialErr, l.rejectionReason = nil, nil
+	l.notifyChangedLocked()
 	return old, true
 }
 
-// await waits for the connection and returns it.
-func (l *link) await(ctx context.Context, throughFailures bool) (transport.Conn, error) {
+func (l *peerLink) awaitConn(ctx context.Context, throughFailures bool) (transport.Conn, error) {
 	for {
-		conn, failure, changed, err := l.look()
+		conn, failure, changed, err := l.connState()
 		switch {
 		case err != nil:
 			return nil, err
 		case conn != nil:
 			return conn, nil
 		case failure != nil && !throughFailures:
-			return nil, fmt.Errorf("%w to %s: %w", ErrNotConnected, l.node, failure)
+			return nil, fmt.Errorf("%w to %s: %w", ErrNotConnected, l.peerID, failure)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w to %s: %w", ErrNotConnected, l.node, context.Cause(ctx))
+			return nil, fmt.Errorf("%w to %s: %w", ErrNotConnected, l.peerID, context.Cause(ctx))
 		}
 	}
 }
 
-func (l *link) look() (conn transport.Conn, failure error, changed <-chan struct{}, err error) {
+func (l *peerLink) connState() (conn transport.Conn, failure error, changed <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.gone:
-		return nil, nil, nil, fmt.Errorf("%w: %q", ErrUnknownNode, l.node)
+	case l.closed:
+		return nil, nil, nil, fmt.Errorf("%w: %q", ErrUnknownNode, l.peerID)
 	case l.conn != nil && l.conn.Context().Err() == nil:
 		return l.conn, nil, nil, nil
-	case l.stop == nil:
+	case l.cancelDialLoop == nil:
 		// The peer connected to us but is not a member yet, so we do not dial it.
-		return nil, nil, nil, fmt.Errorf("%w to %s: it is not a member", ErrNotConnected, l.node)
+		return nil, nil, nil, fmt.Errorf("%w to %s: it is not a member", ErrNotConnected, l.peerID)
 	}
-	return nil, l.failure, l.changed, nil
+	return nil, l.lastDialErr, l.changedCh, nil
 }
 
-// current returns the connection, or nil.
-func (l *link) current() transport.Conn {
+// currentConn returns the connection, or nil.
+func (l *peerLink) currentConn() transport.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil || l.conn.Context().Err() != nil {
@@ -139,11 +134,11 @@ func (l *link) current() transport.Conn {
 	return l.conn
 }
 
-func (l *link) close(reason string) {
+func (l *peerLink) close(reason string) {
 	l.mu.Lock()
-	l.gone = true
-	stop, conn := l.stop, l.conn
-	l.signal()
+	l.closed = true
+	stop, conn := l.cancelDialLoop, l.conn
+	l.notifyChangedLocked()
 	l.mu.Unlock()
 	if stop != nil {
 		stop()
@@ -153,30 +148,29 @@ func (l *link) close(reason string) {
 	}
 }
 
-// member reports whether SetMembers listed the node.
-func (l *link) member() bool {
+// isMember reports whether SetMembers listed the node.
+func (l *peerLink) isMember() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.address != ""
 }
 
-func (l *link) dialNow() {
+func (l *peerLink) dialNow() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.hurry = true
-	l.signal()
+	l.dialNowRequested = true
+	l.notifyChangedLocked()
 }
 
-// takeHurry returns and clears the hurry flag.
-func (l *link) takeHurry() bool {
+func (l *peerLink) takeDialNowRequest() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	hurry := l.hurry
-	l.hurry = false
-	return hurry
+	dialNow := l.dialNowRequested
+	l.dialNowRequested = false
+	return dialNow
 }
 
-func (l *link) signal() {
-	close(l.changed)
-	l.changed = make(chan struct{})
+func (l *peerLink) notifyChangedLocked() {
+	close(l.changedCh)
+	l.changedCh = make(chan struct{})
 }

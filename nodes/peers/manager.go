@@ -21,34 +21,34 @@ import (
 type Manager struct {
 	cfg        Config
 	deps       Deps
-	identity   Identity
-	rejections rejections
-	counts     counters
-	shares     *fairshare.Table
-	// lifetime is canceled by Close.
-	lifetime context.Context
-	end      context.CancelFunc
-	running  sync.WaitGroup
-	// readers runs the goroutines that accept and serve streams. writers runs the ones that send responses.
-	readers, writers transport.WorkerPool
+	identity   IdentityManager
+	rejections rejectionTracker
+	counters   statsCounters
+	fairShares *fairshare.UsageTable
+	// lifetimeCtx is canceled by Close.
+	lifetimeCtx    context.Context
+	cancelLifetime context.CancelFunc
+	goroutines     sync.WaitGroup
+	// readerPool runs the goroutines that accept and serve streams. writerPool runs the ones that send
+	// responses.
+	readerPool, writerPool transport.WorkerPool
 
 	mu sync.Mutex
-	// heard maps cluster IDs to the highest epoch reported by peers.
-	heard map[string]uint64
-	// consulting is the set of peers whose member lists are currently being confirmed with other voters.
-	consulting map[string]bool
-	closed     bool
-	handlers   map[route]Handler
-	links      map[string]*link
-	conns      map[Client]struct{}
-	seen       seenCredentials
+	// peerEpochsByCluster maps cluster IDs to the highest epoch reported by peers.
+	peerEpochsByCluster map[string]uint64
+	// peersBeingVerified is the set of peers whose member lists are currently being confirmed with other voters.
+	peersBeingVerified map[string]bool
+	closed             bool
+	handlers           map[handlerKey]StreamHandler
+	linksByNode        map[string]*peerLink
+	conns              map[ClientConn]struct{}
+	seenCredentials    seenCredentials
 
 	randMu sync.Mutex
 	rand   *rand.Rand
 }
 
-// route identifies the handler of a stream.
-type route struct {
+type handlerKey struct {
 	kind    lockstepv1.Hello_Kind
 	purpose transport.Purpose
 }
@@ -59,44 +59,44 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Network == nil || deps.Clocks.Mono == nil || deps.Rand == nil || deps.Logger == nil || deps.Welcome == nil {
+	if deps.Network == nil || deps.Clocks.Mono == nil || deps.Rand == nil || deps.Logger == nil || deps.NewWelcome == nil {
 		return nil, errors.New("peers: a dependency is missing")
 	}
-	if deps.Operator == nil {
-		deps.Operator = func(string) bool { return false }
+	if deps.IsOperator == nil {
+		deps.IsOperator = func(string) bool { return false }
 	}
 	m := &Manager{
-		cfg:        cfg,
-		shares:     fairshare.New(cfg.Shares, deps.Operator),
-		deps:       deps,
-		heard:      make(map[string]uint64),
-		consulting: make(map[string]bool),
-		handlers:   make(map[route]Handler),
-		links:      make(map[string]*link),
-		conns:      make(map[Client]struct{}),
-		rand:       deps.Rand,
-		writers:    transport.WorkerPool{Yields: true},
-		rejections: rejections{
-			clock: deps.Clocks.Mono, logger: deps.Logger, counts: make(map[lockstepv1.Code]uint64),
+		cfg:                 cfg,
+		fairShares:          fairshare.New(cfg.ShareLimits, deps.IsOperator),
+		deps:                deps,
+		peerEpochsByCluster: make(map[string]uint64),
+		peersBeingVerified:  make(map[string]bool),
+		handlers:            make(map[handlerKey]StreamHandler),
+		linksByNode:         make(map[string]*peerLink),
+		conns:               make(map[ClientConn]struct{}),
+		rand:                deps.Rand,
+		writerPool:          transport.WorkerPool{Yields: true},
+		rejections: rejectionTracker{
+			clock: deps.Clocks.Mono, logger: deps.Logger, countsByCode: make(map[lockstepv1.Code]uint64),
 		},
 	}
-	m.lifetime, m.end = context.WithCancel(context.Background())
+	m.lifetimeCtx, m.cancelLifetime = context.WithCancel(context.Background())
 	return m, nil
 }
 
-// Identify sets this node's identity. It must be called before Serve and SetMembers.
-func (m *Manager) Identify(i Identity) { m.identity = i }
+// SetIdentity sets this node's identity. It must be called before Serve and SetMembers.
+func (m *Manager) SetIdentity(i IdentityManager) { m.identity = i }
 
-// Handle registers h for streams of the given kind and purpose. It must be called before Serve and
+// RegisterHandler registers h for streams of the given kind and purpose. It must be called before Serve and
 // SetMembers, and panics on duplicate registration.
-func (m *Manager) Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h Handler) {
+func (m *Manager) RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h StreamHandler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at := route{kind, purpose}
-	if m.handlers[at] != nil {
+	key := handlerKey{kind, purpose}
+	if m.handlers[key] != nil {
 		panic(fmt.Sprintf("peers: duplicate handler for %s, purpose %d", kind, purpose))
 	}
-	m.handlers[at] = h
+	m.handlers[key] = h
 }
 
 // Serve accepts connections from l until ctx is canceled or the Manager or l is closed, and then
@@ -104,7 +104,7 @@ func (m *Manager) Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, 
 func (m *Manager) Serve(ctx context.Context, l transport.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(m.lifetime, cancel)
+	stop := context.AfterFunc(m.lifetimeCtx, cancel)
 	defer stop()
 	defer l.Close()
 	for {
@@ -115,67 +115,66 @@ func (m *Manager) Serve(ctx context.Context, l transport.Listener) error {
 		case err != nil:
 			return fmt.Errorf("peers: accept: %w", err)
 		}
-		m.accept(conn)
+		m.acceptConn(conn)
 	}
 }
 
-// accept starts serving an incoming connection.
-func (m *Manager) accept(conn transport.Conn) {
+// acceptConn starts serving an incoming connection.
+func (m *Manager) acceptConn(conn transport.Conn) {
 	var account *fairshare.Account
 	if peer := conn.Peer(); peer.Node == "" { // nodes are exempt from connection limits
-		account = m.shares.Enter(peer.Principal)
-		if err := account.Take(fairshare.Connections, 1); err != nil {
-			account.Leave()
+		account = m.fairShares.RefAccount(peer.Principal)
+		if err := account.Allocate(fairshare.ResourceConnections, 1); err != nil {
+			account.Unref()
 			conn.Close(err.Error())
 			return
 		}
 	} else {
-		timer := m.deps.Clocks.Mono.AfterFunc(outsiderTime, func() { m.dropOutsider(conn) })
+		timer := m.deps.Clocks.Mono.AfterFunc(nonMemberConnTimeout, func() { m.closeIfNonMember(conn) })
 		context.AfterFunc(conn.Context(), func() { timer.Stop() })
 	}
-	m.serve(conn, account)
+	m.serveConn(conn, account)
 }
 
-// serve accepts streams until conn closes. account is the client's account, or nil for a node.
-func (m *Manager) serve(conn transport.Conn, account *fairshare.Account) {
-	leave := func() {
+// serveConn accepts streams until conn closes. account is the client's account, or nil for a node.
+func (m *Manager) serveConn(conn transport.Conn, account *fairshare.Account) {
+	release := func() {
 		if account != nil {
-			account.Add(fairshare.Connections, -1)
-			account.Leave()
+			account.AdjustUsage(fairshare.ResourceConnections, -1)
+			account.Unref()
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
-		leave()
+		release()
 		conn.Close("stopping")
 		return
 	}
 	m.conns[conn] = struct{}{}
-	m.seen.add(conn.Peer())
-	m.counts.connections.Add(1)
-	m.running.Add(1)
+	m.seenCredentials.add(conn.Peer())
+	m.counters.connections.Add(1)
+	m.goroutines.Add(1)
 	m.acceptStreams(conn, account, func() {
-		defer m.running.Done()
-		leave()
+		defer m.goroutines.Done()
+		release()
 		m.mu.Lock()
 		delete(m.conns, conn)
 		m.mu.Unlock()
-		m.counts.connections.Add(-1)
+		m.counters.connections.Add(-1)
 	})
 }
 
-// linkTo returns the link to a node, and creates it if necessary.
-func (m *Manager) linkTo(node string) (*link, bool) {
+func (m *Manager) getOrCreateLink(node string) (*peerLink, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return nil, false
 	}
-	l := m.links[node]
+	l := m.linksByNode[node]
 	if l == nil {
 		l = newLink(m, node)
-		m.links[node] = l
+		m.linksByNode[node] = l
 	}
 	return l, true
 }
@@ -187,34 +186,34 @@ func (m *Manager) SetMembers(members map[string]string) {
 		if node == m.cfg.Node {
 			continue
 		}
-		if l, ok := m.linkTo(node); ok {
+		if l, ok := m.getOrCreateLink(node); ok {
 			l.setAddress(address)
 		}
 	}
 	m.mu.Lock()
-	links := maps.Clone(m.links)
+	links := maps.Clone(m.linksByNode)
 	m.mu.Unlock()
 	for node, l := range links {
-		const why = "no longer a member"
+		const reason = "no longer a member"
 		_, listed := members[node]
-		nonMember, conn := m.identity.NonMember(node), l.current()
+		nonMember, conn := m.identity.IsNonMember(node), l.currentConn()
 		switch {
-		case !listed && (l.member() || nonMember):
+		case !listed && (l.isMember() || nonMember):
 			m.mu.Lock()
-			delete(m.links, node)
+			delete(m.linksByNode, node)
 			m.mu.Unlock()
-			l.close(why)
+			l.close(reason)
 		case nonMember && conn != nil:
-			conn.Close(why)
+			conn.Close(reason)
 		}
 	}
 }
 
-// DropRevoked closes all connections whose certificates have been revoked. It must be called after
+// DisconnectRevoked closes all connections whose certificates have been revoked. It must be called after
 // each revocation.
-func (m *Manager) DropRevoked() {
-	for _, conn := range m.accepted() {
-		if err := m.revoked(conn.Peer()); err != nil {
+func (m *Manager) DisconnectRevoked() {
+	for _, conn := range m.sortedConns() {
+		if err := m.revocationReason(conn.Peer()); err != nil {
 			m.deps.Logger.Warn("closing connection with revoked credentials",
 				"peer", conn.Peer().Principal, "address", conn.Peer().Address, "reason", err)
 			conn.Close(err.Error())
@@ -222,42 +221,42 @@ func (m *Manager) DropRevoked() {
 	}
 }
 
-// accepted returns all served connections, sorted by address for determinism.
-func (m *Manager) accepted() []Client {
+// sortedConns returns all served connections, sorted by address for determinism.
+func (m *Manager) sortedConns() []ClientConn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(m.conns), func(a, b Client) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
+	return slices.SortedFunc(maps.Keys(m.conns), func(a, b ClientConn) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
 }
 
-// revoked calls Deps.Revoked if it is set.
-func (m *Manager) revoked(peer transport.Peer) error {
-	if m.deps.Revoked == nil {
+// revocationReason calls Deps.RevocationReason if it is set.
+func (m *Manager) revocationReason(peer transport.Peer) error {
+	if m.deps.RevocationReason == nil {
 		return nil
 	}
-	return m.deps.Revoked(peer)
+	return m.deps.RevocationReason(peer)
 }
 
-// Retry immediately dials all nodes that are not connected, since they may accept this node now.
-func (m *Manager) Retry() {
+// RedialNow immediately dials all nodes that are not connected, since they may accept this node now.
+func (m *Manager) RedialNow() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, l := range m.links {
+	for _, l := range m.linksByNode {
 		l.dialNow()
 	}
 }
 
-// Open opens a stream to another node. hello may be nil; Open fills in its version, cluster, epoch,
-// kind, agent, from_node and to_node fields. If a dial is in progress, Open waits until it finishes or
+// OpenStream opens a stream to another node. hello may be nil; OpenStream fills in its version, cluster, epoch,
+// kind, agent, from_node and to_node fields. If a dial is in progress, it waits until it finishes or
 // ctx is canceled. If the last dial failed, it returns ErrNotConnected immediately. If the peer
 // rejects the stream, the first Read returns the rejection.
-func (m *Manager) Open(
+func (m *Manager) OpenStream(
 	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
-) (*Outbound, error) {
-	l, err := m.known(node)
+) (*OutboundStream, error) {
+	l, err := m.findLink(node)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := l.await(ctx, false /* throughFailures */)
+	conn, err := l.awaitConn(ctx, false /* throughFailures */)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +265,7 @@ func (m *Manager) Open(
 		return nil, fmt.Errorf("peers: failed to open stream to %s: %w", node, err)
 	}
 	stop := context.AfterFunc(ctx, stream.Reset) // the write blocks if an unresponsive node's socket is full
-	err = send(stream, m.hello(node, kind, hello))
+	err = writeMessage(stream, m.newHello(node, kind, hello))
 	if !stop() {
 		err = context.Cause(ctx)
 	}
@@ -274,24 +273,24 @@ func (m *Manager) Open(
 		stream.Reset()
 		return nil, fmt.Errorf("peers: failed to open stream to %s: %w", node, err)
 	}
-	m.counts.opens.Add(1)
-	return &Outbound{Stream: stream, Node: node, link: l, conn: conn, frames: transport.NewFrameReader(stream, transport.MaxFrame)}, nil
+	m.counters.openedStreams.Add(1)
+	return &OutboundStream{Stream: stream, Node: node, link: l, conn: conn, frameReader: transport.NewFrameReader(stream, transport.MaxFrame)}, nil
 }
 
-// Await blocks until node is connected or ctx is canceled. Unlike Open, it keeps waiting if a dial fails.
-func (m *Manager) Await(ctx context.Context, node string) error {
-	l, err := m.known(node)
+// AwaitConnected blocks until node is connected or ctx is canceled. Unlike OpenStream, it keeps waiting if a dial fails.
+func (m *Manager) AwaitConnected(ctx context.Context, node string) error {
+	l, err := m.findLink(node)
 	if err != nil {
 		return err
 	}
-	_, err = l.await(ctx, true /* throughFailures */)
+	_, err = l.awaitConn(ctx, true /* throughFailures */)
 	return err
 }
 
-func (m *Manager) known(node string) (*link, error) {
+func (m *Manager) findLink(node string) (*peerLink, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch l := m.links[node]; {
+	switch l := m.linksByNode[node]; {
 	case m.closed:
 		return nil, ErrClosed
 	case l == nil:
@@ -306,19 +305,19 @@ func (m *Manager) known(node string) (*link, error) {
 func (m *Manager) Close() {
 	m.mu.Lock()
 	m.closed = true
-	links, conns := m.links, m.conns
-	m.links, m.conns = make(map[string]*link), make(map[Client]struct{})
+	links, conns := m.linksByNode, m.conns
+	m.linksByNode, m.conns = make(map[string]*peerLink), make(map[ClientConn]struct{})
 	m.mu.Unlock()
-	m.end()
+	m.cancelLifetime()
 	for _, l := range links {
 		l.close("stopping")
 	}
 	for conn := range conns {
 		conn.Close("stopping")
 	}
-	m.readers.Close()
-	m.writers.Close()
-	m.running.Wait()
+	m.readerPool.Close()
+	m.writerPool.Close()
+	m.goroutines.Wait()
 }
 
 // jitter returns a random duration between d/2 and d.

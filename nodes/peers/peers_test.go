@@ -18,18 +18,18 @@ import (
 )
 
 func TestOneConnectionServesBothDirections(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a, b := w.node("a"), w.node("b")
-		w.shareAddresses()
-		w.settle(time.Second)
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a, b := w.startNode("a"), w.startNode("b")
+		w.setAllMembers()
+		w.advanceTime(time.Second)
 		for range 3 {
 			for _, m := range []struct {
 				from *Manager
 				to   string
 			}{{a, "b"}, {b, "a"}} {
-				out, err := open(t.Context(), m.from, m.to)
+				out, err := openRaftStream(t.Context(), m.from, m.to)
 				require.NoError(t, err)
-				got, err := ask(out, "hello")
+				got, err := roundTrip(out, "hello")
 				require.NoError(t, err)
 				require.Equal(t, "hello", got)
 				welcome, err := out.Welcome()
@@ -42,58 +42,58 @@ func TestOneConnectionServesBothDirections(t *testing.T) {
 		require.Equal(t, 1, w.net.Connections("a", "b"))
 		require.EqualValues(t, 1, a.Stats().Dials)
 		require.EqualValues(t, 0, b.Stats().Dials, "the lower id dials")
-		require.Equal(t, map[string]bool{"b": true}, a.Stats().Connected)
-		require.EqualValues(t, 3, a.Stats().Opened)
+		require.Equal(t, map[string]bool{"b": true}, a.Stats().ConnectedByNode)
+		require.EqualValues(t, 3, a.Stats().OpenedStreams)
 	})
 }
 
 func TestSimultaneousDialKeepsOneConnection(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a", func(c *Config) { c.DialGrace = 0 })
-		b := w.node("b", func(c *Config) { c.DialGrace = 0 })
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a", func(c *Config) { c.HigherIDDialDelay = 0 })
+		b := w.startNode("b", func(c *Config) { c.HigherIDDialDelay = 0 })
 		w.net.SetLatency("a", "b", 20*time.Millisecond)
 		w.net.SetLatency("b", "a", 20*time.Millisecond)
-		w.shareAddresses()
-		w.settle(10 * time.Second)
+		w.setAllMembers()
+		w.advanceTime(10 * time.Second)
 		require.Equal(t, 1, w.net.Connections("a", "b"))
 		for from, to := range map[*Manager]string{a: "b", b: "a"} {
-			out, err := open(t.Context(), from, to)
+			out, err := openRaftStream(t.Context(), from, to)
 			require.NoError(t, err)
-			_, err = ask(out, "x")
+			_, err = roundTrip(out, "x")
 			require.NoError(t, err)
 		}
 		require.LessOrEqual(t, a.Stats().Dials+b.Stats().Dials, uint64(3), "neither node keeps dialing")
 	})
 }
 
-func TestLostConnectionCancelsItsStreamsAndIsReplaced(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		b := w.node("b")
+func TestLostConnectionCancelsStreamsAndRedials(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		b := w.startNode("b")
 		w.net.SetLatency("a", "b", time.Millisecond) // ensures that b sees the reset before the next connection
-		w.shareAddresses()
+		w.setAllMembers()
 		cancelled := make(chan error, 1)
 		b.mu.Lock()
-		b.handlers[route{lockstepv1.Hello_KIND_PEER, transport.PurposeBulk}] = func(ctx context.Context, _ *Inbound) {
+		b.handlers[handlerKey{lockstepv1.Hello_KIND_PEER, transport.PurposeBulk}] = func(ctx context.Context, _ *InboundStream) {
 			<-ctx.Done()
 			cancelled <- context.Cause(ctx)
 		}
 		b.mu.Unlock()
-		out, err := a.Open(t.Context(), "b", lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, nil)
+		out, err := a.OpenStream(t.Context(), "b", lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, nil)
 		require.NoError(t, err)
 		_, err = out.Welcome()
 		require.NoError(t, err)
-		require.True(t, out.Alive())
+		require.True(t, out.IsConnAlive())
 		w.net.CutConnections("a", "b")
 		require.ErrorIs(t, <-cancelled, transport.ErrLost)
 		synctest.Wait() // each side detects the reset independently
-		require.False(t, out.Alive())
+		require.False(t, out.IsConnAlive())
 		_, err = out.Read()
 		require.Error(t, err)
-		require.NoError(t, a.Await(t.Context(), "b"))
-		again, err := open(t.Context(), a, "b")
+		require.NoError(t, a.AwaitConnected(t.Context(), "b"))
+		again, err := openRaftStream(t.Context(), a, "b")
 		require.NoError(t, err)
-		_, err = ask(again, "x")
+		_, err = roundTrip(again, "x")
 		require.NoError(t, err)
 	})
 }
@@ -101,126 +101,126 @@ func TestLostConnectionCancelsItsStreamsAndIsReplaced(t *testing.T) {
 // The "node" key always identifies the local node. The remote node needs a different key, because JSON
 // parsers drop duplicates.
 func TestLogIdentifiesPeers(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
 		var log bytes.Buffer
-		w.log = slog.NewTextHandler(&log, nil)
-		w.node("n1")
-		w.node("n2")
-		for _, m := range w.all {
+		w.logHandler = slog.NewTextHandler(&log, nil)
+		w.startNode("n1")
+		w.startNode("n2")
+		for _, m := range w.managers {
 			m.SetMembers(map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"}) // n3 is not running
 		}
-		w.settle(time.Minute)
+		w.advanceTime(time.Minute)
 		w.net.CutConnections("n1", "n2")
-		w.settle(time.Minute)
-		intro := log.String()
+		w.advanceTime(time.Minute)
+		output := log.String()
 		for _, line := range []string{
 			`msg="connected to peer" node=n1 peer=n2`, `msg="disconnected from peer" node=n1 peer=n2`,
 			`msg="failed to connect to peer; retrying" node=n1 peer=n3`,
 		} {
-			assert.Contains(t, intro, line)
+			assert.Contains(t, output, line)
 		}
 	})
 }
 
 func TestOpenTimesOutWhileTheSocketIsFull(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("b")
-		w.shareAddresses()
-		w.settle(time.Second)
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("b")
+		w.setAllMembers()
+		w.advanceTime(time.Second)
 		w.net.Pause("b")
 		defer w.net.Resume("b")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var err error
 		for hello := (&lockstepv1.Hello{RelayedPrincipal: strings.Repeat("x", 100_000)}); err == nil; {
-			_, err = a.Open(ctx, "b", lockstepv1.Hello_KIND_RELAY, transport.PurposeBulk, hello)
+			_, err = a.OpenStream(ctx, "b", lockstepv1.Hello_KIND_RELAY, transport.PurposeBulk, hello)
 		}
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
 
 func TestUnreachableNodeIsDialedWithBackoff(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("b")
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("b")
 		w.net.Partition("a", "b")
-		w.shareAddresses()
-		_, err := open(t.Context(), a, "b")
+		w.setAllMembers()
+		_, err := openRaftStream(t.Context(), a, "b")
 		require.ErrorIs(t, err, ErrNotConnected, "after the first failure it does not wait for the next attempt")
-		w.settle(time.Minute)
+		w.advanceTime(time.Minute)
 		failures := a.Stats().DialFailures
 		require.Greater(t, failures, uint64(15), "it goes on trying")
 		require.Less(t, failures, uint64(60), "but not without pauses")
 		w.net.HealAll()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		require.NoError(t, a.Await(ctx, "b"), "soon after the way is open")
+		require.NoError(t, a.AwaitConnected(ctx, "b"), "soon after the way is open")
 	})
 }
 
-func TestHigherIdDialsWhenTheLowerOneCannot(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.node("a")
-		b := w.node("b")
+func TestHigherIDDialsWhenLowerIDCannot(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		w.startNode("a")
+		b := w.startNode("b")
 		// Only b is given the member list, so a does not know about b.
 		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
-		out, err := open(t.Context(), b, "a")
+		out, err := openRaftStream(t.Context(), b, "a")
 		require.NoError(t, err)
-		_, err = ask(out, "x")
+		_, err = roundTrip(out, "x")
 		require.NoError(t, err)
-		back, err := open(t.Context(), w.all["a"], "b")
+		back, err := openRaftStream(t.Context(), w.managers["a"], "b")
 		require.NoError(t, err, "the connection works in both directions, even for an unknown node")
-		_, err = ask(back, "x")
+		_, err = roundTrip(back, "x")
 		require.NoError(t, err)
 	})
 }
 
 func TestMembershipChanges(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("b")
-		_, err := open(t.Context(), a, "b")
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("b")
+		_, err := openRaftStream(t.Context(), a, "b")
 		require.ErrorIs(t, err, ErrUnknownNode)
-		w.shareAddresses()
-		out, err := open(t.Context(), a, "b")
+		w.setAllMembers()
+		out, err := openRaftStream(t.Context(), a, "b")
 		require.NoError(t, err)
-		_, err = ask(out, "x")
+		_, err = roundTrip(out, "x")
 		require.NoError(t, err)
 		a.SetMembers(map[string]string{"a": "a:1"})
-		w.settle(time.Millisecond)
+		w.advanceTime(time.Millisecond)
 		_, err = out.Read()
 		require.ErrorIs(t, err, transport.ErrClosed)
-		_, err = open(t.Context(), a, "b")
+		_, err = openRaftStream(t.Context(), a, "b")
 		require.Error(t, err)
 	})
 }
 
-func TestAnotherNodeAtTheAddress(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("c")
+func TestDialReachingWrongNodeFails(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("c")
 		a.SetMembers(map[string]string{"b": "c:1"})
-		_, err := open(t.Context(), a, "b")
+		_, err := openRaftStream(t.Context(), a, "b")
 		require.ErrorIs(t, err, ErrWrongNode)
 	})
 }
 
-func TestCloseEndsEverything(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("b")
-		w.shareAddresses()
-		out, err := open(t.Context(), a, "b")
+func TestCloseFailsStreamsAndLaterCalls(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("b")
+		w.setAllMembers()
+		out, err := openRaftStream(t.Context(), a, "b")
 		require.NoError(t, err)
-		_, err = ask(out, "x")
+		_, err = roundTrip(out, "x")
 		require.NoError(t, err)
 		a.Close()
 		_, err = out.Read()
 		require.Error(t, err)
-		_, err = open(t.Context(), a, "b")
+		_, err = openRaftStream(t.Context(), a, "b")
 		require.ErrorIs(t, err, ErrClosed)
-		require.ErrorIs(t, a.Await(t.Context(), "b"), ErrClosed)
+		require.ErrorIs(t, a.AwaitConnected(t.Context(), "b"), ErrClosed)
 		a.SetMembers(map[string]string{"b": "b:1"})
 		require.Zero(t, a.Stats().Connections)
 	})
@@ -230,21 +230,21 @@ func TestCloseEndsEverything(t *testing.T) {
 // would treat their new sessions as stale.
 func TestNodeWithoutDataReportsPeerEpoch(t *testing.T) {
 	for _, name := range []string{"a", "c"} { // either of the two nodes may dial
-		inWorld(t, func(t *testing.T, w *world) {
-			empty := w.node(name)
+		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+			empty := w.startNode(name)
 			empty.deps.Epoch = func() uint64 { return 0 }
-			w.node("b", func(c *Config) { c.Epoch = 9 })
-			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+			w.startNode("b", func(c *Config) { c.Epoch = 9 })
+			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
 			early := w.dialRaw("client", simnet.AsClient("ci"), name)
-			welcome, _, err := greetRaw(t, early, transport.PurposeOps, hello)
+			welcome, _, err := sendRawHello(t, early, transport.PurposeOps, hello)
 			require.NoError(t, err)
 			require.EqualValues(t, 1, welcome.GetEpoch())
 
-			w.shareAddresses()
-			w.settle(5 * time.Second)
+			w.setAllMembers()
+			w.advanceTime(5 * time.Second)
 			assert.Error(t, early.Context().Err(), "it has to learn the epoch")
-			welcome, _, err = greetRaw(t, w.dialRaw("later", simnet.AsClient("ci"), name), transport.PurposeOps, hello)
+			welcome, _, err = sendRawHello(t, w.dialRaw("later", simnet.AsClient("ci"), name), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			assert.EqualValues(t, 9, welcome.GetEpoch())
 		})
@@ -254,13 +254,13 @@ func TestNodeWithoutDataReportsPeerEpoch(t *testing.T) {
 // A node that missed a restore still has the old cluster ID. A client that saw the new epoch paired
 // with that ID would permanently reject the new cluster.
 func TestUnrestoredNodeReportsOldEpoch(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		old := w.node("a")
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		old := w.startNode("a")
 		old.deps.Epoch = func() uint64 { return 0 } // still waiting for the commit index
-		w.ids["a"].cluster = "old"
-		w.node("b", func(c *Config) { c.Epoch = 9 })
-		w.shareAddresses()
-		w.settle(5 * time.Second)
+		w.identities["a"].clusterID = "old"
+		w.startNode("b", func(c *Config) { c.Epoch = 9 })
+		w.setAllMembers()
+		w.advanceTime(5 * time.Second)
 		for name, c := range map[string]struct {
 			epoch    uint64
 			id       string
@@ -272,9 +272,9 @@ func TestUnrestoredNodeReportsOldEpoch(t *testing.T) {
 			"client of this cluster knows more": {5, "old", 5},
 		} {
 			hello, err := transport.AppendMessage(nil,
-				&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version, Epoch: c.epoch, ClusterId: c.id})
+				&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion, Epoch: c.epoch, ClusterId: c.id})
 			require.NoError(t, err)
-			welcome, _, err := greetRaw(t, w.dialRaw(name, simnet.AsClient("ci"), "a"), transport.PurposeOps, hello)
+			welcome, _, err := sendRawHello(t, w.dialRaw(name, simnet.AsClient("ci"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)
 			assert.Equal(t, c.response, welcome.GetEpoch(), name)
 			assert.Equal(t, c.response != max(c.epoch, 1), welcome.GetProblem() != nil, name)

@@ -13,71 +13,71 @@ import (
 	"lockstep/transport"
 )
 
-// rejections counts rejected streams. It logs them at most once per rejectionLogPause, since a rejected
+// rejectionTracker counts rejected streams. It logs them at most once per rejectionLogInterval, since a rejected
 // host may retry at any rate.
-type rejections struct {
+type rejectionTracker struct {
 	clock  clockwork.Clock
 	logger *slog.Logger
 
-	mu     sync.Mutex
-	counts map[lockstepv1.Code]uint64
-	// unlogged counts rejections since the last log line. logged is the time of that line.
-	unlogged int
-	logged   time.Time
-	// told records when Deps.Outsider was last called for each node and host.
-	told map[string]time.Time
+	mu           sync.Mutex
+	countsByCode map[lockstepv1.Code]uint64
+	// unloggedCount counts rejections since the log line at lastLoggedAt.
+	unloggedCount int
+	lastLoggedAt  time.Time
+	// lastReportTimes records when Deps.OnNonMemberRejected was last called for each node and host.
+	lastReportTimes map[string]time.Time
 }
 
-func (r *rejections) note(peer transport.Peer, hello *lockstepv1.Hello, problem *lockstepv1.Problem) {
+func (r *rejectionTracker) recordRejection(peer transport.Peer, hello *lockstepv1.Hello, problem *lockstepv1.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.counts[problem.GetCode()]++
-	r.unlogged++
+	r.countsByCode[problem.GetCode()]++
+	r.unloggedCount++
 	now := r.clock.Now()
-	if !r.logged.IsZero() && now.Sub(r.logged) < rejectionLogPause {
+	if !r.lastLoggedAt.IsZero() && now.Sub(r.lastLoggedAt) < rejectionLogInterval {
 		return
 	}
 	r.logger.Warn("rejected a stream",
 		"peer", peer.Principal, "address", peer.Address, "agent", hello.GetAgent(),
 		"kind", hello.GetKind().String(), "code", problem.GetCode().String(), "problem", problem.GetDetail(),
-		"rejected", r.unlogged)
-	r.unlogged, r.logged = 0, now
+		"rejected", r.unloggedCount)
+	r.unloggedCount, r.lastLoggedAt = 0, now
 }
 
-func (r *rejections) snapshot() map[lockstepv1.Code]uint64 {
+func (r *rejectionTracker) copyCounts() map[lockstepv1.Code]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.counts)
+	return maps.Clone(r.countsByCode)
 }
 
-// Each node and host is reported at most once per reportInterval. maxReported limits how many are tracked.
+// Each node and host is reported at most once per nonMemberReportInterval. maxReportedNonMembers limits how many are tracked.
 const (
-	reportInterval = time.Hour
-	maxReported    = 1000
+	nonMemberReportInterval = time.Hour
+	maxReportedNonMembers   = 1000
 )
 
-// outsider reports a peer that presented a revoked or unknown node certificate.
-func (m *Manager) outsider(peer transport.Peer, rejected *lockstepv1.Problem) {
-	if m.deps.Outsider != nil && m.rejections.shouldReport(peer.Principal+" at "+hostOf(peer)) {
-		m.deps.Outsider(peer, rejected.GetDetail())
+// reportNonMember reports a peer that presented a revoked or unknown node certificate.
+func (m *Manager) reportNonMember(peer transport.Peer, rejected *lockstepv1.Problem) {
+	if m.deps.OnNonMemberRejected != nil && m.rejections.shouldReport(peer.Principal+" at "+peerHost(peer)) {
+		m.deps.OnNonMemberRejected(peer, rejected.GetDetail())
 	}
 }
 
-// hostOf returns the address of a peer without the port, which may differ for each connection.
-func hostOf(peer transport.Peer) string {
+// peerHost returns the address of a peer without the port, which may differ for each connection.
+func peerHost(peer transport.Peer) string {
 	return peer.Address[:max(0, strings.LastIndexByte(peer.Address, ':'))]
 }
 
-func (r *rejections) shouldReport(who string) bool {
+func (r *rejectionTracker) shouldReport(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now()
-	if at, told := r.told[who]; told && now.Sub(at) < reportInterval {
+	if at, ok := r.lastReportTimes[key]; ok && now.Sub(at) < nonMemberReportInterval {
 		return false
 	}
-	if r.told == nil || len(r.told) >= maxReported {
-		r.told = make(map[string]time.Time)
+	if r.lastReportTimes == nil || len(r.lastReportTimes) >= maxReportedNonMembers {
+		r.lastReportTimes = make(map[string]time.Time)
 	}
-	r.told[who] = now
+	r.lastReportTimes[key] = now
 	return true
 }

@@ -16,23 +16,23 @@ import (
 	"lockstep/transport/simnet"
 )
 
-func TestStreamsThatAreRejected(t *testing.T) {
+func TestHelloValidationRejectsStreams(t *testing.T) {
 	good := func() *lockstepv1.Hello {
 		return &lockstepv1.Hello{
-			Kind: lockstepv1.Hello_KIND_PEER, Version: Version, Cluster: "c1", Epoch: 1, FromNode: "x", ToNode: "a",
+			Kind: lockstepv1.Hello_KIND_PEER, Version: ProtocolVersion, Cluster: "c1", Epoch: 1, FromNode: "x", ToNode: "a",
 		}
 	}
 	client := func() *lockstepv1.Hello {
-		return &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version}
+		return &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion}
 	}
 	node, user := simnet.AsNode("x"), simnet.AsClient("operator")
 	for name, c := range map[string]struct {
-		who     simnet.Identity
-		purpose transport.Purpose
-		hello   *lockstepv1.Hello
-		change  func(h *lockstepv1.Hello)
-		code    lockstepv1.Code
-		words   string
+		who         simnet.Identity
+		purpose     transport.Purpose
+		hello       *lockstepv1.Hello
+		change      func(h *lockstepv1.Hello)
+		code        lockstepv1.Code
+		wantMessage string
 	}{
 		"peer":                   {node, transport.PurposeRaft, good(), nil, 0, ""},
 		"relay":                  {node, transport.PurposeOps, good(), func(h *lockstepv1.Hello) { h.Kind = lockstepv1.Hello_KIND_RELAY }, 0, ""},
@@ -64,7 +64,7 @@ func TestStreamsThatAreRejected(t *testing.T) {
 			lockstepv1.Code_CODE_INCOMPATIBLE_VERSION, "upgrade",
 		},
 		"newer version": {
-			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = Version + 1 },
+			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = ProtocolVersion + 1 },
 			lockstepv1.Code_CODE_INCOMPATIBLE_VERSION, "not 10",
 		},
 		"node of another cluster": {
@@ -101,8 +101,8 @@ func TestStreamsThatAreRejected(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				a := w.node("a")
+			withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+				a := w.startNode("a")
 				if c.change != nil {
 					c.change(c.hello)
 				}
@@ -112,12 +112,12 @@ func TestStreamsThatAreRejected(t *testing.T) {
 				if c.code == 0 && c.hello.GetKind() != lockstepv1.Hello_KIND_CLIENT {
 					hello := good()
 					hello.Handshake = &lockstepv1.PeerHandshake{DiskId: "disk of x", ProcessId: 9}
-					introduction, err := transport.AppendMessage(nil, hello)
+					handshake, err := transport.AppendMessage(nil, hello)
 					require.NoError(t, err)
-					_, _, err = greetRaw(t, conn, transport.PurposeHeartbeat, introduction)
+					_, _, err = sendRawHello(t, conn, transport.PurposeHeartbeat, handshake)
 					require.NoError(t, err)
 				}
-				welcome, stream, err := greetRaw(t, conn, c.purpose, first)
+				welcome, stream, err := sendRawHello(t, conn, c.purpose, first)
 				require.NoError(t, err)
 				require.Equal(t, c.code, welcome.GetProblem().GetCode(), "%s", welcome.GetProblem())
 				require.Equal(t, "a", welcome.GetNode())
@@ -125,55 +125,55 @@ func TestStreamsThatAreRejected(t *testing.T) {
 				if c.code == 0 {
 					return
 				}
-				require.Contains(t, welcome.GetProblem().GetDetail(), c.words)
+				require.Contains(t, welcome.GetProblem().GetDetail(), c.wantMessage)
 				require.Nil(t, welcome.GetHandshake())
 				require.Equal(t, c.code == lockstepv1.Code_CODE_NOT_PERMITTED, welcome.GetLeader() == nil, "%s", welcome)
 				_, err = stream.Read(make([]byte, 1))
 				require.ErrorIs(t, err, io.EOF, "the stream is closed behind the problem")
-				require.EqualValues(t, 1, a.Stats().Rejected[c.code])
+				require.EqualValues(t, 1, a.Stats().RejectedStreams[c.code])
 			})
 		})
 	}
 }
 
-func TestBadHellos(t *testing.T) {
-	big := transport.AppendFrame(nil, make([]byte, MaxHello+1))
+func TestMalformedHellosAreRejected(t *testing.T) {
+	big := transport.AppendFrame(nil, make([]byte, MaxHelloBytes+1))
 	for name, c := range map[string]struct {
-		first []byte
-		words string
+		first       []byte
+		wantMessage string
 	}{
 		"not a Hello": {transport.AppendFrame(nil, []byte("\xff\xff\xff nonsense")), "not a Hello"},
 		"too large":   {big, "larger than 8192"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				w.node("a")
+			withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+				w.startNode("a")
 				conn := w.dialRaw("x", simnet.AsClient("u"), "a")
-				welcome, _, err := greetRaw(t, conn, transport.PurposeOps, c.first)
+				welcome, _, err := sendRawHello(t, conn, transport.PurposeOps, c.first)
 				require.NoError(t, err)
 				require.Equal(t, lockstepv1.Code_CODE_INVALID, welcome.GetProblem().GetCode())
-				require.Contains(t, welcome.GetProblem().GetDetail(), c.words)
+				require.Contains(t, welcome.GetProblem().GetDetail(), c.wantMessage)
 			})
 		})
 	}
 	t.Run("too slow", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.node("a")
+		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+			w.startNode("a")
 			conn := w.dialRaw("x", simnet.AsClient("u"), "a")
-			begun := mono.Now()
-			_, _, err := greetRaw(t, conn, transport.PurposeOps, []byte{0, 0})
+			begun := monoClock.Now()
+			_, _, err := sendRawHello(t, conn, transport.PurposeOps, []byte{0, 0})
 			require.ErrorIs(t, err, transport.ErrReset)
-			require.Equal(t, helloTimeout, mono.Since(begun))
+			require.Equal(t, helloTimeout, monoClock.Since(begun))
 		})
 	})
 }
 
-func TestRejectionReachesTheOpener(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		w.node("b", func(c *Config) { c.Cluster = "c2" })
-		w.shareAddresses()
-		_, err := open(t.Context(), a, "b")
+func TestOpenReturnsPeerRejection(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		w.startNode("b", func(c *Config) { c.Cluster = "c2" })
+		w.setAllMembers()
+		_, err := openRaftStream(t.Context(), a, "b")
 		var rejected *RejectedError
 		require.ErrorAs(t, err, &rejected)
 		require.Equal(t, lockstepv1.Code_CODE_WRONG_CLUSTER, rejected.Problem.GetCode())
@@ -182,11 +182,11 @@ func TestRejectionReachesTheOpener(t *testing.T) {
 	})
 }
 
-func TestStreamsOfOneConnectionAreLimited(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a", func(c *Config) { c.MaxStreams = 2 })
+func TestStreamsPerConnectionAreLimited(t *testing.T) {
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a", func(c *Config) { c.MaxStreams = 2 })
 		conn := w.dialRaw("x", simnet.AsClient("u"), "a")
-		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+		hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 		require.NoError(t, err)
 		var streams []transport.Stream
 		for range 3 {
@@ -196,10 +196,10 @@ func TestStreamsOfOneConnectionAreLimited(t *testing.T) {
 			require.NoError(t, err)
 			streams = append(streams, s)
 		}
-		w.settle(time.Second)
+		w.advanceTime(time.Second)
 		require.EqualValues(t, 2, a.Stats().Streams, "the third waits")
 		require.NoError(t, streams[0].CloseWrite())
-		w.settle(time.Second)
+		w.advanceTime(time.Second)
 		welcome := new(lockstepv1.Welcome)
 		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(streams[2], 1<<10), welcome), "and then gets its turn")
 		require.Equal(t, "a", welcome.GetNode())
@@ -209,13 +209,13 @@ func TestStreamsOfOneConnectionAreLimited(t *testing.T) {
 // Long-lived streams are not rate-limited, but a client that keeps opening and closing streams is throttled.
 func TestShortStreamsAreThrottled(t *testing.T) {
 	for _, keeps := range []bool{true, false} {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.node("a")
+		withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+			w.startNode("a")
 			conn := w.dialRaw("x", simnet.AsClient("u"), "a")
-			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion})
 			require.NoError(t, err)
-			began := mono.Now()
-			for range int(shortStreamLimit.Burst) + 100 {
+			startedAt := monoClock.Now()
+			for range int(shortStreamRateLimit.Burst) + 100 {
 				s, err := conn.OpenStream(t.Context(), transport.PurposeOps)
 				require.NoError(t, err)
 				_, err = s.Write(hello)
@@ -224,49 +224,49 @@ func TestShortStreamsAreThrottled(t *testing.T) {
 				if !keeps {
 					s.Reset()
 				}
-				w.settle(time.Millisecond) // let the node notice
+				w.advanceTime(time.Millisecond) // let the node notice
 			}
-			if took := mono.Since(began); keeps {
+			if took := monoClock.Since(startedAt); keeps {
 				require.Less(t, took, 2*time.Second)
 			} else {
-				require.Greater(t, took, 90*shortStreamLimit.TimeFor(1))
+				require.Greater(t, took, 90*shortStreamRateLimit.TimeFor(1))
 			}
 		})
 	}
 }
 
 func TestConnectionsAreLimited(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.node("a", func(c *Config) { c.Shares[fairshare.Connections] = 1 })
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		w.startNode("a", func(c *Config) { c.ShareLimits[fairshare.ResourceConnections] = 1 })
 		w.dialRaw("x", simnet.AsClient("u"), "a")
-		w.settle(time.Second)
+		w.advanceTime(time.Second)
 		second := w.dialRaw("y", simnet.AsClient("u"), "a")
 		<-second.Context().Done()
 		require.ErrorContains(t, context.Cause(second.Context()), "limit for connections on this node")
 	})
 }
 
-func TestFramesOfClientsAreBounded(t *testing.T) {
-	require.Equal(t, MaxClientFrame, maxFrame(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk))
-	require.Equal(t, MaxClientFrame, maxFrame(lockstepv1.Hello_KIND_RELAY, transport.PurposeRaft))
-	require.Equal(t, transport.MaxFrame, maxFrame(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft))
+func TestClientFrameSizeIsLimited(t *testing.T) {
+	require.Equal(t, MaxClientFrameBytes, maxFrameBytes(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk))
+	require.Equal(t, MaxClientFrameBytes, maxFrameBytes(lockstepv1.Hello_KIND_RELAY, transport.PurposeRaft))
+	require.Equal(t, transport.MaxFrame, maxFrameBytes(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft))
 }
 
 func TestDuplicateHandlerPanics(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		a := w.node("a")
-		require.Panics(t, func() { a.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, echo) })
+	withTestNetwork(t, func(t *testing.T, w *testNetwork) {
+		a := w.startNode("a")
+		require.Panics(t, func() { a.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, echoHandler) })
 	})
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	require.ErrorContains(t, DefaultConfig().Validate(), "Node is empty")
 	for name, change := range map[string]func(*Config){
 		"no cluster":  func(c *Config) { c.Cluster = "" },
 		"no epoch":    func(c *Config) { c.Epoch = 0 },
-		"dial grace":  func(c *Config) { c.DialGrace = -1 },
+		"dial grace":  func(c *Config) { c.HigherIDDialDelay = -1 },
 		"streams":     func(c *Config) { c.MaxStreams = 0 },
-		"connections": func(c *Config) { c.Shares[fairshare.Connections] = 0 },
+		"connections": func(c *Config) { c.ShareLimits[fairshare.ResourceConnections] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()

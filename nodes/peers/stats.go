@@ -13,45 +13,45 @@ import (
 type Stats struct {
 	// Connections and Streams count the connections and streams currently being served.
 	Connections, Streams int64
-	// Rejected counts rejected streams by error code.
-	Rejected map[lockstepv1.Code]uint64
-	// Dials and DialFailures count total and failed attempts to connect to other nodes. Opened counts
+	// RejectedStreams counts rejected streams by error code.
+	RejectedStreams map[lockstepv1.Code]uint64
+	// Dials and DialFailures count total and failed attempts to connect to other nodes. OpenedStreams counts
 	// the streams opened to other nodes.
-	Dials, DialFailures, Opened uint64
-	// Used is the clients' usage of each resource.
-	Used map[fairshare.Kind]fairshare.Usage
-	// Connected reports for each known node whether it is connected.
-	Connected map[string]bool
+	Dials, DialFailures, OpenedStreams uint64
+	// ResourceUsage is the clients' usage of each resource.
+	ResourceUsage map[fairshare.Resource]fairshare.Usage
+	// ConnectedByNode reports for each known node whether it is connected.
+	ConnectedByNode map[string]bool
 }
 
-type counters struct {
-	connections, streams       atomic.Int64
-	dials, dialFailures, opens atomic.Uint64
+type statsCounters struct {
+	connections, streams               atomic.Int64
+	dials, dialFailures, openedStreams atomic.Uint64
 }
 
 // Stats returns the counters.
 func (m *Manager) Stats() Stats {
 	stats := Stats{
-		Connections:  m.counts.connections.Load(),
-		Streams:      m.counts.streams.Load(),
-		Dials:        m.counts.dials.Load(),
-		DialFailures: m.counts.dialFailures.Load(),
-		Opened:       m.counts.opens.Load(),
-		Used:         make(map[fairshare.Kind]fairshare.Usage),
-		Connected:    make(map[string]bool),
+		Connections:     m.counters.connections.Load(),
+		Streams:         m.counters.streams.Load(),
+		Dials:           m.counters.dials.Load(),
+		DialFailures:    m.counters.dialFailures.Load(),
+		OpenedStreams:   m.counters.openedStreams.Load(),
+		ResourceUsage:   make(map[fairshare.Resource]fairshare.Usage),
+		ConnectedByNode: make(map[string]bool),
 	}
-	for _, k := range fairshare.Kinds() {
-		stats.Used[k] = m.shares.Usage(k)
+	for _, k := range fairshare.AllResources() {
+		stats.ResourceUsage[k] = m.fairShares.Usage(k)
 	}
 	m.mu.Lock()
-	links := maps.Clone(m.links)
+	links := maps.Clone(m.linksByNode)
 	m.mu.Unlock()
 	for node, l := range links {
-		stats.Connected[node] = l.current() != nil
+		stats.ConnectedByNode[node] = l.currentConn() != nil
 	}
-	stats.Rejected = m.rejections.snapshot()
+	stats.RejectedStreams = m.rejections.copyCounts()
 	return stats
 }
 
-// Measure reports the usage of the resources that clients share on this node.
-func (m *Manager) Measure(r capacity.Report) { m.shares.Measure(r) }
+// MeasureCapacity reports the usage of the resources that clients share on this node.
+func (m *Manager) MeasureCapacity(r capacity.Report) { m.fairShares.MeasureCapacity(r) }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var newYearSpellings = []string{
+var newYearTimestampFormats = []string{
 	"2027-01-01T00:00:00Z",
 	"2027-01-01t00:00:00z",
 	"2027-01-01T00:00:00+00:00",             // Python
@@ -24,25 +24,25 @@ var newYearSpellings = []string{
 	"2026-12-31 21:00:00 -0300 -03",
 }
 
-func TestOneInstantHasOneID(t *testing.T) {
-	for _, id := range newYearSpellings {
-		run, err := Normalize(id, newYear)
+func TestEquivalentTimestampsShareRunID(t *testing.T) {
+	for _, id := range newYearTimestampFormats {
+		run, err := NormalizeRunID(id, newYear)
 		require.NoError(t, err)
-		assert.Equal(t, Run{ID: "2027-01-01T00:00:00Z", Time: newYear}, run, id)
+		assert.Equal(t, Run{ID: "2027-01-01T00:00:00Z", ScheduledAt: newYear}, run, id)
 	}
 }
 
-func TestFractionsDistinguishRuns(t *testing.T) {
-	run, err := Normalize("2027-01-01T01:00:00.250+01:00", newYear)
+func TestFractionalSecondsDistinguishRuns(t *testing.T) {
+	run, err := NormalizeRunID("2027-01-01T01:00:00.250+01:00", newYear)
 	require.NoError(t, err)
 	assert.Equal(t, "2027-01-01T00:00:00.25Z", run.ID)
 }
 
-func TestNamesAreUnchanged(t *testing.T) {
+func TestNonTimestampIDsAreUnchanged(t *testing.T) {
 	for _, id := range []string{
 		"v1", "2027-01-01", "20270101000000", "2027-01-01T02", "2027-01-01T02-15", "x2099-01-01T00:00:00Z", "2027-01-01T00:00:00Z-eu",
 	} {
-		run, err := Normalize(id, newYear)
+		run, err := NormalizeRunID(id, newYear)
 		require.NoError(t, err)
 		assert.Equal(t, Run{ID: id}, run)
 	}
@@ -59,21 +59,21 @@ func TestInvalidIDs(t *testing.T) {
 		"2027-01-02T00:00:01Z":    "more than a day ahead",
 		"9999-01-01T00:00:00Z":    "more than a day ahead",
 	} {
-		_, err := Normalize(id, newYear)
+		_, err := NormalizeRunID(id, newYear)
 		assert.ErrorContains(t, err, want, id)
 	}
 }
 
 func FuzzNormalize(f *testing.F) {
-	for _, id := range newYearSpellings {
+	for _, id := range newYearTimestampFormats {
 		f.Add(id)
 	}
 	f.Fuzz(func(t *testing.T, id string) {
-		run, err := Normalize(id, newYear)
+		run, err := NormalizeRunID(id, newYear)
 		if err != nil {
 			return
 		}
-		again, err := Normalize(run.ID, newYear)
+		again, err := NormalizeRunID(run.ID, newYear)
 		require.NoError(t, err)
 		require.Equal(t, run, again)
 	})

@@ -9,31 +9,33 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// maxStartAhead and maxStartBehind limit how far a start time may be from the node's clock.
-	maxStartAhead  = 5 * time.Minute
-	maxStartBehind = day
-	// maxEarly is the maximum amount of time by which a job may start ahead of its schedule.
-	maxEarly = time.Minute
+	// maxStartAheadOfClock and maxStartBehindClock limit how far a start time may be from the node's clock.
+	maxStartAheadOfClock = 5 * time.Minute
+	maxStartBehindClock  = day
+	// maxEarlyStart is the maximum amount of time by which a job may start ahead of its schedule.
+	maxEarlyStart = time.Minute
 )
 
 // Run identifies one run of a job.
 type Run struct {
 	// ID is either a user-supplied name or the scheduled time in RFC 3339 format.
 	ID string
-	// Time is the scheduled time in UTC. It is zero for a named run.
-	Time time.Time
-	// Next is the following scheduled time. Only Resolve sets it.
-	Next time.Time
+	// ScheduledAt is the scheduled time in UTC. It is zero for a named run.
+	ScheduledAt time.Time
+	// NextScheduledAt is the following scheduled time. Only ResolveRun sets it.
+	NextScheduledAt time.Time
 }
 
-func runAt(t time.Time) Run { return Run{ID: t.UTC().Format(time.RFC3339Nano), Time: t.UTC()} }
+func newScheduledRun(t time.Time) Run {
+	return Run{ID: t.UTC().Format(time.RFC3339Nano), ScheduledAt: t.UTC()}
+}
 
-// Resolve returns the run for the most recent scheduled time at or before start. To allow for jobs that start
+// ResolveRun returns the run for the most recent scheduled time at or before start. To allow for jobs that start
 // early, it returns the next run instead if that run is due within a tenth of the interval, up to one minute.
 //
 // now is the node's wall clock time. It is only used to validate start, and does not affect which run
 // is returned. All errors are validation errors that can be shown to the user.
-func Resolve(expression, zone string, start, now time.Time) (Run, error) {
+func ResolveRun(expression, zone string, start, now time.Time) (Run, error) {
 	c, err := parseCron(expression)
 	if err != nil {
 		return Run{}, fmt.Errorf("invalid schedule %.100q: %w", expression, err)
@@ -42,27 +44,27 @@ func Resolve(expression, zone string, start, now time.Time) (Run, error) {
 	if err != nil {
 		return Run{}, err
 	}
-	if err := checkStart(start, now); err != nil {
+	if err := checkStartTime(start, now); err != nil {
 		return Run{}, err
 	}
-	latest, next := c.around(start, location)
-	if next.Sub(start) <= min(next.Sub(latest)/10, maxEarly) {
-		latest, next = c.around(next, location)
+	latest, next := c.previousAndNextTimes(start, location)
+	if next.Sub(start) <= min(next.Sub(latest)/10, maxEarlyStart) {
+		latest, next = c.previousAndNextTimes(next, location)
 	}
-	run := runAt(latest)
-	run.Next = next
+	run := newScheduledRun(latest)
+	run.NextScheduledAt = next
 	return run, nil
 }
 
-func checkStart(start, now time.Time) error {
+func checkStartTime(start, now time.Time) error {
 	var problem string
 	switch {
 	case start.IsZero():
 		return errors.New("a schedule requires the job's start time")
-	case start.Sub(now) > maxStartAhead:
-		problem = fmt.Sprintf("%.0f minutes ahead of", maxStartAhead.Minutes())
-	case now.Sub(start) > maxStartBehind:
-		problem = fmt.Sprintf("%.0f hours behind", maxStartBehind.Hours())
+	case start.Sub(now) > maxStartAheadOfClock:
+		problem = fmt.Sprintf("%.0f minutes ahead of", maxStartAheadOfClock.Minutes())
+	case now.Sub(start) > maxStartBehindClock:
+		problem = fmt.Sprintf("%.0f hours behind", maxStartBehindClock.Hours())
 	default:
 		return nil
 	}
@@ -70,9 +72,9 @@ func checkStart(start, now time.Time) error {
 		start.UTC().Format(time.RFC3339), problem, now.UTC().Format(time.RFC3339))
 }
 
-// around returns the last scheduled time at or before t, and the first one after t. It has to be
+// previousAndNextTimes returns the last scheduled time at or before t, and the first one after t. It has to be
 // fast, because a StartRun with a schedule is charged as one ordinary request.
-func (c cron) around(t time.Time, zone *time.Location) (time.Time, time.Time) {
+func (c cronSchedule) previousAndNextTimes(t time.Time, zone *time.Location) (time.Time, time.Time) {
 	var latest, next int64 = math.MinInt64, math.MaxInt64
 	target := t.Unix()
 	consider := func(at int64) {
@@ -86,23 +88,23 @@ func (c cron) around(t time.Time, zone *time.Location) (time.Time, time.Time) {
 	today := time.Date(year, month, dayOfMonth, 0, 0, 0, 0, time.UTC)
 	// A DST transition can move a scheduled time across midnight, so always check the adjacent days.
 	for _, date := range []time.Time{today.Add(-day), today, today.Add(day)} {
-		c.eachTime(date, zone, consider)
+		c.forEachTimeOnDate(date, zone, consider)
 	}
 	// These loops end within 8 years, because parseCron rejects dates that never occur.
 	for date := today.Add(-2 * day); latest == math.MinInt64; date = date.Add(-day) {
-		c.eachTime(date, zone, consider)
+		c.forEachTimeOnDate(date, zone, consider)
 	}
 	for date := today.Add(2 * day); next == math.MaxInt64; date = date.Add(day) {
-		c.eachTime(date, zone, consider)
+		c.forEachTimeOnDate(date, zone, consider)
 	}
 	return time.Unix(latest, 0).UTC(), time.Unix(next, 0).UTC()
 }
 
-// eachTime visits the scheduled Unix times of a local date, which is given as midnight UTC.
+// forEachTimeOnDate visits the scheduled Unix times of a local date, which is given as midnight UTC.
 //
 // If a DST transition skips a scheduled time, the job fires at the transition, unless it is scheduled
-// every hour. If a transition repeats a scheduled time, the job fires twice only if c.periodic is set.
-func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
+// every hour. If a transition repeats a scheduled time, the job fires twice only if c.firesInRepeatedHour is set.
+func (c cronSchedule) forEachTimeOnDate(date time.Time, zone *time.Location, visit func(int64)) {
 	if !c.matchesDate(date) {
 		return
 	}
@@ -113,10 +115,10 @@ func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
 			continue
 		}
 		local := midnight + int64(minute)*60
-		before, after := local-change.before, local-change.after
-		occursBefore, occursAfter := before < change.at, after >= change.at
+		before, after := local-change.offsetBefore, local-change.offsetAfter
+		occursBefore, occursAfter := before < change.unixTime, after >= change.unixTime
 		switch {
-		case occursBefore && occursAfter && c.periodic:
+		case occursBefore && occursAfter && c.firesInRepeatedHour:
 			visit(before)
 			visit(after)
 		case occursBefore:
@@ -124,7 +126,7 @@ func (c cron) eachTime(date time.Time, zone *time.Location, visit func(int64)) {
 		case occursAfter:
 			visit(after)
 		case c.hours != allHours:
-			visit(change.at)
+			visit(change.unixTime)
 		}
 	}
 }

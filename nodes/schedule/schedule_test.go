@@ -42,11 +42,11 @@ func TestResolve(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			start, err := time.Parse(time.DateTime, c.start)
 			require.NoError(t, err)
-			for _, now := range []time.Time{start.Add(-maxStartAhead), start, start.Add(maxStartBehind)} {
-				run, err := Resolve(c.expression, c.zone, start, now)
+			for _, now := range []time.Time{start.Add(-maxStartAheadOfClock), start, start.Add(maxStartBehindClock)} {
+				run, err := ResolveRun(c.expression, c.zone, start, now)
 				require.NoError(t, err)
 				assert.Equal(t, strings.Replace(c.want, " ", "T", 1)+":00Z", run.ID)
-				assert.Equal(t, c.next+":00", run.Next.Format(time.DateTime))
+				assert.Equal(t, c.next+":00", run.NextScheduledAt.Format(time.DateTime))
 			}
 		})
 	}
@@ -69,7 +69,7 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 				return c.matchesDate(local) && c.hours.has(local.Hour()) && c.minutes.has(local.Minute())
 			}
 			handled := localTime(newYear)
-			_, next := c.around(newYear, zone)
+			_, next := c.previousAndNextTimes(newYear, zone)
 			for at := newYear.Add(step); at.Year() == newYear.Year(); at = at.Add(step) {
 				due := false
 				for handled.Before(localTime(at)) {
@@ -80,10 +80,10 @@ func TestResolveAgreesWithANaiveScheduler(t *testing.T) {
 					due = matches(localTime(at))
 				}
 				if due || strings.Contains(expression, "*/") && matches(localTime(at)) {
-					run, err := Resolve(expression, name, at, at)
+					run, err := ResolveRun(expression, name, at, at)
 					require.NoError(t, err)
-					require.Equal(t, []time.Time{at, at}, []time.Time{next, run.Time}, "%s in %s", expression, name)
-					next = run.Next
+					require.Equal(t, []time.Time{at, at}, []time.Time{next, run.ScheduledAt}, "%s in %s", expression, name)
+					next = run.NextScheduledAt
 				}
 			}
 		}
@@ -118,27 +118,27 @@ func TestInvalidSchedules(t *testing.T) {
 		"@manual":               "five fields",
 		"@reboot":               "five fields",
 	} {
-		_, err := Resolve(expression, "Europe/Berlin", newYear, newYear)
+		_, err := ResolveRun(expression, "Europe/Berlin", newYear, newYear)
 		assert.ErrorContains(t, err, want, expression)
 	}
 }
 
 func TestInvalidZones(t *testing.T) {
 	for _, zone := range []string{"Mars", "Local", "localtime", "right/UTC", "Europe", "version", ".", "../UTC", "/etc/localtime", "+01:00"} {
-		_, err := Resolve("@daily", zone, newYear, newYear)
+		_, err := ResolveRun("@daily", zone, newYear, newYear)
 		assert.ErrorContains(t, err, "unknown time zone", zone)
 	}
-	_, err := Resolve("@daily", "", newYear, newYear)
+	_, err := ResolveRun("@daily", "", newYear, newYear)
 	assert.ErrorContains(t, err, "requires the scheduler's time zone")
 }
 
 func TestInvalidStartTimes(t *testing.T) {
 	for want, start := range map[string]time.Time{
 		"requires":        {},
-		"5 minutes ahead": newYear.Add(maxStartAhead + 1),
-		"24 hours behind": newYear.Add(-maxStartBehind - 1),
+		"5 minutes ahead": newYear.Add(maxStartAheadOfClock + 1),
+		"24 hours behind": newYear.Add(-maxStartBehindClock - 1),
 	} {
-		_, err := Resolve("@daily", "UTC", start, newYear)
+		_, err := ResolveRun("@daily", "UTC", start, newYear)
 		assert.ErrorContains(t, err, want)
 	}
 }
@@ -149,18 +149,18 @@ func FuzzResolve(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, expression, zone string, seconds uint32) {
 		start := newYear.Add(time.Duration(seconds) * time.Second)
-		run, err := Resolve(expression, zone, start, start)
+		run, err := ResolveRun(expression, zone, start, start)
 		if err != nil {
 			return
 		}
-		require.LessOrEqual(t, run.Time.Sub(start), maxEarly)
-		require.True(t, run.Next.After(start))
-		punctual, err := Resolve(expression, zone, run.Time, run.Time)
+		require.LessOrEqual(t, run.ScheduledAt.Sub(start), maxEarlyStart)
+		require.True(t, run.NextScheduledAt.After(start))
+		punctual, err := ResolveRun(expression, zone, run.ScheduledAt, run.ScheduledAt)
 		require.NoError(t, err)
 		require.Equal(t, run, punctual)
-		byID, err := Normalize(run.ID, start)
+		byID, err := NormalizeRunID(run.ID, start)
 		require.NoError(t, err)
-		require.Equal(t, run.Time, byID.Time)
+		require.Equal(t, run.ScheduledAt, byID.ScheduledAt)
 	})
 }
 
@@ -168,7 +168,7 @@ func BenchmarkResolve(b *testing.B) {
 	for name, expression := range map[string]string{"dense": "* * * * *", "sparse": "* * 29 2 *", "never": "* * 30 2 *"} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, _ = Resolve(expression, "Europe/Berlin", newYear, newYear)
+				_, _ = ResolveRun(expression, "Europe/Berlin", newYear, newYear)
 			}
 		})
 	}

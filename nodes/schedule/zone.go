@@ -19,12 +19,12 @@ import (
 //go:embed zones.zip
 var zonesZip string
 
-var zones = sync.OnceValues(func() (*zip.Reader, error) {
+var openZoneArchive = sync.OnceValues(func() (*zip.Reader, error) {
 	return zip.NewReader(strings.NewReader(zonesZip), int64(len(zonesZip)))
 })
 
-// loadedZones caches locations by name. Its size is bounded because only valid names are stored.
-var loadedZones sync.Map
+// zoneCache caches locations by name. Its size is bounded because only valid names are stored.
+var zoneCache sync.Map
 
 func loadZone(name string) (*time.Location, error) {
 	switch name {
@@ -33,28 +33,28 @@ func loadZone(name string) (*time.Location, error) {
 	case "UTC":
 		return time.UTC, nil
 	}
-	if zone, ok := loadedZones.Load(name); ok {
+	if zone, ok := zoneCache.Load(name); ok {
 		return zone.(*time.Location), nil
 	}
-	archive, err := zones()
+	archive, err := openZoneArchive()
 	if err != nil {
 		return nil, fmt.Errorf("reading the time zone database: %w", err)
 	}
 	if data, err := fs.ReadFile(archive, name); err == nil {
 		if zone, err := time.LoadLocationFromTZData(name, data); err == nil {
-			loadedZones.Store(name, zone)
+			zoneCache.Store(name, zone)
 			return zone, nil
 		}
 	}
 	return nil, fmt.Errorf("unknown time zone %.64q: use UTC or an IANA name such as Europe/Berlin", name)
 }
 
-// A transition is a change in a zone's UTC offset. at is a Unix time, and the offsets are in seconds.
-type transition struct{ at, before, after int64 }
+// An offsetTransition is a change in a zone's UTC offset. The offsets are in seconds.
+type offsetTransition struct{ unixTime, offsetBefore, offsetAfter int64 }
 
 // transitionNear returns the transition within a day of a date. If there is none, both offsets are
 // equal. No zone has two transitions that close together.
-func transitionNear(midnight int64, zone *time.Location) transition {
+func transitionNear(midnight int64, zone *time.Location) offsetTransition {
 	const window = int(3 * day / time.Second)
 	start := midnight - int64(day/time.Second)
 	offset := func(second int) int64 {
@@ -63,9 +63,9 @@ func transitionNear(midnight int64, zone *time.Location) transition {
 	}
 	before, after := offset(0), offset(window)
 	if before == after {
-		return transition{before: before, after: after}
+		return offsetTransition{offsetBefore: before, offsetAfter: after}
 	}
 	// Time.ZoneBounds does not work here, because it also reports year boundaries as transitions.
 	first := sort.Search(window, func(second int) bool { return offset(second) == after })
-	return transition{at: start + int64(first), before: before, after: after}
+	return offsetTransition{unixTime: start + int64(first), offsetBefore: before, offsetAfter: after}
 }

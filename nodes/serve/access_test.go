@@ -26,7 +26,7 @@ type lastRecordAuditLog struct {
 	record audit.Record
 }
 
-func (l *lastRecordAuditLog) Note(r audit.Record) { l.record = r }
+func (l *lastRecordAuditLog) AddRecord(r audit.Record) { l.record = r }
 
 func TestRejectionRecordOmitsInvalidPath(t *testing.T) {
 	log := new(lastRecordAuditLog)

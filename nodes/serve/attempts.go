@@ -14,7 +14,7 @@ func (q *request) tryLockStats(path string) *lockstepv1.Attempts {
 	if q.leadership == nil {
 		return nil
 	}
-	c := q.server.tryLocks.Of(path, q.view.logTime)
+	c := q.server.tryLocks.PathCounts(path, q.view.logTime)
 	if c.Rejected == 0 && c.RejectedSince == 0 {
 		return nil
 	}
@@ -23,7 +23,7 @@ func (q *request) tryLockStats(path string) *lockstepv1.Attempts {
 
 // countTryLocks counts the grants and failed try-lock requests in a log entry.
 func (s *Server) countTryLocks(e *engine.Engine, a *replica.AppliedEntry) {
-	s.tryLocks.Follow(a.Outcome.Events)
+	s.tryLocks.RecordEvents(a.Outcome.Events)
 	for i, result := range a.Outcome.Results {
 		r, rejected := result.(*engine.Rejected)
 		if !rejected || r.Reason != engine.ReasonHeld || s.leaderTracker.Current() == nil {
@@ -85,7 +85,7 @@ func (c *keyChangeRequest) countFailedTryLocks(response *engine.Keys) {
 }
 
 func (s *Server) recordFailedTryLock(principal string, want engine.LockRequest, now engine.LogTime) {
-	s.tryLocks.Reject(principal, want, now)
+	s.tryLocks.RecordRejection(principal, want, now)
 	if s.meter != nil {
 		s.meter.RecordFailedTryLock(want.Path)
 	}

@@ -75,7 +75,7 @@ func (s *Server) requireOperator(client *transport.Peer, reason string) error {
 		return nil
 	}
 	s.writeAuditRecord(audit.Record{
-		Action: audit.Rejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
+		Action: audit.ActionRejected, Principal: client.Principal, Host: client.Address, Reason: err.Error(),
 		Address: client.Address, Credential: client.Serial,
 	})
 	return notPermittedError(err.Error())
@@ -105,27 +105,27 @@ func (s *Server) writeBackup(w io.Writer, client *transport.Peer) (backup.Header
 	defer func() { <-s.backupLock }()
 	if client != nil {
 		s.writeAuditRecord(audit.Record{
-			Action: audit.BackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
+			Action: audit.ActionBackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
 		})
 	}
 	view := s.replica.View()
 	h := backup.Header{
 		Cluster: s.identity.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
-		Saved: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.identity.Node, Version: s.identity.Version,
+		SavedAt: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.identity.Node, Version: s.identity.Version,
 	}
 	for _, m := range s.cluster.Members() {
 		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
 	}
-	h.Describe(view)
-	return h, backup.Write(w, h, backup.Throttled(view, s.clocks.Mono))
+	h.FillFromView(view)
+	return h, backup.Write(w, h, backup.ThrottleImage(view, s.clocks.Mono))
 }
 
 // serveBackup sends a backup or a bug report to a client.
-func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
+func (s *Server) serveBackup(_ context.Context, in *peers.InboundStream) {
 	timer := s.clocks.Mono.AfterFunc(backupTimeout, in.Stream.Reset)
 	defer timer.Stop()
 	request := new(lockstepv1.BackupRequest)
-	if err := transport.ReadMessage(in.Frames, request); err != nil {
+	if err := transport.ReadMessage(in.FrameReader, request); err != nil {
 		in.Stream.Reset()
 		return
 	}

@@ -24,7 +24,7 @@ func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 // bindSession attaches a session to the connection. Success is reported immediately. Before rejecting,
 // the node confirms that it is still the leader and has applied all committed entries.
 func bindSession(q *request) {
-	if err := q.conn.usageAccount.Check(fairshare.Bindings); err != nil {
+	if err := q.conn.usageAccount.CheckCapacity(fairshare.ResourceBindings); err != nil {
 		q.fail(exhaustedProblem(err))
 		return
 	}

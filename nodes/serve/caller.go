@@ -106,8 +106,8 @@ func (c *Caller) pauseIfOverLimit(ctx context.Context) {
 	if c.gatewayInbox != nil {
 		ctx = c.gatewayInbox.ctx // canceling the request must not cut the pause short
 	}
-	pausedStreams := c.conn.usageAccount.Pause(1)
-	defer c.conn.usageAccount.Pause(-1)
+	pausedStreams := c.conn.usageAccount.AdjustPausedStreams(1)
+	defer c.conn.usageAccount.AdjustPausedStreams(-1)
 	c.server.sleep(ctx, min(pause*time.Duration(pausedStreams), maxOverLimitPause))
 }
 

@@ -103,11 +103,11 @@ func (s *Server) fetchMemberStatuses() *lockstepv1.Cluster {
 // fetchNodeStatus gives up when timeoutCh is closed.
 func (s *Server) fetchNodeStatus(node string, timeoutCh <-chan struct{}) (st *lockstepv1.Status, err error) {
 	if node == s.identity.Node {
-		return s.ProbedStatus(), nil
+		return s.StatusForPeer(), nil
 	}
 	response := make(chan *lockstepv1.Status, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Status{Status: &lockstepv1.GetStatus{}}}
-	s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetStatus() })
+	s.peerRPC.SendRequest(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetStatus() })
 	select {
 	case st = <-response:
 	case <-timeoutCh:
@@ -115,14 +115,14 @@ func (s *Server) fetchNodeStatus(node string, timeoutCh <-chan struct{}) (st *lo
 	if st != nil {
 		return st, nil
 	}
-	if err := s.peers.Rejection(node); err != nil {
+	if err := s.peers.RejectionReason(node); err != nil {
 		return nil, fmt.Errorf("running, but not connected to %s: %w", s.identity.Node, err)
 	}
 	return nil, errors.New("no response to " + s.identity.Node)
 }
 
-// ProbedStatus implements peerrpc.Responder. It checks the quorum and the other voters for at most half of peerStatusTimeout.
-func (s *Server) ProbedStatus() *lockstepv1.Status {
+// StatusForPeer implements peerrpc.RequestHandler. It checks the quorum and the other voters for at most half of peerStatusTimeout.
+func (s *Server) StatusForPeer() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil
 	}

@@ -73,7 +73,7 @@ func handleCommand(q *request) {
 func (q *request) proposeCommand() error { return q.proposeWithCompletion(q) }
 
 func (q *request) proposeWithCompletion(done propose.Completion) error {
-	caller := propose.Caller{Principal: q.Principal(), RateQuota: q.conn.currentAccess(q.server).quota.Requests, BatchInfo: q.traceSpan.Batch(), Credentials: q}
+	caller := propose.Caller{Principal: q.Principal(), RateQuota: q.conn.currentAccess(q.server).quota.Requests, BatchInfo: q.traceSpan.BatchInfo(), Credentials: q}
 	caller.CommandOrigin = replica.CommandOrigin{RelayNode: q.conn.key.relayNode, ClientAddress: q.conn.peer.Address, Credential: q.conn.peer.Serial}
 	caller.IsThrottled = caller.RateQuota > 0 && q.server.quotaLimiter.isNearlyExhausted(caller.Principal, caller.RateQuota, q.server.clocks.Mono.Now())
 	q.registerInFlight()
@@ -94,7 +94,7 @@ func (q *request) IsRevoked() bool { return q.conn.currentAccess(q.server).revoc
 
 // OnResult implements propose.Completion.
 func (q *request) OnResult(result engine.Result) {
-	q.traceSpan.Decided(result)
+	q.traceSpan.EndWithResult(result)
 	if !q.claimReply() {
 		return
 	}

@@ -70,7 +70,7 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 		if c.bindingLeadership != nil && current.Term() < c.bindingLeadership.Term() {
 			return // no longer the leader
 		}
-		c.usageAccount.Add(fairshare.Bindings, -int64(len(c.boundSessions)))
+		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, -int64(len(c.boundSessions)))
 		c.bindingLeadership, c.boundSessions = current, map[engine.SessionID]*sessionBinding{}
 	}
 	if len(c.boundSessions) >= max(c.pruneThreshold, minBindingsToPrune) { // keep long-lived connections from accumulating closed sessions
@@ -79,12 +79,12 @@ func (c *clientConn) bindSession(e *engine.Engine, current *leadership.Leadershi
 			_, found := e.Session(id)
 			return !found
 		})
-		c.usageAccount.Add(fairshare.Bindings, int64(len(c.boundSessions)-before))
+		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, int64(len(c.boundSessions)-before))
 		c.pruneThreshold = 2 * len(c.boundSessions)
 	}
 	if c.boundSessions[id] == nil {
 		c.boundSessions[id] = new(sessionBinding)
-		c.usageAccount.Add(fairshare.Bindings, 1)
+		c.usageAccount.AdjustUsage(fairshare.ResourceBindings, 1)
 	}
 }
 
@@ -165,7 +165,7 @@ func (r *connRegistry) remove(c *clientConn) {
 	delete(r.openConns, c.key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.usageAccount.Add(fairshare.Bindings, -int64(len(c.boundSessions)))
+	c.usageAccount.AdjustUsage(fairshare.ResourceBindings, -int64(len(c.boundSessions)))
 	c.boundSessions = nil
 	if !c.removed {
 		r.retainRequestRate(c)

@@ -67,15 +67,15 @@ func explainLock(q *request) {
 }
 
 // gatherLockFacts gathers the input for describe.Lock.
-func (q *request) gatherLockFacts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.Facts {
-	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.isOperator()}
+func (q *request) gatherLockFacts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.LockFacts {
+	facts := describe.LockFacts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), IsOperator: q.isOperator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
 		held := protoconv.Grant(&g)
 		held.IsLease = q.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}
 	permitted := q.maySendPrivileged()
-	facts.Details = func(path string, token engine.Token) engine.GrantDetails {
+	facts.LookupGrantDetails = func(path string, token engine.Token) engine.GrantDetails {
 		details := q.view.GrantDetails(path, token)
 		details.MayRevoke = details.MayRevoke && permitted
 		return details

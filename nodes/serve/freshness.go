@@ -244,7 +244,7 @@ func (s *Server) requestReadIndex(done func(index uint64, problem *lockstepv1.Pr
 		return
 	}
 	q := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_ReadIndex{ReadIndex: &lockstepv1.ReadIndexRequest{}}}
-	s.peerRPC.Ask(node, q, func(r *lockstepv1.PeerReply) {
+	s.peerRPC.SendRequest(node, q, func(r *lockstepv1.PeerReply) {
 		switch b := r.GetBody().(type) {
 		case *lockstepv1.PeerReply_ReadIndex:
 			s.updateLag(b.ReadIndex)
@@ -257,7 +257,7 @@ func (s *Server) requestReadIndex(done func(index uint64, problem *lockstepv1.Pr
 	})
 }
 
-// Term implements peerrpc.Responder.
+// Term implements peerrpc.RequestHandler.
 func (s *Server) Term() (uint64, bool) {
 	if s.raft == nil {
 		return 0, false
@@ -265,7 +265,7 @@ func (s *Server) Term() (uint64, bool) {
 	return s.raft.Term(), true
 }
 
-// ReadIndex implements peerrpc.Responder. It fails unless this node is the leader.
+// ReadIndex implements peerrpc.RequestHandler. It fails unless this node is the leader.
 func (s *Server) ReadIndex(done func(*lockstepv1.ReadIndexReply, *lockstepv1.Problem)) {
 	if s.leaderTracker.Current() == nil {
 		done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.identity.Node + " is not the leader"})

@@ -71,8 +71,8 @@ func (c *Caller) ChargeRequest() error {
 // even after the caller is closed.
 func (c *Caller) ReserveMemory(bytes int) error {
 	if bytes <= 0 {
-		c.conn.usageAccount.Add(fairshare.Frames, int64(bytes))
-	} else if err := c.conn.usageAccount.Take(fairshare.Frames, int64(bytes)); err != nil {
+		c.conn.usageAccount.AdjustUsage(fairshare.ResourceRequestBytes, int64(bytes))
+	} else if err := c.conn.usageAccount.Allocate(fairshare.ResourceRequestBytes, int64(bytes)); err != nil {
 		return &ProblemError{exhaustedProblem(err)}
 	}
 	return nil
@@ -91,7 +91,7 @@ func (c *Caller) chargeRequestBytes(bytes int) time.Duration {
 	if bytes <= transport.OrdinaryFrame {
 		return 0
 	}
-	return c.conn.usageAccount.ChargeBytes(bytes, c.server.clocks.Mono.Now())
+	return c.conn.usageAccount.ChargeRequestBytes(bytes, c.server.clocks.Mono.Now())
 }
 
 // ChargeOverhead charges the principal for input that is not part of a request, and returns how long
@@ -103,7 +103,7 @@ func (c *Caller) ChargeOverhead(bytes int) time.Duration {
 // ChargeEncoding charges the principal for the CPU time needed to encode a large response.
 func (c *Caller) ChargeEncoding(bytes int) {
 	if bytes > transport.OrdinaryFrame {
-		c.conn.usageAccount.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
+		c.conn.usageAccount.SettleCPUTime(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 	}
 }
 
@@ -112,10 +112,10 @@ func (c *Caller) ChargeEncoding(bytes int) {
 func (c *Caller) WithResponseMemory(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
 	if account := c.conn.usageAccount; bytes > transport.OrdinaryFrame {
-		if err := account.Take(fairshare.Responses, int64(bytes)); err != nil {
+		if err := account.Allocate(fairshare.ResourceResponseBytes, int64(bytes)); err != nil {
 			return &ProblemError{exhaustedProblem(err)}
 		}
-		defer account.Add(fairshare.Responses, -int64(bytes))
+		defer account.AdjustUsage(fairshare.ResourceResponseBytes, -int64(bytes))
 	}
 	send()
 	return nil
@@ -129,16 +129,16 @@ func (c *Caller) RunThrottled(ctx context.Context, work func() time.Duration) bo
 	defer cancel()
 	account, clock := c.conn.usageAccount, c.server.clocks.Mono
 	select {
-	case account.Working <- struct{}{}:
-		defer func() { <-account.Working }()
+	case account.HeavyWorkSem <- struct{}{}:
+		defer func() { <-account.HeavyWorkSem }()
 	case <-ctx.Done():
 		return false
 	}
-	if !c.server.sleep(ctx, account.WorkDebt(clock.Now())) {
+	if !c.server.sleep(ctx, account.CPUDebtDelay(clock.Now())) {
 		return false
 	}
 	if took := work(); took > 0 {
-		account.SettleWork(took, 0, clock.Now())
+		account.SettleCPUTime(took, 0, clock.Now())
 	}
 	return true
 }

@@ -21,7 +21,7 @@ import (
 // Caller, rebind its sessions and retry any pending requests.
 func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	in := newInbox(peer)
-	account, release, rejected := s.peers.Admit(in)
+	account, release, rejected := s.peers.AdmitClient(in)
 	if rejected != nil {
 		return nil, &ProblemError{rejected}
 	}
@@ -103,14 +103,14 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 		return &ProblemError{invalidProblem("invalid request: %v", err)}
 	}
 	payload = payload[transport.FrameHeader:]
-	if len(payload) > peers.MaxClientFrame {
-		return &ProblemError{invalidProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrame)}
+	if len(payload) > peers.MaxClientFrameBytes {
+		return &ProblemError{invalidProblem("request is too large: %d bytes (max %d)", len(payload), peers.MaxClientFrameBytes)}
 	}
 	account := c.conn.usageAccount
-	if err := account.Take(fairshare.Frames, int64(len(payload))); err != nil {
+	if err := account.Allocate(fairshare.ResourceRequestBytes, int64(len(payload))); err != nil {
 		return &ProblemError{exhaustedProblem(err)}
 	}
-	defer account.Add(fairshare.Frames, -int64(len(payload)))
+	defer account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(len(payload)))
 	if err := c.throttleAndLockSubmit(ctx, len(payload)); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (c *Caller) throttleAndLockSubmit(ctx context.Context, bytes int) error {
 	arrived := clock.Now()
 	wait := c.chargeRequestBytes(bytes)
 	if in.queueTimeout > 0 && wait > in.queueTimeout/2 {
-		c.conn.usageAccount.ChargeBytes(-bytes, arrived) // refund, so that retries do not accumulate debt
+		c.conn.usageAccount.ChargeRequestBytes(-bytes, arrived) // refund, so that retries do not accumulate debt
 		return errQueueTimeout
 	}
 	if c.server.sleep(ctx, wait) && in.lockSubmit(ctx) {

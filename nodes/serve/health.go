@@ -91,7 +91,7 @@ func (s *Server) findUnreachableVoters(timeoutCh <-chan struct{}) (unreachable [
 	results := make(chan result, len(voters))
 	for _, node := range voters {
 		request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_LeaderProbe{LeaderProbe: &lockstepv1.LeaderProbeRequest{}}}
-		s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
+		s.peerRPC.SendRequest(node, request, func(r *lockstepv1.PeerReply) { results <- result{node, r != nil} })
 	}
 	unreachable = slices.Clone(voters)
 	for range voters {
@@ -117,7 +117,7 @@ func (s *Server) waitWithTimeout(done <-chan struct{}, timeout time.Duration) {
 // pingNode pings a node and passes the round-trip time to the callback.
 func (s *Server) pingNode(node string, responded func(took time.Duration, ok bool)) {
 	begun := s.clocks.Mono.Now()
-	s.peerRPC.Ask(node, &lockstepv1.PeerRequest{
+	s.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{
 		Body: &lockstepv1.PeerRequest_Capabilities{Capabilities: &lockstepv1.CapabilitiesRequest{}},
 	}, func(r *lockstepv1.PeerReply) {
 		responded(s.clocks.Mono.Since(begun), r != nil)

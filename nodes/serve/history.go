@@ -24,7 +24,7 @@ const historySearchTimeout = 4 * time.Second
 // writeAuditRecord writes a node-local audit record.
 func (s *Server) writeAuditRecord(r audit.Record) {
 	if s.auditLog != nil {
-		s.auditLog.Note(r)
+		s.auditLog.AddRecord(r)
 	}
 }
 
@@ -33,7 +33,7 @@ func (s *Server) AuditRecordsLost() uint64 {
 	if s.auditLog == nil {
 		return 0
 	}
-	return s.auditLog.Lost()
+	return s.auditLog.LostRecords()
 }
 
 // auditIfForbidden audits rejections caused by wrong credentials or missing permissions.
@@ -46,7 +46,7 @@ func (q *request) auditIfForbidden(rejected *engine.Rejected) {
 		path = c.Path // the principal has no permission anywhere
 	}
 	r := audit.Record{
-		Action: audit.Rejected, Principal: q.Principal(), Path: cmp.Or(path, q.readPath), Reason: rejected.Detail, RelayNode: q.conn.key.relayNode,
+		Action: audit.ActionRejected, Principal: q.Principal(), Path: cmp.Or(path, q.readPath), Reason: rejected.Detail, RelayNode: q.conn.key.relayNode,
 		Address: q.conn.peer.Address, Credential: q.conn.peer.Serial,
 	}
 	if !q.conn.isRelayed {
@@ -57,19 +57,19 @@ func (q *request) auditIfForbidden(rejected *engine.Rejected) {
 
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
 func listHistory(q *request) {
-	if err := q.conn.usageAccount.Take(fairshare.Searches, 1); err != nil {
+	if err := q.conn.usageAccount.Allocate(fairshare.ResourceSearches, 1); err != nil {
 		q.fail(exhaustedProblem(err))
 		return
 	}
-	defer q.conn.usageAccount.Add(fairshare.Searches, -1)
+	defer q.conn.usageAccount.AdjustUsage(fairshare.ResourceSearches, -1)
 	m, wait := proto.CloneOf(q.frame.GetListHistory()), historySearchTimeout
 	if m.GetTimeoutNs() > 0 {
 		wait = min(wait, time.Duration(m.GetTimeoutNs()))
 	}
-	if !q.isOperator() { // each node searches for half of the wait, which must not exceed MaxChargedWork
-		m.TimeoutNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedWork))
+	if !q.isOperator() { // each node searches for half of the wait, which must not exceed MaxChargedCPUTime
+		m.TimeoutNs = int64(min(max(wait, time.Millisecond), 2*fairshare.MaxChargedCPUTime))
 	}
-	query, _ := audit.FromRequest(m) // already validated by checkListHistory
+	query, _ := audit.QueryFromProto(m) // already validated by checkListHistory
 	q.auditSearchTime = q.server.searchAllAuditLogs(q.ctx, m, query, wait, func(found *lockstepv1.History) {
 		q.newVisibilityFilter().filterHistory(found, &query)
 		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
@@ -90,7 +90,7 @@ func (s *Server) checkACLLoaded() *lockstepv1.Problem {
 // auditSearchResult is one node's response.
 type auditSearchResult struct {
 	node       string
-	matches    audit.Found
+	matches    audit.SearchResult
 	problem    string
 	searchTime time.Duration
 }
@@ -111,9 +111,9 @@ func (s *Server) searchAllAuditLogs(
 			continue
 		}
 		requested[node] = true
-		s.peerRPC.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
+		s.peerRPC.SendRequest(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
 			onResult := auditSearchResult{node: node, problem: r.GetProblem().GetDetail(), searchTime: time.Duration(r.GetHistory().GetSearchTimeNs())}
-			onResult.matches = audit.FromResponse(r.GetHistory())
+			onResult.matches = audit.ResultFromProto(r.GetHistory())
 			if r.GetHistory() == nil && onResult.problem == "" {
 				onResult.problem = "no response"
 			}
@@ -151,7 +151,7 @@ func (s *Server) searchAllAuditLogs(
 
 // mergeAuditResults combines the responses in member order, so that the result is deterministic.
 func mergeAuditResults(members []*lockstepv1.Member, got map[string]auditSearchResult, localNode string, limit int) *lockstepv1.History {
-	var found []audit.Found
+	var found []audit.SearchResult
 	var sources []*lockstepv1.HistorySource
 	add := func(node string) {
 		result, responded := got[node]
@@ -171,27 +171,27 @@ func mergeAuditResults(members []*lockstepv1.Member, got map[string]auditSearchR
 	if !listed {
 		add(localNode)
 	}
-	all := audit.Merge(found, limit)
-	response := audit.Respond(&all)
+	all := audit.MergeResults(found, limit)
+	response := audit.ResultToProto(&all)
 	response.Nodes = sources
 	return response
 }
 
-func (s *Server) searchLocalAuditLog(ctx context.Context, q audit.Query) (audit.Found, error) {
+func (s *Server) searchLocalAuditLog(ctx context.Context, q audit.Query) (audit.SearchResult, error) {
 	if s.auditLog == nil {
-		return audit.Found{}, errors.New("audit log is disabled (audit.size is 0B)")
+		return audit.SearchResult{}, errors.New("audit log is disabled (audit.size is 0B)")
 	}
 	found, err := s.auditLog.Search(ctx, q)
 	if err != nil {
-		return audit.Found{}, fmt.Errorf("failed to read the audit log: %w", err)
+		return audit.SearchResult{}, fmt.Errorf("failed to read the audit log: %w", err)
 	}
 	return found, nil
 }
 
-// History implements peerrpc.Responder. It searches in the background to avoid blocking urgent
+// SearchHistory implements peerrpc.RequestHandler. It searches in the background to avoid blocking urgent
 // requests on the same stream.
-func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
-	q, err := audit.FromRequest(m)
+func (s *Server) SearchHistory(ctx context.Context, m *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
+	q, err := audit.QueryFromProto(m)
 	if err != nil {
 		done(nil, invalidProblem("%v", err))
 		return
@@ -209,7 +209,7 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_JOINED, Detail: err.Error()})
 			return
 		}
-		response := audit.Respond(&found)
+		response := audit.ResultToProto(&found)
 		response.SearchTimeNs = int64(s.clocks.Mono.Since(began))
 		done(response, nil)
 	}()

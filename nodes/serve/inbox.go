@@ -47,8 +47,8 @@ type pendingCall struct {
 }
 
 var (
-	_ frameSink    = (*gatewayInbox)(nil)
-	_ peers.Client = (*gatewayInbox)(nil)
+	_ frameSink        = (*gatewayInbox)(nil)
+	_ peers.ClientConn = (*gatewayInbox)(nil)
 )
 
 func newInbox(peer transport.Peer) *gatewayInbox {
@@ -168,10 +168,10 @@ func (in *gatewayInbox) disconnect(cause error) {
 	in.cancel(fmt.Errorf("%w: %w", ErrCallerClosed, cause))
 }
 
-// Peer implements peers.Client.
+// Peer implements peers.ClientConn.
 func (in *gatewayInbox) Peer() transport.Peer { return in.peer }
 
-// Close implements peers.Client.
+// Close implements peers.ClientConn.
 func (in *gatewayInbox) Close(reason string) error {
 	in.disconnect(errors.New(reason))
 	return nil

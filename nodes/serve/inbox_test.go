@@ -15,7 +15,7 @@ import (
 
 func TestStalledCallerIsDisconnected(t *testing.T) {
 	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newInbox(transport.Peer{Principal: "p"})
-	account := shares.Enter("p")
+	account := shares.RefAccount("p")
 	in.onQueueResize = newResponseBytesTracker(account)
 	c := (&Server{logger: slog.New(slog.DiscardHandler)}).newCaller(&clientConn{usageAccount: account}, in)
 	events := &lockstepv1.SessionEvents{Events: []*lockstepv1.Event{{Path: strings.Repeat("x", maxUnsentBytes/8)}}}
@@ -25,15 +25,15 @@ func TestStalledCallerIsDisconnected(t *testing.T) {
 	}
 	require.ErrorIs(t, in.Err(), ErrCallerClosed)
 	require.ErrorIs(t, in.Err(), errSlowReader)
-	assert.Greater(t, shares.Usage(fairshare.Responses).Used, int64(maxUnsentBytes))
+	assert.Greater(t, shares.Usage(fairshare.ResourceResponseBytes).Used, int64(maxUnsentBytes))
 	in.discardEvents()
-	assert.Zero(t, shares.Usage(fairshare.Responses).Used)
+	assert.Zero(t, shares.Usage(fairshare.ResourceResponseBytes).Used)
 }
 
 func TestIgnoredEventsUseNoMemory(t *testing.T) {
 	shares, in := fairshare.New(fairshare.DefaultLimits(), neverOperator), newInbox(transport.Peer{Principal: "p"})
-	in.onQueueResize = newResponseBytesTracker(shares.Enter("p"))
+	in.onQueueResize = newResponseBytesTracker(shares.RefAccount("p"))
 	(&Caller{gatewayInbox: in}).IgnoreEvents()
 	require.NoError(t, in.TryEnqueueMessage(&lockstepv1.NodeFrame{Session: 1}))
-	assert.Zero(t, shares.Usage(fairshare.Responses).Used)
+	assert.Zero(t, shares.Usage(fairshare.ResourceResponseBytes).Used)
 }

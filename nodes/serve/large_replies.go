@@ -63,7 +63,7 @@ func (q *request) reserveCPUTime() (prepaid time.Duration, ok bool) {
 	if q.isOperator() {
 		return 0, true
 	}
-	wait, prepaid := q.conn.usageAccount.ReserveWork(q.server.clocks.Mono.Now())
+	wait, prepaid := q.conn.usageAccount.ReserveCPUTime(q.server.clocks.Mono.Now())
 	if !q.server.sleep(q.ctx, wait) { // a canceled request must not delay the principal's later ones
 		q.refundCPUTime(prepaid)
 		return 0, false
@@ -89,11 +89,11 @@ func (q *request) respondToLargeRead(prepaid time.Duration) {
 	switch {
 	case q.sink.Err() != nil: // the client is gone
 	default:
-		if err := q.conn.usageAccount.Take(fairshare.Responses, maxUnsentBytes); err != nil {
+		if err := q.conn.usageAccount.Allocate(fairshare.ResourceResponseBytes, maxUnsentBytes); err != nil {
 			q.fail(exhaustedProblem(err))
 			return
 		}
-		q.conn.usageAccount.Add(fairshare.Responses, -maxUnsentBytes) // the writer charges the actual size
+		q.conn.usageAccount.AdjustUsage(fairshare.ResourceResponseBytes, -maxUnsentBytes) // the writer charges the actual size
 		q.respondToRead()
 	}
 }
@@ -126,22 +126,22 @@ func (q *request) cpuTimeDebt() time.Duration {
 	if q.isOperator() || q.sharedResponse != nil {
 		return 0
 	}
-	return q.conn.usageAccount.WorkDebt(q.server.clocks.Mono.Now())
+	return q.conn.usageAccount.CPUDebtDelay(q.server.clocks.Mono.Now())
 }
 
 // refundCPUTime credits back the reserveCPUTime estimate for a request that did no work.
 func (q *request) refundCPUTime(prepaid time.Duration) {
-	q.conn.usageAccount.SettleWork(0, prepaid, q.server.clocks.Mono.Now())
+	q.conn.usageAccount.SettleCPUTime(0, prepaid, q.server.clocks.Mono.Now())
 }
 
 // newResponseBytesTracker returns a callback that charges buffered response bytes to an account.
 func newResponseBytesTracker(a *fairshare.Account) func(change int) {
-	return func(change int) { a.Add(fairshare.Responses, int64(change)) }
+	return func(change int) { a.AdjustUsage(fairshare.ResourceResponseBytes, int64(change)) }
 }
 
 // isSlowReader reports whether a stream has a backlog while its principal is over its share of response memory.
 func (c *clientConn) isSlowReader(out frameSink) bool {
-	return c.usageAccount.Full(fairshare.Responses) && out.Pending() > slowReaderBacklogBytes
+	return c.usageAccount.IsAtLimit(fairshare.ResourceResponseBytes) && out.Pending() > slowReaderBacklogBytes
 }
 
 // deadlineWriter extends the write deadline for as long as the client keeps reading.

@@ -78,7 +78,7 @@ func newTestRequest(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request
 func TestLockWithMaxHoldersFitsSendBuffer(t *testing.T) {
 	r, path, holders := newReplicaWithMaxHolders(t)
 	in, out := io.Pipe()
-	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.sink.disconnect(io.ErrClosedPipe)
 	defer in.Close()
@@ -105,7 +105,7 @@ func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 	s := &Server{replica: r, clocks: clocks.Steady(), accessControl: everyoneIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(maxConcurrentLargeReplies())}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
 	sendRead := func(principal string) *lockstepv1.Problem {
-		account := shares.Enter(principal)
+		account := shares.RefAccount(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
 		c := s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewCountedWriter(out, maxUnsentBytes, newResponseBytesTracker(account))})
@@ -124,8 +124,8 @@ func TestUnreadResponseMemoryIsLimited(t *testing.T) {
 			return problem
 		}
 	}
-	limit := fairshare.DefaultLimits()[fairshare.Responses]
-	shares.Enter("p").Add(fairshare.Responses, limit-2*maxUnsentBytes) // simulate unread responses on other streams
+	limit := fairshare.DefaultLimits()[fairshare.ResourceResponseBytes]
+	shares.RefAccount("p").AdjustUsage(fairshare.ResourceResponseBytes, limit-2*maxUnsentBytes) // simulate unread responses on other streams
 	sent := 1
 	for ; sendRead("p") == nil; sent++ {
 		require.Less(t, sent, 5)

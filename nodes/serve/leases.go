@@ -98,7 +98,7 @@ func (a *leaseWaiters) add(id engine.SessionID, q *request) error {
 	if len(a.byLease[id]) == maxWaitersPerLease {
 		return fmt.Errorf("%d requests are already waiting for this lease; send one at a time", maxWaitersPerLease)
 	}
-	if err := q.conn.usageAccount.Take(fairshare.Reads, 1); err != nil {
+	if err := q.conn.usageAccount.Allocate(fairshare.ResourceReads, 1); err != nil {
 		return err
 	}
 	if a.byLease == nil {
@@ -129,7 +129,7 @@ func (a *leaseWaiters) wakeWaiters(id engine.SessionID, only *request) {
 			return false
 		}
 		w.timeoutTimer.Stop()
-		w.conn.usageAccount.Add(fairshare.Reads, -1)
+		w.conn.usageAccount.AdjustUsage(fairshare.ResourceReads, -1)
 		w.reply(protoconv.Response(&engine.Done{}))
 		return true
 	})

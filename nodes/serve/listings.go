@@ -112,13 +112,13 @@ func (q *request) newSessionConverter() func(*engine.SessionInfo) *lockstepv1.Se
 	s := q.newSearcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := protoconv.Session(info)
-		out.NearExpiry = s.Ending(info)
+		out.NearExpiry = s.IsNearExpiry(info)
 		if info.IsLease { // leases have no heartbeats or connection
 			out.RemainingNs = remainingTTLNs(q.view.LeaseExpiry(info.ID), q.view.logTime)
 			return out
 		}
-		out.HeartbeatAgeNs = int64(s.Leader.Heard(info.ID))
-		out.Address, out.RequestsPerSecond = s.Leader.Connection(info.ID, info.Principal)
+		out.HeartbeatAgeNs = int64(s.LeaderInfo.SinceLastHeartbeat(info.ID))
+		out.Address, out.RequestsPerSecond = s.LeaderInfo.ConnectionInfo(info.ID, info.Principal)
 		return out
 	}
 }

@@ -21,7 +21,7 @@ func changeMember(q *request) {
 			}
 			q.server.writeAuditRecord(audit.Record{
 				Address: q.conn.peer.Address, Credential: q.conn.peer.Serial, Host: change.GetHost(),
-				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.relayNode,
+				Action: audit.ActionMembersChanged, Principal: q.Principal(), Client: change.GetClientLabel(), Reason: what, RelayNode: q.conn.key.relayNode,
 			})
 		}
 		if err != nil {

@@ -55,14 +55,14 @@ func (o *streamSink) drain(done chan<- struct{}) {
 }
 
 // serveStream creates a Caller for an ops or heartbeat stream, and passes the stream's requests to it.
-func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
+func (s *Server) serveStream(ctx context.Context, in *peers.InboundStream) {
 	bytes, reads := maxUnsentBytes, maxPendingReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
 		bytes, reads = heartbeatSendBufferBytes, maxPendingHeartbeatBatches
 	}
 	conn := s.refConnForStream(ctx, in)
 	ctx, cancel := context.WithCancel(ctx)
-	writer := in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.Account))
+	writer := in.WriterPool.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, newResponseBytesTracker(in.Account))
 	out := &streamSink{FrameWriter: writer, stream: in.Stream, clock: s.clocks.Mono, ctx: ctx}
 	c := s.newCaller(conn, out)
 	c.streamPurpose, c.readSlots = in.Stream.Purpose(), make(chan struct{}, reads)
@@ -70,13 +70,13 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 		c.meteredSink = &meteredSink{frameSink: out, server: s}
 		c.sink = c.meteredSink
 	}
-	in.Next = func() bool {
+	in.ServeNextFrame = func() bool {
 		var err error
 		switch drained := out.drainDoneCh.Load(); {
 		case drained == nil:
-			err = c.readAndSubmit(ctx, in.Frames)
+			err = c.readAndSubmit(ctx, in.FrameReader)
 		case conn.isRelayed: // unread data would block the connection between the nodes
-			_, err = in.Frames.Read()
+			_, err = in.FrameReader.Read()
 		default: // there is no space for more responses
 			<-*drained
 			err = errSlowReader
@@ -93,7 +93,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 
 func (o *streamSink) closeAfterReadError(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
-		errors.As(err, new(*fairshare.FullError)) {
+		errors.As(err, new(*fairshare.LimitError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
 		// before the stream ends.
 		_ = o.Close(ctx) // the stream ends either way
@@ -104,7 +104,7 @@ func (o *streamSink) closeAfterReadError(ctx context.Context, err error) {
 }
 
 // refConnForStream returns the client connection that a stream belongs to.
-func (s *Server) refConnForStream(ctx context.Context, in *peers.Inbound) *clientConn {
+func (s *Server) refConnForStream(ctx context.Context, in *peers.InboundStream) *clientConn {
 	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
 		client := transport.Peer{
 			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
@@ -122,7 +122,7 @@ func (c *Caller) readAndSubmit(ctx context.Context, frames *transport.FrameReade
 	if errors.Is(err, transport.ErrFrameTooLarge) {
 		c.sendProblem(0, invalidProblem("a frame is too large: %v", err))
 	}
-	if full, ok := errors.AsType[*fairshare.FullError](err); ok {
+	if full, ok := errors.AsType[*fairshare.LimitError](err); ok {
 		c.sendProblem(0, exhaustedProblem(full))
 		c.pendingPause = memoryLimitPause
 		c.pauseIfOverLimit(ctx)

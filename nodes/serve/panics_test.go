@@ -23,7 +23,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	server.clocks.Mono = clockwork.NewFakeClock()
 	var reported []string
 	server.onPanic = func(what string) { reported = append(reported, what) }
-	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	c := server.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.sink.disconnect(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)

@@ -42,7 +42,7 @@ func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
 	p.unsubscribeSession(id)
 	p.subscribers[id] = &sessionSubscriber{Caller: c}
 	c.subscribedSessions[id] = struct{}{}
-	c.conn.usageAccount.Add(fairshare.Bindings, 1)
+	c.conn.usageAccount.AdjustUsage(fairshare.ResourceBindings, 1)
 }
 
 // subscriberConn returns the connection that most recently bound a session, or nil.
@@ -79,7 +79,7 @@ func (p *sessionPusher) unsubscribeSession(id engine.SessionID) {
 	if r := p.subscribers[id]; r != nil {
 		delete(p.subscribers, id)
 		delete(r.subscribedSessions, id)
-		r.conn.usageAccount.Add(fairshare.Bindings, -1)
+		r.conn.usageAccount.AdjustUsage(fairshare.ResourceBindings, -1)
 	}
 }
 

@@ -49,7 +49,7 @@ func (o *recordingSink) Pending() int { return 0 }
 // pushFixture is a minimal server for testing pushes. Its callers bind session 1.
 type pushFixture struct {
 	*Server
-	usage *fairshare.Table
+	usage *fairshare.UsageTable
 }
 
 func newPushFixture() pushFixture {
@@ -58,7 +58,7 @@ func newPushFixture() pushFixture {
 
 func (p pushFixture) newSubscribedCaller() (*Caller, *recordingSink) {
 	out := new(recordingSink)
-	c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, out)
+	c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, out)
 	p.pusher.subscribe(1, c)
 	return c, out
 }
@@ -121,13 +121,13 @@ func TestStreamIsNotifiedOfMissedEvents(t *testing.T) {
 	p.pusher.subscribe(1, c)
 	assert.Empty(t, first.frames, "the same stream binds again")
 	_, second := p.newSubscribedCaller()
-	assert.EqualValues(t, 1, p.usage.Usage(fairshare.Bindings).Used)
+	assert.EqualValues(t, 1, p.usage.Usage(fairshare.ResourceBindings).Used)
 	p.applyEntry(nil, newGrantBrokenEvent(0))
 	p.pusher.interruptAll()
 	p.applyEntry(nil, newGrantBrokenEvent(0))
 	assert.Equal(t, []string{"interrupted"}, first.frames)
 	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
-	assert.Zero(t, p.usage.Usage(fairshare.Bindings).Used)
+	assert.Zero(t, p.usage.Usage(fairshare.ResourceBindings).Used)
 }
 
 func TestSessionStateIsSentBeforeBufferedFrames(t *testing.T) {
@@ -149,7 +149,7 @@ func TestEventsAfterOversizedSessionStateDoNotDisconnect(t *testing.T) {
 		p := newPushFixture()
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
-		c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+		c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
 		p.pusher.subscribe(1, c)
@@ -170,7 +170,7 @@ func TestSessionStatesWaitForSendBufferSpace(t *testing.T) {
 		p := newPushFixture()
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
-		c := p.newCaller(&clientConn{usageAccount: p.usage.Enter("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
+		c := p.newCaller(&clientConn{usageAccount: p.usage.RefAccount("p")}, writerSink{transport.NewFrameWriter(out, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		defer in.Close()
 		p.clocks.Mono.AfterFunc(time.Second, func() { _, _ = io.Copy(io.Discard, in) })

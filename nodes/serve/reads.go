@@ -19,9 +19,9 @@ func (q *request) runAsync(work func()) {
 		return
 	}
 	account := q.conn.usageAccount
-	err := account.Check(fairshare.Reads)
+	err := account.CheckCapacity(fairshare.ResourceReads)
 	if err == nil {
-		err = account.Take(fairshare.Frames, int64(q.frameBytes))
+		err = account.Allocate(fairshare.ResourceRequestBytes, int64(q.frameBytes))
 	}
 	if err != nil {
 		<-q.readSlots
@@ -29,11 +29,11 @@ func (q *request) runAsync(work func()) {
 		q.pendingPause = rateLimitPause
 		return
 	}
-	account.Add(fairshare.Reads, 1)
+	account.AdjustUsage(fairshare.ResourceReads, 1)
 	go func() {
 		defer func() {
-			account.Add(fairshare.Frames, -int64(q.frameBytes))
-			account.Add(fairshare.Reads, -1)
+			account.AdjustUsage(fairshare.ResourceRequestBytes, -int64(q.frameBytes))
+			account.AdjustUsage(fairshare.ResourceReads, -1)
 			<-q.readSlots
 		}()
 		work()
@@ -104,7 +104,7 @@ func (q *request) serveRead() {
 		if q.awaitCPUDebtPaid() {
 			q.respondToRead()
 		}
-		q.conn.usageAccount.SettleWork(q.auditSearchTime, prepaid, q.server.clocks.Mono.Now())
+		q.conn.usageAccount.SettleCPUTime(q.auditSearchTime, prepaid, q.server.clocks.Mono.Now())
 	default:
 		q.respondToRead()
 	}

@@ -21,7 +21,7 @@ const relaySendBufferBytes = 8 << 20
 
 // newRelayBytesTracker returns a callback that charges buffered relay bytes to an account.
 func newRelayBytesTracker(a *fairshare.Account) func(change int) {
-	return func(change int) { a.Add(fairshare.Frames, int64(change)) }
+	return func(change int) { a.AdjustUsage(fairshare.ResourceRequestBytes, int64(change)) }
 }
 
 // leaderRelay forwards a client's stream to the leader. If either side closes, the client reconnects and
@@ -29,7 +29,7 @@ func newRelayBytesTracker(a *fairshare.Account) func(change int) {
 type leaderRelay struct {
 	// targetNode was the leader when the relay was opened.
 	targetNode string
-	outbound   *peers.Outbound
+	outbound   *peers.OutboundStream
 	writer     *transport.FrameWriter
 }
 
@@ -47,17 +47,17 @@ func (s *Server) openRelay(ctx context.Context, c *clientConn, purpose transport
 		err := cmp.Or(s.cluster.NotReadyReason(), errors.New(s.identity.Node+" was elected and is becoming leader; try again"))
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())
 	}
-	if err := c.usageAccount.Take(fairshare.Relays, 1); err != nil {
+	if err := c.usageAccount.Allocate(fairshare.ResourceRelays, 1); err != nil {
 		return nil, exhaustedProblem(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayOpenTimeout)
 	defer cancel()
-	out, err := s.peers.Open(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
+	out, err := s.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
 		RelayedPrincipal: c.key.principal, RelayedConnection: c.localID, RelayedAddress: c.peer.Address,
 		RelayedSerial: c.peer.Serial, RelayedIssuedS: c.peer.Issued.Unix(),
 	})
 	if err != nil {
-		c.usageAccount.Add(fairshare.Relays, -1)
+		c.usageAccount.AdjustUsage(fairshare.ResourceRelays, -1)
 		return nil, s.problemWithLeader(lockstepv1.Code_CODE_NO_LEADER, s.identity.Node+" cannot reach the leader "+node+": "+err.Error())
 	}
 	return &leaderRelay{targetNode: node, outbound: out, writer: transport.NewCountedWriter(out.Stream, relaySendBufferBytes, newRelayBytesTracker(c.usageAccount))}, nil
@@ -96,10 +96,10 @@ func (c *Caller) relayToLeader(ctx context.Context, payload []byte) error {
 		go func() {
 			c.relayResponses(opened)
 			s.unregisterRelay(opened)
-			c.conn.usageAccount.Add(fairshare.Relays, -1)
+			c.conn.usageAccount.AdjustUsage(fairshare.ResourceRelays, -1)
 		}()
 	}
-	if c.conn.usageAccount.Full(fairshare.Frames) && c.leaderRelay.writer.Pending() > slowReaderBacklogBytes {
+	if c.conn.usageAccount.IsAtLimit(fairshare.ResourceRequestBytes) && c.leaderRelay.writer.Pending() > slowReaderBacklogBytes {
 		c.leaderRelay.close() // the client is sending faster than the leader can read
 		return nil
 	}

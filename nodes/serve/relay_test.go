@@ -20,16 +20,16 @@ import (
 // unreachablePeers is a network on which no stream can be opened.
 type unreachablePeers struct{ PeerManager }
 
-func (unreachablePeers) Open(context.Context, string, lockstepv1.Hello_Kind, transport.Purpose, *lockstepv1.Hello) (*peers.Outbound, error) {
+func (unreachablePeers) OpenStream(context.Context, string, lockstepv1.Hello_Kind, transport.Purpose, *lockstepv1.Hello) (*peers.OutboundStream, error) {
 	return nil, transport.ErrLost
 }
 
 func TestFailedRelayIsNotCharged(t *testing.T) {
 	s := &Server{raft: &fakeLeaderRaft{leader: "n2"}, cluster: joinedClusterStub{}, peers: unreachablePeers{}}
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
-	_, problem := s.openRelay(t.Context(), &clientConn{usageAccount: shares.Enter("p")}, transport.PurposeOps)
+	_, problem := s.openRelay(t.Context(), &clientConn{usageAccount: shares.RefAccount("p")}, transport.PurposeOps)
 	assert.Contains(t, problem.GetDetail(), "cannot reach the leader n2")
-	assert.Zero(t, shares.Usage(fairshare.Relays).Used)
+	assert.Zero(t, shares.Usage(fairshare.ResourceRelays).Used)
 }
 
 // resetRecordingStream is a fake stream that records whether Reset was called.
@@ -47,9 +47,9 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 			"a request":              func(c *Caller) { _ = c.relayToLeader(t.Context(), []byte("x")) },
 		} {
 			stream := new(resetRecordingStream)
-			r := &leaderRelay{targetNode: "n2", outbound: &peers.Outbound{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relaySendBufferBytes)}
+			r := &leaderRelay{targetNode: "n2", outbound: &peers.OutboundStream{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relaySendBufferBytes)}
 			s := &Server{raft: &fakeLeaderRaft{leader: leader}, relays: map[*leaderRelay]struct{}{r: {}}, leaderChangedCh: make(chan struct{})}
-			notice(&Caller{server: s, leaderRelay: r, conn: &clientConn{usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")}})
+			notice(&Caller{server: s, leaderRelay: r, conn: &clientConn{usageAccount: fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")}})
 			assert.Equal(t, ends, stream.wasReset, "after %s, with the leader %q", name, leader)
 			r.close()
 		}
@@ -61,7 +61,7 @@ func TestRelayClosesOnlyOnLeaderChange(t *testing.T) {
 func TestRelayedHeartbeatOverLimitIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent bytes.Buffer
-		s, account := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+		s, account := &Server{raft: &fakeLeaderRaft{}, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		c := s.newCaller(&clientConn{usageAccount: account, isRelayed: true}, writerSink{transport.NewFrameWriter(&sent, maxUnsentBytes)})
 		defer c.sink.disconnect(io.ErrClosedPipe)
 		for range cap(c.readSlots) {

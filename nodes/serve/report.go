@@ -41,7 +41,7 @@ func (s *Server) sendBugReport(w io.Writer, client *transport.Peer) error {
 	}
 	defer s.isSendingBugReport.Store(false)
 	s.writeAuditRecord(audit.Record{
-		Action: audit.BackupSent, Reason: "a bug report, excluding secrets and values",
+		Action: audit.ActionBackupSent, Reason: "a bug report, excluding secrets and values",
 		Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
 	})
 	return s.writeBugReport(w)
@@ -54,7 +54,7 @@ func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	query := engine.WaitQuery{Prefix: "/", MaxTrees: maxWaitTrees, Now: view.Time(), IgnoredPaths: s.alertIgnoredPaths, Throttle: func() {}}
 	if leadership := s.leaderTracker.Current(); leadership != nil {
 		query.Now = max(query.Now, leadership.Now())
-		query.Pollers = s.tryLocks.Pollers(query.Now)
+		query.Pollers = s.tryLocks.ActivePollers(query.Now)
 	}
 	graph := view.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)

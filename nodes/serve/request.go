@@ -57,7 +57,7 @@ type request struct {
 	isPolling     bool
 	attemptedKeys keyBitmap
 	// traceSpan is only set for traced commands.
-	traceSpan *spans.Request
+	traceSpan *spans.RequestSpan
 }
 
 // submit is the entry point for requests from both streams and gateways. It returns once the request
@@ -228,7 +228,7 @@ func (q *request) awaitLeadership() *leadership.Leadership {
 // startTraceSpan starts tracing a command on the leader.
 func (q *request) startTraceSpan() {
 	if q.command != nil {
-		q.traceSpan = q.server.tracer.Start(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.relayNode})
+		q.traceSpan = q.server.tracer.StartRequest(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.relayNode})
 	}
 }
 
@@ -272,13 +272,13 @@ func (q *request) reply(response *lockstepv1.NodeFrame) {
 
 // reject sends a rejection, without the details that the principal may not read. It audits forbidden attempts.
 func (q *request) reject(rejected *engine.Rejected) {
-	q.traceSpan.Decided(rejected)
+	q.traceSpan.EndWithResult(rejected)
 	q.auditIfForbidden(rejected)
 	q.reply(q.rejectionFrame(rejected))
 }
 
 // fail replies that the request was not executed or that its outcome is unknown.
 func (q *request) fail(problem *lockstepv1.Problem) {
-	q.traceSpan.Failed(problem.GetCode())
+	q.traceSpan.EndWithError(problem.GetCode())
 	q.sendProblem(q.id, problem)
 }

@@ -90,7 +90,7 @@ func (s *Server) fetchNodeCredentials(node string, find *lockstepv1.RevokedCerti
 	defer timer.Stop()
 	response := make(chan *lockstepv1.NodeCredentials, 1)
 	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_FindCredentials{FindCredentials: find}}
-	s.peerRPC.Ask(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetCredentials() })
+	s.peerRPC.SendRequest(node, request, func(r *lockstepv1.PeerReply) { response <- r.GetCredentials() })
 	select {
 	case found := <-response:
 		return found
@@ -99,10 +99,10 @@ func (s *Server) fetchNodeCredentials(node string, find *lockstepv1.RevokedCerti
 	}
 }
 
-// FindCredentials implements peerrpc.Responder.
+// FindCredentials implements peerrpc.RequestHandler.
 func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv1.NodeCredentials {
 	out := &lockstepv1.NodeCredentials{Node: s.identity.Node, Responded: true, AclVersion: s.ACLVersion(), NowNs: s.clocks.Wall().UnixNano()}
-	s.peers.DropRevoked() // ensures that all revocations up to the reported ACL version are enforced
+	s.peers.DisconnectRevoked() // ensures that all revocations up to the reported ACL version are enforced
 	wanted := authz.Revocation{Principal: find.GetPrincipal(), Serial: find.GetSerial(), Password: find.GetPassword()}
 	add := func(c authz.Credential, connections int, own bool) {
 		if wanted.LooselyCovers(c) {
@@ -112,8 +112,8 @@ func (s *Server) FindCredentials(find *lockstepv1.RevokedCertificate) *lockstepv
 			})
 		}
 	}
-	for c, connections := range s.peers.Credentials() {
-		add(credentialOf(transport.Peer{Principal: c.Principal, Serial: c.Serial, Issued: time.Unix(c.Issued, 0)}), connections, false /* own */)
+	for c, connections := range s.peers.ConnectionsByCredential() {
+		add(credentialOf(transport.Peer{Principal: c.Principal, Serial: c.Serial, Issued: time.Unix(c.IssuedAtUnix, 0)}), connections, false /* own */)
 	}
 	slices.SortFunc(out.GetCredentials(), func(a, b *lockstepv1.Credential) int {
 		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetIssued(), a.GetIssued()))

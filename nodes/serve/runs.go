@@ -54,19 +54,19 @@ func (q *request) resolveRun(m runSelector) (run schedule.Run, err error) {
 	}
 	now := q.server.clocks.Wall()
 	if m.GetSchedule() == "" {
-		return schedule.Normalize(m.GetId(), now)
+		return schedule.NormalizeRunID(m.GetId(), now)
 	}
 	start, err := time.Parse(time.RFC3339, m.GetStartTime())
 	if err != nil {
 		return run, fmt.Errorf("invalid start time %q: a schedule requires the job's start time in RFC 3339 format", m.GetStartTime())
 	}
-	return schedule.Resolve(m.GetSchedule(), m.GetTimeZone(), start, now)
+	return schedule.ResolveRun(m.GetSchedule(), m.GetTimeZone(), start, now)
 }
 
 // normalizeStoredRunID normalizes the ID of an existing run. It skips the clock check, so that a bad
 // clock cannot prevent an outcome from being recorded.
 func normalizeStoredRunID(id string) (string, error) {
-	run, err := schedule.Normalize(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
+	run, err := schedule.NormalizeRunID(id, time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC))
 	return run.ID, err
 }
 
@@ -81,8 +81,8 @@ func getRun(q *request) {
 	out := &lockstepv1.GetRunResponse{
 		Id: run.ID, Run: protoconv.Run(q.view.Run(q.readPath, run.ID)), Floor: q.view.RunFloor(q.readPath), ReadInfo: q.view.readInfo,
 	}
-	if !run.Next.IsZero() {
-		out.NextTime = run.Next.UTC().Format(time.RFC3339)
+	if !run.NextScheduledAt.IsZero() {
+		out.NextTime = run.NextScheduledAt.UTC().Format(time.RFC3339)
 		out.SkipWarning = formatLateStartWarning(q.frame.GetGetRun(), run)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RunInfo{RunInfo: out}})
@@ -91,7 +91,7 @@ func getRun(q *request) {
 // formatLateStartWarning returns a message if a job started so late that it may not be a duplicate of run, or else "".
 func formatLateStartWarning(m runSelector, run schedule.Run) string {
 	start, _ := time.Parse(time.RFC3339, m.GetStartTime()) // validated by resolveRun
-	delay := start.Sub(run.Time)
+	delay := start.Sub(run.ScheduledAt)
 	if delay <= maxExpectedStartDelay {
 		return ""
 	}

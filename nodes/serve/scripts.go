@@ -38,7 +38,7 @@ func checkShareScript(f *lockstepv1.ClientFrame) error {
 func shareScript(q *request) {
 	m, scripts := q.frame.GetShareScript(), q.server.scriptCache
 	if m.GetFlush() {
-		scripts.Forget(q.Principal())
+		scripts.RemovePrincipal(q.Principal())
 	}
 	if text := m.GetText(); len(text) > 0 {
 		scripts.Put(q.Principal(), ScriptSHA1(text), text, len(text))

@@ -18,7 +18,7 @@ func TestIdenticalPendingSearchesShareResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &Server{logger: slog.New(slog.DiscardHandler), largeReplySlots: fairshare.NewFairSemaphore(1), accessControl: everyoneIsOperator{}}
 		server.clocks.Mono = clockwork.NewFakeClock()
-		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+		account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 		proceed := make(chan struct{})
 		searches := &requestSpec{handler: func(q *request) { // the total identifies the request that ran the search
 			<-proceed

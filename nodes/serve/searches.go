@@ -57,18 +57,18 @@ type leaderSessionInfo struct {
 	now        time.Time
 }
 
-var _ search.Leader = leaderSessionInfo{}
+var _ search.LeaderSessionInfo = leaderSessionInfo{}
 
-// Heard implements search.Leader.
-func (k leaderSessionInfo) Heard(id engine.SessionID) time.Duration {
+// SinceLastHeartbeat implements search.LeaderSessionInfo.
+func (k leaderSessionInfo) SinceLastHeartbeat(id engine.SessionID) time.Duration {
 	if k.request.leadership == nil {
 		return 0
 	}
 	return k.request.leadership.SinceLastHeartbeat(id)
 }
 
-// Connection implements search.Leader.
-func (k leaderSessionInfo) Connection(id engine.SessionID, principal string) (address string, rate float64) {
+// ConnectionInfo implements search.LeaderSessionInfo.
+func (k leaderSessionInfo) ConnectionInfo(id engine.SessionID, principal string) (address string, rate float64) {
 	if k.request.leadership == nil || !k.visibility.canSeeConnectionsOf(principal) {
 		return "", 0
 	}
@@ -83,18 +83,18 @@ func (q *request) newSearcher() *search.Searcher {
 	if q.leadership != nil {
 		info.visibility, info.now = q.newVisibilityFilter(), q.server.clocks.Mono.Now()
 	}
-	return &search.Searcher{View: q.view.FilteredView, Now: q.view.logTime, Leader: info, Step: q.timeSlice.stepAndMaybeYield}
+	return &search.Searcher{View: q.view.FilteredView, ReadTime: q.view.logTime, LeaderInfo: info, OnRecordScanned: q.timeSlice.stepAndMaybeYield}
 }
 
 func searchLocks(q *request) {
 	m, s := q.frame.GetListLocks(), q.newSearcher()
 	if q.leadership != nil {
-		s.Attempts = q.server.tryLocks.All(q.view.logTime)
+		s.AttemptsByPath = q.server.tryLocks.AllCounts(q.view.logTime)
 	}
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := s.Locks(q.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
-	out := &lockstepv1.LockList{ReadInfo: q.view.readInfo, Total: uint64(found.Total), More: found.More}
+	found := s.SearchLocks(q.readPath, m.GetAfterPath(), m.GetSearch(), page.itemsLeft)
+	out := &lockstepv1.LockList{ReadInfo: q.view.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	var mentioned []engine.SessionID
 	for _, ref := range found.Items {
 		info, more := ref.Info(maxHoldersPerSearchResult)
@@ -139,8 +139,8 @@ func searchSessions(q *request) {
 	m := q.frame.GetListSessions()
 	page := newPageBudget(m.GetLimit())
 	page.bytesLeft = maxSearchPageBytes
-	found := q.newSearcher().Sessions(q.view.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
-	out := &lockstepv1.SessionList{ReadInfo: q.view.readInfo, Total: uint64(found.Total), More: found.More}
+	found := q.newSearcher().SearchSessions(q.view.sessions(m.GetSessionIds(), 0), m, page.itemsLeft)
+	out := &lockstepv1.SessionList{ReadInfo: q.view.readInfo, Total: uint64(found.TotalMatches), More: found.HasMore}
 	sessions, describe := q.view.SessionsByID(found.Items), q.newSessionConverter()
 	for i := range sessions {
 		if !page.tryReserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {

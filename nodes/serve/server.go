@@ -35,15 +35,15 @@ type NodeIdentity struct {
 
 // PeerManager opens and accepts streams and tracks gateway clients. *peers.Manager implements it.
 type PeerManager interface {
-	Open(
+	OpenStream(
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
-	) (*peers.Outbound, error)
-	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
-	Admit(c peers.Client) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
-	Rejection(node string) error
+	) (*peers.OutboundStream, error)
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
+	AdmitClient(c peers.ClientConn) (account *fairshare.Account, leave func(), rejected *lockstepv1.Problem)
+	RejectionReason(node string) error
 	IsConnected(node string) bool
-	DropRevoked()
-	Credentials() map[peers.Credential]int
+	DisconnectRevoked()
+	ConnectionsByCredential() map[peers.Credential]int
 }
 
 // Raft is the part of Raft that the server needs.
@@ -56,7 +56,7 @@ type Raft interface {
 	Stats() raftwire.Stats
 }
 
-// ClusterInfo describes the cluster that this node's disk belongs to. *identity.Keeper implements it.
+// ClusterInfo describes the cluster that this node's disk belongs to. *identity.Manager implements it.
 type ClusterInfo interface {
 	// ClusterID returns the cluster's random ID, or "" if the node has not joined a cluster.
 	ClusterID() string
@@ -75,9 +75,9 @@ type MembershipManager interface {
 	ChangeMember(change *lockstepv1.ChangeMember) (changed bool, err error)
 }
 
-// PeerRPCClient sends requests to other nodes. *peerrpc.Caller implements it.
+// PeerRPCClient sends requests to other nodes. *peerrpc.Endpoint implements it.
 type PeerRPCClient interface {
-	Ask(node string, q *lockstepv1.PeerRequest, reply peerrpc.Reply)
+	SendRequest(node string, q *lockstepv1.PeerRequest, reply peerrpc.ReplyFunc)
 }
 
 // Deps holds the dependencies of a Server. A field is required unless its comment allows nil.
@@ -145,7 +145,7 @@ type Server struct {
 	pusher          sessionPusher
 	leaseWaiters    leaseWaiters
 	keyQueues       keyQueueTable
-	tryLocks        attempts.Table
+	tryLocks        attempts.Tracker
 	scriptCache     *fairshare.Cache[[]byte]
 	freshness       freshnessTracker
 	startBootTimeNs int64
@@ -216,11 +216,11 @@ func New(deps Deps) *Server {
 	s.keyQueues, s.scriptCache = keyQueueTable{clock: s.clocks.Mono, byPath: map[string]*keyQueue{}}, NewScriptCache[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
-	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)
-	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeOps, s.serveStream)
-	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeHeartbeat, s.serveStream)
-	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeHeartbeat, s.serveStream)
-	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk, s.serveBackup)
+	p.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)
+	p.RegisterHandler(lockstepv1.Hello_KIND_RELAY, transport.PurposeOps, s.serveStream)
+	p.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeHeartbeat, s.serveStream)
+	p.RegisterHandler(lockstepv1.Hello_KIND_RELAY, transport.PurposeHeartbeat, s.serveStream)
+	p.RegisterHandler(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk, s.serveBackup)
 	return s
 }
 

@@ -162,7 +162,7 @@ func checkKeyHash(hash string) error {
 // checkListHistory validates a history request. Package audit checks the action names.
 func checkListHistory(f *lockstepv1.ClientFrame) error {
 	m := f.GetListHistory()
-	_, err := audit.FromRequest(m)
+	_, err := audit.QueryFromProto(m)
 	return cmp.Or(
 		checkTextField("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
 		checkTextField("cursor node name", m.GetBeforePosition().GetNode(), engine.MaxNodeNameBytes), err,

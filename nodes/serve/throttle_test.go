@@ -31,7 +31,7 @@ func (nobodyIsOperator) IsOperator(string) bool { return false }
 func newRequestFactory(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
 	s := &Server{accessControl: nobodyIsOperator{}, largeReplySlots: fairshare.NewFairSemaphore(1), clocks: clocks.Steady()}
-	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).Enter("p")
+	account := fairshare.New(fairshare.DefaultLimits(), neverOperator).RefAccount("p")
 	return func(ctx context.Context) *request {
 		o := &request{ctx: ctx, Caller: s.newCaller(&clientConn{usageAccount: account}, writerSink{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})}
 		t.Cleanup(func() { o.sink.disconnect(io.ErrClosedPipe) })
@@ -70,7 +70,7 @@ func TestCancelingDoesNotBypassCPUThrottle(t *testing.T) {
 			go func() { // exceed the CPU limit after reserveCPUTime has returned
 				synctest.Wait()
 				for range 10 {
-					q.conn.usageAccount.SettleWork(50*time.Millisecond, 0, monoClock.Now())
+					q.conn.usageAccount.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
 				}
 				close(fresh)
 			}()
@@ -86,7 +86,7 @@ func TestAbandonedResponsesAreNotCharged(t *testing.T) {
 		o := stream(t.Context())
 		defer o.sink.disconnect(io.ErrClosedPipe)
 		for range 5 {
-			o.conn.usageAccount.SettleWork(50*time.Millisecond, 0, monoClock.Now())
+			o.conn.usageAccount.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
 		}
 		for range 100 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -115,7 +115,7 @@ func TestFailedLargeReadIsThrottledThenRefunded(t *testing.T) {
 		}
 		account := stream(t.Context()).conn.usageAccount
 		for range 5 {
-			account.SettleWork(50*time.Millisecond, 0, monoClock.Now())
+			account.SettleCPUTime(50*time.Millisecond, 0, monoClock.Now())
 		}
 		assert.Positive(t, read())
 		assert.Zero(t, read())
@@ -130,13 +130,13 @@ func TestConnectionDropsClosedSessions(t *testing.T) {
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: time.Hour, Grace: time.Hour / 2, Principal: "p"},
 	}}))
 	shares := fairshare.New(fairshare.DefaultLimits(), neverOperator)
-	c, now := &clientConn{usageAccount: shares.Enter("p")}, new(leadership.Leadership)
+	c, now := &clientConn{usageAccount: shares.RefAccount("p")}, new(leadership.Leadership)
 	r.WithLock(func(e *engine.Engine) {
 		for id := range engine.SessionID(10 * minBindingsToPrune) {
 			c.bindSession(e, now, id+1)
 		}
 	})
 	assert.LessOrEqual(t, len(c.boundSessions), minBindingsToPrune)
-	assert.EqualValues(t, len(c.boundSessions), shares.Usage(fairshare.Bindings).Used)
+	assert.EqualValues(t, len(c.boundSessions), shares.Usage(fairshare.ResourceBindings).Used)
 	assert.True(t, c.isSessionBound(now, 1), "session 1 lives")
 }

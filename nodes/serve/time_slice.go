@@ -49,6 +49,6 @@ func (t *timeSlice) chargeAndRelease() {
 func (t *timeSlice) chargeCPUTime() {
 	if t.account != nil {
 		now := t.clock.Now()
-		t.account.SettleWork(now.Sub(t.startedAt), t.prepaidCPUTime, now)
+		t.account.SettleCPUTime(now.Sub(t.startedAt), t.prepaidCPUTime, now)
 	}
 }

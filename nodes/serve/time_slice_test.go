@@ -15,7 +15,7 @@ import (
 func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock, slots := clockwork.NewFakeClock(), fairshare.NewFairSemaphore(1)
-		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).Enter("busy")
+		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).RefAccount("busy")
 		slots.Acquire("busy")
 		work := timeSlice{largeReplySlots: slots, clock: clock, principal: "busy", account: account, startedAt: clock.Now()}
 		served := map[string]*atomic.Bool{"busy": {}, "other": {}}
@@ -36,6 +36,6 @@ func TestLongWorkYieldsAndIsFullyCharged(t *testing.T) {
 			require.False(t, served["busy"].Load(), "one principal's unfinished responses would pile up")
 		}
 		work.chargeAndRelease()
-		require.InDelta(t, 15, account.WorkDebt(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")
+		require.InDelta(t, 15, account.CPUDebtDelay(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")
 	})
 }

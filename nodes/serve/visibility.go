@@ -51,7 +51,7 @@ func (v visibilityFilter) filterStatus(st *lockstepv1.Status) {
 func (v visibilityFilter) filterHistory(history *lockstepv1.History, query *audit.Query) {
 	if v.canSeeTotals {
 		history.Gaps = slices.DeleteFunc(history.GetGaps(), func(gap *lockstepv1.HistoryGap) bool {
-			return !query.Concerns(audit.Action(gap.GetAction()), gap.GetPrincipal())
+			return !query.IsAffectedByGap(audit.Action(gap.GetAction()), gap.GetPrincipal())
 		})
 	} else {
 		for _, gap := range history.GetGaps() {
@@ -61,7 +61,7 @@ func (v visibilityFilter) filterHistory(history *lockstepv1.History, query *audi
 	if v.isOperator {
 		return
 	}
-	hits := audit.FromResponse(history).Hits
+	hits := audit.ResultFromProto(history).Hits
 	history.Records = nil
 	for i := range hits {
 		record := &hits[i].Record
@@ -77,7 +77,7 @@ func (v visibilityFilter) filterRecord(r *audit.Record) {
 		r.Host = ""
 	}
 	r.Address, r.Credential = "", ""
-	if r.Action == audit.PermissionsSet || r.Action == audit.ConnectionRejected {
+	if r.Action == audit.ActionPermissionsSet || r.Action == audit.ActionConnectionRejected {
 		r.Reason = "" // it names rules, passwords or certificates
 	}
 }

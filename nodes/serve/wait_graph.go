@@ -15,7 +15,7 @@ func getWaitGraph(q *request) {
 	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultWaitTrees), maxWaitTrees)
 	query := engine.WaitQuery{Prefix: q.readPath, MaxTrees: int(limit), Now: q.view.logTime, IgnoredPaths: q.server.alertIgnoredPaths, Throttle: q.timeSlice.stepAndMaybeYield}
 	if q.leadership != nil {
-		query.Pollers = q.server.tryLocks.Pollers(q.view.logTime)
+		query.Pollers = q.server.tryLocks.ActivePollers(q.view.logTime)
 	}
 	graph := q.view.WaitGraph(query)
 	out := protoconv.WaitGraph(&graph)
@@ -65,7 +65,7 @@ func (s *Server) BlockingAges() BlockingAges {
 		return BlockingAges{}
 	}
 	now := leadership.Now()
-	pollers := s.tryLocks.Pollers(now)
+	pollers := s.tryLocks.ActivePollers(now)
 	var waiters uint64
 	s.replica.WithReadLock(func(e *engine.Engine) { waiters = e.Counts().Waiters })
 	if waiters == 0 && len(pollers) == 0 {

@@ -18,79 +18,79 @@ import (
 const (
 	imageMagic   = "LKSI"
 	imageVersion = 1
-	imageHead    = 4 + 2 + 2 + 8 + 8 + 4
-	// imageWindow limits the memory used for decompression.
-	imageWindow = 8 << 20
+	headerSize   = 4 + 2 + 2 + 8 + 8 + 4
+	// maxZstdWindowSize limits the memory used for decompression.
+	maxZstdWindowSize = 8 << 20
 )
 
-// ErrDamaged is returned by Read if the snapshot is corrupt.
-var ErrDamaged = errors.New("corrupt snapshot")
+// ErrCorrupt is returned by Read if the snapshot is corrupt.
+var ErrCorrupt = errors.New("corrupt snapshot")
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
 
-// Image is a state machine's state at one log index.
-type Image interface {
+// StateImage is a state machine's state at one log index.
+type StateImage interface {
 	WriteSnapshot(w io.Writer) error
 }
 
 // Write encodes image as a snapshot taken at the given index and term.
-func Write(w io.Writer, index, term uint64, image Image) error {
-	head := make([]byte, 0, imageHead)
-	head = append(head, imageMagic...)
-	head = binary.BigEndian.AppendUint16(head, imageVersion)
-	head = append(head, 0, 0)
-	head = binary.BigEndian.AppendUint64(head, index)
-	head = binary.BigEndian.AppendUint64(head, term)
-	head = binary.BigEndian.AppendUint32(head, crc32.Checksum(head, castagnoli))
-	if _, err := w.Write(head); err != nil {
+func Write(w io.Writer, index, term uint64, image StateImage) error {
+	header := make([]byte, 0, headerSize)
+	header = append(header, imageMagic...)
+	header = binary.BigEndian.AppendUint16(header, imageVersion)
+	header = append(header, 0, 0)
+	header = binary.BigEndian.AppendUint64(header, index)
+	header = binary.BigEndian.AppendUint64(header, term)
+	header = binary.BigEndian.AppendUint32(header, crc32.Checksum(header, crc32cTable))
+	if _, err := w.Write(header); err != nil {
 		return err
 	}
-	packed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest),
+	encoder, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return err
 	}
-	if err := image.WriteSnapshot(packed); err != nil {
-		return errors.Join(err, packed.Close())
+	if err := image.WriteSnapshot(encoder); err != nil {
+		return errors.Join(err, encoder.Close())
 	}
-	return packed.Close()
+	return encoder.Close()
 }
 
 // Read reads a stored snapshot. It passes index, term and the machine's image to read, which
 // must consume the whole image.
 func Read(r io.Reader, read func(index, term uint64, image io.Reader) error) error {
-	head := make([]byte, imageHead)
-	if _, err := io.ReadFull(r, head); err != nil {
-		return fmt.Errorf("%w: failed to read header: %w", ErrDamaged, err)
+	header := make([]byte, headerSize)
+	if _, err := io.ReadFull(r, header); err != nil {
+		return fmt.Errorf("%w: failed to read header: %w", ErrCorrupt, err)
 	}
-	sum := binary.BigEndian.Uint32(head[imageHead-4:])
-	switch got := crc32.Checksum(head[:imageHead-4], castagnoli); {
-	case string(head[:4]) != imageMagic:
-		return fmt.Errorf("%w: missing magic number %q", ErrDamaged, imageMagic)
+	sum := binary.BigEndian.Uint32(header[headerSize-4:])
+	switch got := crc32.Checksum(header[:headerSize-4], crc32cTable); {
+	case string(header[:4]) != imageMagic:
+		return fmt.Errorf("%w: missing magic number %q", ErrCorrupt, imageMagic)
 	case got != sum:
-		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrDamaged, got, sum)
-	case binary.BigEndian.Uint16(head[4:]) != imageVersion:
-		return fmt.Errorf("%w: unknown version %d: written by a newer version of Lockstep", ErrDamaged, binary.BigEndian.Uint16(head[4:]))
+		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrCorrupt, got, sum)
+	case binary.BigEndian.Uint16(header[4:]) != imageVersion:
+		return fmt.Errorf("%w: unknown version %d: written by a newer version of Lockstep", ErrCorrupt, binary.BigEndian.Uint16(header[4:]))
 	}
 	// zstd would accept missing data as an empty image.
 	body := bufio.NewReader(r)
 	if _, err := body.Peek(1); err != nil {
-		return fmt.Errorf("%w: no data after the header: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: no data after the header: %w", ErrCorrupt, err)
 	}
-	packed, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(imageWindow))
+	decoder, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindowSize))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	defer packed.Close()
-	if err := read(binary.BigEndian.Uint64(head[8:]), binary.BigEndian.Uint64(head[16:]), packed); err != nil {
+	defer decoder.Close()
+	if err := read(binary.BigEndian.Uint64(header[8:]), binary.BigEndian.Uint64(header[16:]), decoder); err != nil {
 		return err
 	}
 	// Read to EOF in order to verify the trailing checksum.
-	switch n, err := io.Copy(io.Discard, packed); {
+	switch n, err := io.Copy(io.Discard, decoder); {
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	case n > 0:
-		return fmt.Errorf("%w: %d trailing bytes", ErrDamaged, n)
+		return fmt.Errorf("%w: %d trailing bytes", ErrCorrupt, n)
 	}
 	return nil
 }

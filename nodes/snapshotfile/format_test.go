@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestImage(t *testing.T) {
+func TestRoundTripAndCorruptionDetection(t *testing.T) {
 	write := func() []byte {
 		var b bytes.Buffer
-		require.NoError(t, Write(&b, 77, 5, text("the state")))
+		require.NoError(t, Write(&b, 77, 5, stringImage("the state")))
 		return b.Bytes()
 	}
 	read := func(data []byte, all bool) (string, error) {
@@ -32,7 +32,7 @@ func TestImage(t *testing.T) {
 	require.Equal(t, "77 5 the state", got)
 	require.Equal(t, write(), write(), "equal states give equal bytes")
 	_, err = read(write(), false)
-	require.ErrorIs(t, err, ErrDamaged, "an image that was not read to its end")
+	require.ErrorIs(t, err, ErrCorrupt, "an image that was not read to its end")
 	for i := range write() {
 		data := write()
 		data[i] ^= 0x10
@@ -43,9 +43,9 @@ func TestImage(t *testing.T) {
 	}
 }
 
-type text string
+type stringImage string
 
-func (s text) WriteSnapshot(w io.Writer) error {
+func (s stringImage) WriteSnapshot(w io.Writer) error {
 	_, err := io.WriteString(w, string(s))
 	return err
 }

@@ -13,13 +13,13 @@ import (
 	"lockstep/transport/clocks"
 )
 
-func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
+func TestWaitSpanLinksRequireReadPermission(t *testing.T) {
 	for principal, links := range map[string]int{"ops": 1, "team": 0} {
-		r, e := newRecording(), engine.New(engine.DefaultConfig(1))
+		r, e := newTestRecorder(), engine.New(engine.DefaultConfig(1))
 		tracer := spans.New(r.provider, clocks.Steady(), func() bool { return true })
 		request := func(n uint64) engine.Request { return engine.Request{Session: 1, Sequence: n} }
 		source := func() *engine.Source {
-			return &engine.Source{TraceContext: string(acquireFrame(r.job(t)).GetTraceContext())}
+			return &engine.Source{TraceContext: string(newAcquireFrame(r.startJobTrace(t)).GetTraceContext())}
 		}
 		for i, command := range []engine.Command{
 			&engine.BecomeLeader{Node: "n1", Term: 1},

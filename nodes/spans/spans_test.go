@@ -27,28 +27,29 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// recording collects the spans from all nodes and clients.
-type recording struct {
+// testRecorder collects the spans from all nodes and clients.
+type testRecorder struct {
 	*tracetest.SpanRecorder
 	provider trace.TracerProvider
 }
 
-func newRecording(options ...sdk.TracerProviderOption) recording {
+func newTestRecorder(options ...sdk.TracerProviderOption) testRecorder {
 	recorder := tracetest.NewSpanRecorder()
-	return recording{recorder, sdk.NewTracerProvider(append(options, sdk.WithSpanProcessor(recorder))...)}
+	return testRecorder{recorder, sdk.NewTracerProvider(append(options, sdk.WithSpanProcessor(recorder))...)}
 }
 
-// job begins a trace.
-func (r recording) job(t testing.TB) context.Context {
+func (r testRecorder) startJobTrace(t testing.TB) context.Context {
 	t.Helper()
 	ctx, _ := r.provider.Tracer("test").Start(t.Context(), "job")
 	return ctx
 }
 
-func traceOf(job context.Context) trace.TraceID { return trace.SpanContextFromContext(job).TraceID() }
+func traceIDFromContext(job context.Context) trace.TraceID {
+	return trace.SpanContextFromContext(job).TraceID()
+}
 
-// only returns the single span with the given name in a trace.
-func (r recording) only(t *testing.T, id trace.TraceID, name string) sdk.ReadOnlySpan {
+// requireSingleSpan returns the single span with the given name in a trace.
+func (r testRecorder) requireSingleSpan(t *testing.T, id trace.TraceID, name string) sdk.ReadOnlySpan {
 	t.Helper()
 	synctest.Wait()
 	found := slices.DeleteFunc(r.Ended(), func(s sdk.ReadOnlySpan) bool { return s.Name() != name || s.SpanContext().TraceID() != id })
@@ -56,19 +57,19 @@ func (r recording) only(t *testing.T, id trace.TraceID, name string) sdk.ReadOnl
 	return found[0]
 }
 
-func holderOf(t *testing.T, c *client.Client, path string) client.GrantInfo {
+func firstHolder(t *testing.T, c *client.Client, path string) client.GrantInfo {
 	t.Helper()
 	x, err := inspect.New(c).Explain(t.Context(), path, 1)
 	require.NoError(t, err)
 	return x.Lock.Holders[0]
 }
 
-func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
+func TestTraceAndLinkSurviveLeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecording()
+		r := newTestRecorder()
 		c := clienttest.Start(t, nodestest.Config{TracerProvider: r.provider, Latency: time.Millisecond})
 		observer, _ := c.Connect(t)
-		first, second := r.job(t), r.job(t)
+		first, second := r.startJobTrace(t), r.startJobTrace(t)
 		held, err := c.Session(t).Lock("/b").Acquire(first)
 		require.NoError(t, err)
 		both, done := c.Session(t).Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}), make(chan error)
@@ -82,62 +83,62 @@ func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
 		require.NoError(t, held.Release(first))
 		require.NoError(t, <-done)
 
-		queue := r.only(t, traceOf(second), "lockstepd.queue")
+		queue := r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.queue")
 		assert.InDelta(t, 60, queue.EndTime().Sub(queue.StartTime()).Seconds(), 5)
 		require.Len(t, queue.Links(), 1)
-		assert.Equal(t, r.only(t, traceOf(first), "lockstep.acquire").SpanContext().SpanID(), queue.Links()[0].SpanContext.SpanID())
-		assert.Contains(t, r.only(t, traceOf(first), "lockstepd.grant").Attributes(), attribute.String("lockstep.outcome", "released"))
-		raft := r.only(t, traceOf(second), "lockstepd.raft")
-		assert.Equal(t, r.only(t, traceOf(second), "lockstepd.batch").EndTime(), raft.StartTime())
+		assert.Equal(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstep.acquire").SpanContext().SpanID(), queue.Links()[0].SpanContext.SpanID())
+		assert.Contains(t, r.requireSingleSpan(t, traceIDFromContext(first), "lockstepd.grant").Attributes(), attribute.String("lockstep.outcome", "released"))
+		raft := r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.raft")
+		assert.Equal(t, r.requireSingleSpan(t, traceIDFromContext(second), "lockstepd.batch").EndTime(), raft.StartTime())
 		assert.GreaterOrEqual(t, raft.EndTime().Sub(raft.StartTime()), 2*time.Millisecond)
-		assert.Equal(t, "https://ci/2", holderOf(t, observer, "/a").Link)
-		assert.Equal(t, traceOf(second).String(), holderOf(t, observer, "/a").TraceID)
+		assert.Equal(t, "https://ci/2", firstHolder(t, observer, "/a").Link)
+		assert.Equal(t, traceIDFromContext(second).String(), firstHolder(t, observer, "/a").TraceID)
 	})
 }
 
 func TestTimedOutWaitLinksToUntracedHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecording()
+		r := newTestRecorder()
 		c, _ := clienttest.Start(t, nodestest.Config{TracerProvider: r.provider}).Connect(t)
 		_, err := c.Acquire(t.Context(), "/a/b")
 		require.NoError(t, err)
-		job := r.job(t)
+		job := r.startJobTrace(t)
 		_, err = c.AcquireLease(job, client.LeaseRequest{Path: "/a/b"}, client.WithWait(10*time.Second))
 		require.ErrorIs(t, err, client.ErrTimeout)
-		assert.Equal(t, codes.Error, r.only(t, traceOf(job), "lockstep.acquire").Status().Code)
-		links := r.only(t, traceOf(job), "lockstepd.queue").Links()
+		assert.Equal(t, codes.Error, r.requireSingleSpan(t, traceIDFromContext(job), "lockstep.acquire").Status().Code)
+		links := r.requireSingleSpan(t, traceIDFromContext(job), "lockstepd.queue").Links()
 		require.Len(t, links, 1)
-		root := r.only(t, links[0].SpanContext.TraceID(), "lockstepd.acquire")
-		assert.Equal(t, root.SpanContext().TraceID().String(), holderOf(t, c, "/a/b").TraceID)
+		root := r.requireSingleSpan(t, links[0].SpanContext.TraceID(), "lockstepd.acquire")
+		assert.Equal(t, root.SpanContext().TraceID().String(), firstHolder(t, c, "/a/b").TraceID)
 	})
 }
 
-func TestNodesWithoutAProviderKeepTheTraceID(t *testing.T) {
+func TestTraceIDIsKeptWithTracingDisabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
-		job := newRecording().job(t)
+		job := newTestRecorder().startJobTrace(t)
 		_, err := c.Acquire(job, "/a", client.WithLink("javascript:alert(1)"))
 		require.ErrorIs(t, err, client.ErrInvalid)
 		_, err = c.Acquire(job, "/a")
 		require.NoError(t, err)
-		assert.Equal(t, traceOf(job).String(), holderOf(t, c, "/a").TraceID)
+		assert.Equal(t, traceIDFromContext(job).String(), firstHolder(t, c, "/a").TraceID)
 	})
 }
 
-func acquireFrame(job context.Context) *lockstepv1.ClientFrame {
+func newAcquireFrame(job context.Context) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{
 		TraceContext: tracecontext.Encode(trace.SpanContextFromContext(job)), Body: new(lockstepv1.ClientFrame_Acquire),
 	}
 }
 
-func TestEachPrincipalHasABudgetOfSpans(t *testing.T) {
+func TestSpanBudgetIsPerPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecording()
+		r := newTestRecorder()
 		tracer := spans.New(r.provider, clocks.Steady(), nil)
 		flood := func(job context.Context, principal string) (sampled int) {
-			for range spans.PerSecond {
+			for range spans.MaxSpansPerSecond {
 				c := &engine.Acquire{Path: "/a"}
-				traced := tracer.Start(acquireFrame(job), c, spans.Caller{Principal: principal}) != nil
+				traced := tracer.StartRequest(newAcquireFrame(job), c, spans.Caller{Principal: principal}) != nil
 				require.Equal(t, traced, c.Source != nil && tracecontext.Decode([]byte(c.Source.TraceContext)).IsSampled(), "later spans")
 				if traced {
 					sampled++
@@ -145,42 +146,42 @@ func TestEachPrincipalHasABudgetOfSpans(t *testing.T) {
 			}
 			return sampled
 		}
-		unsampled := newRecording(sdk.WithSampler(sdk.NeverSample())).job(t)
+		unsampled := newTestRecorder(sdk.WithSampler(sdk.NeverSample())).startJobTrace(t)
 		assert.Zero(t, flood(unsampled, "busy"))
 		assert.Equal(t, 100, flood(t.Context(), "busy"), "the node's own traces leave half")
-		assert.Equal(t, 100, flood(r.job(t), "busy"))
-		assert.Equal(t, 200, flood(r.job(t), "other"))
+		assert.Equal(t, 100, flood(r.startJobTrace(t), "busy"))
+		assert.Equal(t, 200, flood(r.startJobTrace(t), "other"))
 		<-clocks.Steady().Mono.After(time.Second)
-		assert.Equal(t, 200, flood(r.job(t), "busy"))
+		assert.Equal(t, 200, flood(r.startJobTrace(t), "busy"))
 	})
 }
 
-// untraced makes the tracing calls for one request with tracing disabled.
-func untraced(f *lockstepv1.ClientFrame, c engine.Command) {
-	span := (*spans.Tracer)(nil).Start(f, c, spans.Caller{})
-	span.Batch()
-	span.Decided(nil)
+// callDisabledTracer makes the tracing calls for one request with tracing disabled.
+func callDisabledTracer(f *lockstepv1.ClientFrame, c engine.Command) {
+	span := (*spans.Tracer)(nil).StartRequest(f, c, spans.Caller{})
+	span.BatchInfo()
+	span.EndWithResult(nil)
 }
 
-func TestOffAllocatesNothing(t *testing.T) {
+func TestDisabledTracingDoesNotAllocate(t *testing.T) {
 	for _, invalid := range [][]byte{nil, make([]byte, engine.TraceContextBytes), make([]byte, 1<<16)} {
 		f, c := &lockstepv1.ClientFrame{TraceContext: invalid}, new(engine.Acquire)
-		assert.Zero(t, testing.AllocsPerRun(100, func() { untraced(f, c) }))
+		assert.Zero(t, testing.AllocsPerRun(100, func() { callDisabledTracer(f, c) }))
 		assert.Nil(t, c.Source)
 	}
 }
 
-func BenchmarkOff(b *testing.B) {
-	f, c := acquireFrame(b.Context()), new(engine.Acquire)
+func BenchmarkTracingDisabled(b *testing.B) {
+	f, c := newAcquireFrame(b.Context()), new(engine.Acquire)
 	b.ReportAllocs()
 	for b.Loop() {
-		untraced(f, c)
+		callDisabledTracer(f, c)
 	}
 }
 
-// BenchmarkPair measures an acquire/release cycle against a single node. With tracing enabled, most
+// BenchmarkAcquireRelease measures an acquire/release cycle against a single node. With tracing enabled, most
 // requests exceed the span budget.
-func BenchmarkPair(b *testing.B) {
+func BenchmarkAcquireRelease(b *testing.B) {
 	for _, provider := range []trace.TracerProvider{nil, sdk.NewTracerProvider()} {
 		b.Run(fmt.Sprint("on=", provider != nil), func(b *testing.B) {
 			lock := clienttest.Start(b, nodestest.Config{Nodes: 1, TracerProvider: provider}).Session(b).Lock("/a")

@@ -16,67 +16,67 @@ import (
 )
 
 const (
-	// PerSecond is the number of spans that each principal may produce per second. Requests over this
+	// MaxSpansPerSecond is the number of spans that each principal may produce per second. Requests over this
 	// budget are not traced.
-	PerSecond = 1000
-	// reserve is the part of the budget set aside for traces started by clients.
-	reserve = PerSecond / 2
-	// sweepInterval is how often the budgets of idle principals are dropped.
-	sweepInterval = time.Minute
+	MaxSpansPerSecond = 1000
+	// clientTraceReserve is the part of the budget set aside for traces started by clients.
+	clientTraceReserve = MaxSpansPerSecond / 2
+	// budgetSweepInterval is how often the budgets of idle principals are dropped.
+	budgetSweepInterval = time.Minute
 )
 
-var limit = ratelimit.Limit{PerSecond: PerSecond, Burst: PerSecond}
+var spanRateLimit = ratelimit.Limit{PerSecond: MaxSpansPerSecond, Burst: MaxSpansPerSecond}
 
 // Common span attributes. Attributes must never contain secrets, values, labels or links.
 const (
-	keyPath      = attribute.Key("lockstep.path")
-	keyPrincipal = attribute.Key("lockstep.principal")
-	keyOutcome   = attribute.Key("lockstep.outcome")
+	attrKeyPath      = attribute.Key("lockstep.path")
+	attrKeyPrincipal = attribute.Key("lockstep.principal")
+	attrKeyOutcome   = attribute.Key("lockstep.outcome")
 )
 
-// Tracer records the spans of one node. Start may be called from any goroutine.
+// Tracer records the spans of one node. StartRequest may be called from any goroutine.
 type Tracer struct {
-	tracer trace.Tracer
-	clocks clocks.Clocks
-	leads  func() bool
+	tracer   trace.Tracer
+	clocks   clocks.Clocks
+	isLeader func() bool
 
-	mu      sync.Mutex
-	budgets map[string]*ratelimit.TokenBucket
-	swept   time.Time
+	mu                 sync.Mutex
+	budgetsByPrincipal map[string]*ratelimit.TokenBucket
+	lastSweepAt        time.Time
 
-	// blockers maps each sampled waiter to the holders that blocked it when it was queued. It is only
+	// blockerLinks maps each sampled waiter to the holders that blocked it when it was queued. It is only
 	// used by the apply goroutine.
-	blockers map[engine.WaiterID][]trace.Link
+	blockerLinks map[engine.WaiterID][]trace.Link
 }
 
-// New returns a Tracer, which the caller must subscribe to the replica. leads reports whether the node
+// New returns a Tracer, which the caller must subscribe to the replica. isLeader reports whether the node
 // is serving as leader. The provider's spans must not block.
-func New(provider trace.TracerProvider, c clocks.Clocks, leads func() bool) *Tracer {
+func New(provider trace.TracerProvider, c clocks.Clocks, isLeader func() bool) *Tracer {
 	return &Tracer{
-		tracer: provider.Tracer("lockstep/nodes"), clocks: c, leads: leads,
-		budgets: map[string]*ratelimit.TokenBucket{}, blockers: map[engine.WaiterID][]trace.Link{},
+		tracer: provider.Tracer("lockstep/nodes"), clocks: c, isLeader: isLeader,
+		budgetsByPrincipal: map[string]*ratelimit.TokenBucket{}, blockerLinks: map[engine.WaiterID][]trace.Link{},
 	}
 }
 
-func (t *Tracer) budgetOf(principal string, now time.Time) *ratelimit.TokenBucket {
+func (t *Tracer) spanBudget(principal string, now time.Time) *ratelimit.TokenBucket {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.swept) >= sweepInterval {
-		maps.DeleteFunc(t.budgets, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(limit, now) })
-		t.swept = now
+	if now.Sub(t.lastSweepAt) >= budgetSweepInterval {
+		maps.DeleteFunc(t.budgetsByPrincipal, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(spanRateLimit, now) })
+		t.lastSweepAt = now
 	}
-	if t.budgets[principal] == nil {
-		t.budgets[principal] = new(ratelimit.TokenBucket)
+	if t.budgetsByPrincipal[principal] == nil {
+		t.budgetsByPrincipal[principal] = new(ratelimit.TokenBucket)
 	}
-	return t.budgets[principal]
+	return t.budgetsByPrincipal[principal]
 }
 
-func (t *Tracer) start(parent trace.SpanContext, name string, at time.Time, options ...trace.SpanStartOption) trace.Span {
+func (t *Tracer) startSpan(parent trace.SpanContext, name string, at time.Time, options ...trace.SpanStartOption) trace.Span {
 	_, span := t.tracer.Start(trace.ContextWithSpanContext(context.Background(), parent), name, append(options, trace.WithTimestamp(at))...)
 	return span
 }
 
-// token encodes a fencing token as a string attribute, because it may not fit in an int64.
-func token(t engine.Token) attribute.KeyValue {
+// tokenAttribute encodes a fencing token as a string attribute, because it may not fit in an int64.
+func tokenAttribute(t engine.Token) attribute.KeyValue {
 	return attribute.String("lockstep.token", strconv.FormatUint(uint64(t), 10))
 }

@@ -15,29 +15,29 @@ import (
 type Kind string
 
 const (
-	// DivergedReplica means that two members have different states at the same log index.
-	DivergedReplica Kind = "diverged_replica"
-	// CopiedDisk means that two processes are using copies of the same disk, or that a member restarted
+	// KindDivergedReplica means that two members have different states at the same log index.
+	KindDivergedReplica Kind = "diverged_replica"
+	// KindCopiedDisk means that two processes are using copies of the same disk, or that a member restarted
 	// from an old copy.
-	CopiedDisk Kind = "copied_disk"
-	// RivalCluster means that two clusters share a name and CA, and both have a leader.
-	RivalCluster Kind = "rival_cluster"
+	KindCopiedDisk Kind = "copied_disk"
+	// KindRivalCluster means that two clusters share a name and CA, and both have a leader.
+	KindRivalCluster Kind = "rival_cluster"
 )
 
-// Kinds returns all kinds.
-func Kinds() []Kind { return []Kind{DivergedReplica, CopiedDisk, RivalCluster} }
+// AllKinds returns all kinds.
+func AllKinds() []Kind { return []Kind{KindDivergedReplica, KindCopiedDisk, KindRivalCluster} }
 
 const (
-	// Interval is the time between calls to Monitor.NextRound.
-	Interval = 5 * time.Second
-	// confirmRounds is the number of rounds over which a process must be seen before it is reported. A single
-	// introduction could be a delayed message from before a restart. Rejected processes retry about once a second.
-	confirmRounds = 2
-	// keepRounds is the number of rounds after which evidence expires unless it is seen again.
-	keepRounds = 3
-	// maxPerNode limits the number of entries of each kind for one node, because a node could keep sending
+	// RoundInterval is the time between calls to Monitor.AdvanceRound.
+	RoundInterval = 5 * time.Second
+	// roundsToConfirm is the number of rounds over which a process must be seen before it is reported. A single
+	// handshake could be a delayed message from before a restart. Rejected processes retry about once a second.
+	roundsToConfirm = 2
+	// evidenceExpiryRounds is the number of rounds after which evidence expires unless it is seen again.
+	evidenceExpiryRounds = 3
+	// maxEvidencePerNode limits the number of entries of each kind for one node, because a node could keep sending
 	// new process IDs.
-	maxPerNode = 4
+	maxEvidencePerNode = 4
 )
 
 // Finding describes a detected split brain.
@@ -49,19 +49,20 @@ type Finding struct {
 	Detail string
 }
 
-// evidence is a finding that may not be confirmed yet.
-type evidence struct {
+// candidateFinding is a finding that may not be confirmed yet.
+type candidateFinding struct {
 	Finding
-	// process is the peer's process ID, or 0 if the evidence needs no confirmation.
-	process uint64
-	// oldDisk is the ID of a stale disk. This evidence does not expire, because the process halts
+	// processID is the peer's process ID, or 0 if the evidence needs no confirmation.
+	processID uint64
+	// staleDiskID is the ID of a stale disk. This evidence does not expire, because the process halts
 	// immediately and is not seen again.
-	oldDisk string
-	// first and last are the earliest and latest rounds in which the evidence was seen.
-	first, last int
+	staleDiskID                   string
+	firstSeenRound, lastSeenRound int
 }
 
-func (e *evidence) confirmed() bool { return e.process == 0 || e.last-e.first >= confirmRounds }
+func (e *candidateFinding) isConfirmed() bool {
+	return e.processID == 0 || e.lastSeenRound-e.firstSeenRound >= roundsToConfirm
+}
 
 // Monitor tracks evidence of split brain on one node. It is safe for concurrent use. Callers must only
 // report authenticated peers.
@@ -69,26 +70,26 @@ type Monitor struct {
 	node   string
 	logger *slog.Logger
 
-	mu       sync.Mutex
-	round    int
-	own      *lockstepv1.Digests
-	evidence []evidence
+	mu           sync.Mutex
+	currentRound int
+	localDigests *lockstepv1.Digests
+	evidence     []candidateFinding
 }
 
 // New returns a Monitor for the given node.
 func New(node string, logger *slog.Logger) *Monitor { return &Monitor{node: node, logger: logger} }
 
-// NextRound updates this node's digests and expires old evidence. disks maps members to disk IDs.
-func (m *Monitor) NextRound(own *lockstepv1.Digests, disks map[string]string) {
+// AdvanceRound updates this node's digests and expires old evidence. disks maps members to disk IDs.
+func (m *Monitor) AdvanceRound(own *lockstepv1.Digests, disks map[string]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.round++
-	m.own = own
-	m.evidence = slices.DeleteFunc(m.evidence, func(e evidence) bool {
-		if e.oldDisk != "" {
-			return disks[e.Node] != e.oldDisk
+	m.currentRound++
+	m.localDigests = own
+	m.evidence = slices.DeleteFunc(m.evidence, func(e candidateFinding) bool {
+		if e.staleDiskID != "" {
+			return disks[e.Node] != e.staleDiskID
 		}
-		return m.round-e.last >= keepRounds
+		return m.currentRound-e.lastSeenRound >= evidenceExpiryRounds
 	})
 }
 
@@ -96,26 +97,26 @@ func (m *Monitor) NextRound(own *lockstepv1.Digests, disks map[string]string) {
 func (m *Monitor) Digests() *lockstepv1.Digests {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.own
+	return m.localDigests
 }
 
-// Responded records a response from a member and compares its digests, which may be nil, with the local ones.
-func (m *Monitor) Responded(node string, theirs *lockstepv1.Digests) {
-	index, equal := compare(m.Digests(), theirs)
+// RecordPeerDigests records a response from a member and compares its digests, which may be nil, with the local ones.
+func (m *Monitor) RecordPeerDigests(node string, theirs *lockstepv1.Digests) {
+	index, equal := compareDigests(m.Digests(), theirs)
 	if index != 0 && !equal {
 		detail := fmt.Sprintf("%s and %s have different states at log index %d", min(m.node, node), max(m.node, node), index)
-		m.note(evidence{Finding: Finding{DivergedReplica, node, detail}})
+		m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindDivergedReplica, node, detail}})
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.evidence = slices.DeleteFunc(m.evidence, func(e evidence) bool {
-		return e.Node == node && (e.oldDisk != "" || equal && e.Kind == DivergedReplica)
+	m.evidence = slices.DeleteFunc(m.evidence, func(e candidateFinding) bool {
+		return e.Node == node && (e.staleDiskID != "" || equal && e.Kind == KindDivergedReplica)
 	})
 }
 
-// compare finds the highest index for which both nodes have a digest, and reports whether those
+// compareDigests finds the highest index for which both nodes have a digest, and reports whether those
 // digests are equal. The index is 0 if there is nothing to compare.
-func compare(own, theirs *lockstepv1.Digests) (index uint64, equal bool) {
+func compareDigests(own, theirs *lockstepv1.Digests) (index uint64, equal bool) {
 	if own.GetFormat() != theirs.GetFormat() {
 		return 0, false
 	}
@@ -130,54 +131,54 @@ func compare(own, theirs *lockstepv1.Digests) (index uint64, equal bool) {
 	return index, equal
 }
 
-// SecondProcess records that a process on host is using a member's disk ID while another process is
+// RecordDuplicateProcess records that a process on host is using a member's disk ID while another process is
 // running at the member's address.
-func (m *Monitor) SecondProcess(node string, process uint64, host string) {
+func (m *Monitor) RecordDuplicateProcess(node string, process uint64, host string) {
 	detail := fmt.Sprintf("a second process on %s is using a copy of the disk of %s", host, node)
-	m.note(evidence{Finding: Finding{CopiedDisk, node, detail}, process: process})
+	m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindCopiedDisk, node, detail}, processID: process})
 }
 
-// OldCopy records that a member's disk is missing acknowledged data. The finding is cleared when the
+// RecordStaleDisk records that a member's disk is missing acknowledged data. The finding is cleared when the
 // member rejoins or the disk is removed from the configuration.
-func (m *Monitor) OldCopy(node, disk string) {
-	m.note(evidence{Finding: Finding{CopiedDisk, node, node + " was started on an old copy of its disk"}, oldDisk: disk})
+func (m *Monitor) RecordStaleDisk(node, disk string) {
+	m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindCopiedDisk, node, node + " was started on an old copy of its disk"}, staleDiskID: disk})
 }
 
-// Rival records that a process belongs to another cluster of the same name, and that both clusters have a leader.
-func (m *Monitor) Rival(node string, intro *lockstepv1.PeerHandshake) {
+// RecordRivalCluster records that a process belongs to another cluster of the same name, and that both clusters have a leader.
+func (m *Monitor) RecordRivalCluster(node string, hs *lockstepv1.PeerHandshake) {
 	detail := fmt.Sprintf("%s belongs to another cluster with the same name and its own leader (ID %.32q, epoch %d)",
-		node, intro.GetClusterId(), max(1, intro.GetEpoch()))
-	m.note(evidence{Finding: Finding{RivalCluster, node, detail}, process: intro.GetProcessId()})
+		node, hs.GetClusterId(), max(1, hs.GetEpoch()))
+	m.addEvidenceAndLog(candidateFinding{Finding: Finding{KindRivalCluster, node, detail}, processID: hs.GetProcessId()})
 }
 
-func (m *Monitor) note(e evidence) {
-	if m.add(e) {
+func (m *Monitor) addEvidenceAndLog(e candidateFinding) {
+	if m.addEvidence(e) {
 		m.logger.Error("split brain detected; see docs/troubleshoot/disaster-recovery.md", "kind", e.Kind, "peer", e.Node, "reason", e.Detail)
 	}
 }
 
-// add records or refreshes evidence, and reports whether this call confirmed it.
-func (m *Monitor) add(e evidence) bool {
+// addEvidence records or refreshes evidence, and reports whether this call confirmed it.
+func (m *Monitor) addEvidence(e candidateFinding) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e.first, e.last = m.round, m.round
+	e.firstSeenRound, e.lastSeenRound = m.currentRound, m.currentRound
 	similar := 0
 	for i, known := range m.evidence {
 		if known.Kind != e.Kind || known.Node != e.Node {
 			continue
 		}
-		if known.process == e.process {
-			e.first = known.first
+		if known.processID == e.processID {
+			e.firstSeenRound = known.firstSeenRound
 			m.evidence[i] = e
-			return e.confirmed() && !known.confirmed()
+			return e.isConfirmed() && !known.isConfirmed()
 		}
 		similar++
 	}
-	if similar == maxPerNode {
+	if similar == maxEvidencePerNode {
 		return false
 	}
 	m.evidence = append(m.evidence, e)
-	return e.confirmed()
+	return e.isConfirmed()
 }
 
 // Findings returns the confirmed findings, sorted by kind and node.
@@ -186,7 +187,7 @@ func (m *Monitor) Findings() []Finding {
 	defer m.mu.Unlock()
 	var all []Finding
 	for _, e := range m.evidence {
-		if e.confirmed() {
+		if e.isConfirmed() {
 			all = append(all, e.Finding)
 		}
 	}

@@ -31,7 +31,7 @@ func (m *medium) open(l *Life) (lifeStores, error) {
 	opened, err := stores.Open(stores.Config{
 		LogDir: logDir, SnapshotDir: snapshotDir,
 		Files:       &files{m, l},
-		Meta:        &metaStore{medium: m, life: l},
+		MetaStore:   &metaStore{medium: m, life: l},
 		SegmentSize: m.cfg.SegmentSize,
 		Clock:       m.clock,
 		Logger:      slog.New(slog.DiscardHandler),
@@ -42,7 +42,7 @@ func (m *medium) open(l *Life) (lifeStores, error) {
 	if err != nil {
 		return lifeStores{}, err
 	}
-	return lifeStores{Stores: opened.Stores(), close: opened.Close}, nil
+	return lifeStores{Stores: opened.RaftStores(), close: opened.Close}, nil
 }
 
 // crash decides which unsynced writes survive.

@@ -10,20 +10,20 @@ import (
 
 // actions maps each audited change to its allowed audit actions.
 var actions = map[history.ChangeKind][]audit.Action{
-	history.ChangeSessionOpened:  {audit.SessionOpened},
-	history.ChangeSessionExpired: {audit.SessionExpired}, history.ChangeSessionEnded: {audit.SessionEnded},
-	history.ChangeGranted: {audit.Granted}, history.ChangeConverted: {audit.Converted},
-	history.ChangeRevoking: {audit.Revoking}, history.ChangeOrphaned: {audit.LeftLocked},
-	history.ChangeValueSet: {audit.ValueSet}, history.ChangeValueCleared: {audit.ValueCleared},
-	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.PermissionsSet}, history.ChangeRoutesSet: {audit.RoutesSet},
-	history.ChangeGrantEnded: {audit.Released, audit.Revoked}, // a voluntary release may follow a revocation
-	history.ChangeQueued:     {audit.LeaseQueued},             // leases only
+	history.ChangeSessionOpened:  {audit.ActionSessionOpened},
+	history.ChangeSessionExpired: {audit.ActionSessionExpired}, history.ChangeSessionEnded: {audit.ActionSessionEnded},
+	history.ChangeGranted: {audit.ActionGranted}, history.ChangeConverted: {audit.ActionConverted},
+	history.ChangeRevoking: {audit.ActionRevoking}, history.ChangeOrphaned: {audit.ActionLeftLocked},
+	history.ChangeValueSet: {audit.ActionValueSet}, history.ChangeValueCleared: {audit.ActionValueCleared},
+	history.ChangeRulesSet: {audit.ActionPolicySet}, history.ChangeACLSet: {audit.ActionPermissionsSet}, history.ChangeRoutesSet: {audit.ActionRoutesSet},
+	history.ChangeGrantEnded: {audit.ActionReleased, audit.ActionRevoked}, // a voluntary release may follow a revocation
+	history.ChangeQueued:     {audit.ActionLeaseQueued},                   // leases only
 }
 
 // endings maps the reasons for losing a grant to audit actions.
 var endings = map[history.EndReason]audit.Action{
-	history.EndSessionExpired: audit.Expired, history.EndHoldExpired: audit.Expired, history.EndAbandoned: audit.Expired,
-	history.EndRevoked: audit.Revoked, history.EndWounded: audit.Revoked, history.EndBroken: audit.Broken,
+	history.EndSessionExpired: audit.ActionExpired, history.EndHoldExpired: audit.ActionExpired, history.EndAbandoned: audit.ActionExpired,
+	history.EndRevoked: audit.ActionRevoked, history.EndWounded: audit.ActionRevoked, history.EndBroken: audit.ActionBroken,
 }
 
 // audits implements the audit-log oracle. Each node's audit log must record every change accurately,
@@ -73,9 +73,9 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	}
 	for n, c := range e.Runs {
 		at := history.Position{Index: e.Index, Ordinal: uint32(len(e.Changes) + n + 1)}
-		d := dueRecord{Change: history.Change{Position: at, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, onRun: audit.RunRepeated}
+		d := dueRecord{Change: history.Change{Position: at, Path: c.Run.Path, Token: c.Run.Token}, epoch: epoch, onRun: audit.ActionRunRepeated}
 		if c.Deleted {
-			d.onRun = audit.RunDeleted
+			d.onRun = audit.ActionRunDeleted
 		}
 		if c.Deleted || c.Run.State == history.RunRunning && c.Run.Attempts > 1 {
 			i.audits.due = append(i.audits.due, d)
@@ -101,7 +101,7 @@ func (i *Checker) Audited(node string, r *audit.Record) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	switch {
-	case r.Action == audit.Gap && r.GapAction == "":
+	case r.Action == audit.ActionGap && r.GapAction == "":
 		i.checkComplete(node, i.audits.behind(r.GapAfter.Index, math.MaxUint32))
 		i.audits.next[node] = max(i.audits.next[node], i.audits.behind(r.Index, math.MaxUint32))
 	case r.Node == "": // node-local records are not in the replicated log
@@ -154,7 +154,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	called := slices.Contains(actions[d.Kind], r.Action) || d.onRun != "" && r.Action == d.onRun
 	if want, forced := endings[d.Reason]; forced && d.Kind == history.ChangeGrantEnded {
 		if d.endedBy != nil && *d.endedBy == r.Principal {
-			want = audit.KeyDropped
+			want = audit.ActionKeyDropped
 		}
 		called = r.Action == want
 	}

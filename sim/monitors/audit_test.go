@@ -27,13 +27,13 @@ func audited() (*Checker, []audit.Record) {
 		at := audit.Position{Epoch: 1, Index: index, Ordinal: 1}
 		return audit.Record{Position: at, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
 	}
-	return i, []audit.Record{record(2, audit.SessionOpened, "", 0), record(4, audit.Granted, "/a", 9), record(5, audit.Expired, "/a", 9)}
+	return i, []audit.Record{record(2, audit.ActionSessionOpened, "", 0), record(4, audit.ActionGranted, "/a", 9), record(5, audit.ActionExpired, "/a", 9)}
 }
 
 func TestAuditCatches(t *testing.T) {
 	type records = []audit.Record
 	gap := func(after, through uint64) audit.Record {
-		return audit.Record{Action: audit.Gap, GapAfter: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
+		return audit.Record{Action: audit.ActionGap, GapAfter: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
 	}
 	for name, c := range map[string]struct {
 		says   string
@@ -49,7 +49,7 @@ func TestAuditCatches(t *testing.T) {
 		"another token":            {"RecordsAreTrue", func(r records) records { r[1].Token++; return r }},
 		"another principal":        {"RecordsAreTrue", func(r records) records { r[1].Principal = "cd"; return r }},
 		"another epoch":            {"RecordsAreTrue", func(r records) records { r[1].Epoch++; return r }},
-		"an expiry as a release":   {"RecordsAreTrue", func(r records) records { r[2].Action = audit.Released; return r }},
+		"an expiry as a release":   {"RecordsAreTrue", func(r records) records { r[2].Action = audit.ActionReleased; return r }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			i, all := audited()
@@ -70,8 +70,8 @@ func TestAuditCatches(t *testing.T) {
 }
 
 func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
-	for by, want := range map[string]audit.Action{"ci": audit.KeyDropped, "alice": audit.Broken} {
-		for _, action := range []audit.Action{audit.KeyDropped, audit.Broken} {
+	for by, want := range map[string]audit.Action{"ci": audit.ActionKeyDropped, "alice": audit.ActionBroken} {
+		for _, action := range []audit.Action{audit.ActionKeyDropped, audit.ActionBroken} {
 			i := New()
 			i.Logged(0, history.Entry{
 				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{ExpectedToken: 9, Action: history.KeyDelete})}},
@@ -94,7 +94,7 @@ func TestRejectedLeaseWasQueued(t *testing.T) {
 			Changes:  []history.Change{{Kind: history.ChangeQueued, Session: 20, Path: "/a"}},
 		})
 		if recorded {
-			i.Audited("n1", &audit.Record{Action: audit.LeaseQueued, Session: 20, Path: "/a"})
+			i.Audited("n1", &audit.Record{Action: audit.ActionLeaseQueued, Session: 20, Path: "/a"})
 		}
 		i.AuditedThrough("n1", 1)
 		assert.Equal(t, recorded, len(i.Report().Findings) == 0, "recorded: %v", recorded)

@@ -63,7 +63,7 @@ func (i *Checker) SplitBrain(node string, f splitbrain.Finding, explained bool) 
 		return
 	}
 	i.hash.alarmed = !explained
-	if f.Kind == splitbrain.DivergedReplica {
+	if f.Kind == splitbrain.KindDivergedReplica {
 		i.found(history.OracleReplicaState, string(noSplitBrainWithoutCause), "%s reports: %s", node, f.Detail)
 		return
 	}

@@ -212,10 +212,10 @@ func (n *wiredNode) tryStart() error {
 	pcfg.Node, pcfg.Cluster, pcfg.Epoch = n.name, "c1", 1
 	m, err := peers.New(pcfg, peers.Deps{
 		Network: n.host, Clocks: steady, Rand: rand.New(rand.NewPCG(1, uint64(n.name[1]))), Logger: quietLogger(n.name),
-		Welcome: func() *lockstepv1.Welcome { return nil },
+		NewWelcome: func() *lockstepv1.Welcome { return nil },
 	})
 	require.NoError(t, err)
-	m.Identify(peerstest.AcceptAll(n.name))
+	m.SetIdentity(peerstest.AcceptAllIdentity(n.name))
 	n.life, err = n.disk.Open(disk.Process{})
 	if err != nil {
 		return err
@@ -305,10 +305,10 @@ type holdingPeers struct {
 	node *wiredNode
 }
 
-func (p *holdingPeers) Open(
+func (p *holdingPeers) OpenStream(
 	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
-) (*peers.Outbound, error) {
-	out, err := p.Peers.Open(ctx, node, kind, purpose, hello)
+) (*peers.OutboundStream, error) {
+	out, err := p.Peers.OpenStream(ctx, node, kind, purpose, hello)
 	if err == nil && purpose == transport.PurposeRaft {
 		out.Stream = &holdingStream{Stream: out.Stream, c: p.node.c, from: p.node.name, to: node}
 	}

@@ -22,8 +22,8 @@ type auditLog struct {
 	node *node
 	gate *sandbox.Sandbox
 	// These fields are owned by the apply goroutine.
-	translator audit.Translator
-	batch      audit.Batch
+	translator audit.EventTranslator
+	batch      audit.EventBatch
 	written    time.Duration
 }
 
@@ -43,22 +43,24 @@ func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	if n.intruder || w.Now() < l.written+auditLinger {
 		return
 	}
-	l.batch, l.written = l.Take(l.batch, false /* last */), w.Now()
+	l.batch, l.written = l.TakeBatch(l.batch, false /* last */), w.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n.gate != l.gate {
 		return // a crashed process has no effects
 	}
-	l.translator.Records(l.batch, func(r *audit.Record) {
+	l.translator.ForEachRecord(l.batch, func(r *audit.Record) {
 		n.audited.last = r.Position
 		w.deps.Monitors.Audited(n.name, r)
 	})
-	n.audited.through = l.batch.Through
-	w.deps.Monitors.AuditedThrough(n.name, l.batch.Through.Index)
+	n.audited.through = l.batch.AppliedThrough
+	w.deps.Monitors.AuditedThrough(n.name, l.batch.AppliedThrough.Index)
 }
 
 // Search implements audit.Log. Simulated clients never call it.
-func (*auditLog) Search(context.Context, audit.Query) (audit.Found, error) { return audit.Found{}, nil }
+func (*auditLog) Search(context.Context, audit.Query) (audit.SearchResult, error) {
+	return audit.SearchResult{}, nil
+}
 
-// Lost implements audit.Log.
-func (l *auditLog) Lost() uint64 { return l.Dropped() }
+// LostRecords implements audit.Log.
+func (l *auditLog) LostRecords() uint64 { return l.DroppedCount() }

@@ -54,9 +54,9 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 // insert replaces the contents of the node's disk with c. The caller holds world.mu.
 func (n *node) insert(c disk.Contents, holds history.DiskContents) {
 	n.disk.Exchange(c)
-	n.world.suspect(splitbrain.RivalCluster, n.id)
+	n.world.suspect(splitbrain.KindRivalCluster, n.id)
 	if holds == history.DiskStaleCopy || holds == history.DiskClone || n.stolenKey {
-		n.world.suspect(splitbrain.CopiedDisk, n.id)
+		n.world.suspect(splitbrain.KindCopiedDisk, n.id)
 	}
 	n.oldCopy = holds == history.DiskStaleCopy
 	n.foreign, n.audited = holds != history.DiskOriginal, auditFile{}

@@ -83,7 +83,7 @@ func (l *impostor) sendHello(ctx context.Context, target string, purpose transpo
 		}
 		l.conn = conn
 	}
-	hello.Version = peers.Version
+	hello.Version = peers.ProtocolVersion
 	hello.Cluster = clusterName
 	hello.Epoch = firstEpoch
 	hello.FromNode = l.id

@@ -152,8 +152,8 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 	mismatch, isMismatch := errors.AsType[*nodes.AddressError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrSimulatedCrash):
-	case isMismatch && !n.intruder && strings.Contains(mismatch.Stored+mismatch.Advertised, aliasMark):
-		n.correctAdvertise(g, mismatch.Stored, cause == nil /* restart */)
+	case isMismatch && !n.intruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, aliasMark):
+		n.correctAdvertise(g, mismatch.StoredAddress, cause == nil /* restart */)
 	case err != nil && cause == nil:
 		halt(fmt.Errorf("the node ended: %w", err))
 	default:

@@ -170,7 +170,7 @@ func (w *World) Rot(name string) error {
 	n, err := w.node(name)
 	if err == nil {
 		w.mu.Lock()
-		w.suspect(splitbrain.CopiedDisk, name) // a truncated log looks like a stale disk copy
+		w.suspect(splitbrain.KindCopiedDisk, name) // a truncated log looks like a stale disk copy
 		w.mu.Unlock()
 		w.deps.Monitors.Rotted(name)
 		n.disk.Rot(disk.PartAny)

@@ -107,7 +107,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.Watches.MaxHistoryEvents = s.WatchEvents
 	cfg.Watches.MaxHistoryBytes = s.WatchBytes
 	cfg.Watches.MaxStreamWatches = s.WatchesPerStream
-	cfg.ShareLimits[fairshare.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
+	cfg.ShareLimits[fairshare.ResourceConnections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	cfg.MaxAppendEntries = s.Bounds.Or("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
 	cfg.Watches.MaxFrameEvents = s.Bounds.Or("watch.MaxFrameEvents", cfg.Watches.MaxFrameEvents)
 	cfg.Watches.MaxListingFrameLocks = s.Bounds.Or("watch.MaxListingFrameLocks", cfg.Watches.MaxListingFrameLocks)

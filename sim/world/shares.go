@@ -7,7 +7,7 @@ import (
 )
 
 // useUp simulates other principals exhausting a node's resources, replacing any earlier reservation.
-// kinds is a bitmask of fairshare.Kind. It only updates the accounting, because opening thousands of
+// kinds is a bitmask of fairshare.Resource. It only updates the accounting, because opening thousands of
 // connections would be too slow.
 func (n *node) useUp(kinds uint8) {
 	w := n.world
@@ -20,13 +20,13 @@ func (n *node) useUp(kinds uint8) {
 	if kinds == 0 || n.process == nil {
 		return
 	}
-	table := (*fairshare.Table)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("shares").UnsafePointer())
-	others := table.Enter("others")
-	defer others.Leave()
+	table := (*fairshare.UsageTable)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("fairShares").UnsafePointer())
+	others := table.RefAccount("others")
+	defer others.Unref()
 	for k, limit := range w.nodeConfig(n.name, million).ShareLimits {
 		if kinds&(1<<k) != 0 {
-			others.Add(fairshare.Kind(k), 2*limit)
-			n.usedUp = append(n.usedUp, func() { others.Add(fairshare.Kind(k), -2*limit) })
+			others.AdjustUsage(fairshare.Resource(k), 2*limit)
+			n.usedUp = append(n.usedUp, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })
 		}
 	}
 }

@@ -51,24 +51,24 @@ var limitChecks = map[string][]*capacity.Limit{
 	`b.name + " of this principal"`:                {capacity.LimiterQuota, capacity.RunQuota},
 	`b.name + " in " + namespace`:                  {capacity.NamespaceLimiterQuota, capacity.NamespaceRunQuota},
 
-	"peers.Admit":            {capacity.Connections},
-	"peers.rejectFull":       {capacity.Connections, capacity.Streams},
-	"propose.Submit":         {capacity.Commands},
-	"serve.problemFromError": {capacity.Commands, capacity.QuorumChecks},
-	"serve.overQuotaProblem": {capacity.RequestQuota},
-	"tcp.keep":               {capacity.TCPSockets, capacity.RedisSockets},
-	"watch.registerWatch":    {capacity.Watches, capacity.WatchQuota},
-	"watch.handleStart":      {capacity.StreamWatches},
+	"peers.AdmitClient":           {capacity.Connections},
+	"peers.rejectOverStreamLimit": {capacity.Connections, capacity.Streams},
+	"propose.Submit":              {capacity.Commands},
+	"serve.problemFromError":      {capacity.Commands, capacity.QuorumChecks},
+	"serve.overQuotaProblem":      {capacity.RequestQuota},
+	"tcp.keep":                    {capacity.TCPSockets, capacity.RedisSockets},
+	"watch.registerWatch":         {capacity.Watches, capacity.WatchQuota},
+	"watch.handleStart":           {capacity.StreamWatches},
 	"serve.exhaustedProblem": {
 		capacity.Relays, capacity.Bindings, capacity.RequestBytes, capacity.ResponseBytes, capacity.Reads, capacity.Searches,
 	},
 
-	"attempts.add":           nil, // drops statistics, not requests
-	"audit.fits":             nil, // drops records; see lockstep_audit_lost_total
+	"attempts.addPath":       nil, // drops statistics, not requests
+	"audit.tryAdmit":         nil, // drops records; see lockstep_audit_lost_total
 	"authn.BeginHandshake":   nil, // paces handshakes
 	"authn.mayBegin":         nil, // paces handshakes
 	"httpapi.retryableLimit": nil, // translates an engine rejection
-	"peerrpc.respond":        nil, // flow control
+	"peerrpc.handleRequest":  nil, // flow control
 	"quic.change":            nil, // flow control
 	"quic.grow":              nil, // flow control
 	"tcp.change":             nil, // flow control
@@ -136,7 +136,7 @@ func engineLimit(node ast.Node) string {
 	return ""
 }
 
-var nodeLimitCheck = regexp.MustCompile(`\.Fits(Operator)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
+var nodeLimitCheck = regexp.MustCompile(`\.CanAllocate(WithReserve)?$|Code_CODE_RESOURCE_EXHAUSTED$|WatchEnded_REASON_QUOTA$`)
 
 // enforcesNodeLimit reports whether code checks a fair share, or builds a capacity error.
 func enforcesNodeLimit(node ast.Node) bool {

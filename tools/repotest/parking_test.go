@@ -13,7 +13,7 @@ import (
 func TestParkingHasNoNewUsers(t *testing.T) {
 	chdirToRoot(t)
 	users := []string{"nodes/peers", "nodes/group/raftwire/logstore.go", "transport/tcp/park.go", "transport/transporttest", "sim"}
-	use := regexp.MustCompile(`\btransport\.(WorkerPool|Parker)\b|\.Park\(|\.Writers\.Go\(`)
+	use := regexp.MustCompile(`\btransport\.(WorkerPool|Parker)\b|\.Park\(|\.WriterPool\.Go\(`)
 	forEachImport(t, func(file, imported string) {
 		allowed := slices.ContainsFunc(users, func(user string) bool { return inside(file, user) })
 		if allowed || imported != "lockstep/transport" && imported != "lockstep/nodes/peers" {

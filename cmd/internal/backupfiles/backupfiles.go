@@ -131,7 +131,7 @@ func writeAndVerify(f *os.File, write func(io.Writer) error) (saved Saved, err e
 	if err != nil {
 		return saved, err
 	}
-	saved.Backup, err = backup.Check(io.NewSectionReader(f, 0, saved.Bytes))
+	saved.Backup, err = backup.Verify(io.NewSectionReader(f, 0, saved.Bytes))
 	return saved, err
 }
 
@@ -212,7 +212,7 @@ func headerOf(file string) backup.Header {
 		return backup.Header{}
 	}
 	defer f.Close()
-	h, _ := backup.Peek(f)
+	h, _ := backup.ReadHeader(f)
 	return h
 }
 

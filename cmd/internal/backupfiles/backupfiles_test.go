@@ -27,7 +27,7 @@ var errBroken = errors.New("the node stopped")
 // state writes a backup of an empty cluster.
 func state(w io.Writer) (backup.Header, error) {
 	view := engine.New(engine.DefaultConfig(1)).View()
-	h := backup.Header{Cluster: "orders", Saved: time.Now().UTC()}
+	h := backup.Header{Cluster: "orders", SavedAt: time.Now().UTC()}
 	return h, backup.Write(w, h, view)
 }
 
@@ -230,7 +230,7 @@ func TestMissingDirectoryFailsFast(t *testing.T) {
 func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.Free, Source: state}
+		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.FreeBytes, Source: state}
 		last := run(t, s, 2*time.Hour)
 		assert.Contains(t, last.GetProblem(), "free some space")
 	})
@@ -251,7 +251,7 @@ func TestBackupOnNewEpoch(t *testing.T) {
 			return epoch
 		}
 		s.Source = func(w io.Writer) (backup.Header, error) {
-			h := backup.Header{Cluster: "orders", Epoch: epoch, Saved: time.Now().UTC()}
+			h := backup.Header{Cluster: "orders", Epoch: epoch, SavedAt: time.Now().UTC()}
 			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(epoch)).View()))
 		}
 		for _, c := range []struct {
@@ -276,7 +276,7 @@ func TestBackupsOfAnotherClusterAreNeverPruned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, id := range []string{"old", "new"} {
 			run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2, Source: func(w io.Writer) (backup.Header, error) {
-				h := backup.Header{Cluster: "orders", ClusterID: id, Saved: time.Now()}
+				h := backup.Header{Cluster: "orders", ClusterID: id, SavedAt: time.Now()}
 				return h, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View())
 			}}, 5*time.Hour)
 		}
@@ -294,7 +294,7 @@ func TestArrivingRangesAreSavedWithoutDisplacingOlderBackups(t *testing.T) {
 		var broken error
 		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2}
 		s.Source = func(w io.Writer) (backup.Header, error) {
-			h := backup.Header{Cluster: "orders", LastToken: s.LastArrival(), Saved: time.Now()}
+			h := backup.Header{Cluster: "orders", LastToken: s.LastArrival(), SavedAt: time.Now()}
 			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View()))
 		}
 		run(t, s, 70*time.Minute)

@@ -77,7 +77,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		if saved.File != "" {
 			epoch = max(epoch, saved.Backup.Epoch)
 			token = max(token, saved.Backup.LastToken)
-			next.LastUnixNs = saved.Backup.Saved.UnixNano()
+			next.LastUnixNs = saved.Backup.SavedAt.UnixNano()
 			next.LastFile = saved.File
 			next.LastBytes = uint64(saved.Bytes)
 			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(began))
@@ -140,7 +140,7 @@ func (s *Schedule) newestHeader(series string) backup.Header {
 		return backup.Header{}
 	}
 	defer f.Close()
-	h, err := backup.Check(f)
+	h, err := backup.Verify(f)
 	if err != nil {
 		return backup.Header{}
 	}

@@ -115,7 +115,7 @@ func Default() Settings {
 	s.Alerts.Ignore = []string{"/elections", "/rates"}
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
-	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
+	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFreeBytes), Bytes(files.SegmentSize)
 	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
 	s.Stop.Timeout = node.StopTimeout
 	return s

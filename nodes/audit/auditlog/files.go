@@ -17,76 +17,75 @@ import (
 )
 
 const (
-	// current is the active file. It is recreated if an operator moves or deletes it.
-	current = "audit.log"
-	// positionFile stores the epoch and index of the last log entry that the node has seen.
-	positionFile = "position"
+	// activeFileName is recreated if an operator moves or deletes it.
+	activeFileName = "audit.log"
+	// positionFileName stores the epoch and index of the last log entry that the node has seen.
+	positionFileName = "position"
 	// maxFileAge is the age at which the active file is rotated.
 	maxFileAge = 24 * time.Hour
 )
 
-// errSpace means that the disk is too full for the audit log.
-var errSpace = errors.New("the disk is nearly full")
+// errLowDiskSpace means that the disk is too full for the audit log.
+var errLowDiskSpace = errors.New("the disk is nearly full")
 
-// files manages the audit log directory. It supports a single writer concurrently with searches.
-type files struct {
-	cfg   Config
-	begun time.Time
+// fileStore manages the audit log directory. It supports a single writer concurrently with searches.
+type fileStore struct {
+	cfg       Config
+	startedAt time.Time
 
 	// mu is held while renaming or deleting a file.
-	mu   sync.Mutex
-	file *os.File
-	size int64
-	// opened is when this process opened the active file.
-	opened time.Time
+	mu             sync.Mutex
+	activeFile     *os.File
+	activeFileSize int64
+	activeOpenedAt time.Time
 
-	// index may only be accessed by the search that is currently running.
-	index unpackedIndex
+	// uncompressedIndex may only be accessed by the search that is currently running.
+	uncompressedIndex blockIndexCache
 
-	position *os.File
-	noted    audit.Position
+	positionFile  *os.File
+	savedPosition audit.Position
 
-	// maintaining is set while the maintenance goroutine is compressing and removing old files. unpacked
-	// counts the rotated files that it may not have compressed yet.
-	maintaining atomic.Bool
-	maintenance sync.WaitGroup
-	unpacked    int
-	tidied      time.Time
-	// sleep pauses compression. It returns an error if the log is closing.
-	sleep func(time.Duration) error
+	// isMaintaining is set while the maintenance goroutine is compressing and removing old files.
+	// uncompressedCount counts the rotated files that it may not have compressed yet.
+	isMaintaining     atomic.Bool
+	maintenanceWG     sync.WaitGroup
+	uncompressedCount int
+	lastMaintenanceAt time.Time
+	// throttleSleep pauses compression. It returns an error if the log is closing.
+	throttleSleep func(time.Duration) error
 }
 
-// openFiles opens the audit log directory. Closing stop signals shutdown.
-func openFiles(cfg Config, stop chan struct{}) (*files, error) {
-	f := &files{cfg: cfg, index: unpackedIndex{}, begun: time.Now(), tidied: time.Now(), sleep: func(d time.Duration) error {
+// openFileStore opens the audit log directory. Closing stop signals shutdown.
+func openFileStore(cfg Config, stop chan struct{}) (*fileStore, error) {
+	f := &fileStore{cfg: cfg, uncompressedIndex: blockIndexCache{}, startedAt: time.Now(), lastMaintenanceAt: time.Now(), throttleSleep: func(d time.Duration) error {
 		select {
 		case <-time.After(d):
 			return nil
 		case <-stop:
-			return errStopped
+			return errLogClosing
 		}
 	}}
-	halves, err := filepath.Glob(join(cfg.Directory, "audit.*.tmp")) // left behind by a crash
-	for _, half := range halves {
-		os.Remove(half)
+	tempFiles, err := filepath.Glob(joinPath(cfg.Directory, "audit.*.tmp")) // left behind by a crash
+	for _, tempFile := range tempFiles {
+		os.Remove(tempFile)
 	}
 	if err != nil {
 		return nil, err
 	}
-	f.position, err = os.OpenFile(join(cfg.Directory, positionFile), os.O_CREATE|os.O_RDWR, 0o600)
+	f.positionFile, err = os.OpenFile(joinPath(cfg.Directory, positionFileName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	f.noted = f.through()
-	if err := f.reopen(); err != nil {
-		return nil, errors.Join(err, f.position.Close())
+	f.savedPosition = f.loadPosition()
+	if err := f.reopenActiveFile(); err != nil {
+		return nil, errors.Join(err, f.positionFile.Close())
 	}
 	return f, nil
 }
 
-// reopen opens the active file and adds a newline if a crash left a partial line.
-func (f *files) reopen() error {
-	file, err := os.OpenFile(join(f.cfg.Directory, current), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
+// reopenActiveFile opens the active file and adds a newline if a crash left a partial line.
+func (f *fileStore) reopenActiveFile() error {
+	file, err := os.OpenFile(joinPath(f.cfg.Directory, activeFileName), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
@@ -94,38 +93,38 @@ func (f *files) reopen() error {
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	if f.file != nil {
-		f.file.Close()
+	if f.activeFile != nil {
+		f.activeFile.Close()
 	}
-	f.file = file
-	f.size = info.Size()
-	f.opened = time.Now()
+	f.activeFile = file
+	f.activeFileSize = info.Size()
+	f.activeOpenedAt = time.Now()
 	var end [1]byte
-	if _, err := file.ReadAt(end[:], f.size-1); err == nil && end[0] != '\n' {
-		return f.write([]byte("\n"))
+	if _, err := file.ReadAt(end[:], f.activeFileSize-1); err == nil && end[0] != '\n' {
+		return f.appendLines([]byte("\n"))
 	}
 	return nil
 }
 
-// last returns the position of the last record, or zero if there is none.
-func (f *files) last() (audit.Position, error) {
-	parts, done, err := f.parts(&audit.Query{Prefix: "/"})
+// lastRecordPosition returns the position of the last record, or zero if there is none.
+func (f *fileStore) lastRecordPosition() (audit.Position, error) {
+	chunks, done, err := f.candidateChunks(&audit.Query{PathPrefix: "/"})
 	if err != nil {
 		return audit.Position{}, err
 	}
 	defer done()
-	for text := range parts {
-		if r := audit.Last(text); r.Action != "" {
+	for text := range chunks {
+		if r := audit.LastRecord(text); r.Action != "" {
 			return r.Position, nil
 		}
 	}
 	return audit.Position{}, nil
 }
 
-// through returns the position saved in the position file, or zero if the file is empty or invalid.
-func (f *files) through() audit.Position { return positionIn(f.position) }
+// loadPosition returns the position saved in the position file, or zero if the file is empty or invalid.
+func (f *fileStore) loadPosition() audit.Position { return readPosition(f.positionFile) }
 
-func positionIn(file io.ReaderAt) audit.Position {
+func readPosition(file io.ReaderAt) audit.Position {
 	var text [64]byte
 	n, _ := file.ReadAt(text[:], 0) // a short file is not an error here
 	var p audit.Position
@@ -135,85 +134,85 @@ func positionIn(file io.ReaderAt) audit.Position {
 	return p
 }
 
-// note saves the position of the last applied entry.
-func (f *files) note(through audit.Position) {
-	if through != f.noted && through.Index > 0 { // a wiped node must not overwrite its previous cluster's position
+// savePosition saves the position of the last applied entry.
+func (f *fileStore) savePosition(through audit.Position) {
+	if through != f.savedPosition && through.Index > 0 { // a wiped node must not overwrite its previous cluster's position
 		// Ignore errors, because a stale position only causes a spurious gap record.
-		_, _ = f.position.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0)
-		f.noted = through
+		_, _ = f.positionFile.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0)
+		f.savedPosition = through
 	}
 }
 
-// ready prepares the active file for writing. It starts a new file if the current one is too large, is
+// prepareActiveFile prepares the active file for writing. It starts a new file if the current one is too large, is
 // too old, or has been moved.
-func (f *files) ready() error {
-	free, err := disk.Free(f.cfg.Directory)
+func (f *fileStore) prepareActiveFile() error {
+	free, err := disk.FreeBytes(f.cfg.Directory)
 	if err != nil {
 		return err
 	}
-	if free < f.cfg.MinFree {
-		return fmt.Errorf("%w: %d MiB free, %d MiB reserved for the Raft log", errSpace, free>>20, f.cfg.MinFree>>20)
+	if free < f.cfg.MinFreeBytes {
+		return fmt.Errorf("%w: %d MiB free, %d MiB reserved for the Raft log", errLowDiskSpace, free>>20, f.cfg.MinFreeBytes>>20)
 	}
-	here, err := os.Stat(join(f.cfg.Directory, current))
-	own, ownErr := f.file.Stat()
-	if err != nil || ownErr != nil || !os.SameFile(here, own) {
-		return f.reopen()
+	onDisk, err := os.Stat(joinPath(f.cfg.Directory, activeFileName))
+	own, ownErr := f.activeFile.Stat()
+	if err != nil || ownErr != nil || !os.SameFile(onDisk, own) {
+		return f.reopenActiveFile()
 	}
-	f.size = own.Size() // it may have been truncated externally
-	if f.size < int64(f.cfg.fileSize()) && (f.size == 0 || time.Since(f.opened) < maxFileAge) {
+	f.activeFileSize = own.Size() // it may have been truncated externally
+	if f.activeFileSize < int64(f.cfg.rotationBytes()) && (f.activeFileSize == 0 || time.Since(f.activeOpenedAt) < maxFileAge) {
 		return nil
 	}
 	return f.rotate()
 }
 
-// write appends lines, rolling back a partial write on failure.
-func (f *files) write(lines []byte) error {
-	n, err := f.file.Write(lines)
+// appendLines appends lines, rolling back a partial write on failure.
+func (f *fileStore) appendLines(lines []byte) error {
+	n, err := f.activeFile.Write(lines)
 	if err != nil {
-		return errors.Join(err, f.file.Truncate(f.size))
+		return errors.Join(err, f.activeFile.Truncate(f.activeFileSize))
 	}
-	f.size += int64(n)
+	f.activeFileSize += int64(n)
 	return nil
 }
 
 // rotate renames the active file and starts a new one. It blocks if compression has fallen behind, so
 // that the backlog builds up in memory, where per-account limits apply, rather than on disk.
-func (f *files) rotate() error {
-	if f.unpacked == maxUnpacked {
-		f.maintenance.Wait()
-		f.unpacked = 0
+func (f *fileStore) rotate() error {
+	if f.uncompressedCount == maxUncompressedFiles {
+		f.maintenanceWG.Wait()
+		f.uncompressedCount = 0
 	}
-	f.unpacked++
-	if err := f.name(); err != nil {
+	f.uncompressedCount++
+	if err := f.renameActiveFile(); err != nil {
 		return err
 	}
-	f.maintain()
+	f.startMaintenance()
 	return nil
 }
 
-// name renames the active file using the next sequence number.
-func (f *files) name() error {
+// renameActiveFile gives the active file the next sequence number.
+func (f *fileStore) renameActiveFile() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old, err := f.rotated()
+	old, err := f.listRotatedFiles()
 	if err != nil {
 		return err
 	}
 	next := 1
 	if len(old) > 0 {
-		next = old[len(old)-1].last + 1
+		next = old[len(old)-1].lastSequence + 1
 	}
-	done := join(f.cfg.Directory, fmt.Sprintf("audit.%06d.log", next))
-	if err := os.Rename(join(f.cfg.Directory, current), done); err != nil {
+	rotatedPath := joinPath(f.cfg.Directory, fmt.Sprintf("audit.%06d.log", next))
+	if err := os.Rename(joinPath(f.cfg.Directory, activeFileName), rotatedPath); err != nil {
 		return err
 	}
-	_ = os.Chtimes(done, time.Now(), time.Now()) // use the same clock as the retention check
-	return f.reopen()
+	_ = os.Chtimes(rotatedPath, time.Now(), time.Now()) // use the same clock as the retention check
+	return f.reopenActiveFile()
 }
 
-func (f *files) close() error {
-	f.maintenance.Wait()
-	return errors.Join(f.file.Close(), f.position.Close())
+func (f *fileStore) close() error {
+	f.maintenanceWG.Wait()
+	return errors.Join(f.activeFile.Close(), f.positionFile.Close())
 }
 
-func join(directory, name string) string { return filepath.Join(directory, name) }
+func joinPath(directory, name string) string { return filepath.Join(directory, name) }

@@ -22,68 +22,67 @@ type Config struct {
 	Epoch uint64
 	// Directory is the directory that contains the audit log files.
 	Directory string
-	// Total limits the combined size of all files. Keep is the retention period.
-	Total uint64
-	Keep  time.Duration
-	// MinFree is the disk space reserved for the Raft log. Audit records are dropped while less than this is free.
-	MinFree uint64
+	// MaxTotalBytes limits the combined size of all files. Retention is how long records are kept.
+	MaxTotalBytes uint64
+	Retention     time.Duration
+	// MinFreeBytes is the disk space reserved for the Raft log. Audit records are dropped while less than this is free.
+	MinFreeBytes uint64
 }
 
-const maxFile = 16 << 20
+const maxRotationBytes = 16 << 20
 
-// fileSize returns the size at which the active file is rotated.
-func (c *Config) fileSize() uint64 { return min(maxFile, c.Total/32) }
+// rotationBytes returns the size at which the active file is rotated.
+func (c *Config) rotationBytes() uint64 { return min(maxRotationBytes, c.MaxTotalBytes/32) }
 
 const (
-	// linger is how long to wait for more records before writing a batch.
-	linger = 100 * time.Millisecond
-	// checkInterval is how often the log saves its position and checks for expired files.
-	checkInterval = time.Second
-	// searchTime limits how long a search waits to start, and how long it then scans. maxSearches limits
+	// batchLinger is how long to wait for more records before writing a batch.
+	batchLinger = 100 * time.Millisecond
+	// housekeepingInterval is how often the log saves its position and checks for expired files.
+	housekeepingInterval = time.Second
+	// searchTimeout limits how long a search waits to start, and how long it then scans. maxSearches limits
 	// the number of running and waiting searches.
-	searchTime  = time.Second
-	maxSearches = 16
+	searchTimeout = time.Second
+	maxSearches   = 16
 	// warnInterval is the minimum interval between write failure warnings.
 	warnInterval = time.Minute
 )
 
-var errBusy = errors.New("too many concurrent searches; try again later")
+var errTooManySearches = errors.New("too many concurrent searches; try again later")
 
 // Log is a file-backed audit log. It collects records without blocking and writes them in the background.
 type Log struct {
 	*audit.Collector
 	cfg    Config
 	logger *slog.Logger
-	files  *files
+	store  *fileStore
 
-	// searching is a semaphore that allows one search at a time, because searches share the disk with Raft.
-	searching chan struct{}
-	searches  atomic.Int64
-	stop      chan struct{}
-	stopOnce  sync.Once
-	written   sync.WaitGroup
+	// searchSem allows one search at a time, because searches share the disk with Raft.
+	searchSem   chan struct{}
+	searchCount atomic.Int64
+	stopCh      chan struct{}
+	stopOnce    sync.Once
+	writerWG    sync.WaitGroup
 
-	// thinned counts the rejection records that the collector has dropped. The counting mutex keeps it
-	// consistent with Collector.Dropped.
-	counting sync.Mutex
-	thinned  uint64
+	// dropCountMu keeps droppedRejections, the number of rejection records that the collector has
+	// dropped, consistent with Collector.DroppedCount.
+	dropCountMu       sync.Mutex
+	droppedRejections uint64
 
-	// writing guards the following fields, and writes to files.
-	writing    sync.Mutex
-	translator audit.Translator
+	// writeMu guards the following fields, and writes to store.
+	writeMu    sync.Mutex
+	translator audit.EventTranslator
 	encoder    audit.Encoder
-	// lines buffers unwritten records, and next is the position of the newest one. last is the position
-	// of the last record on disk.
-	lines      []byte
-	waiting    uint64
-	next, last audit.Position
-	// lost is the number of records dropped since the last successful write. lostThrough is the position
-	// of the newest dropped record.
-	lost        uint64
-	lostThrough audit.Position
-	warned      time.Time
-	// unwritten is the total number of records lost to write errors.
-	unwritten atomic.Uint64
+	// bufferedLines holds unwritten records, and lastBuffered is the position of the newest one.
+	// lastWritten is the position of the last record on disk.
+	bufferedLines             []byte
+	bufferedCount             uint64
+	lastBuffered, lastWritten audit.Position
+	// lastLostPosition is the position of the newest record dropped since the last successful write.
+	lostSinceLastWrite uint64
+	lastLostPosition   audit.Position
+	lastWarnAt         time.Time
+	// totalUnwrittenRecords is the total number of records lost to write errors.
+	totalUnwrittenRecords atomic.Uint64
 }
 
 var _ audit.Log = (*Log)(nil)
@@ -94,160 +93,159 @@ func Open(cfg Config, logger *slog.Logger) (*Log, error) {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
 	stop := make(chan struct{})
-	f, err := openFiles(cfg, stop)
+	f, err := openFileStore(cfg, stop)
 	if err != nil {
 		return nil, fmt.Errorf("audit log in %s: %w", cfg.Directory, err)
 	}
-	last, err := f.last()
+	last, err := f.lastRecordPosition()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("audit log in %s: %w", cfg.Directory, err), f.close())
 	}
-	f.reportUnsupported(logger)
+	f.logUnsupportedFiles(logger)
 	l := &Log{
-		Collector: audit.NewCollector(cfg.Node, cfg.Epoch, last, f.through(), time.Now),
-		cfg:       cfg, logger: logger, files: f, last: last,
-		searching: make(chan struct{}, 1), stop: stop,
+		Collector: audit.NewCollector(cfg.Node, cfg.Epoch, last, f.loadPosition(), time.Now),
+		cfg:       cfg, logger: logger, store: f, lastWritten: last,
+		searchSem: make(chan struct{}, 1), stopCh: stop,
 	}
-	l.written.Go(l.run)
+	l.writerWG.Go(l.runWriter)
 	return l, nil
 }
 
 // Close flushes pending records and closes the files.
 func (l *Log) Close() error {
-	l.stopOnce.Do(func() { close(l.stop) })
-	l.written.Wait()
-	return l.files.close()
+	l.stopOnce.Do(func() { close(l.stopCh) })
+	l.writerWG.Wait()
+	return l.store.close()
 }
 
-// run writes batches until the log is closed.
-func (l *Log) run() {
-	ticker := time.NewTicker(checkInterval)
+// runWriter writes batches until the log is closed.
+func (l *Log) runWriter() {
+	ticker := time.NewTicker(housekeepingInterval)
 	defer ticker.Stop()
-	var batch audit.Batch
+	var batch audit.EventBatch
 	for {
 		stopped := false
 		select {
-		case <-l.Wake():
+		case <-l.WakeCh():
 			select {
-			case <-time.After(linger):
-			case <-l.stop:
+			case <-time.After(batchLinger):
+			case <-l.stopCh:
 			}
 		case <-ticker.C:
-			l.writing.Lock()
-			l.files.tidy()
-			l.writing.Unlock()
-		case <-l.stop:
+			l.writeMu.Lock()
+			l.store.maintainIfDue()
+			l.writeMu.Unlock()
+		case <-l.stopCh:
 			stopped = true
 		}
-		l.writing.Lock()
-		batch = l.Take(batch, stopped)
-		l.write(batch)
-		l.writing.Unlock()
+		l.writeMu.Lock()
+		batch = l.TakeBatch(batch, stopped)
+		l.writeBatch(batch)
+		l.writeMu.Unlock()
 		if stopped {
 			return
 		}
 	}
 }
 
-// write writes a batch. Records that cannot be written are counted and reported as a gap once the disk recovers.
-func (l *Log) write(batch audit.Batch) {
-	l.translator.Records(batch, func(r *audit.Record) {
-		l.lines, l.waiting = l.encoder.AppendLine(l.lines, r), l.waiting+1
-		l.next = r.Position
-		if len(l.lines) >= writeBytes {
+// writeBatch writes a batch. Records that cannot be written are counted and reported as a gap once the disk recovers.
+func (l *Log) writeBatch(batch audit.EventBatch) {
+	l.translator.ForEachRecord(batch, func(r *audit.Record) {
+		l.bufferedLines, l.bufferedCount = l.encoder.AppendLine(l.bufferedLines, r), l.bufferedCount+1
+		l.lastBuffered = r.Position
+		if len(l.bufferedLines) >= flushThresholdBytes {
 			l.flush()
 		}
 	})
 	l.flush()
-	l.files.note(batch.Through)
+	l.store.savePosition(batch.AppliedThrough)
 }
 
-// writeBytes is the buffer size that triggers a flush.
-const writeBytes = 64 << 10
+const flushThresholdBytes = 64 << 10
 
 // flush writes the buffered lines, preceded by a gap record if earlier writes failed.
 func (l *Log) flush() {
-	if l.waiting == 0 {
+	if l.bufferedCount == 0 {
 		return
 	}
-	err := l.files.ready()
-	if err == nil && l.lost > 0 {
-		after := l.last
+	err := l.store.prepareActiveFile()
+	if err == nil && l.lostSinceLastWrite > 0 {
+		after := l.lastWritten
 		gap := audit.Record{
-			Time: time.Now(), Action: audit.Gap, GapAfter: &after, LostRecords: l.lost, Reason: "failed to write records to disk",
-			Position: l.lostThrough,
+			Time: time.Now(), Action: audit.ActionGap, GapAfter: &after, LostRecords: l.lostSinceLastWrite, Reason: "failed to write records to disk",
+			Position: l.lastLostPosition,
 		}
 		gap.Node, gap.Ordinal = l.cfg.Node, gap.Ordinal+1
-		err = l.files.write(audit.AppendLine(nil, &gap))
+		err = l.store.appendLines(audit.AppendLine(nil, &gap))
 		if err == nil {
-			l.lost = 0
+			l.lostSinceLastWrite = 0
 		}
 	}
 	if err == nil {
-		err = l.files.write(l.lines)
+		err = l.store.appendLines(l.bufferedLines)
 	}
 	if err == nil {
-		l.last = l.next
+		l.lastWritten = l.lastBuffered
 	} else {
-		l.lost, l.lostThrough = l.lost+l.waiting, l.next
-		l.unwritten.Add(l.waiting)
-		l.warn(err)
+		l.lostSinceLastWrite, l.lastLostPosition = l.lostSinceLastWrite+l.bufferedCount, l.lastBuffered
+		l.totalUnwrittenRecords.Add(l.bufferedCount)
+		l.warnWriteFailure(err)
 	}
-	l.lines, l.waiting = l.lines[:0], 0
+	l.bufferedLines, l.bufferedCount = l.bufferedLines[:0], 0
 }
 
-func (l *Log) warn(err error) {
-	if now := time.Now(); now.Sub(l.warned) >= warnInterval {
-		l.warned = now
-		l.logger.Warn("failed to write audit records; locking is not affected", "directory", l.cfg.Directory, "lost", l.lost, "reason", err)
-	}
-}
-
-// Note implements audit.Log.
-func (l *Log) Note(r audit.Record) {
-	l.counting.Lock()
-	defer l.counting.Unlock()
-	before := l.Dropped()
-	l.Collector.Note(r)
-	if (r.Action == audit.Rejected || r.Action == audit.ConnectionRejected) && l.Dropped() > before {
-		l.thinned++
+func (l *Log) warnWriteFailure(err error) {
+	if now := time.Now(); now.Sub(l.lastWarnAt) >= warnInterval {
+		l.lastWarnAt = now
+		l.logger.Warn("failed to write audit records; locking is not affected", "directory", l.cfg.Directory, "lost", l.lostSinceLastWrite, "reason", err)
 	}
 }
 
-// Lost implements audit.Log. It excludes rate-limited rejection records, because any client can
+// AddRecord implements audit.Log.
+func (l *Log) AddRecord(r audit.Record) {
+	l.dropCountMu.Lock()
+	defer l.dropCountMu.Unlock()
+	before := l.DroppedCount()
+	l.Collector.AddRecord(r)
+	if (r.Action == audit.ActionRejected || r.Action == audit.ActionConnectionRejected) && l.DroppedCount() > before {
+		l.droppedRejections++
+	}
+}
+
+// LostRecords implements audit.Log. It excludes rate-limited rejection records, because any client can
 // trigger them and the audit log still records how many there were.
-func (l *Log) Lost() uint64 {
-	l.counting.Lock()
-	defer l.counting.Unlock()
-	return l.Dropped() - l.thinned + l.unwritten.Load()
+func (l *Log) LostRecords() uint64 {
+	l.dropCountMu.Lock()
+	defer l.dropCountMu.Unlock()
+	return l.DroppedCount() - l.droppedRejections + l.totalUnwrittenRecords.Load()
 }
 
 // Search implements audit.Log. If it times out waiting for other searches, it returns an empty page
-// with Next set, so that the caller retries instead of assuming that there are no records.
-func (l *Log) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
-	others := l.searches.Add(1)
-	defer l.searches.Add(-1)
-	if others > maxSearches {
-		return audit.Found{}, errBusy
+// with NextPosition set, so that the caller retries instead of assuming that there are no records.
+func (l *Log) Search(ctx context.Context, q audit.Query) (audit.SearchResult, error) {
+	concurrent := l.searchCount.Add(1)
+	defer l.searchCount.Add(-1)
+	if concurrent > maxSearches {
+		return audit.SearchResult{}, errTooManySearches
 	}
-	limit := searchTime
+	limit := searchTimeout
 	if q.Timeout > 0 {
 		limit = min(limit, q.Timeout)
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
-	case l.searching <- struct{}{}:
-		defer func() { <-l.searching }()
+	case l.searchSem <- struct{}{}:
+		defer func() { <-l.searchSem }()
 	case <-waitCtx.Done():
-		return audit.Found{Next: q.Start()}, nil
+		return audit.SearchResult{NextPosition: q.StartPosition()}, nil
 	}
-	ctx, end := context.WithTimeout(ctx, limit/time.Duration(others)) // concurrent searches share the time
+	ctx, end := context.WithTimeout(ctx, limit/time.Duration(concurrent)) // concurrent searches share the time
 	defer end()
-	parts, done, err := l.files.parts(&q)
+	chunks, done, err := l.store.candidateChunks(&q)
 	if err != nil {
-		return audit.Found{}, fmt.Errorf("audit log in %s: %w", l.cfg.Directory, err)
+		return audit.SearchResult{}, fmt.Errorf("audit log in %s: %w", l.cfg.Directory, err)
 	}
 	defer done()
-	return audit.Search(ctx, q, parts)
+	return audit.Search(ctx, q, chunks)
 }

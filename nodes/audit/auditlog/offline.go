@@ -6,12 +6,12 @@ import (
 	"os"
 )
 
-// LastEpoch returns the epoch of the last log entry seen by the audit log in directory, or 0.
-func LastEpoch(directory string) uint64 {
-	file, err := os.Open(join(directory, positionFile))
+// ReadLastEpoch returns the epoch of the last log entry seen by the audit log in directory, or 0.
+func ReadLastEpoch(directory string) uint64 {
+	file, err := os.Open(joinPath(directory, positionFileName))
 	if err != nil {
 		return 0
 	}
 	defer file.Close()
-	return positionIn(file).Epoch
+	return readPosition(file).Epoch
 }

@@ -21,81 +21,79 @@ import (
 )
 
 const (
-	// tidyEvery is the interval between maintenance runs.
-	tidyEvery = time.Minute
-	// clockTrust is the minimum uptime before expired files are deleted, because a machine may boot with
+	maintenanceInterval = time.Minute
+	// minUptimeForExpiry is the minimum uptime before expired files are deleted, because a machine may boot with
 	// the wrong time.
-	clockTrust = time.Hour
-	// maxUnpacked is the maximum number of rotated files awaiting compression.
-	maxUnpacked = 2
+	minUptimeForExpiry = time.Hour
+	// maxUncompressedFiles is the maximum number of rotated files awaiting compression.
+	maxUncompressedFiles = 2
 )
 
-// rotatedName matches rotated file names. They use sequence numbers so that ordering does not depend
+// rotatedNameRegexp matches rotated file names. They use sequence numbers so that ordering does not depend
 // on the clock. A merged file is named after the range that it replaces.
-var rotatedName = regexp.MustCompile(`^audit\.(?:(\d{6,})-)?(\d{6,})\.log(\.gz)?$`)
+var rotatedNameRegexp = regexp.MustCompile(`^audit\.(?:(\d{6,})-)?(\d{6,})\.log(\.gz)?$`)
 
 type rotatedFile struct {
-	name        string
-	first, last int
-	size        int64
-	at          time.Time
-	// summary is loaded by files.summarized. It is nil if the file is uncompressed, corrupt or in an
+	name                        string
+	firstSequence, lastSequence int
+	size                        int64
+	modTime                     time.Time
+	// fileSummary is loaded by fileStore.loadSummaries. It is nil if the file is uncompressed, corrupt or in an
 	// unsupported format.
-	*summary
+	*fileSummary
 }
 
-// rotated lists the rotated files, oldest first, and deletes any duplicates left by a crash. Callers
+// listRotatedFiles lists the rotated files, oldest first, and deletes any duplicates left by a crash. Callers
 // other than the maintenance goroutine must hold mu.
-func (f *files) rotated() ([]rotatedFile, error) {
+func (f *fileStore) listRotatedFiles() ([]rotatedFile, error) {
 	entries, err := os.ReadDir(f.cfg.Directory)
 	if err != nil {
 		return nil, err
 	}
 	var all []rotatedFile
 	for _, e := range entries {
-		m := rotatedName.FindStringSubmatch(e.Name())
+		m := rotatedNameRegexp.FindStringSubmatch(e.Name())
 		if m == nil {
 			continue
 		}
 		info, err := e.Info()
-		last, wrong := strconv.Atoi(m[2])
-		if err != nil || wrong != nil {
+		last, parseErr := strconv.Atoi(m[2])
+		if err != nil || parseErr != nil {
 			continue // it has just been deleted, or is not ours
 		}
-		o := rotatedFile{name: e.Name(), first: last, last: last, size: info.Size(), at: info.ModTime()}
+		o := rotatedFile{name: e.Name(), firstSequence: last, lastSequence: last, size: info.Size(), modTime: info.ModTime()}
 		if m[1] != "" {
-			o.first, _ = strconv.Atoi(m[1])
+			o.firstSequence, _ = strconv.Atoi(m[1])
 		}
 		all = append(all, o)
 	}
 	slices.SortFunc(all, func(a, b rotatedFile) int {
-		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last), strings.Compare(b.name, a.name))
+		return cmp.Or(cmp.Compare(a.firstSequence, b.firstSequence), cmp.Compare(b.lastSequence, a.lastSequence), strings.Compare(b.name, a.name))
 	})
 	through := 0
 	return slices.DeleteFunc(all, func(o rotatedFile) bool {
-		if o.last <= through {
-			os.Remove(join(f.cfg.Directory, o.name))
+		if o.lastSequence <= through {
+			os.Remove(joinPath(f.cfg.Directory, o.name))
 			return true
 		}
-		through = o.last
+		through = o.lastSequence
 		return false
 	}), nil
 }
 
-// summarized loads the summary of each file.
-func (f *files) summarized(old []rotatedFile) []rotatedFile {
+func (f *fileStore) loadSummaries(old []rotatedFile) []rotatedFile {
 	for i := range old {
-		if file, err := os.Open(join(f.cfg.Directory, old[i].name)); err == nil {
-			old[i].summary = summaryOf(file)
+		if file, err := os.Open(joinPath(f.cfg.Directory, old[i].name)); err == nil {
+			old[i].fileSummary = readFileSummary(file)
 			file.Close()
 		}
 	}
 	return old
 }
 
-// parts returns an iterator over the blocks that could match q. The caller must call done when finished.
-func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error) {
-	opened, err := f.openAll()
+// candidateChunks returns an iterator over the blocks that could match q. The caller must call done when finished.
+func (f *fileStore) candidateChunks(q *audit.Query) (chunks audit.ChunkSeq, done func(), err error) {
+	opened, err := f.openAllFiles()
 	done = func() {
 		for _, file := range opened {
 			file.Close()
@@ -107,22 +105,22 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 	}
 	return func(yield func([]byte, error) bool) {
 		var text bytes.Buffer
-		text.Grow(blockBytes + audit.MaxLine)
+		text.Grow(maxBlockBytes + audit.MaxLineBytes)
 		for i, file := range slices.Backward(opened) {
-			if s := summaryOf(file); i > 0 && s != nil && !s.mayHave(q) {
+			if s := readFileSummary(file); i > 0 && s != nil && !s.mayMatch(q) {
 				continue
 			}
-			for k, b := range slices.Backward(f.blocksOf(file)) {
-				limit := int64(maxFileBytes)
-				if !b.mayHave(q) {
+			for k, b := range slices.Backward(f.listBlocks(file)) {
+				limit := int64(maxSearchedFileBytes)
+				if !b.mayMatch(q) {
 					if i+k > 0 {
 						continue
 					}
-					limit = 2 * audit.MaxLine // only read the first record, to find the start of the log
+					limit = 2 * audit.MaxLineBytes // only read the first record, to find the start of the log
 				}
 				text.Reset()
-				b.read(&text, limit)
-				f.index.learn(&b, text.Bytes())
+				b.readInto(&text, limit)
+				f.uncompressedIndex.addBlock(&b, text.Bytes())
 				if !yield(text.Bytes(), nil) {
 					return
 				}
@@ -131,16 +129,16 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 	}, done, nil
 }
 
-// openAll opens all files, oldest first, so that a search is unaffected by later renames and deletions.
-func (f *files) openAll() (opened []*os.File, err error) {
+// openAllFiles opens all files, oldest first, so that a search is unaffected by later renames and deletions.
+func (f *fileStore) openAllFiles() (opened []*os.File, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old, err := f.rotated()
+	old, err := f.listRotatedFiles()
 	if err != nil {
 		return nil, err
 	}
-	for _, o := range append(old, rotatedFile{name: current}) {
-		file, err := os.Open(join(f.cfg.Directory, o.name))
+	for _, o := range append(old, rotatedFile{name: activeFileName}) {
+		file, err := os.Open(joinPath(f.cfg.Directory, o.name))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -152,45 +150,43 @@ func (f *files) openAll() (opened []*os.File, err error) {
 	return opened, nil
 }
 
-// tidy starts maintenance if it is due.
-func (f *files) tidy() {
-	if time.Since(f.tidied) >= tidyEvery {
-		f.tidied = time.Now()
-		f.maintain()
+func (f *fileStore) maintainIfDue() {
+	if time.Since(f.lastMaintenanceAt) >= maintenanceInterval {
+		f.lastMaintenanceAt = time.Now()
+		f.startMaintenance()
 	}
 }
 
-// maintain compresses rotated files and enforces the age and size limits in the background. Failed
+// startMaintenance compresses rotated files and enforces the age and size limits in the background. Failed
 // work is retried on the next call.
-func (f *files) maintain() {
-	if f.maintaining.Swap(true) {
+func (f *fileStore) startMaintenance() {
+	if f.isMaintaining.Swap(true) {
 		return
 	}
-	f.maintenance.Go(func() {
-		defer f.maintaining.Store(false)
-		err := f.packAll()
+	f.maintenanceWG.Go(func() {
+		defer f.isMaintaining.Store(false)
+		err := f.compressAndExpireFiles()
 		if err == nil {
-			err = f.share()
+			err = f.enforceSizeLimit()
 		}
-		if err != nil && !errors.Is(err, errStopped) {
-			f.prune(f.cfg.Total)
+		if err != nil && !errors.Is(err, errLogClosing) {
+			f.deleteOldestFiles(f.cfg.MaxTotalBytes)
 		}
 	})
 }
 
-// packAll compresses rotated files and deletes expired ones.
-func (f *files) packAll() error {
-	old, err := f.rotated()
+func (f *fileStore) compressAndExpireFiles() error {
+	old, err := f.listRotatedFiles()
 	if err != nil {
 		return err
 	}
 	for _, o := range slices.Backward(old) { // the newest files are searched first
 		switch {
-		case time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep:
-			err = f.replace([]rotatedFile{o}, nil)
+		case time.Since(f.startedAt) >= minUptimeForExpiry && time.Since(o.modTime) > f.cfg.Retention:
+			err = f.replaceFiles([]rotatedFile{o}, nil)
 		case o.size == 0:
-		case !strings.HasSuffix(o.name, packed):
-			err = f.packNew(o)
+		case !strings.HasSuffix(o.name, compressedSuffix):
+			err = f.compressRotatedFile(o)
 		}
 		if err != nil {
 			return err
@@ -199,77 +195,77 @@ func (f *files) packAll() error {
 	return nil
 }
 
-func (f *files) packNew(o rotatedFile) error {
-	file, err := os.Open(join(f.cfg.Directory, o.name))
+func (f *fileStore) compressRotatedFile(o rotatedFile) error {
+	file, err := os.Open(joinPath(f.cfg.Directory, o.name))
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	return f.replace([]rotatedFile{o}, file)
+	return f.replaceFiles([]rotatedFile{o}, file)
 }
 
-// reportUnsupported logs an error for each packed file without a valid summary. Such a file must not keep the node from starting.
-func (f *files) reportUnsupported(logger *slog.Logger) {
-	old, _ := f.rotated() // Open has just made the same call successfully
-	for _, o := range f.summarized(old) {
-		if strings.HasSuffix(o.name, packed) && o.summary == nil {
+// logUnsupportedFiles logs an error for each compressed file without a valid summary. Such a file must not keep the node from starting.
+func (f *fileStore) logUnsupportedFiles(logger *slog.Logger) {
+	old, _ := f.listRotatedFiles() // Open has just made the same call successfully
+	for _, o := range f.loadSummaries(old) {
+		if strings.HasSuffix(o.name, compressedSuffix) && o.fileSummary == nil {
 			logger.Error("audit file is corrupt or in an unsupported format; move it elsewhere, as it slows searches and bypasses the size limit",
-				"file", join(f.cfg.Directory, o.name))
+				"file", joinPath(f.cfg.Directory, o.name))
 		}
 	}
 }
 
-// prune deletes the oldest files until the total size is within limit.
-func (f *files) prune(limit uint64) {
-	old, err := f.rotated()
+// deleteOldestFiles deletes the oldest files until the total size is within limit.
+func (f *fileStore) deleteOldestFiles(limit uint64) {
+	old, err := f.listRotatedFiles()
 	if err != nil {
 		return
 	}
-	total := f.cfg.fileSize() // reserve space for the active file
+	total := f.cfg.rotationBytes() // reserve space for the active file
 	for _, o := range slices.Backward(old) {
 		total += uint64(o.size)
 		if total > limit {
-			_ = f.replace([]rotatedFile{o}, nil) // the next call tries again
+			_ = f.replaceFiles([]rotatedFile{o}, nil) // the next call tries again
 		}
 	}
 }
 
-// read returns the contents of a rotated file, up to any corruption. It only fails on I/O errors, in
+// readRotatedFile returns the contents of a rotated file, up to any corruption. It only fails on I/O errors, in
 // which case the file may still be intact.
-func (f *files) read(o rotatedFile) ([]byte, error) {
-	file, err := os.Open(join(f.cfg.Directory, o.name))
+func (f *fileStore) readRotatedFile(o rotatedFile) ([]byte, error) {
+	file, err := os.Open(joinPath(f.cfg.Directory, o.name))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	text, err := io.ReadAll(unpacked(o.name, file))
+	text, err := io.ReadAll(newDecompressingReader(o.name, file))
 	if errors.As(err, new(*fs.PathError)) {
 		return nil, err
 	}
 	return text, nil
 }
 
-// replace replaces adjacent files with a single packed file containing lines. If lines is nil, it just
+// replaceFiles replaces adjacent files with a single compressed file containing lines. If lines is nil, it just
 // deletes them.
-func (f *files) replace(old []rotatedFile, lines io.Reader) error {
+func (f *fileStore) replaceFiles(old []rotatedFile, lines io.Reader) error {
 	from, to := old[0], old[len(old)-1]
-	name := fmt.Sprintf("audit.%06d.log", to.last)
-	if from.first < to.last {
-		name = fmt.Sprintf("audit.%06d-%06d.log", from.first, to.last)
+	name := fmt.Sprintf("audit.%06d.log", to.lastSequence)
+	if from.firstSequence < to.lastSequence {
+		name = fmt.Sprintf("audit.%06d-%06d.log", from.firstSequence, to.lastSequence)
 	}
-	name += packed
-	half := join(f.cfg.Directory, name+".tmp")
-	defer os.Remove(half) // no-op after a successful rename
+	name += compressedSuffix
+	tempFile := joinPath(f.cfg.Directory, name+".tmp")
+	defer os.Remove(tempFile) // no-op after a successful rename
 	if lines != nil {
-		if err := f.pack(half, lines); err != nil {
+		if err := f.writeCompressedFile(tempFile, lines); err != nil {
 			return err
 		}
-		_ = os.Chtimes(half, to.at, to.at) // retention is measured from the last record
+		_ = os.Chtimes(tempFile, to.modTime, to.modTime) // retention is measured from the last record
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if lines != nil {
-		if err := os.Rename(half, join(f.cfg.Directory, name)); err != nil {
+		if err := os.Rename(tempFile, joinPath(f.cfg.Directory, name)); err != nil {
 			return err
 		}
 	}
@@ -277,7 +273,7 @@ func (f *files) replace(old []rotatedFile, lines io.Reader) error {
 		if o.name == name && lines != nil {
 			continue
 		}
-		if err := os.Remove(join(f.cfg.Directory, o.name)); err != nil {
+		if err := os.Remove(joinPath(f.cfg.Directory, o.name)); err != nil {
 			return err
 		}
 	}

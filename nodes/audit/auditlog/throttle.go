@@ -7,34 +7,34 @@ import (
 )
 
 const (
-	// timeSlice is how long compression runs between pauses, and thus how long it can delay a request.
-	timeSlice = 500 * time.Microsecond
-	// yieldBytes is the number of bytes processed between clock reads.
-	yieldBytes = 16 << 10
+	// compressionTimeSlice is how long compression runs between pauses, and thus how long it can delay a request.
+	compressionTimeSlice = 500 * time.Microsecond
+	// bytesPerYieldCheck is the number of bytes processed between clock reads.
+	bytesPerYieldCheck = 16 << 10
 )
 
-// throttle adapts a ratelimit.Throttle to work that is measured in bytes, and that stops when the log is closed.
-type throttle struct {
+// byteThrottle adapts a ratelimit.Throttle to work that is measured in bytes, and that stops when the log is closed.
+type byteThrottle struct {
 	ratelimit.Throttle
-	bytes int
-	// err is the first error from files.sleep. Once it is set, the throttle stops pausing.
-	err error
+	bytesSinceYield int
+	// sleepErr is the first error from fileStore.throttleSleep. Once it is set, the throttle stops pausing.
+	sleepErr error
 }
 
-func (f *files) newThrottle() *throttle {
-	t := &throttle{Throttle: ratelimit.Throttle{TimeSlice: timeSlice, MaxPause: 40 * timeSlice, Now: time.Now}}
-	t.Sleep = func(d time.Duration) { t.err = f.sleep(d) }
+func (f *fileStore) newThrottle() *byteThrottle {
+	t := &byteThrottle{Throttle: ratelimit.Throttle{TimeSlice: compressionTimeSlice, MaxPause: 40 * compressionTimeSlice, Now: time.Now}}
+	t.Sleep = func(d time.Duration) { t.sleepErr = f.throttleSleep(d) }
 	return t
 }
 
-// processed records progress and pauses if the time slice is used up. A nil throttle never pauses.
-func (t *throttle) processed(text []byte) {
+// recordProgress records progress and pauses if the time slice is used up. A nil throttle never pauses.
+func (t *byteThrottle) recordProgress(text []byte) {
 	if t == nil {
 		return
 	}
-	t.bytes += len(text)
-	if t.bytes >= yieldBytes && t.err == nil {
-		t.bytes = 0
+	t.bytesSinceYield += len(text)
+	if t.bytesSinceYield >= bytesPerYieldCheck && t.sleepErr == nil {
+		t.bytesSinceYield = 0
 		t.Yield()
 	}
 }

@@ -8,23 +8,23 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestPackingPausesUntilTheLogIsClosed(t *testing.T) {
+func TestCompressionThrottleStopsOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var pauses []time.Duration
-		f := &files{sleep: func(d time.Duration) error {
+		f := &fileStore{throttleSleep: func(d time.Duration) error {
 			pauses = append(pauses, d)
 			if len(pauses) == 3 {
-				return errStopped
+				return errLogClosing
 			}
 			time.Sleep(d)
 			return nil
 		}}
-		work := f.newThrottle()
+		throttle := f.newThrottle()
 		for range 100 {
-			time.Sleep(timeSlice / 5)
-			work.processed(make([]byte, yieldBytes))
+			time.Sleep(compressionTimeSlice / 5)
+			throttle.recordProgress(make([]byte, bytesPerYieldCheck))
 		}
-		assert.Equal(t, []time.Duration{2 * timeSlice, 2 * timeSlice, 2 * timeSlice}, pauses)
-		assert.ErrorIs(t, work.err, errStopped)
+		assert.Equal(t, []time.Duration{2 * compressionTimeSlice, 2 * compressionTimeSlice, 2 * compressionTimeSlice}, pauses)
+		assert.ErrorIs(t, throttle.sleepErr, errLogClosing)
 	})
 }

@@ -17,51 +17,50 @@ import (
 	"lockstep/nodes/group/recovery"
 )
 
-// Contents is the state in a stopped node's data directory.
-type Contents struct {
+// DirectoryState is the state in a stopped node's data directory.
+type DirectoryState struct {
 	recovery.SavedState
 	Identity disk.Identity
-	// End describes the end of the log. The last entries may be uncommitted.
-	End raftwire.FinalState
+	// LogEnd describes the end of the log. The last entries may be uncommitted.
+	LogEnd raftwire.FinalState
 }
 
 // Read loads the newest snapshot and all log entries from a stopped node's data directory. It returns
 // disk.ErrLocked if the node is running, and an error wrapping fs.ErrNotExist if the directory is uninitialized.
-func Read(directory string, logger *slog.Logger) (Contents, error) {
-	if err := disk.Undo(directory); err != nil {
-		return Contents{}, err
+func Read(directory string, logger *slog.Logger) (DirectoryState, error) {
+	if err := disk.RollBackReplace(directory); err != nil {
+		return DirectoryState{}, err
 	}
 	identity, err := disk.ReadIdentity(directory)
 	if err != nil {
-		return Contents{}, err
+		return DirectoryState{}, err
 	}
-	written, err := times(directory)
+	modTimes, err := readModTimes(directory)
 	if err != nil {
-		return Contents{}, err
+		return DirectoryState{}, err
 	}
 	cfg := disk.DefaultConfig()
 	cfg.Directory = directory
 	cfg.Identity = identity
-	cfg.MinFree = 0
+	cfg.MinFreeBytes = 0
 	d, err := disk.Open(cfg, logger)
 	if err != nil {
-		return Contents{}, err
+		return DirectoryState{}, err
 	}
-	state, end, err := recovery.ReadSavedState(d.Stores(), engine.DefaultLimits(), logger)
-	if err := errors.Join(err, d.Close(), disk.GiveToOwner(directory), setTimes(written)); err != nil {
-		return Contents{}, fmt.Errorf("%s: %w", directory, err)
+	state, end, err := recovery.ReadSavedState(d.RaftStores(), engine.DefaultLimits(), logger)
+	if err := errors.Join(err, d.Close(), disk.ChownToDirOwner(directory), restoreModTimes(modTimes)); err != nil {
+		return DirectoryState{}, fmt.Errorf("%s: %w", directory, err)
 	}
-	for _, at := range written {
-		if at.After(state.SavedAt) {
-			state.SavedAt = at
+	for _, modTime := range modTimes {
+		if modTime.After(state.SavedAt) {
+			state.SavedAt = modTime
 		}
 	}
-	return Contents{SavedState: state, Identity: identity, End: end}, nil
+	return DirectoryState{SavedState: state, Identity: identity, LogEnd: end}, nil
 }
 
-// times returns the modification time of each file in the directory.
-func times(directory string) (map[string]time.Time, error) {
-	written := map[string]time.Time{}
+func readModTimes(directory string) (map[string]time.Time, error) {
+	modTimes := map[string]time.Time{}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -71,20 +70,20 @@ func times(directory string) (map[string]time.Time, error) {
 			return nil
 		}
 		if err == nil {
-			written[path] = info.ModTime()
+			modTimes[path] = info.ModTime()
 		}
 		return err
 	})
-	return written, err
+	return modTimes, err
 }
 
-// setTimes restores the modification times changed by opening the log, so that they still show when
+// restoreModTimes restores the modification times changed by opening the log, so that they still show when
 // the node last wrote.
-func setTimes(written map[string]time.Time) error {
-	for path, at := range written {
+func restoreModTimes(modTimes map[string]time.Time) error {
+	for path, modTime := range modTimes {
 		info, err := os.Stat(path)
-		if err == nil && !info.ModTime().Equal(at) {
-			err = os.Chtimes(path, time.Time{}, at)
+		if err == nil && !info.ModTime().Equal(modTime) {
+			err = os.Chtimes(path, time.Time{}, modTime)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -115,7 +114,7 @@ func Create(directory string, s recovery.SavedState, cfg recovery.Config, logger
 	if err := CheckUnused(directory, logger); err != nil {
 		return begun, err
 	}
-	to, err := target(directory, s, cfg)
+	to, err := newEpochDiskConfig(directory, s, cfg)
 	if err != nil {
 		return begun, err
 	}
@@ -130,14 +129,14 @@ func Create(directory string, s recovery.SavedState, cfg recovery.Config, logger
 	return begun, err
 }
 
-// Renew starts a new epoch from the existing state in a stopped node's data directory. It moves the
+// StartEpochInPlace starts a new epoch from the existing state in a stopped node's data directory. It moves the
 // old contents to a subdirectory and returns its path.
-func Renew(directory string, cfg recovery.Config, logger *slog.Logger) (begun recovery.EpochInfo, old string, err error) {
+func StartEpochInPlace(directory string, cfg recovery.Config, logger *slog.Logger) (begun recovery.EpochInfo, old string, err error) {
 	have, err := Read(directory, logger)
 	if err != nil {
 		return recovery.EpochInfo{}, "", err
 	}
-	to, err := target(directory, have.SavedState, cfg)
+	to, err := newEpochDiskConfig(directory, have.SavedState, cfg)
 	if err != nil {
 		return recovery.EpochInfo{}, "", err
 	}
@@ -148,10 +147,9 @@ func Renew(directory string, cfg recovery.Config, logger *slog.Logger) (begun re
 	return begun, old, err
 }
 
-// target returns the configuration of the new directory.
-func target(directory string, s recovery.SavedState, cfg recovery.Config) (disk.Config, error) {
-	number, err := recovery.NextEpoch(s, cfg.Now, cfg.KnownIssuedToken)
+func newEpochDiskConfig(directory string, s recovery.SavedState, cfg recovery.Config) (disk.Config, error) {
+	epoch, err := recovery.NextEpoch(s, cfg.Now, cfg.KnownIssuedToken)
 	to := disk.DefaultConfig()
-	to.Directory, to.Identity = directory, disk.Identity{Cluster: cfg.Cluster, Node: cfg.Node, Epoch: number}
+	to.Directory, to.Identity = directory, disk.Identity{Cluster: cfg.Cluster, Node: cfg.Node, Epoch: epoch}
 	return to, err
 }

@@ -2,5 +2,5 @@ package stores
 
 import "errors"
 
-// ErrDamaged is returned by Open and the snapshot store when a file is corrupt.
-var ErrDamaged = errors.New("disk: corrupt data")
+// ErrCorrupt is returned by Open and the snapshot store when a file is corrupt.
+var ErrCorrupt = errors.New("disk: corrupt data")

@@ -11,53 +11,53 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// resync flushes log writes that the previous process may not have synced.
+// resyncLogTail flushes log writes that the previous process may not have synced.
 //
 // A process that is killed between a write and its sync leaves entries that the next process reads.
 // Raft would acknowledge them, since it only checks that they are in the log, and a power failure
 // would then lose them. A later sync does not help if an earlier one failed, because Linux marks
-// the bytes as clean after the failure and does not write them again. resync therefore writes them
+// the bytes as clean after the failure and does not write them again. They are therefore written
 // once more.
 //
 // Only the last segment can contain such bytes, because a segment is recorded as full only after it
 // was synced. If raft-wal created a file and was killed, the file's name may not be durable either.
-func resync(meta types.MetaStore, files Files, logs string) error {
-	state, err := meta.Load(logs)
+func resyncLogTail(meta types.MetaStore, files Files, logDir string) error {
+	state, err := meta.Load(logDir)
 	if err != nil {
 		return err
 	}
 	if len(state.Segments) > 0 {
 		tail := state.Segments[len(state.Segments)-1]
-		err := rewrite(files, logs, segment.FileName(tail))
+		err := rewriteAndSync(files, logDir, segment.FileName(tail))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("failed to sync the last segment: %w", err)
 		}
 	}
-	if err := files.SyncDir(logs); err != nil {
+	if err := files.SyncDir(logDir); err != nil {
 		return fmt.Errorf("failed to sync the directory: %w", err)
 	}
 	return nil
 }
 
-// rewrite rewrites a file in place and syncs it, skipping regions that were never written.
-func rewrite(files Files, dir, name string) (err error) {
+// rewriteAndSync rewrites a file in place and syncs it, skipping regions that were never written.
+func rewriteAndSync(files Files, dir, name string) (err error) {
 	f, err := files.OpenWriter(dir, name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	piece := make([]byte, resyncChunk)
-	for at := int64(0); ; at += resyncChunk {
-		n, err := f.ReadAt(piece, at)
+	chunk := make([]byte, resyncChunkSize)
+	for offset := int64(0); ; offset += resyncChunkSize {
+		n, err := f.ReadAt(chunk, offset)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if slices.ContainsFunc(piece[:n], func(b byte) bool { return b != 0 }) {
-			if _, err := f.WriteAt(piece[:n], at); err != nil {
+		if slices.ContainsFunc(chunk[:n], func(b byte) bool { return b != 0 }) {
+			if _, err := f.WriteAt(chunk[:n], offset); err != nil {
 				return err
 			}
 		}
-		if n < len(piece) {
+		if n < len(chunk) {
 			return f.Sync()
 		}
 	}

@@ -15,17 +15,17 @@ import (
 // have no index, which raft-wal 0.4.0 cannot read.
 type segmentFiler struct {
 	types.SegmentFiler
-	rotation *rotation
+	rotation *rotationTracker
 }
 
 // Create creates a segment.
 func (f segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.Create(info)
-	f.rotation.over()
+	f.rotation.markFinished()
 	if err != nil {
 		return nil, err
 	}
-	return fullWriter{w, f.rotation}, nil
+	return sealDetectingWriter{w, f.rotation}, nil
 }
 
 // RecoverTail opens the segment that the log was appending to.
@@ -34,7 +34,7 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 	if err != nil {
 		return nil, err
 	}
-	return fullWriter{w, f.rotation}, nil
+	return sealDetectingWriter{w, f.rotation}, nil
 }
 
 // Open opens a sealed segment. When the tail of the log is truncated, raft-wal seals the segment without writing
@@ -47,11 +47,11 @@ func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	return f.RecoverTail(info)
 }
 
-// finishSeal marks the last segment as sealed if the process crashed between filling it and updating
+// finishInterruptedSeal marks the last segment as sealed if the process crashed between filling it and updating
 // the metadata. Without this, raft-wal would reject all future appends. The index in the file may be
 // torn, so it is ignored and segmentFiler.Open rebuilds it.
-func finishSeal(meta types.MetaStore, files types.SegmentFiler, logs string, clock clockwork.Clock) error {
-	state, err := meta.Load(logs)
+func finishInterruptedSeal(meta types.MetaStore, files types.SegmentFiler, logDir string, clock clockwork.Clock) error {
+	state, err := meta.Load(logDir)
 	if err != nil || len(state.Segments) == 0 {
 		return err
 	}
@@ -59,7 +59,7 @@ func finishSeal(meta types.MetaStore, files types.SegmentFiler, logs string, clo
 	if !tail.SealTime.IsZero() {
 		return nil
 	}
-	sealed, last, err := lookAtTail(files, *tail)
+	sealed, last, err := inspectTailSegment(files, *tail)
 	if err != nil || !sealed {
 		return err
 	}
@@ -84,8 +84,8 @@ func finishSeal(meta types.MetaStore, files types.SegmentFiler, logs string, clo
 	return nil
 }
 
-// lookAtTail reports whether the last segment is full, and returns the index of its last entry.
-func lookAtTail(files types.SegmentFiler, info types.SegmentInfo) (sealed bool, last uint64, err error) {
+// inspectTailSegment reports whether the last segment is full, and returns the index of its last entry.
+func inspectTailSegment(files types.SegmentFiler, info types.SegmentInfo) (sealed bool, last uint64, err error) {
 	w, err := files.RecoverTail(info)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, 0, nil // raft-wal will create the missing file

@@ -22,11 +22,11 @@ import (
 //
 // Integers are big endian. The checksum covers everything before it. A truncated file has no footer.
 const (
-	snapshotMagic  = "LKSNAP01"
-	snapshotFooter = 8 + 4 + 4 + len(snapshotMagic)
+	snapshotMagic      = "LKSNAP01"
+	snapshotFooterSize = 8 + 4 + 4 + len(snapshotMagic)
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var crc32cTable = crc32.MakeTable(crc32.Castagnoli)
 
 // writeFooter writes the description and the footer. sum returns the checksum of everything written so
 // far.
@@ -48,15 +48,15 @@ func writeFooter(w io.Writer, meta raft.SnapshotMeta, sum func() (uint32, error)
 	return err
 }
 
-// openFile is a snapshot file that is open for reading.
-type openFile struct {
+// snapshotFile is a snapshot file that is open for reading.
+type snapshotFile struct {
 	*io.SectionReader
 	io.Closer
 	// path appears in error messages.
 	path string
 }
 
-func (s *snapshotStore) openFile(name string) (*openFile, error) {
+func (s *snapshotStore) openFile(name string) (*snapshotFile, error) {
 	size, err := s.files.Size(s.dir, name)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
@@ -65,52 +65,52 @@ func (s *snapshotStore) openFile(name string) (*openFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	return &openFile{io.NewSectionReader(f, 0, size), f, path.Join(s.dir, name)}, nil
+	return &snapshotFile{io.NewSectionReader(f, 0, size), f, path.Join(s.dir, name)}, nil
 }
 
-// meta reads the snapshot metadata. It validates the file structure but not the checksum; see verify.
-func (f *openFile) meta() (*raft.SnapshotMeta, error) {
-	damaged := func(format string, args ...any) (*raft.SnapshotMeta, error) {
-		return nil, fmt.Errorf("%w: snapshot %s: %s", ErrDamaged, f.path, fmt.Sprintf(format, args...))
+// readMeta validates the file structure but not the checksum; see verifyChecksum.
+func (f *snapshotFile) readMeta() (*raft.SnapshotMeta, error) {
+	corrupt := func(format string, args ...any) (*raft.SnapshotMeta, error) {
+		return nil, fmt.Errorf("%w: snapshot %s: %s", ErrCorrupt, f.path, fmt.Sprintf(format, args...))
 	}
 	size := f.Size()
-	if size < int64(len(snapshotMagic)+snapshotFooter) {
-		return damaged("too short (%d bytes)", size)
+	if size < int64(len(snapshotMagic)+snapshotFooterSize) {
+		return corrupt("too short (%d bytes)", size)
 	}
-	foot := make([]byte, snapshotFooter)
-	if _, err := f.ReadAt(foot, size-int64(snapshotFooter)); err != nil {
+	footer := make([]byte, snapshotFooterSize)
+	if _, err := f.ReadAt(footer, size-int64(snapshotFooterSize)); err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	if string(foot[16:]) != snapshotMagic {
-		return damaged("the footer is missing")
+	if string(footer[16:]) != snapshotMagic {
+		return corrupt("the footer is missing")
 	}
-	data, described := binary.BigEndian.Uint64(foot), int64(binary.BigEndian.Uint32(foot[8:]))
-	if described > maxSnapshotMeta || data > uint64(size) ||
-		int64(len(snapshotMagic))+int64(data)+described+int64(snapshotFooter) != size {
-		return damaged("section lengths do not match the file size")
+	dataLen, metaLen := binary.BigEndian.Uint64(footer), int64(binary.BigEndian.Uint32(footer[8:]))
+	if metaLen > maxSnapshotMetaBytes || dataLen > uint64(size) ||
+		int64(len(snapshotMagic))+int64(dataLen)+metaLen+int64(snapshotFooterSize) != size {
+		return corrupt("section lengths do not match the file size")
 	}
-	description := make([]byte, described)
-	if _, err := f.ReadAt(description, int64(len(snapshotMagic))+int64(data)); err != nil {
+	description := make([]byte, metaLen)
+	if _, err := f.ReadAt(description, int64(len(snapshotMagic))+int64(dataLen)); err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
 	meta := new(raft.SnapshotMeta)
 	if err := json.NewDecoder(bytes.NewReader(description)).Decode(meta); err != nil {
-		return damaged("invalid metadata: %v", err)
+		return corrupt("invalid metadata: %v", err)
 	}
-	if meta.Size != int64(data) {
-		return damaged("expected %d bytes of data, found %d", meta.Size, data)
+	if meta.Size != int64(dataLen) {
+		return corrupt("expected %d bytes of data, found %d", meta.Size, dataLen)
 	}
 	return meta, nil
 }
 
-// verify reads the whole snapshot and compares its checksum.
-func (f *openFile) verify() error {
+// verifyChecksum reads the whole snapshot and compares its checksum.
+func (f *snapshotFile) verifyChecksum() error {
 	covered := f.Size() - int64(4+len(snapshotMagic))
 	if covered < 0 {
-		return fmt.Errorf("%w: snapshot %s: too short (%d bytes)", ErrDamaged, f.path, f.Size())
+		return fmt.Errorf("%w: snapshot %s: too short (%d bytes)", ErrCorrupt, f.path, f.Size())
 	}
-	from := bufio.NewReaderSize(io.NewSectionReader(f, 0, f.Size()), writeBuffer)
-	sum := crc32.New(castagnoli)
+	from := bufio.NewReaderSize(io.NewSectionReader(f, 0, f.Size()), snapshotBufferSize)
+	sum := crc32.New(crc32cTable)
 	if _, err := io.CopyN(sum, from, covered); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
@@ -120,7 +120,7 @@ func (f *openFile) verify() error {
 	}
 	if want := binary.BigEndian.Uint32(stored); want != sum.Sum32() {
 		return fmt.Errorf("%w: snapshot %s: checksum %08x, stored %08x: %s",
-			ErrDamaged, f.path, sum.Sum32(), want, raftwire.ReplaceDiskAdvice("NODE"))
+			ErrCorrupt, f.path, sum.Sum32(), want, raftwire.ReplaceDiskAdvice("NODE"))
 	}
 	return nil
 }

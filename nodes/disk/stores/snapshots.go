@@ -36,14 +36,13 @@ type snapshotStore struct {
 	dir    string
 	logger *slog.Logger
 	// mu is held while the set of files changes.
-	mu sync.Mutex
-	// begun is a counter used to name temporary files.
-	begun uint64
+	mu              sync.Mutex
+	tempFileCounter uint64
 }
 
-// openSnapshots deletes unfinished snapshots and verifies the newest one. It syncs the directory first, because
+// openSnapshotStore deletes unfinished snapshots and verifies the newest one. It syncs the directory first, because
 // the log may already have been truncated for a snapshot whose rename is not yet durable.
-func openSnapshots(files Files, dir string, logger *slog.Logger) (*snapshotStore, error) {
+func openSnapshotStore(files Files, dir string, logger *slog.Logger) (*snapshotStore, error) {
 	s := &snapshotStore{files: files, dir: dir, logger: logger}
 	if err := files.SyncDir(dir); err != nil {
 		return nil, fmt.Errorf("disk: failed to sync %s: %w", dir, err)
@@ -70,7 +69,7 @@ func openSnapshots(files Files, dir string, logger *slog.Logger) (*snapshotStore
 		if err != nil {
 			return nil, err
 		}
-		if err := errors.Join(f.verify(), f.Close()); err != nil {
+		if err := errors.Join(f.verifyChecksum(), f.Close()); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +95,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 			return nil, err
 		}
 		if meta.ID+SnapshotSuffix != name {
-			return nil, fmt.Errorf("%w: %s has the wrong snapshot ID %s", ErrDamaged, path.Join(s.dir, name), meta.ID)
+			return nil, fmt.Errorf("%w: %s has the wrong snapshot ID %s", ErrCorrupt, path.Join(s.dir, name), meta.ID)
 		}
 		kept = append(kept, meta)
 	}
@@ -112,7 +111,7 @@ func (s *snapshotStore) readMeta(name string) (*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return f.meta()
+	return f.readMeta()
 }
 
 // Open verifies the whole snapshot, then opens it.
@@ -124,19 +123,19 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	err = f.verify()
+	err = f.verifyChecksum()
 	var meta *raft.SnapshotMeta
 	if err == nil {
-		meta, err = f.meta()
+		meta, err = f.readMeta()
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
 	data := io.NewSectionReader(f, int64(len(snapshotMagic)), meta.Size)
-	return meta, &snapshotSource{Reader: bufio.NewReaderSize(data, writeBuffer), Closer: f}, nil
+	return meta, &snapshotReader{Reader: bufio.NewReaderSize(data, snapshotBufferSize), Closer: f}, nil
 }
 
-type snapshotSource struct {
+type snapshotReader struct {
 	io.Reader
 	io.Closer
 }
@@ -150,28 +149,27 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 		Configuration: configuration, ConfigurationIndex: configurationIndex,
 	}
 	s.mu.Lock()
-	s.begun++
-	name := fmt.Sprintf("%s-%d%s", meta.ID, s.begun, temporarySuffix)
+	s.tempFileCounter++
+	name := fmt.Sprintf("%s-%d%s", meta.ID, s.tempFileCounter, temporarySuffix)
 	s.mu.Unlock()
 	f, err := s.files.Create(s.dir, name, 0 /* no preallocation */)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	sink := &snapshotSink{store: s, meta: meta, name: name, f: f, sum: crc32.New(castagnoli)}
-	sink.to = bufio.NewWriterSize(io.MultiWriter(io.NewOffsetWriter(f, 0), sink.sum), writeBuffer)
-	if _, err := sink.to.WriteString(snapshotMagic); err != nil {
+	sink := &snapshotSink{store: s, meta: meta, tempName: name, file: f, checksum: crc32.New(crc32cTable)}
+	sink.writer = bufio.NewWriterSize(io.MultiWriter(io.NewOffsetWriter(f, 0), sink.checksum), snapshotBufferSize)
+	if _, err := sink.writer.WriteString(snapshotMagic); err != nil {
 		return nil, errors.Join(fmt.Errorf("disk: %w", err), sink.Cancel())
 	}
 	return sink, nil
 }
 
-// reap deletes old snapshots, retaining the number given by KeptSnapshots.
-func (s *snapshotStore) reap() error {
+func (s *snapshotStore) deleteOldSnapshots() error {
 	kept, err := s.List()
 	if err != nil {
 		return err
 	}
-	for _, old := range kept[min(KeptSnapshots, len(kept)):] {
+	for _, old := range kept[min(RetainedSnapshots, len(kept)):] {
 		if err := s.files.Delete(s.dir, old.ID+SnapshotSuffix); err != nil {
 			return fmt.Errorf("disk: %w", err)
 		}

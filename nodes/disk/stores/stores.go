@@ -18,9 +18,9 @@ type Config struct {
 	// LogDir and SnapshotDir are two existing directories in Files.
 	LogDir, SnapshotDir string
 	Files               Files
-	// Meta stores the term, the vote and the list of the log's segments. The caller closes it,
+	// MetaStore stores the term, the vote and the list of the log's segments. The caller closes it,
 	// after Close or after a failed Open.
-	Meta types.MetaStore
+	MetaStore types.MetaStore
 	// SegmentSize is the size of a log segment in bytes. Segments are preallocated.
 	SegmentSize int
 	// Clock is used for segment timestamps and log rate limiting.
@@ -30,16 +30,16 @@ type Config struct {
 
 // Stores holds a node's open stores.
 type Stores struct {
-	log       *log
+	log       *walStore
 	snapshots *snapshotStore
 }
 
 // Open syncs any writes left by a previous process, verifies the newest snapshot and opens the log.
-// Errors either wrap ErrDamaged or come from Files.
+// Errors either wrap ErrCorrupt or come from Files.
 func Open(cfg Config) (*Stores, error) {
 	s := new(Stores)
 	var err error
-	s.snapshots, err = openSnapshots(cfg.Files, cfg.SnapshotDir, cfg.Logger)
+	s.snapshots, err = openSnapshotStore(cfg.Files, cfg.SnapshotDir, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -50,24 +50,24 @@ func Open(cfg Config) (*Stores, error) {
 	return s, nil
 }
 
-// Stores returns the stores for raftwire.Open.
-func (s *Stores) Stores() raftwire.Stores {
+// RaftStores returns the stores for raftwire.Open.
+func (s *Stores) RaftStores() raftwire.Stores {
 	return raftwire.Stores{Log: s.log, Stable: s.log, Snapshots: s.snapshots}
 }
 
 // Close closes the log. Raft must have been shut down.
 func (s *Stores) Close() error { return s.log.Close() }
 
-func openLog(cfg Config) (*log, error) {
-	files := &segments{VFS: cfg.Files}
-	turn := new(rotation)
-	filer := segmentFiler{segment.NewFiler(cfg.LogDir, files), turn}
-	meta := rotatedMeta{cfg.Meta, turn}
-	if err := resync(meta, cfg.Files, cfg.LogDir); err != nil {
-		return nil, openError(cfg.LogDir, err)
+func openLog(cfg Config) (*walStore, error) {
+	files := &errorRecordingVFS{VFS: cfg.Files}
+	tracker := new(rotationTracker)
+	filer := segmentFiler{segment.NewFiler(cfg.LogDir, files), tracker}
+	meta := rotationAwareMetaStore{cfg.MetaStore, tracker}
+	if err := resyncLogTail(meta, cfg.Files, cfg.LogDir); err != nil {
+		return nil, wrapOpenError(cfg.LogDir, err)
 	}
-	if err := finishSeal(meta, filer, cfg.LogDir, cfg.Clock); err != nil {
-		return nil, openError(cfg.LogDir, err)
+	if err := finishInterruptedSeal(meta, filer, cfg.LogDir, cfg.Clock); err != nil {
+		return nil, wrapOpenError(cfg.LogDir, err)
 	}
 	w, err := wal.Open(cfg.LogDir,
 		wal.WithSegmentSize(cfg.SegmentSize),
@@ -75,14 +75,14 @@ func openLog(cfg Config) (*log, error) {
 		wal.WithMetaStore(meta),
 		wal.WithLogger(raftwire.NewLogger(cfg.Logger, cfg.Clock)))
 	if err != nil {
-		return nil, openError(cfg.LogDir, err)
+		return nil, wrapOpenError(cfg.LogDir, err)
 	}
-	return &log{WAL: w, segments: files, rotation: turn}, nil
+	return &walStore{WAL: w, segmentVFS: files, rotation: tracker}, nil
 }
 
-func openError(path string, err error) error {
+func wrapOpenError(path string, err error) error {
 	if errors.Is(err, wal.ErrCorrupt) {
-		return fmt.Errorf("%w: the log in %s: %w", ErrDamaged, path, err)
+		return fmt.Errorf("%w: the log in %s: %w", ErrCorrupt, path, err)
 	}
 	return fmt.Errorf("disk: failed to open the log in %s: %w", path, err)
 }

@@ -21,7 +21,7 @@ import (
 // Config limits the queue and the size of an entry.
 type Config struct {
 	// MaxQueued is the maximum number of queued commands per principal. The total limit is twice that,
-	// shared as described in fairshare.Fits.
+	// shared as described in fairshare.CanAllocate.
 	MaxQueued int
 	// MaxBatchCommands is the maximum number of client commands in an entry, at most engine.MaxBatchCommands.
 	MaxBatchCommands int
@@ -186,7 +186,7 @@ func (p *Proposer) Submit(ctx context.Context, from Caller, command engine.Comma
 		p.mu.Unlock()
 		return ErrNotProposed
 	}
-	if !fairshare.FitsOperator(int64(p.queuedByPrincipal[w.Principal]), 1, int64(len(p.queue)),
+	if !fairshare.CanAllocateWithReserve(int64(p.queuedByPrincipal[w.Principal]), 1, int64(len(p.queue)),
 		int64(p.cfg.MaxQueued), func() bool { return p.leader.IsOperator(w.Principal) }) {
 		p.mu.Unlock()
 		testprobe.Reached(testprobe.ProposeQueueFull)
@@ -456,5 +456,5 @@ func (p *Proposer) MeasureCapacity(r capacity.Report) {
 	for principal, n := range p.queuedByPrincipal {
 		top = top.Max(capacity.Principal(principal, int64(n)))
 	}
-	fairshare.Observe(r, capacity.Commands, top, int64(len(p.queue)), int64(p.cfg.MaxQueued))
+	fairshare.ReportUsage(r, capacity.Commands, top, int64(len(p.queue)), int64(p.cfg.MaxQueued))
 }

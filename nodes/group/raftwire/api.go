@@ -52,11 +52,11 @@ type Stores struct {
 
 // Peers opens and accepts streams between nodes. *peers.Manager implements it.
 type Peers interface {
-	Open(
+	OpenStream(
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
-	) (*peers.Outbound, error)
-	Await(ctx context.Context, node string) error
-	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
+	) (*peers.OutboundStream, error)
+	AwaitConnected(ctx context.Context, node string) error
+	RegisterHandler(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.StreamHandler)
 }
 
 var _ Peers = (*peers.Manager)(nil)

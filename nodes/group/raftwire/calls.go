@@ -45,7 +45,7 @@ type streamPool struct {
 }
 
 type callStream struct {
-	outbound *peers.Outbound
+	outbound *peers.OutboundStream
 	frameBuf []byte
 }
 
@@ -77,7 +77,7 @@ func (p *streamPool) roundTrip(s *callStream, c callSpec, encode func([]byte) []
 		p.transport.dispatcher.electionTimer.extendForPendingVote()
 		reply, err = readFrame(s.outbound, p.transport.deadlineAfter(c.timeout))
 	}
-	if err == nil && peers.IsPadding(reply) {
+	if err == nil && peers.IsPaddingFrame(reply) {
 		reply, err = s.outbound.Read()
 	}
 	if err != nil {
@@ -87,7 +87,7 @@ func (p *streamPool) roundTrip(s *callStream, c callSpec, encode func([]byte) []
 }
 
 func prependPadding(frame []byte) []byte {
-	return append(transport.AppendFrame(nil, peers.Padding()), frame...)
+	return append(transport.AppendFrame(nil, peers.PaddingFrame()), frame...)
 }
 
 func writeFrame(stream transport.Stream, frame []byte, deadline time.Time) error {
@@ -101,7 +101,7 @@ func writeFrame(stream transport.Stream, frame []byte, deadline time.Time) error
 	return err
 }
 
-func readFrame(out *peers.Outbound, deadline time.Time) ([]byte, error) {
+func readFrame(out *peers.OutboundStream, deadline time.Time) ([]byte, error) {
 	if err := out.Stream.SetReadDeadline(deadline); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (p *streamPool) acquireIdle(c callSpec) (*callStream, error) {
 		s := idle[len(idle)-1]
 		idle = idle[:len(idle)-1]
 		p.idleStreams[key] = idle
-		if s.outbound.Alive() {
+		if s.outbound.IsConnAlive() {
 			p.busyStreams[s] = struct{}{}
 			return s, nil
 		}

@@ -152,10 +152,10 @@ func (n *testNode) start() {
 	pcfg.Node, pcfg.Cluster, pcfg.Epoch = n.name, "c1", 1
 	m, err := peers.New(pcfg, peers.Deps{
 		Network: n.host, Clocks: clocks, Rand: rand.New(rand.NewPCG(1, uint64(len(n.name)))), Logger: log,
-		Welcome: func() *lockstepv1.Welcome { return nil },
+		NewWelcome: func() *lockstepv1.Welcome { return nil },
 	})
 	require.NoError(t, err)
-	m.Identify(peerstest.AcceptAll(n.name))
+	m.SetIdentity(peerstest.AcceptAllIdentity(n.name))
 	stores, closeStores := n.openStores()
 	halted := make(chan string, 64)
 	machine := new(recordingMachine)
@@ -404,10 +404,10 @@ func (i machineImage) WriteSnapshot(w io.Writer) error { return json.NewEncoder(
 var _ raftwire.Peers = (*peers.Manager)(nil)
 
 // sendFrames opens a raft stream from one node to another and sends frames on it.
-func (n *testNode) sendFrames(to string, purpose transport.Purpose, frames ...[]byte) *peers.Outbound {
+func (n *testNode) sendFrames(to string, purpose transport.Purpose, frames ...[]byte) *peers.OutboundStream {
 	t := n.cluster.t
 	t.Helper()
-	out, err := n.peers.Open(t.Context(), to, lockstepv1.Hello_KIND_PEER, purpose, nil)
+	out, err := n.peers.OpenStream(t.Context(), to, lockstepv1.Hello_KIND_PEER, purpose, nil)
 	require.NoError(t, err)
 	for _, frame := range frames {
 		_, err := out.Stream.Write(transport.AppendFrame(nil, frame))

@@ -95,18 +95,18 @@ func startClusterOnDisk(b *testing.B) *raftwire.Raft {
 		pcfg.Node, pcfg.Cluster, pcfg.Epoch = name, "c1", 1
 		m, err := peers.New(pcfg, peers.Deps{
 			Network: network, Clocks: testClocks(), Rand: rand.New(rand.NewPCG(1, 1)), Logger: newTestLogger(),
-			Welcome: func() *lockstepv1.Welcome { return nil },
+			NewWelcome: func() *lockstepv1.Welcome { return nil },
 		})
 		require.NoError(b, err)
-		m.Identify(peerstest.AcceptAll(name))
+		m.SetIdentity(peerstest.AcceptAllIdentity(name))
 		dcfg := disk.DefaultConfig()
-		dcfg.Directory, dcfg.Identity, dcfg.MinFree = b.TempDir(), disk.Identity{Cluster: "c1", Node: name}, 0
+		dcfg.Directory, dcfg.Identity, dcfg.MinFreeBytes = b.TempDir(), disk.Identity{Cluster: "c1", Node: name}, 0
 		d, err := disk.Open(dcfg, newTestLogger())
 		require.NoError(b, err)
 		cfg := raftwire.DefaultConfig()
 		cfg.Node, cfg.Address = name, l.Addr()
 		r, err := raftwire.Open(cfg, raftwire.Deps{
-			Peers: m, Stores: d.Stores(), StateMachine: noopMachine{}, Clocks: testClocks(), Logger: newTestLogger(),
+			Peers: m, Stores: d.RaftStores(), StateMachine: noopMachine{}, Clocks: testClocks(), Logger: newTestLogger(),
 			Halt: func(reason error) { panic(reason) },
 		})
 		require.NoError(b, err)

@@ -210,11 +210,11 @@ func (c *testCluster) useRealDisks() {
 		directory := c.t.TempDir()
 		n.openStores = func() (raftwire.Stores, func()) {
 			cfg := disk.DefaultConfig()
-			cfg.Directory, cfg.SegmentSize, cfg.MinFree = directory, 64<<10, 0
+			cfg.Directory, cfg.SegmentSize, cfg.MinFreeBytes = directory, 64<<10, 0
 			cfg.Identity = disk.Identity{Cluster: "c1", Node: n.name}
 			d, err := disk.Open(cfg, newTestLogger())
 			require.NoError(c.t, err)
-			return d.Stores(), func() { require.NoError(c.t, d.Close()) }
+			return d.RaftStores(), func() { require.NoError(c.t, d.Close()) }
 		}
 	}
 }

@@ -90,7 +90,7 @@ func (p *appendPipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool 
 	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-p.outbound.Lost(): // a restarted follower needs the commit index again
+	case <-p.outbound.ConnClosedCh(): // a restarted follower needs the commit index again
 	case <-p.failedCh:
 	case <-p.ctx.Done():
 	case <-timer.Chan():

@@ -14,9 +14,9 @@ import (
 	"lockstep/transport"
 )
 
-// newStreamHandler adapts serve to a peers.Handler. Closing the transport resets the stream and cancels the context.
-func (t *Transport) newStreamHandler(serve func(context.Context, *peers.Inbound) error) peers.Handler {
-	return func(ctx context.Context, in *peers.Inbound) {
+// newStreamHandler adapts serve to a peers.StreamHandler. Closing the transport resets the stream and cancels the context.
+func (t *Transport) newStreamHandler(serve func(context.Context, *peers.InboundStream) error) peers.StreamHandler {
+	return func(ctx context.Context, in *peers.InboundStream) {
 		defer in.Stream.Reset()
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
@@ -32,7 +32,7 @@ func (t *Transport) newStreamHandler(serve func(context.Context, *peers.Inbound)
 
 // serveRaftStream serves the requests of a stream in order. It keeps reading while Raft is busy, so that the
 // appends that arrive during one sync share the next.
-func (t *Transport) serveRaftStream(ctx context.Context, in *peers.Inbound) error {
+func (t *Transport) serveRaftStream(ctx context.Context, in *peers.InboundStream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	queue := make(chan queuedRequest, 1)
@@ -67,13 +67,13 @@ func (t *Transport) serveRaftStream(ctx context.Context, in *peers.Inbound) erro
 }
 
 // readRequests sends the stream's requests to queue until the stream fails or ctx is canceled.
-func (t *Transport) readRequests(ctx context.Context, in *peers.Inbound, queue chan queuedRequest) error {
+func (t *Transport) readRequests(ctx context.Context, in *peers.InboundStream, queue chan queuedRequest) error {
 	node := []byte(in.Hello.GetFromNode())
 	for {
-		received, err := in.Frames.Read()
-		isPadded := err == nil && peers.IsPadding(received)
+		received, err := in.FrameReader.Read()
+		isPadded := err == nil && peers.IsPaddingFrame(received)
 		if isPadded {
-			received, err = in.Frames.Read()
+			received, err = in.FrameReader.Read()
 		}
 		if err != nil {
 			return err
@@ -92,8 +92,8 @@ func (t *Transport) readRequests(ctx context.Context, in *peers.Inbound, queue c
 }
 
 // serveSnapshotStream serves one snapshot installation.
-func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.Inbound) error {
-	received, err := in.Frames.Read()
+func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.InboundStream) error {
+	received, err := in.FrameReader.Read()
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.Inbound) 
 	if err != nil {
 		return err
 	}
-	data := &snapshotReader{stream: in.Stream, frames: in.Frames, remainingBytes: request.Size, transport: t}
+	data := &snapshotReader{stream: in.Stream, frames: in.FrameReader, remainingBytes: request.Size, transport: t}
 	response, discarded, err := t.dispatcher.installSnapshot(ctx, request, data)
 	if err != nil {
 		return err
@@ -121,12 +121,12 @@ func (t *Transport) serveSnapshotStream(ctx context.Context, in *peers.Inbound) 
 	}
 	// Resetting the stream now could discard the response. The sender resets it after reading the response.
 	in.Stream.SetReadDeadline(t.deadlineAfter(t.cfg.CallTimeout))
-	in.Frames.Read()
+	in.FrameReader.Read()
 	return nil
 }
 
 // logStreamError logs why a peer's stream was closed, unless the reason is routine.
-func (t *Transport) logStreamError(in *peers.Inbound, err error) {
+func (t *Transport) logStreamError(in *peers.InboundStream, err error) {
 	if errors.Is(err, errMalformed) || errors.Is(err, transport.ErrFrameTooLarge) {
 		t.counters.malformedStreams.Add(1)
 		t.logger.Error("received a malformed message from peer; closing stream",

@@ -40,7 +40,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 // the stream, so that outstanding requests are not delivered later.
 type appendPipeline struct {
 	transport *Transport
-	outbound  *peers.Outbound
+	outbound  *peers.OutboundStream
 	// inFlight holds the in-flight requests in send order.
 	inFlight    chan *appendFuture
 	completedCh chan raft.AppendFuture

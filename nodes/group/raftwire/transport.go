@@ -60,8 +60,8 @@ func newTransport(cfg Config, deps Deps, g *rpcDispatcher) *Transport {
 	t.heartbeatSchedule = heartbeatSchedule{startTime: t.clock.Now(), nextTimeByNode: map[string]time.Time{}}
 	t.appendLimits = appendLimits{halvingsByNode: map[string]int{}}
 	t.pool = streamPool{transport: t, idleStreams: map[streamPoolKey][]*callStream{}, busyStreams: map[*callStream]struct{}{}}
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.newStreamHandler(t.serveRaftStream))
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.newStreamHandler(t.serveSnapshotStream))
+	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.newStreamHandler(t.serveRaftStream))
+	deps.Peers.RegisterHandler(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.newStreamHandler(t.serveSnapshotStream))
 	return t
 }
 
@@ -103,7 +103,7 @@ func (t *Transport) AppendEntries(
 	}
 	ctx, cancel := t.contextWithTimeout(reconnectTimeout)
 	defer cancel()
-	if err := t.peers.Await(ctx, string(id)); err != nil {
+	if err := t.peers.AwaitConnected(ctx, string(id)); err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	began := t.clock.Now()
@@ -199,7 +199,7 @@ func (t *Transport) InstallSnapshot(
 	return t.decodeResponse(frame, string(id), response)
 }
 
-func (t *Transport) sendSnapshot(out *peers.Outbound, request *raft.InstallSnapshotRequest, data io.Reader) error {
+func (t *Transport) sendSnapshot(out *peers.OutboundStream, request *raft.InstallSnapshotRequest, data io.Reader) error {
 	frame := endFrame(encodeInstall(beginFrame(nil), request))
 	for last := false; ; {
 		if err := writeFrame(out.Stream, frame, t.deadlineAfter(t.cfg.ChunkTimeout)); err != nil || last {
@@ -222,10 +222,10 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-func (t *Transport) openStream(node string, purpose transport.Purpose, timeout time.Duration) (*peers.Outbound, error) {
+func (t *Transport) openStream(node string, purpose transport.Purpose, timeout time.Duration) (*peers.OutboundStream, error) {
 	ctx, cancel := t.contextWithTimeout(timeout)
 	defer cancel()
-	out, err := t.peers.Open(ctx, node, lockstepv1.Hello_KIND_PEER, purpose, nil)
+	out, err := t.peers.OpenStream(ctx, node, lockstepv1.Hello_KIND_PEER, purpose, nil)
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: %w", err)
 	}

@@ -49,7 +49,7 @@ type Config struct {
 	// FormerMembers maps the old cluster's other members to their addresses when recovering a single node. The
 	// node contacts them to detect whether another member was also recovered.
 	FormerMembers map[string]string
-	// FormerAddresses is identity.Recovery.FormerAddresses.
+	// FormerAddresses is identity.SingleNodeRecovery.FormerAddresses.
 	FormerAddresses map[string]string
 	// Now is the current time.
 	Now time.Time
@@ -103,17 +103,17 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 	if err != nil {
 		return EpochInfo{}, err
 	}
-	var id identity.Renewed
+	var id identity.RestoredIdentity
 	if len(cfg.FormerMembers) > 0 || len(cfg.FormerAddresses) > 0 {
-		stage := identity.Recovery{OldEpoch: from, Epoch: epoch, FormerMembers: cfg.FormerMembers, FormerAddresses: cfg.FormerAddresses}
-		id, err = identity.RecoverAlone(cfg.Cluster, stage, cfg.Rand)
+		stage := identity.SingleNodeRecovery{OldEpoch: from, Epoch: epoch, FormerMembers: cfg.FormerMembers, FormerAddresses: cfg.FormerAddresses}
+		id, err = identity.NewRecoveredIdentity(cfg.Cluster, stage, cfg.Rand)
 	} else {
-		id, err = identity.Renew(cfg.Cluster, epoch, len(cfg.Members), cfg.Rand)
+		id, err = identity.NewRestoredIdentity(cfg.Cluster, epoch, len(cfg.Members), cfg.Rand)
 	}
 	if err != nil {
 		return EpochInfo{}, err
 	}
-	start := raftwire.InitialState{Index: max(s.Index, 1), Term: max(s.Term, 1), Image: first, StableValues: id.Values}
+	start := raftwire.InitialState{Index: max(s.Index, 1), Term: max(s.Term, 1), Image: first, StableValues: id.StableStoreValues}
 	for _, node := range slices.Sorted(maps.Keys(cfg.Members)) {
 		address := cfg.Members[node]
 		if err := raftwire.CheckAddress(address); err != nil {
@@ -121,7 +121,7 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 		}
 		member := raftwire.Server{Node: node, Address: address, Joining: true}
 		if node == cfg.Node {
-			member.DiskID = id.Disk
+			member.DiskID = id.DiskID
 			member.Voter = true
 			member.Joining = false
 		}
@@ -130,7 +130,7 @@ func BeginEpoch(stores raftwire.Stores, s SavedState, cfg Config) (EpochInfo, er
 	if err := start.Write(stores); err != nil {
 		return EpochInfo{}, err
 	}
-	return EpochInfo{Epoch: epoch, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first)}, nil
+	return EpochInfo{Epoch: epoch, ClusterID: id.ClusterID, FirstToken: uint64(engine.FirstToken(epoch)), LockRetention: lockRetentionOf(first)}, nil
 }
 
 // CheckLeaseRetention validates a value for Config.MinLeaseRetention.

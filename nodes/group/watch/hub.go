@@ -312,7 +312,7 @@ func (h *Hub) MeasureCapacity(r capacity.Report, acl *authz.ACL) {
 		r.Observe(capacity.WatchQuota, own, int64(acl.PrincipalQuota(principal).Watches))
 	}
 	r.Observe(capacity.StreamWatches, stream, int64(h.cfg.MaxStreamWatches))
-	fairshare.Observe(r, capacity.Watches, top, int64(total), maxWatches)
+	fairshare.ReportUsage(r, capacity.Watches, top, int64(total), maxWatches)
 }
 
 // streamUsage tracks one stream's watch count. Hub.mu guards watchCount and isReleased.
@@ -333,7 +333,7 @@ func (h *Hub) registerWatch(u *streamUsage, quota uint32, operator func() bool) 
 	case quota > 0 && own >= int(quota):
 		return fmt.Errorf("%q has reached its quota of watches on this node (%d open): stop a watch or ask an operator to raise the quota",
 			principal, own)
-	case !fairshare.FitsOperator(int64(own), 1, int64(h.stats.OpenWatches), maxWatches, operator):
+	case !fairshare.CanAllocateWithReserve(int64(own), 1, int64(h.stats.OpenWatches), maxWatches, operator):
 		return fmt.Errorf("%q has reached its current limit of %d watches on this node (maximum %d): "+
 			"stop unused watches, watch a common prefix, or use another node",
 			principal, own, maxWatches)

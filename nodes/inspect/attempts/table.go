@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// window is how long a path stays in the table after its last rejection. Reported counts are the sum
+	// countWindow is how long a path stays in the table after its last rejection. Reported counts are the sum
 	// of the current and previous windows.
-	window = 2 * time.Minute
-	// maxPause replaces window as the retention time if the lock has not been granted since the last
+	countWindow = 2 * time.Minute
+	// pollerRetention replaces window as the retention time if the lock has not been granted since the last
 	// rejection. It is long enough to track a job that retries hourly.
-	maxPause = 65 * time.Minute
-	// patience determines when a client is considered to have stopped polling. This happens if it makes
+	pollerRetention = 65 * time.Minute
+	// pollingGracePeriod determines when a client is considered to have stopped polling. This happens if it makes
 	// no attempt for twice its longest retry interval plus patience.
-	patience = 10 * time.Second
-	// maxPaths is the number of paths tracked per principal. The total limit is twice that.
-	maxPaths = 4096
+	pollingGracePeriod = 10 * time.Second
+	// The total number of tracked paths is limited to twice maxPathsPerPrincipal.
+	maxPathsPerPrincipal = 4096
 )
 
 // Counts describes the recent attempts for one lock.
@@ -34,149 +34,144 @@ type Counts struct {
 	RejectedSince engine.LogTime
 }
 
-// Table tracks paths with recent rejections. The zero value is ready to use, and it is safe for concurrent use.
-type Table struct {
-	mu   sync.Mutex
-	rows map[string]*row
-	// added holds an LRU list of rows for each principal. A row is charged to the principal whose
-	// rejected attempt created it.
-	added map[string]*list.List
-	// swept is when old rows were last deleted.
-	swept engine.LogTime
+// Tracker tracks paths with recent rejections. The zero value is ready to use, and it is safe for concurrent use.
+type Tracker struct {
+	mu          sync.Mutex
+	statsByPath map[string]*pathStats
+	// lruByPrincipal charges each path to the principal whose rejected attempt created its entry.
+	lruByPrincipal map[string]*list.List
+	lastSweepAt    engine.LogTime
 }
 
-type row struct {
+type pathStats struct {
 	// poller holds the last rejected request. A grant resets its Since field to 0.
-	poller engine.Poller
-	// last is the time of the last rejection.
-	last engine.LogTime
-	// pause is the longest time between two rejections since poller.Since.
-	pause time.Duration
-	// began is the start of the current window.
-	began             engine.LogTime
-	current, previous tally
+	poller         engine.Poller
+	lastRejectedAt engine.LogTime
+	// maxRetryInterval is the longest time between two rejections since poller.Since.
+	maxRetryInterval              time.Duration
+	windowStart                   engine.LogTime
+	currentWindow, previousWindow windowCounts
 
-	principal string
-	element   *list.Element
+	principal  string
+	lruElement *list.Element
 }
 
-// tally holds the counts for one window.
-type tally struct{ granted, rejected uint64 }
+type windowCounts struct{ granted, rejected uint64 }
 
-// advance rolls the counts over to a new window if the current window has ended.
-func (r *row) advance(now engine.LogTime) {
-	switch passed := now.Sub(r.began); {
-	case passed >= 2*window:
-		r.previous, r.current = tally{}, tally{}
-		r.began = now
-	case passed >= window:
-		r.previous, r.current = r.current, tally{}
-		r.began += engine.LogTime(window)
+// advanceWindow rolls the counts over to a new window if the current window has ended.
+func (r *pathStats) advanceWindow(now engine.LogTime) {
+	switch elapsed := now.Sub(r.windowStart); {
+	case elapsed >= 2*countWindow:
+		r.previousWindow, r.currentWindow = windowCounts{}, windowCounts{}
+		r.windowStart = now
+	case elapsed >= countWindow:
+		r.previousWindow, r.currentWindow = r.currentWindow, windowCounts{}
+		r.windowStart += engine.LogTime(countWindow)
 	}
 }
 
-func (r *row) expired(now engine.LogTime) bool {
+func (r *pathStats) isExpired(now engine.LogTime) bool {
 	if r.poller.RejectedSince != 0 {
-		return now.Sub(r.last) >= maxPause
+		return now.Sub(r.lastRejectedAt) >= pollerRetention
 	}
-	return now.Sub(r.last) >= window
+	return now.Sub(r.lastRejectedAt) >= countWindow
 }
 
-func (r *row) counts(now engine.LogTime) Counts {
-	c := Counts{Granted: r.current.granted + r.previous.granted, Rejected: r.current.rejected + r.previous.rejected}
-	if now.Sub(r.last) <= patience+2*r.pause {
+func (r *pathStats) recentCounts(now engine.LogTime) Counts {
+	c := Counts{Granted: r.currentWindow.granted + r.previousWindow.granted, Rejected: r.currentWindow.rejected + r.previousWindow.rejected}
+	if now.Sub(r.lastRejectedAt) <= pollingGracePeriod+2*r.maxRetryInterval {
 		c.RejectedSince = r.poller.RejectedSince
 	}
-	if r.expired(now) || c.RejectedSince == 0 && now.Sub(r.last) >= window {
+	if r.isExpired(now) || c.RejectedSince == 0 && now.Sub(r.lastRejectedAt) >= countWindow {
 		return Counts{}
 	}
 	return c
 }
 
-// grant counts a grant. It only resets the failure streak if the grant is at least as strong as the
+// recordGrant counts a grant. It only resets the failure streak if the grant is at least as strong as the
 // rejected request.
-func (r *row) grant(ev *engine.Event) {
-	r.advance(ev.Time)
-	r.current.granted++
+func (r *pathStats) recordGrant(ev *engine.Event) {
+	r.advanceWindow(ev.Time)
+	r.currentWindow.granted++
 	weaker := ev.Mode != r.poller.Mode && !mode.Covers(ev.Mode, r.poller.Mode)
 	fewer := ev.Mode == r.poller.Mode && ev.Permits < r.poller.Permits
 	if !weaker && !fewer {
-		r.poller.RejectedSince, r.pause = 0, 0
+		r.poller.RejectedSince, r.maxRetryInterval = 0, 0
 	}
 }
 
-// Reject counts a rejection. If the principal's share of the table is full, its least recently used
+// RecordRejection counts a rejection. If the principal's share of the table is full, its least recently used
 // path is evicted.
-func (t *Table) Reject(principal string, want engine.LockRequest, now engine.LogTime) {
+func (t *Tracker) RecordRejection(principal string, request engine.LockRequest, now engine.LogTime) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := t.find(want.Path, now)
+	r := t.findUnexpired(request.Path, now)
 	if r == nil {
-		r = t.add(principal, want.Path, now)
+		r = t.addPath(principal, request.Path, now)
 	}
 	if r == nil {
 		return
 	}
-	r.advance(now)
-	r.current.rejected++
+	r.advanceWindow(now)
+	r.currentWindow.rejected++
 	if r.poller.RejectedSince == 0 {
 		r.poller.RejectedSince = max(now, 1)
 	} else {
-		r.pause = max(r.pause, now.Sub(r.last))
+		r.maxRetryInterval = max(r.maxRetryInterval, now.Sub(r.lastRejectedAt))
 	}
-	want.Path = r.poller.Path
-	r.poller.LockRequest = want
-	r.last = max(r.last, now)
-	t.added[r.principal].MoveToBack(r.element)
+	request.Path = r.poller.Path
+	r.poller.LockRequest = request
+	r.lastRejectedAt = max(r.lastRejectedAt, now)
+	t.lruByPrincipal[r.principal].MoveToBack(r.lruElement)
 }
 
-// Follow counts the grants in a log entry's events. A leader change clears the table.
-func (t *Table) Follow(events []engine.Event) {
+// RecordEvents counts the grants in a log entry's events. A leader change clears the table.
+func (t *Tracker) RecordEvents(events []engine.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := 0; i < len(events) && len(t.rows) > 0; i++ {
+	for i := 0; i < len(events) && len(t.statsByPath) > 0; i++ {
 		ev := &events[i]
-		t.sweep(ev.Time)
+		t.sweepExpired(ev.Time)
 		if ev.Kind == engine.EventLeadershipBegan {
-			t.rows, t.added = nil, nil
+			t.statsByPath, t.lruByPrincipal = nil, nil
 		}
 		if ev.Kind != engine.EventGranted && ev.Kind != engine.EventConverted {
 			continue
 		}
-		if r := t.find(ev.Path, ev.Time); r != nil {
-			r.grant(ev)
+		if r := t.findUnexpired(ev.Path, ev.Time); r != nil {
+			r.recordGrant(ev)
 		}
 	}
 }
 
-// Of returns the counts for a path, or zero counts if it has no recent rejections.
-func (t *Table) Of(path string, now engine.LogTime) Counts {
+// PathCounts returns the counts for a path, or zero counts if it has no recent rejections.
+func (t *Tracker) PathCounts(path string, now engine.LogTime) Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r := t.find(path, now); r != nil {
-		return r.counts(now)
+	if r := t.findUnexpired(path, now); r != nil {
+		return r.recentCounts(now)
 	}
 	return Counts{}
 }
 
-// All returns the counts of all paths with recent rejections.
-func (t *Table) All(now engine.LogTime) map[string]Counts {
+// AllCounts returns the counts of all paths with recent rejections.
+func (t *Tracker) AllCounts(now engine.LogTime) map[string]Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[string]Counts, len(t.rows))
-	for path, r := range t.rows {
-		if c := r.counts(now); c != (Counts{}) {
+	all := make(map[string]Counts, len(t.statsByPath))
+	for path, r := range t.statsByPath {
+		if c := r.recentCounts(now); c != (Counts{}) {
 			all[path] = c
 		}
 	}
 	return all
 }
 
-// Pollers returns the requests that are still being retried without success, sorted by path.
-func (t *Table) Pollers(now engine.LogTime) (all []engine.Poller) {
+// ActivePollers returns the requests that are still being retried without success, sorted by path.
+func (t *Tracker) ActivePollers(now engine.LogTime) (all []engine.Poller) {
 	t.mu.Lock()
-	for _, r := range t.rows {
-		if r.counts(now).RejectedSince != 0 {
+	for _, r := range t.statsByPath {
+		if r.recentCounts(now).RejectedSince != 0 {
 			all = append(all, r.poller)
 		}
 	}
@@ -185,55 +180,55 @@ func (t *Table) Pollers(now engine.LogTime) (all []engine.Poller) {
 	return all
 }
 
-func (t *Table) find(path string, now engine.LogTime) *row {
-	r := t.rows[path]
-	if r != nil && r.expired(now) {
+func (t *Tracker) findUnexpired(path string, now engine.LogTime) *pathStats {
+	r := t.statsByPath[path]
+	if r != nil && r.isExpired(now) {
 		t.remove(r)
 		return nil
 	}
 	return r
 }
 
-// add returns a new row, or nil if the table is full.
-func (t *Table) add(principal, path string, now engine.LogTime) *row {
-	if t.rows == nil {
-		t.rows, t.added = map[string]*row{}, map[string]*list.List{}
+// addPath returns a new entry, or nil if the table is full.
+func (t *Tracker) addPath(principal, path string, now engine.LogTime) *pathStats {
+	if t.statsByPath == nil {
+		t.statsByPath, t.lruByPrincipal = map[string]*pathStats{}, map[string]*list.List{}
 	}
-	t.sweep(now)
-	own := t.added[principal]
+	t.sweepExpired(now)
+	own := t.lruByPrincipal[principal]
 	if own == nil {
 		own = list.New()
 	}
-	if !fairshare.Fits(int64(own.Len()), 1, int64(len(t.rows)), maxPaths) {
+	if !fairshare.CanAllocate(int64(own.Len()), 1, int64(len(t.statsByPath)), maxPathsPerPrincipal) {
 		if own.Len() == 0 {
 			return nil
 		}
-		t.remove(own.Front().Value.(*row))
+		t.remove(own.Front().Value.(*pathStats))
 	}
-	r := &row{began: now, last: now, principal: strings.Clone(principal)}
+	r := &pathStats{windowStart: now, lastRejectedAt: now, principal: strings.Clone(principal)}
 	r.poller.Path = strings.Clone(path) // avoid retaining the log entry that backs the string
-	r.element = own.PushBack(r)
-	t.rows[r.poller.Path], t.added[r.principal] = r, own
+	r.lruElement = own.PushBack(r)
+	t.statsByPath[r.poller.Path], t.lruByPrincipal[r.principal] = r, own
 	return r
 }
 
-func (t *Table) remove(r *row) {
-	delete(t.rows, r.poller.Path)
-	own := t.added[r.principal]
-	own.Remove(r.element)
+func (t *Tracker) remove(r *pathStats) {
+	delete(t.statsByPath, r.poller.Path)
+	own := t.lruByPrincipal[r.principal]
+	own.Remove(r.lruElement)
 	if own.Len() == 0 {
-		delete(t.added, r.principal)
+		delete(t.lruByPrincipal, r.principal)
 	}
 }
 
-// sweep periodically deletes expired rows.
-func (t *Table) sweep(now engine.LogTime) {
-	if now.Sub(t.swept) < patience {
+// sweepExpired periodically deletes expired entries.
+func (t *Tracker) sweepExpired(now engine.LogTime) {
+	if now.Sub(t.lastSweepAt) < pollingGracePeriod {
 		return
 	}
-	t.swept = now
-	for _, r := range t.rows {
-		if r.expired(now) {
+	t.lastSweepAt = now
+	for _, r := range t.statsByPath {
+		if r.isExpired(now) {
 			t.remove(r)
 		}
 	}

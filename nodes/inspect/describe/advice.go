@@ -9,26 +9,25 @@ import (
 	"lockstep/internal/prose"
 )
 
-// maxAdvice is the maximum number of suggested commands.
-const maxAdvice = 2 * MaxHolders
+const maxSuggestedCommands = 2 * MaxHolders
 
-// advice returns a deduplicated list of suggested commands.
-func (d *describer) advice() (all []*lockstepv1.Advice) {
-	add := func(does, format string, args ...any) {
+// suggestCommands returns a deduplicated list of suggested commands.
+func (d *lockDescriber) suggestCommands() (all []*lockstepv1.Advice) {
+	add := func(effect, format string, args ...any) {
 		command := fmt.Sprintf(format, args...)
-		if len(all) < maxAdvice && !slices.ContainsFunc(all, func(a *lockstepv1.Advice) bool { return a.GetCommand() == command }) {
-			all = append(all, &lockstepv1.Advice{Command: command, Effect: does})
+		if len(all) < maxSuggestedCommands && !slices.ContainsFunc(all, func(a *lockstepv1.Advice) bool { return a.GetCommand() == command }) {
+			all = append(all, &lockstepv1.Advice{Command: command, Effect: effect})
 		}
 	}
-	chain := false
+	hasWaitChain := false
 	for _, g := range append(d.blockingGrants(), d.Holders...) {
-		h := d.holder(g)
+		h := d.newHolderDescriber(g)
 		if h.WaitsFor != "" && h.WaitsFor != d.lock.GetPath() {
 			add("see why "+d.sessionLabel(g.GetSession())+" is waiting", "lockstep explain %s", prose.ShellArg(h.WaitsFor, "PATH"))
 		}
-		chain = chain || h.WaitsFor != ""
-		if does, now := h.remedy(); does != "" {
-			add(does+prose.If(!h.MayRevoke, " (you do not have permission; ask an operator)"),
+		hasWaitChain = hasWaitChain || h.WaitsFor != ""
+		if effect, now := h.releaseAdvice(); effect != "" {
+			add(effect+prose.If(!h.MayRevoke, " (you do not have permission; ask an operator)"),
 				`lockstep release %s --force%s --token %d --reason "..."`, prose.ShellArg(g.GetPath(), "PATH"), prose.If(now, " --now"), g.GetToken())
 		}
 	}
@@ -38,14 +37,14 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 	if d.Neighbors.Truncated {
 		add("list the locks below it", "lockstep locks %s", prose.ShellArg(d.lock.GetPath(), "PATH"))
 	}
-	if chain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
+	if hasWaitChain && d.Explanation.GetRules().GetDeadlockScheme() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
 		namespace := lockpath.Namespace(d.lock.GetPath())
 		add("detect and break deadlocks automatically", "lockstep policy %s --deadlocks detect", prose.ShellArg(namespace, "NAMESPACE"))
 	}
 	return all
 }
 
-func (d *describer) blockingGrants() (all []*lockstepv1.Grant) {
+func (d *lockDescriber) blockingGrants() (all []*lockstepv1.Grant) {
 	for _, w := range d.Explanation.GetWaiters() {
 		for _, b := range w.GetBlockers() {
 			if b.GetHolder() != nil {
@@ -56,21 +55,21 @@ func (d *describer) blockingGrants() (all []*lockstepv1.Grant) {
 	return all
 }
 
-// remedy returns a description of the recommended `lockstep release` command, and reports whether it
+// releaseAdvice returns a description of the recommended `lockstep release` command, and reports whether it
 // needs --now. The description is empty if no action is needed.
-func (h *holder) remedy() (does string, now bool) {
+func (h *holderDescriber) releaseAdvice() (effect string, needsNowFlag bool) {
 	switch k := h.kind(); {
-	case k == ended:
+	case k == holderSessionEnded:
 		return "", false
-	case k == leftBehind:
+	case k == holderOrphaned:
 		return "release it after checking for unfinished work", false
-	case k == endlessLease:
+	case k == holderLeaseNoTTL:
 		return "release it now, once you are sure the holder has stopped", true
-	case h.asked() || h.CannotExtend:
+	case h.isBeingRevoked() || h.CannotExtend:
 		return "in an emergency, release it immediately (unsafe without fencing)", true
-	case k == timedLease:
-		return "block extensions so that the " + h.noun() + " expires " + h.end(), false
-	case k == live:
+	case k == holderLeaseWithTTL:
+		return "block extensions so that the " + h.leaseNoun() + " expires " + h.describeGrantExpiry(), false
+	case k == holderLive:
 		return "stop " + h.sessionLabel(h.grant.GetSession()) + " and release the lock", false
 	default:
 		return "release it now, once you are sure the process has exited", true

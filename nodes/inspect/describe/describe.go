@@ -13,89 +13,88 @@ import (
 // MaxHolders is the maximum number of holders in a description.
 const MaxHolders = 10
 
-// Facts holds the information about a lock that is visible to the reader.
-type Facts struct {
+// LockFacts holds the information about a lock that is visible to the reader.
+type LockFacts struct {
 	// Explanation is the lock's state. It must include the session for each grant in Holders.
 	Explanation *lockstepv1.Explanation
 	Neighbors   engine.Neighbors
 	// Holders lists up to MaxHolders grants. Grants on the lock itself come first, followed by grants on
 	// its ancestors and descendants.
 	Holders []*lockstepv1.Grant
-	// Details looks up a grant that appears in Holders or Explanation.
-	Details func(path string, token engine.Token) engine.GrantDetails
-	// Principal is the principal that requested the description. Unless Operator is set, it can only see
+	// LookupGrantDetails looks up a grant that appears in Holders or Explanation.
+	LookupGrantDetails func(path string, token engine.Token) engine.GrantDetails
+	// Principal is the principal that requested the description. Unless IsOperator is set, it can only see
 	// the addresses of its own sessions.
-	Principal string
-	Operator  bool
+	Principal  string
+	IsOperator bool
 }
 
 // Lock describes a lock. Arguments in suggested commands are shell-quoted, but no other text is escaped.
-func Lock(facts Facts) *lockstepv1.Description {
+func Lock(facts LockFacts) *lockstepv1.Description {
 	x := facts.Explanation
-	d := &describer{Facts: facts, lock: x.GetLock(), sessions: map[uint64]*lockstepv1.SessionInfo{}, labels: map[string]int{}}
+	d := &lockDescriber{LockFacts: facts, lock: x.GetLock(), sessionsByID: map[uint64]*lockstepv1.SessionInfo{}, sessionCountByLabel: map[string]int{}}
 	for _, s := range x.GetSessions() {
-		d.sessions[s.GetSession()] = s
-		d.labels[s.GetLabel()]++
+		d.sessionsByID[s.GetSession()] = s
+		d.sessionCountByLabel[s.GetLabel()]++
 	}
-	out := &lockstepv1.Description{Summary: d.summary(), QueueOrder: order(x.GetRules()), Advice: d.advice()}
+	out := &lockstepv1.Description{Summary: d.summarizeLock(), QueueOrder: describeQueueOrder(x.GetRules()), Advice: d.suggestCommands()}
 	for _, g := range facts.Holders {
-		h := d.holder(g)
+		h := d.newHolderDescriber(g)
 		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
-			Grant: g, Summary: h.description(), Outlook: h.outlook(), IfRevoked: h.ifRevoked(), IfForced: h.ifForced(),
+			Grant: g, Summary: h.summarySentence(), Outlook: h.describeOutlook(), IfRevoked: h.describeRevokeEffect(), IfForced: h.describeForceEffect(),
 			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
 		})
 	}
 	for i, w := range x.GetWaiters() {
-		out.Requests = append(out.Requests, d.request(i, w))
+		out.Requests = append(out.Requests, d.describeWaiter(i, w))
 	}
 	return out
 }
 
-type describer struct {
-	Facts
-	lock     *lockstepv1.Lock
-	sessions map[uint64]*lockstepv1.SessionInfo
-	// labels counts the sessions with each label.
-	labels map[string]int
+type lockDescriber struct {
+	LockFacts
+	lock                *lockstepv1.Lock
+	sessionsByID        map[uint64]*lockstepv1.SessionInfo
+	sessionCountByLabel map[string]int
 }
 
 // sessionLabel returns a session's label, adding the session ID if the label is missing or ambiguous.
-func (d *describer) sessionLabel(id uint64) string {
-	label := d.sessions[id].GetLabel()
+func (d *lockDescriber) sessionLabel(id uint64) string {
+	label := d.sessionsByID[id].GetLabel()
 	switch {
 	case label == "":
-		return d.numbered(id)
-	case d.labels[label] > 1:
-		return label + " (" + d.numbered(id) + ")"
+		return d.formatSessionID(id)
+	case d.sessionCountByLabel[label] > 1:
+		return label + " (" + d.formatSessionID(id) + ")"
 	default:
 		return label
 	}
 }
 
-// subject is like sessionLabel, but capitalizes the result for the start of a sentence.
+// sentenceSubject is like sessionLabel, but capitalizes the result for the start of a sentence.
 // Client-supplied labels are not capitalized.
-func (d *describer) subject(id uint64) string {
-	if d.sessions[id].GetLabel() == "" {
-		return prose.Capitalize(d.numbered(id))
+func (d *lockDescriber) sentenceSubject(id uint64) string {
+	if d.sessionsByID[id].GetLabel() == "" {
+		return prose.Capitalize(d.formatSessionID(id))
 	}
 	return d.sessionLabel(id)
 }
 
-func (d *describer) numbered(id uint64) string {
-	if d.sessions[id].GetIsLease() {
+func (d *lockDescriber) formatSessionID(id uint64) string {
+	if d.sessionsByID[id].GetIsLease() {
 		return fmt.Sprintf("lease %d", id)
 	}
 	return fmt.Sprintf("session %d", id)
 }
 
-// ago formats the time elapsed since a log time, including outages during which log time was paused.
-func (d *describer) ago(since uint64) string {
+// formatAge formats the time elapsed since a log time, including outages during which log time was paused.
+func (d *lockDescriber) formatAge(since uint64) string {
 	now := d.lock.GetNowNs()
 	return prose.Duration(time.Duration(now-since) + max(0, d.clockOffset(now)-d.clockOffset(since)))
 }
 
 // clockOffset returns the offset from log time to wall clock time at t.
-func (d *describer) clockOffset(t uint64) (offset time.Duration) {
+func (d *lockDescriber) clockOffset(t uint64) (offset time.Duration) {
 	for i, m := range d.Explanation.GetReadInfo().GetClockMarks() {
 		if i == 0 || m.GetLogTimeNs() < t {
 			offset = time.Duration(m.GetWallTimeNs() - int64(m.GetLogTimeNs()))
@@ -104,18 +103,20 @@ func (d *describer) clockOffset(t uint64) (offset time.Duration) {
 	return offset
 }
 
-// until formats a future log time, such as "in 5s".
-func (d *describer) until(t uint64) string { return in(time.Duration(t - d.lock.GetNowNs())) }
+// formatTimeUntil formats a future log time, such as "in 5s".
+func (d *lockDescriber) formatTimeUntil(t uint64) string {
+	return formatRemaining(time.Duration(t - d.lock.GetNowNs()))
+}
 
-func in(remaining time.Duration) string {
+func formatRemaining(remaining time.Duration) string {
 	if remaining <= 0 {
 		return "now"
 	}
 	return "in " + prose.Duration(remaining)
 }
 
-// word returns the CLI spelling of an enum value.
-func word(value fmt.Stringer, prefix string) string {
+// enumCLIName returns the CLI spelling of an enum value.
+func enumCLIName(value fmt.Stringer, prefix string) string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(value.String(), prefix)), "_", "-")
 }
 
@@ -125,17 +126,17 @@ type modeGetter interface {
 	GetPermits() uint32
 }
 
-func modeOf(m modeGetter) string {
+func formatMode(m modeGetter) string {
 	if m.GetMode() != lockstepv1.Mode_MODE_PERMIT {
-		return word(m.GetMode(), "MODE_")
+		return enumCLIName(m.GetMode(), "MODE_")
 	}
-	if w, waits := m.(*lockstepv1.Waiter); waits {
+	if w, isWaiter := m.(*lockstepv1.Waiter); isWaiter {
 		return fmt.Sprintf("%d of %d permits", w.GetPermits(), w.GetTotalPermits())
 	}
 	return prose.Count(m.GetPermits(), "permit")
 }
 
-// unusualMode returns the mode in parentheses, unless it is exclusive.
-func unusualMode(m modeGetter) string {
-	return prose.If(m.GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE, " ("+modeOf(m)+")")
+// nonExclusiveModeSuffix returns the mode in parentheses, unless it is exclusive.
+func nonExclusiveModeSuffix(m modeGetter) string {
+	return prose.If(m.GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE, " ("+formatMode(m)+")")
 }

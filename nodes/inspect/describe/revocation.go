@@ -2,46 +2,46 @@ package describe
 
 import "lockstep/internal/prose"
 
-// ifRevoked describes the effect of a graceful revocation. It returns "" if that would not release the
+// describeRevokeEffect describes the effect of a graceful revocation. It returns "" if that would not release the
 // lock any sooner.
-func (h *holder) ifRevoked() (s string) {
-	if h.asked() {
+func (h *holderDescriber) describeRevokeEffect() (s string) {
+	if h.isBeingRevoked() {
 		return ""
 	}
-	who := h.subject(h.grant.GetSession())
+	who := h.sentenceSubject(h.grant.GetSession())
 	switch h.kind() {
-	case live:
+	case holderLive:
 		s = who + " will be told to stop, which may interrupt its work. The lock is released once it stops or its session expires, " +
 			"so it cannot overlap with the next holder."
-	case silent, disconnected:
-		s = who + " will be told to stop if it reconnects. Otherwise the lock will be released " + h.expiry() + "."
-	case timedLease:
+	case holderUnresponsive, holderDisconnected:
+		s = who + " will be told to stop if it reconnects. Otherwise the lock will be released " + h.describeSessionExpiry() + "."
+	case holderLeaseWithTTL:
 		if h.CannotExtend {
 			return ""
 		}
-		s = "The server will no longer extend the " + h.noun() + ". " + who + " will find out when it next tries to extend it, " +
-			"and can keep the lock until the " + h.noun() + " expires " + h.end() + "." + h.otherLocks()
-	case leftBehind:
+		s = "The server will no longer extend the " + h.leaseNoun() + ". " + who + " will find out when it next tries to extend it, " +
+			"and can keep the lock until the " + h.leaseNoun() + " expires " + h.describeGrantExpiry() + "." + h.otherLocksWarning()
+	case holderOrphaned:
 		return "The lock will be released immediately. It is not in use, but the failed command may have left work unfinished."
-	case ended, endlessLease:
+	case holderSessionEnded, holderLeaseNoTTL:
 		return ""
 	}
-	return s + h.delayUnlessReleased()
+	return s + h.lockDelayNotice()
 }
 
-// ifForced describes the effect of an immediate revocation. It returns "" if there is no reason to force one.
-func (h *holder) ifForced() string {
+// describeForceEffect describes the effect of an immediate revocation. It returns "" if there is no reason to force one.
+func (h *holderDescriber) describeForceEffect() string {
 	var risk string
 	switch h.kind() {
-	case live:
+	case holderLive:
 		risk = "It may keep working until it is notified."
-	case silent, disconnected:
+	case holderUnresponsive, holderDisconnected:
 		risk = "If it is still running, it may keep working until it reconnects or its session expires."
-	case timedLease:
-		risk = "It is not notified and may keep working until it tries to extend the " + h.noun() + ", which is due to expire " + h.end() + "."
-	case endlessLease:
+	case holderLeaseWithTTL:
+		risk = "It is not notified and may keep working until it tries to extend the " + h.leaseNoun() + ", which is due to expire " + h.describeGrantExpiry() + "."
+	case holderLeaseNoTTL:
 		risk = "It is not notified. If it is still running, it may keep working indefinitely."
-	case ended, leftBehind:
+	case holderSessionEnded, holderOrphaned:
 		return ""
 	}
 	next := "Other clients can acquire the lock in the meantime."
@@ -49,19 +49,19 @@ func (h *holder) ifForced() string {
 		next = "Other clients can acquire the lock after a lock delay of " + prose.Duration(h.LockDelay) + "."
 	}
 	protection := "Only resources that check fencing tokens are protected."
-	if h.terraform() {
+	if h.isTerraformLock() {
 		protection = "Terraform does not check fencing tokens, so concurrent runs could corrupt the state. Make sure this run has stopped."
 	} else if h.IsKey {
 		protection = "Redis libraries do not check fencing tokens, so two holders could run at the same time."
 	}
-	return h.subject(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocks()
+	return h.sentenceSubject(h.grant.GetSession()) + " will lose the lock immediately. " + risk + " " + next + " " + protection + h.otherLocksWarning()
 }
 
-// otherLocks describes how revoking a lease with a TTL affects its other locks.
-func (h *holder) otherLocks() string {
-	if h.kind() != timedLease || h.session.GetGrants() < 2 {
+// otherLocksWarning describes how revoking a lease with a TTL affects its other locks.
+func (h *holderDescriber) otherLocksWarning() string {
+	if h.kind() != holderLeaseWithTTL || h.session.GetGrants() < 2 {
 		return ""
 	}
-	return " The lease will also lose its " + prose.Count(h.session.GetGrants()-1, "other lock") + " " + h.end() +
+	return " The lease will also lose its " + prose.Count(h.session.GetGrants()-1, "other lock") + " " + h.describeGrantExpiry() +
 		", because it can no longer be extended."
 }

@@ -10,23 +10,23 @@ import (
 	"lockstep/internal/prose"
 )
 
-func (d *describer) summary() string {
-	s := d.lock.GetPath() + " " + d.state() + "; " + d.queue() + "."
+func (d *lockDescriber) summarizeLock() string {
+	s := d.lock.GetPath() + " " + d.describeLockState() + "; " + d.describeQueue() + "."
 	for _, g := range d.Holders {
-		if h := d.holder(g); h.WaitsFor != "" {
-			s += " " + d.subject(g.GetSession()) + " " + h.waits() + "."
+		if h := d.newHolderDescriber(g); h.WaitsFor != "" {
+			s += " " + d.sentenceSubject(g.GetSession()) + " " + h.waitingForPhrase() + "."
 			break
 		}
 	}
-	return s + d.pollers() + prose.If(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
+	return s + d.describePollers() + prose.If(d.Neighbors.Truncated, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
 }
 
-func (d *describer) state() string {
+func (d *lockDescriber) describeLockState() string {
 	var parts []string
 	if n := len(d.lock.GetHolders()); n == 1 {
-		parts = append(parts, "is "+d.holder(d.Holders[0]).held())
+		parts = append(parts, "is "+d.newHolderDescriber(d.Holders[0]).heldByPhrase())
 	} else if n > 1 {
-		parts = append(parts, fmt.Sprintf("is %s, and by %s", d.holder(d.Holders[0]).held(), prose.Count(n-1, "other")))
+		parts = append(parts, fmt.Sprintf("is %s, and by %s", d.newHolderDescriber(d.Holders[0]).heldByPhrase(), prose.Count(n-1, "other")))
 	}
 	var last *lockstepv1.LockDelay
 	for _, delay := range d.lock.GetLockDelays() {
@@ -35,47 +35,47 @@ func (d *describer) state() string {
 		}
 	}
 	if last != nil {
-		parts = append(parts, "is "+d.closed(last))
+		parts = append(parts, "is "+d.describeLockDelay(last))
 	}
 	if len(parts) == 0 {
-		return "has no holder" + d.notFree()
+		return "has no holder" + d.describeHierarchyBlockers()
 	}
 	return strings.Join(parts, ", and ")
 }
 
-func (d *describer) closed(delay *lockstepv1.LockDelay) string {
+func (d *lockDescriber) describeLockDelay(delay *lockstepv1.LockDelay) string {
 	return fmt.Sprintf("blocked%s by a lock delay that ends %s because the holder of token %d did not release it cleanly",
-		unusualMode(delay), d.until(delay.GetExpiresAtNs()), delay.GetToken())
+		nonExclusiveModeSuffix(delay), d.formatTimeUntil(delay.GetExpiresAtNs()), delay.GetToken())
 }
 
-// notFree explains which ancestors or descendants block a lock that has no holder.
-func (d *describer) notFree() string {
-	var why []string
+// describeHierarchyBlockers explains which ancestors or descendants block a lock that has no holder.
+func (d *lockDescriber) describeHierarchyBlockers() string {
+	var reasons []string
 	add := func(paths []string, state string) {
 		if len(paths) == 1 {
-			why = append(why, paths[0]+" is "+state)
+			reasons = append(reasons, paths[0]+" is "+state)
 		} else if len(paths) > 1 {
-			why = append(why, several(paths)+" are "+state)
+			reasons = append(reasons, abbreviatePaths(paths)+" are "+state)
 		}
 	}
 	add(d.Neighbors.HeldPaths, "held")
-	add(d.Neighbors.DelayedPaths, "blocked by a lock delay that ends "+d.until(uint64(d.Neighbors.DelayedUntil)))
-	return prose.If(len(why) > 0, ", but cannot be acquired exclusively because "+strings.Join(why, ", and "))
+	add(d.Neighbors.DelayedPaths, "blocked by a lock delay that ends "+d.formatTimeUntil(uint64(d.Neighbors.DelayedUntil)))
+	return prose.If(len(reasons) > 0, ", but cannot be acquired exclusively because "+strings.Join(reasons, ", and "))
 }
 
-// several abbreviates a list of paths, as in "/a and 2 more above or below it".
-func several(paths []string) string {
+// abbreviatePaths abbreviates a list of paths, as in "/a and 2 more above or below it".
+func abbreviatePaths(paths []string) string {
 	return paths[0] + prose.If(len(paths) > 1, fmt.Sprintf(" and %d more above or below it", len(paths)-1))
 }
 
-func (d *describer) queue() string {
+func (d *lockDescriber) describeQueue() string {
 	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.AwaitedPaths
 	if len(waiters) == 0 && d.lock.GetWaiters() > 0 { // waiters on descendants exhausted the search limit
 		return prose.Count(d.lock.GetWaiters(), "request") + " in the queue"
 	}
 	if len(waiters) == 0 {
 		if len(awaited) > 0 {
-			return "no waiters, but requests are waiting for " + several(awaited)
+			return "no waiters, but requests are waiting for " + abbreviatePaths(awaited)
 		}
 		return "no waiters"
 	}
@@ -83,26 +83,26 @@ func (d *describer) queue() string {
 	if n := d.lock.GetWaiters(); n > 1 {
 		s = fmt.Sprintf("%d waiters, the first queued for ", n)
 	}
-	s += d.ago(waiters[0].GetWaiter().GetQueuedAtNs())
+	s += d.formatAge(waiters[0].GetWaiter().GetQueuedAtNs())
 	if len(awaited) > 0 {
-		s += "; requests are also waiting for " + several(awaited)
+		s += "; requests are also waiting for " + abbreviatePaths(awaited)
 	}
 	return s
 }
 
-// pollers describes recent try-lock attempts.
-func (d *describer) pollers() string {
+// describePollers describes recent try-lock attempts.
+func (d *lockDescriber) describePollers() string {
 	a := d.lock.GetAttempts()
 	if a.GetRejected() == 0 {
 		return ""
 	}
 	s := fmt.Sprintf(" Clients are polling: %d of %s failed",
 		a.GetRejected(), prose.Count(a.GetRejected()+a.GetGranted(), "recent attempt"))
-	return s + prose.If(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.ago(a.GetRejectedSinceNs())) + "."
+	return s + prose.If(a.GetRejectedSinceNs() != 0, ", and none has succeeded for "+d.formatAge(a.GetRejectedSinceNs())) + "."
 }
 
-// order describes the order in which requests are served.
-func order(r *lockstepv1.Rules) string {
+// describeQueueOrder describes the order in which requests are served.
+func describeQueueOrder(r *lockstepv1.Rules) string {
 	var first string
 	switch r.GetPolicy() {
 	case lockstepv1.Policy_POLICY_FIFO, lockstepv1.Policy_POLICY_UNSPECIFIED:
@@ -117,5 +117,5 @@ func order(r *lockstepv1.Rules) string {
 	case lockstepv1.Policy_POLICY_RANDOM:
 		first = "Requests are served in random order"
 	}
-	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, word(r.GetPolicy(), "POLICY_"), word(r.GetDeadlockScheme(), "DEADLOCK_SCHEME_"))
+	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, enumCLIName(r.GetPolicy(), "POLICY_"), enumCLIName(r.GetDeadlockScheme(), "DEADLOCK_SCHEME_"))
 }

@@ -9,38 +9,38 @@ import (
 	"lockstep/engine"
 )
 
-// Locks returns a page of matching locks at or below prefix. The page starts after the given path, but
-// Total includes all matches.
-func (s *Searcher) Locks(prefix, after string, m *lockstepv1.LockSearch, limit int) Found[engine.LockRef] {
-	best := ranking[engine.LockRef]{page: window{int(m.GetSkip()), limit}}
-	inPath, involved := newPattern(m.GetPath()), s.involved(m)
+// SearchLocks returns a page of matching locks at or below prefix. The page starts after the given path, but
+// TotalMatches includes all matches.
+func (s *Searcher) SearchLocks(prefix, after string, m *lockstepv1.LockSearch, limit int) ResultPage[engine.LockRef] {
+	best := topMatches[engine.LockRef]{page: pageRange{int(m.GetSkip()), limit}}
+	inPath, involved := newPattern(m.GetPath()), s.newSessionPredicate(m)
 	total := 0
 	for path, l := range s.View.LockRefs(prefix) {
-		s.Step()
-		if !inPath.inLockName(path) || !l.InUse() || involved != nil && !l.InvolvesSession(involved) {
+		s.OnRecordScanned()
+		if !inPath.matchesLockName(path) || !l.InUse() || involved != nil && !l.InvolvesSession(involved) {
 			continue
 		}
 		total++
 		if path > after {
-			best.offer(l, s.lockRank(path, l, m.GetOrder()))
+			best.addCandidate(l, s.lockSortKey(path, l, m.GetOrder()))
 		}
 	}
-	return best.found(total)
+	return best.resultPage(total)
 }
 
-// involved returns a predicate that at least one holder or waiter must satisfy, or nil if the search
+// newSessionPredicate returns a predicate that at least one holder or waiter must satisfy, or nil if the search
 // does not filter by client.
-func (s *Searcher) involved(m *lockstepv1.LockSearch) func(engine.SessionID) bool {
-	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.Leader}
+func (s *Searcher) newSessionPredicate(m *lockstepv1.LockSearch) func(engine.SessionID) bool {
+	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.LeaderInfo}
 	only := engine.SessionID(m.GetSession())
-	if only == 0 && f.client.empty() && f.host.empty() {
+	if only == 0 && f.clientPattern.isEmpty() && f.hostPattern.isEmpty() {
 		return nil
 	}
-	matches := s.matcher(&f)
+	matches := s.newClientMatcher(&f)
 	var last engine.SessionID // neighboring locks often have the same holder
 	var matched bool
 	return func(id engine.SessionID) bool {
-		s.Step()
+		s.OnRecordScanned()
 		if id != last {
 			last, matched = id, (only == 0 || id == only) && matches(id)
 		}
@@ -48,16 +48,16 @@ func (s *Searcher) involved(m *lockstepv1.LockSearch) func(engine.SessionID) boo
 	}
 }
 
-// matcher returns a function that reports whether a session matches f. It starts with point lookups,
+// newClientMatcher returns a function that reports whether a session matches f. It starts with point lookups,
 // and switches to a single full scan if it is called often enough.
-func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
+func (s *Searcher) newClientMatcher(f *clientFilter) func(engine.SessionID) bool {
 	clients, n := s.View.Clients()
-	lookups := n / recordsPerLookup
+	lookups := n / lookupToScanCostRatio
 	var matching []engine.SessionID
 	var scanOnce sync.Once
 	scanClients := func() {
 		for id, c := range clients {
-			s.Step()
+			s.OnRecordScanned()
 			if f.matches(id, c) {
 				matching = append(matching, id)
 			}
@@ -75,17 +75,17 @@ func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
 	}
 }
 
-func (s *Searcher) lockRank(path string, l engine.LockRef, order lockstepv1.LockSearch_Order) rank {
+func (s *Searcher) lockSortKey(path string, l engine.LockRef, order lockstepv1.LockSearch_Order) sortKey {
 	switch order {
 	case lockstepv1.LockSearch_ORDER_WAITERS:
-		return rank{-int64(l.WaiterCount()), -int64(s.Attempts[path].Rejected), heldSince(l)}
+		return sortKey{-int64(l.WaiterCount()), -int64(s.AttemptsByPath[path].Rejected), heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_AGE:
-		return rank{heldSince(l)}
+		return sortKey{heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_WAIT:
-		return rank{s.wantedSince(path, l), heldSince(l)}
+		return sortKey{s.oldestWaitStart(path, l), heldSince(l)}
 	case lockstepv1.LockSearch_ORDER_UNSPECIFIED:
 	}
-	return rank{}
+	return sortKey{}
 }
 
 func heldSince(l engine.LockRef) int64 {
@@ -95,12 +95,12 @@ func heldSince(l engine.LockRef) int64 {
 	return math.MaxInt64
 }
 
-func (s *Searcher) wantedSince(path string, l engine.LockRef) int64 {
+func (s *Searcher) oldestWaitStart(path string, l engine.LockRef) int64 {
 	since := engine.LogTime(math.MaxInt64)
 	if session, queued := l.OldestWaiter(); session != 0 {
 		since = queued
 	}
-	if rejected := s.Attempts[path].RejectedSince; rejected != 0 {
+	if rejected := s.AttemptsByPath[path].RejectedSince; rejected != 0 {
 		since = min(since, rejected)
 	}
 	return int64(since)

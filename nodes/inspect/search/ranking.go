@@ -2,65 +2,65 @@ package search
 
 import "slices"
 
-// window selects a page of the sorted matches.
-type window struct{ skip, limit int }
+// pageRange selects a page of the sorted matches.
+type pageRange struct{ skip, limit int }
 
-// Found is the result of a search.
-type Found[T any] struct {
+// ResultPage is the result of a search.
+type ResultPage[T any] struct {
 	Items []T
-	// Total is the number of matches across all pages. More is set if there are more matches after this page.
-	Total int
-	More  bool
+	// TotalMatches counts all pages. HasMore is set if there are more matches after this page.
+	TotalMatches int
+	HasMore      bool
 }
 
-// rank is an ascending sort key. Ties keep the order in which the matches were found.
-type rank [3]int64
+// sortKey is an ascending sort key. Ties keep the order in which the matches were found.
+type sortKey [3]int64
 
-type ranked[T any] struct {
-	rank rank
-	// number is the match's position in scan order.
-	number int
-	item   T
+type rankedMatch[T any] struct {
+	key       sortKey
+	scanOrder int
+	item      T
 }
 
-// ranking keeps the top-ranked matches in bounded memory. Whenever it holds twice as many as it needs,
+// topMatches keeps the top-ranked matches in bounded memory. Whenever it holds twice as many as it needs,
 // it sorts them and discards the bottom half.
-type ranking[T any] struct {
-	page    window
-	best    []ranked[T]
-	offered int
-	// bar is the rank that a match must beat to be kept. It is nil until the first matches are dropped.
-	bar *rank
+type topMatches[T any] struct {
+	page         pageRange
+	candidates   []rankedMatch[T]
+	offeredCount int
+	// cutoffKey is the key that a match must beat to be kept. It is nil until the first matches are
+	// dropped.
+	cutoffKey *sortKey
 }
 
-func (r *ranking[T]) offer(item T, at rank) {
-	r.offered++
-	if r.bar != nil && slices.Compare(at[:], r.bar[:]) >= 0 {
+func (r *topMatches[T]) addCandidate(item T, key sortKey) {
+	r.offeredCount++
+	if r.cutoffKey != nil && slices.Compare(key[:], r.cutoffKey[:]) >= 0 {
 		return
 	}
-	r.best = append(r.best, ranked[T]{at, r.offered - 1, item})
-	if needed := max(1, r.page.skip+r.page.limit); len(r.best) == 2*needed {
+	r.candidates = append(r.candidates, rankedMatch[T]{key, r.offeredCount - 1, item})
+	if needed := max(1, r.page.skip+r.page.limit); len(r.candidates) == 2*needed {
 		r.sort()
-		r.best = r.best[:needed]
-		r.bar = new(r.best[needed-1].rank)
+		r.candidates = r.candidates[:needed]
+		r.cutoffKey = new(r.candidates[needed-1].key)
 	}
 }
 
-func (r *ranking[T]) sort() {
-	slices.SortFunc(r.best, func(a, b ranked[T]) int {
-		if c := slices.Compare(a.rank[:], b.rank[:]); c != 0 {
+func (r *topMatches[T]) sort() {
+	slices.SortFunc(r.candidates, func(a, b rankedMatch[T]) int {
+		if c := slices.Compare(a.key[:], b.key[:]); c != 0 {
 			return c
 		}
-		return a.number - b.number
+		return a.scanOrder - b.scanOrder
 	})
 }
 
-func (r *ranking[T]) found(total int) Found[T] {
+func (r *topMatches[T]) resultPage(total int) ResultPage[T] {
 	r.sort()
 	end := r.page.skip + r.page.limit
-	f := Found[T]{Total: total, More: r.offered > end}
-	for i := r.page.skip; i < min(end, len(r.best)); i++ {
-		f.Items = append(f.Items, r.best[i].item)
+	f := ResultPage[T]{TotalMatches: total, HasMore: r.offeredCount > end}
+	for i := r.page.skip; i < min(end, len(r.candidates)); i++ {
+		f.Items = append(f.Items, r.candidates[i].item)
 	}
 	return f
 }

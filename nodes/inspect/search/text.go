@@ -8,25 +8,27 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is a case-insensitive substring matcher.
-type pattern struct{ folded, buffer []byte }
+// substringPattern is a case-insensitive substring matcher.
+type substringPattern struct{ lowercasePattern, scratchBuffer []byte }
 
-func newPattern(text string) *pattern { return &pattern{folded: appendFolded(nil, text)} }
-
-func (p *pattern) empty() bool { return len(p.folded) == 0 }
-
-func (p *pattern) in(text string) bool {
-	if p.empty() {
-		return true
-	}
-	p.buffer = appendFolded(p.buffer[:0], text)
-	return bytes.Contains(p.buffer, p.folded)
+func newPattern(text string) *substringPattern {
+	return &substringPattern{lowercasePattern: appendCaseFolded(nil, text)}
 }
 
-// inLockName reports whether the pattern matches the path or its percent-decoded form. This lets users
+func (p *substringPattern) isEmpty() bool { return len(p.lowercasePattern) == 0 }
+
+func (p *substringPattern) matches(text string) bool {
+	if p.isEmpty() {
+		return true
+	}
+	p.scratchBuffer = appendCaseFolded(p.scratchBuffer[:0], text)
+	return bytes.Contains(p.scratchBuffer, p.lowercasePattern)
+}
+
+// matchesLockName reports whether the pattern matches the path or its percent-decoded form. This lets users
 // search for a Redis key by its original name.
-func (p *pattern) inLockName(path string) bool {
-	if p.in(path) {
+func (p *substringPattern) matchesLockName(path string) bool {
+	if p.matches(path) {
 		return true
 	}
 	if !strings.Contains(path, "%") {
@@ -34,10 +36,10 @@ func (p *pattern) inLockName(path string) bool {
 	}
 	escaped, _, _ := strings.Cut(path, "%%") // long keys end in %% and a hash
 	name, err := url.PathUnescape(escaped)
-	return err == nil && p.in(name)
+	return err == nil && p.matches(name)
 }
 
-func appendFolded(dst []byte, text string) []byte {
+func appendCaseFolded(dst []byte, text string) []byte {
 	for _, r := range text {
 		switch {
 		case r >= utf8.RuneSelf:

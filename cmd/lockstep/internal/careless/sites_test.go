@@ -225,8 +225,8 @@ func (w *world) restore() {
 	saved, s := pick(w, w.backups[name]...), w.replacementSite(name)
 	header, state, err := backup.Read(strings.NewReader(saved.data))
 	require.NoError(w.t, err)
-	w.logf("restore the backup of %s from %s", name, header.Saved.Format("04:05.000"))
-	w.install(s, "restored", &recovery.SavedState{Engine: state, Index: header.Index, Term: header.Term, SavedAt: header.Saved})
+	w.logf("restore the backup of %s from %s", name, header.SavedAt.Format("04:05.000"))
+	w.install(s, "restored", &recovery.SavedState{Engine: state, Index: header.Index, Term: header.Term, SavedAt: header.SavedAt})
 	w.expectRevoked(s.incarnation, saved.revoked)
 }
 

@@ -127,7 +127,7 @@ var generalExits = []exitRule{
 		"compare `lockstep version` with `lockstepd version` on each node; see docs/operate/upgrades.md",
 	},
 	{ErrConfig, ExitUsage, ""},
-	{backup.ErrVersion, ExitUsage, ""},
+	{backup.ErrUnsupportedVersion, ExitUsage, ""},
 	{client.ErrInvalid, ExitUsage, ""},
 	{client.ReasonTooStale, ExitUnavailable, "use --stale -1s to accept data of any age, or run `lockstep status` to check the cluster"},
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},

@@ -36,7 +36,7 @@ func TestHistoryHelpListsAllActions(t *testing.T) {
 
 func TestHistoryActionsMatchTheAuditLog(t *testing.T) {
 	var want []string
-	for _, action := range audit.Actions() {
+	for _, action := range audit.AllActions() {
 		want = append(want, string(action))
 	}
 	assert.ElementsMatch(t, want, historyActions())

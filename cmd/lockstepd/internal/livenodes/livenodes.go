@@ -96,7 +96,7 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 		return Node{}, false
 	}
 	welcome, err := peers.SendHello(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
-		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.Version, Cluster: from.GetCluster(), Agent: from.GetAgent(),
+		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.ProtocolVersion, Cluster: from.GetCluster(), Agent: from.GetAgent(),
 		FromNode: from.GetFromNode(), ToNode: node, Handshake: new(lockstepv1.PeerHandshake),
 	})
 	if err != nil {

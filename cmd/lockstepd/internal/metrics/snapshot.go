@@ -91,21 +91,21 @@ func (r *reading) report(metric declare) {
 	connections(float64(s.DirectClients), "direct")
 	connections(float64(s.RelayedClients), "relayed")
 	peers := metric("lockstep_peer_connected", Gauge, "Whether this node is connected to the peer (1) or not (0).", "peer")
-	for peer, connected := range s.Peers.Connected {
+	for peer, connected := range s.Peers.ConnectedByNode {
 		peers(number(connected), peer)
 	}
 	split := metric("lockstep_split_brain", Gauge,
 		"Whether this node has detected a split brain (1) or not (0), by kind: `diverged_replica`, `copied_disk` or `rival_cluster`.", "kind")
-	for _, kind := range splitbrain.Kinds() {
+	for _, kind := range splitbrain.AllKinds() {
 		split(number(slices.ContainsFunc(s.SplitBrainFindings, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
 	}
 	rejected := metric("lockstep_streams_rejected_total", Counter, "Total number of client and peer streams rejected by this node.", "reason")
-	for code, n := range s.Peers.Rejected {
+	for code, n := range s.Peers.RejectedStreams {
 		rejected(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
 	}
 	limited := metric("lockstep_client_limited_total", Counter, "Number of times a client exceeded its principal's fair share.", "kind")
-	for kind, usage := range s.Peers.Used {
-		limited(float64(usage.Rejected), kind.Label())
+	for kind, usage := range s.Peers.ResourceUsage {
+		limited(float64(usage.RejectedCount), kind.MetricLabel())
 	}
 	r.reportCapacity(metric)
 	r.reportBlocked(metric)

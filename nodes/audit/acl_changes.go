@@ -10,11 +10,10 @@ import (
 	"lockstep/engine/authz"
 )
 
-// changes describes the differences between two ACLs.
-func changes(before, after *authz.ACL) string {
-	all := passwordChanges(before, after)
-	all = differences(all, before.Rules, after.Rules, authz.Rule.String)
-	all = differences(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
+func formatACLChanges(before, after *authz.ACL) string {
+	all := formatPasswordChanges(before, after)
+	all = appendDiffLines(all, before.Rules, after.Rules, authz.Rule.String)
+	all = appendDiffLines(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
 	for _, r := range before.NewRevocations(after.Revoked) {
 		if r.Password != "" {
 			all = append(all, fmt.Sprintf("password %s of %s revoked", r.Password, cmp.Or(r.Principal, "an unknown principal")))
@@ -28,20 +27,20 @@ func changes(before, after *authz.ACL) string {
 	return strings.Join(all, "; ")
 }
 
-// passwordChanges describes the passwords that were issued or restricted, omitting their hashes.
-func passwordChanges(before, after *authz.ACL) (all []string) {
+// formatPasswordChanges describes the passwords that were issued or restricted, omitting their hashes.
+func formatPasswordChanges(before, after *authz.ACL) (all []string) {
 	for i := range after.Passwords {
 		p := &after.Passwords[i]
 		if old := before.FindPassword(p.ID); old == nil || old.Hash != p.Hash {
-			all = append(all, fmt.Sprintf("password %s of %s issued: %s", p.ID, p.Principal, limitsOf(p)))
+			all = append(all, fmt.Sprintf("password %s of %s issued: %s", p.ID, p.Principal, formatPasswordLimits(p)))
 		} else if old.Expires != p.Expires || !slices.Equal(old.Networks, p.Networks) {
-			all = append(all, fmt.Sprintf("password %s of %s limited: %s", p.ID, p.Principal, limitsOf(p)))
+			all = append(all, fmt.Sprintf("password %s of %s limited: %s", p.ID, p.Principal, formatPasswordLimits(p)))
 		}
 	}
 	return all
 }
 
-func limitsOf(p *authz.Password) string {
+func formatPasswordLimits(p *authz.Password) string {
 	expires := "never"
 	if p.Expires != 0 {
 		expires = time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
@@ -49,8 +48,8 @@ func limitsOf(p *authz.Password) string {
 	return "expires " + expires + ", from " + cmp.Or(strings.Join(p.Networks, " "), "anywhere")
 }
 
-func differences[E comparable](all []string, before, after []E, name func(E) string) []string {
-	missing := func(sign string, from, in []E) {
+func appendDiffLines[E comparable](all []string, before, after []E, name func(E) string) []string {
+	appendMissing := func(sign string, from, in []E) {
 		has := make(map[E]bool, len(in))
 		for _, e := range in {
 			has[e] = true
@@ -61,7 +60,7 @@ func differences[E comparable](all []string, before, after []E, name func(E) str
 			}
 		}
 	}
-	missing("+", after, before)
-	missing("-", before, after)
+	appendMissing("+", after, before)
+	appendMissing("-", before, after)
 	return all
 }

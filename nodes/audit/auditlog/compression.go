@@ -1,0 +1,164 @@
+//go:build unix
+
+package auditlog
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+
+	"lockstep/nodes/audit"
+)
+
+const (
+	compressedSuffix  = ".gz"
+	fileFormatVersion = 2
+	// Principals whose records make up less than 1/lowVolumeDivisor of a file share a single account.
+	lowVolumeDivisor = 64
+)
+
+// errLogClosing means that the log is being closed.
+var errLogClosing = errors.New("the log is being closed")
+
+// fileSummary describes a compressed file. It is stored in the first block's header, so it can be read without
+// decompression.
+type fileSummary struct {
+	Format int `json:"format"`
+	recordBounds
+	// StartTime is the time of the first record.
+	StartTime time.Time `json:"start_time"`
+	// UncompressedBytes is the uncompressed size, and Accounts breaks it down by account.
+	UncompressedBytes int               `json:"bytes"`
+	BytesByAccount    map[accountID]int `json:"accounts"`
+}
+
+// accountID is the hash of an audit.QuotaAccount.
+type accountID uint64
+
+func hashAccount(a audit.QuotaAccount) accountID {
+	return accountID(hashFNV1a(string(a.Action) + " " + a.Principal))
+}
+
+// hashFNV1a is like hash/fnv, without allocations.
+func hashFNV1a[T string | []byte](text T) uint64 {
+	h := uint64(14695981039346656037)
+	for i := range len(text) {
+		h = (h ^ uint64(text[i])) * 1099511628211
+	}
+	return h
+}
+
+func (s *fileSummary) addBlock(b *logBlock) {
+	if s.StartTime.IsZero() {
+		s.FirstPosition, s.StartTime = b.FirstPosition, audit.FirstRecord(b.contents).Time
+	}
+	s.extend(b.recordBounds)
+	s.UncompressedBytes += len(b.contents)
+}
+
+// encodeExtraField encodes the summary as a gzip extra field. all holds the byte count per account.
+func (s *fileSummary) encodeExtraField(all map[audit.QuotaAccount]int) ([]byte, error) {
+	s.Format, s.BytesByAccount = fileFormatVersion, map[accountID]int{}
+	for a, n := range all {
+		if n < s.UncompressedBytes/lowVolumeDivisor {
+			a.Principal = ""
+		}
+		s.BytesByAccount[hashAccount(a)] += n
+	}
+	metadata, err := json.Marshal(s)
+	return appendGzipExtraField(nil, summaryExtraFieldID, metadata), err
+}
+
+// summaryExtraFieldID is the ID of the gzip extra field that holds the summary.
+const summaryExtraFieldID = "LS"
+
+// fileCompressor holds the buffers for compressing a file. It works on one block at a time to stay within the CPU cache.
+type fileCompressor struct {
+	lineReader *bufio.Reader
+	gzipWriter *gzip.Writer
+	// firstBlockText holds the first block until the summary is ready. compressedFirst is its
+	// compressed form, and compressedRest holds the remaining blocks.
+	firstBlockText                  []byte
+	compressedFirst, compressedRest bytes.Buffer
+}
+
+var compressorPool = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return &fileCompressor{lineReader: bufio.NewReaderSize(nil, maxBlockBytes), gzipWriter: w}
+}}
+
+// readNextBlock returns the next block, or an empty slice at EOF. The result is valid until the next call.
+func (p *fileCompressor) readNextBlock() ([]byte, error) {
+	text, err := p.lineReader.Peek(maxBlockBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if end := bytes.LastIndexByte(text, '\n'); err == nil && end >= 0 {
+		text = text[:end+1]
+	}
+	_, err = p.lineReader.Discard(len(text))
+	return text, err
+}
+
+// compress writes the first block to p.compressedFirst and the remaining blocks to p.compressedRest.
+func (p *fileCompressor) compress(lines io.Reader, throttle *byteThrottle) error {
+	p.lineReader.Reset(lines)
+	p.compressedFirst.Reset()
+	p.compressedRest.Reset()
+	var s fileSummary
+	var first logBlock
+	accounts := map[audit.QuotaAccount]int{}
+	for {
+		text, err := p.readNextBlock()
+		if err != nil {
+			return err
+		}
+		if len(text) == 0 {
+			break
+		}
+		b := indexBlock(text, accounts, throttle)
+		s.addBlock(&b)
+		if first.contents == nil {
+			p.firstBlockText = append(p.firstBlockText[:0], text...)
+			first, first.contents = b, p.firstBlockText
+		} else if err := b.compress(&p.compressedRest, p.gzipWriter, nil /* fields */, throttle); err != nil {
+			return err
+		}
+	}
+	metadata, err := s.encodeExtraField(accounts)
+	if err != nil {
+		return err
+	}
+	return first.compress(&p.compressedFirst, p.gzipWriter, metadata, throttle)
+}
+
+// writeCompressedFile is throttled to a fraction of one CPU.
+func (f *fileStore) writeCompressedFile(path string, lines io.Reader) error {
+	p := compressorPool.Get().(*fileCompressor)
+	defer compressorPool.Put(p)
+	if err := p.compress(lines, f.newThrottle()); err != nil {
+		return err
+	}
+	to, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, io.MultiReader(&p.compressedFirst, &p.compressedRest))
+	return errors.Join(err, to.Sync(), to.Close())
+}
+
+// readFileSummary returns the summary of a compressed file, or nil if it has none.
+func readFileSummary(file *os.File) *fileSummary {
+	s := new(fileSummary)
+	if json.Unmarshal(readGzipExtraFields(file, 0)[summaryExtraFieldID], s) != nil || s.Format != fileFormatVersion || s.UncompressedBytes <= 0 {
+		return nil
+	}
+	return s
+}

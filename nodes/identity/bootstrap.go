@@ -1,0 +1,185 @@
+package identity
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// A cluster is created in three steps:
+//
+//  1. On an operator's request, one node checks that all members have an empty disk and the same
+//     member list. It persists the charter, an immutable list of members, addresses and disk IDs.
+//  2. Each other member persists the charter once a peer reports it.
+//  3. Once all members have reported the charter, each writes the initial Raft configuration.
+//
+// The charter names the disks, so the operator's request never applies to a disk that is wiped later.
+// A disk belongs to at most one charter, and a cluster only starts once every disk in the charter has
+// stored it. Two clusters therefore never share a disk, even if creation is interrupted.
+
+// InitCluster starts creating a cluster. probed holds the handshakes that the other configured
+// members have sent since the operator's request. It returns nil once the charter is persisted.
+// Otherwise nothing has changed, and the code is CODE_NO_LEADER if a retry may succeed.
+func (k *Manager) InitCluster(probed map[string]*lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.belongsToCluster() {
+		return clusterExistsProblem(k.cfg.Cluster, k.cfg.Node)
+	}
+	if len(k.cfg.Members) == 0 {
+		return noMemberProblem("%s has no member list: set the members option on every node of the new cluster", k.cfg.Node)
+	}
+	maps.Copy(k.lastHandshakes, probed)
+	if node := k.findPeerWithData(); node != "" {
+		return clusterExistsProblem(k.cfg.Cluster, node)
+	}
+	charter, reason := k.buildInitialMembers(probed)
+	if reason != nil {
+		return reason
+	}
+	reason = k.persistInitialMembers(charter)
+	k.setJoinWaitReason(reason)
+	if reason.GetCode() == codeTransient { // the other members have yet to agree
+		return nil
+	}
+	return reason
+}
+
+// continueBootstrap continues a cluster creation that an operator has started on any member. It returns what the
+// node is waiting for, or nil once the cluster exists. k.mu must be held.
+func (k *Manager) continueBootstrap() *lockstepv1.Problem {
+	if len(k.cfg.Members) == 0 {
+		return transientProblem("%s has an empty disk and no member list, and is waiting to be added to cluster %q (`lockstep members add %s ADDRESS`)",
+			k.cfg.Node, k.cfg.Cluster, k.cfg.Node)
+	}
+	if k.diskIdentity.DisabledReason != "" {
+		return k.diskIdentity.outdatedProblem()
+	}
+	if node := k.findPeerWithData(); node != "" {
+		if k.isInitStarted() {
+			return k.abandonBootstrap(node)
+		}
+		return cmp.Or(k.checkCanJoinVia(node, k.lastHandshakes[node]),
+			transientProblem("%s will join cluster %q once it reconnects to %s", k.cfg.Node, k.cfg.Cluster, node))
+	}
+	if !k.isInitStarted() {
+		return awaitingInitProblem(k.cfg.Node, k.cfg.Cluster)
+	}
+	charter, reason := k.buildInitialMembers(k.lastHandshakes)
+	if reason != nil {
+		return reason
+	}
+	return k.persistInitialMembers(charter)
+}
+
+// abandonBootstrap permanently disables the disk, because node has shown that the cluster already exists.
+// Creation would otherwise resume after a restart at which that node is unreachable.
+func (k *Manager) abandonBootstrap(node string) *lockstepv1.Problem {
+	k.diskIdentity.DisabledReason = fmt.Sprintf("%s has abandoned `lockstep init`, because cluster %q already exists on %s: "+
+		"its data directory has no data, so stop the node and delete that directory; then see `lockstep status`",
+		k.cfg.Node, k.cfg.Cluster, node)
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	return k.diskIdentity.outdatedProblem()
+}
+
+// isInitStarted reports whether this node or another configured member has persisted a charter, and is
+// waiting for the rest to agree.
+func (k *Manager) isInitStarted() bool {
+	for node := range k.cfg.Members {
+		if node != k.cfg.Node && k.lastHandshakes[node].GetBootstrapping() {
+			return true
+		}
+	}
+	return k.isBootstrapping()
+}
+
+// buildInitialMembers returns the configured members with the disk IDs from their handshakes.
+func (k *Manager) buildInitialMembers(handshakes map[string]*lockstepv1.PeerHandshake) ([]initialMember, *lockstepv1.Problem) {
+	charter := sortedMembers(k.cfg.Members)
+	var missing []string
+	for i, m := range charter {
+		switch hs := handshakes[m.Node]; {
+		case m.Node == k.cfg.Node:
+			charter[i].DiskID = k.diskIdentity.DiskID
+		case hs == nil:
+			missing = append(missing, m.Node+" at "+m.Address)
+		case !sameNodesAndAddresses(hs.GetMembers(), charter):
+			return nil, noMemberProblem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; use the same list on all nodes",
+				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.membersLocked()), m.Node, formatMembers(hs.GetMembers()))
+		default:
+			charter[i].DiskID = hs.GetDiskId()
+		}
+	}
+	if len(missing) > 0 {
+		return nil, transientProblem("%s cannot reach %s to form the new cluster %q; all members must be running and able to reach each other",
+			k.cfg.Node, strings.Join(missing, " or "), k.cfg.Cluster)
+	}
+	return charter, nil
+}
+
+// findPeerWithData returns a node that has data from another cluster with the same name, or "". That node
+// does not have to be in our member list, because its cluster may still list us as a member.
+func (k *Manager) findPeerWithData() string {
+	for _, node := range slices.Sorted(maps.Keys(k.lastHandshakes)) {
+		hs := k.lastHandshakes[node]
+		if id := hs.GetClusterId(); id != "" && id != k.diskIdentity.ClusterID && !hs.GetBootstrapping() {
+			return node
+		}
+	}
+	return ""
+}
+
+// persistInitialMembers persists the charter, which lists the new cluster's members and disk IDs. Once all other
+// members have persisted the same charter, it writes the initial Raft configuration.
+func (k *Manager) persistInitialMembers(charter []initialMember) *lockstepv1.Problem {
+	id := deriveClusterID(k.cfg.Cluster, k.cfg.Epoch, charter)
+	var undecided []string
+	for _, m := range charter {
+		theirs := k.lastHandshakes[m.Node].GetClusterId()
+		if m.Node == k.cfg.Node {
+			theirs = k.diskIdentity.ClusterID
+		}
+		switch theirs {
+		case "":
+			undecided = append(undecided, m.Node)
+		case id:
+		default:
+			return noMemberProblem("the new cluster %q cannot be formed: "+
+				"a member's disk was wiped or replaced after %s started bootstrapping; "+
+				"if no member has a cluster ID in `lockstep status`, restart %s with empty data directories and run `lockstep init`",
+				k.cfg.Cluster, m.Node, formatMemberNames(k.membersLocked()))
+		}
+	}
+	if k.diskIdentity.ClusterID == "" {
+		k.diskIdentity.ClusterID, k.diskIdentity.InitialMembers = id, charter
+		saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+		k.deps.OnIdentityChange() // the other members are waiting for this
+		undecided = slices.DeleteFunc(undecided, func(node string) bool { return node == k.cfg.Node })
+	}
+	if len(undecided) > 0 {
+		return transientProblem("%s is forming the new cluster %q and waiting for %s to agree", k.cfg.Node, k.cfg.Cluster, strings.Join(undecided, ", "))
+	}
+	return k.bootstrapRaft()
+}
+
+func sameNodesAndAddresses(theirs []*lockstepv1.HandshakeMember, mine []initialMember) bool {
+	return slices.EqualFunc(theirs, mine, func(a *lockstepv1.HandshakeMember, b initialMember) bool {
+		return a.GetNode() == b.Node && a.GetAddress() == b.Address
+	})
+}
+
+// formatMembers formats a member list as in a configuration file.
+func formatMembers(members []*lockstepv1.HandshakeMember) string {
+	if len(members) == 0 {
+		return "none"
+	}
+	var all []string
+	for _, m := range members {
+		all = append(all, m.GetNode()+"="+m.GetAddress())
+	}
+	return strings.Join(all, ",")
+}

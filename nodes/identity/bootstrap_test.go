@@ -1,0 +1,49 @@
+package identity
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// initClusterWith asks p to create the cluster while the given nodes are reachable.
+func (p *testNode) initClusterWith(reachable ...*testNode) *lockstepv1.Problem {
+	probed := make(map[string]*lockstepv1.PeerHandshake)
+	for _, other := range reachable {
+		probed[other.nodeID] = other.NewHandshake(p.nodeID)
+	}
+	return p.InitCluster(probed)
+}
+
+func TestInitDoesNotRelyOnEarlierHandshakes(t *testing.T) {
+	n1, n2, n3 := mustStartNode(t, "n1", nil), mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)
+	exchangeHandshakes(n1, n3)
+	assert.Contains(t, n1.initClusterWith(n2).GetDetail(), "cannot reach n3")
+	exchangeHandshakes(n1, n3)
+	assert.Empty(t, n1.diskIdentity.InitialMembers, "a rejected request must not take effect later")
+}
+
+func TestInitRequestIgnoredByReplacedDisks(t *testing.T) {
+	n1 := startBootstrappingNode(t, func() {})
+	n2, n3 := mustStartNode(t, "n2", nil), mustStartNode(t, "n3", nil)
+	exchangeHandshakes(n2, n3)
+	exchangeHandshakes(n1, n2)
+	assert.Empty(t, n2.diskIdentity.InitialMembers)
+	assert.ErrorContains(t, n2.NotReadyReason(), "cannot be formed")
+}
+
+func TestBootstrapAbandonedIfClusterExists(t *testing.T) {
+	existing, _, _ := startCluster(t)
+	n1, n2 := startBootstrappingNode(t, func() {}), mustStartNode(t, "n2", nil)
+	n2.receiveHandshake("n4", existing.NewHandshake("n2"))
+	exchangeHandshakes(n1, n2) // n2 learns of the charter, but does not store it
+	n1.receiveHandshake("n4", existing.NewHandshake("n1"))
+	for _, n := range []*testNode{n1, n2} {
+		n.Tick()
+		_, err := startNode(n.nodeID, n.disk)
+		assert.ErrorIs(t, err, ErrDiskDisabled, n.nodeID)
+		assert.ErrorContains(t, err, "already exists on n4", n.nodeID)
+	}
+}

@@ -1,0 +1,136 @@
+package identity
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/testprobe"
+)
+
+func (m peerDiskState) toProto() *lockstepv1.PeerDiskState {
+	return &lockstepv1.PeerDiskState{DiskId: m.DiskID, StartCount: m.StartCount, ProcessId: m.ProcessID, Term: m.Term, AckedIndex: m.AckedIndex}
+}
+
+// staleDiskHaltDelay is how long a node that has not joined keeps running after finding that its disk is stale.
+// It rejects all connections during this time. The delay lets its handshake reach the peer, so that
+// the peer can report the stale copy.
+const staleDiskHaltDelay = 100 * time.Millisecond
+
+// haltIfRolledBack compares this disk with a peer's record of it. If the disk is behind, it was restored from an
+// old copy and has lost votes or log entries that other nodes rely on, so the process halts. k.mu must be held.
+func (k *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
+	if m.GetDiskId() != k.diskIdentity.DiskID {
+		return
+	}
+	var lost string
+	switch term, last := k.deps.Raft.Term(), k.deps.Raft.LastIndex(); {
+	case m.GetStartCount() > k.diskIdentity.StartCount || m.GetStartCount() == k.diskIdentity.StartCount && m.GetProcessId() != k.processID:
+		lost = "the node was started after this copy was made"
+	case m.GetTerm() > term:
+		lost = fmt.Sprintf("the node reached term %d, but this copy is at term %d", m.GetTerm(), term)
+	case m.GetAckedIndex() > last:
+		lost = fmt.Sprintf("the node stored log entry %d, but this copy ends at %d", m.GetAckedIndex(), last)
+	default:
+		return
+	}
+	testprobe.Reached(testprobe.IdentityRolledBack)
+	k.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s reports that %s", staleDiskMessage(k.cfg.Node), node, lost)
+	k.diskIdentity.RolledBack = true
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	if k.hasJoined {
+		k.deps.Halt(k.diskIdentity.outdatedError())
+	}
+	k.haltAt = k.deps.Clock.Now().Add(staleDiskHaltDelay)
+}
+
+// recordPeer records the state of a peer's disk, and rejects the peer if the disk has been rolled back.
+// If the peer has restarted, its new start count is persisted before it is accepted.
+func (k *Manager) recordPeer(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	m := k.peerDisks[node]
+	if m.DiskID != hs.GetDiskId() {
+		m = peerDiskState{DiskID: hs.GetDiskId()}
+	}
+	if k.provesDiskRollback(node, m, hs) {
+		k.deps.SplitBrain.RecordStaleDisk(node, hs.GetDiskId())
+	}
+	started := hs.GetStartCount() > m.StartCount
+	// Only compare terms if the peer has restarted. Otherwise, a lower term may just mean that the
+	// handshake was delayed.
+	if !started && (hs.GetStartCount() < m.StartCount || hs.GetProcessId() != m.ProcessID) || started && hs.GetTerm() < m.Term {
+		return diskProblem("%s", staleDiskMessage(node))
+	}
+	k.peerDisksDirty = k.peerDisksDirty || hs.GetTerm() > m.Term
+	m.StartCount = hs.GetStartCount()
+	m.ProcessID = hs.GetProcessId()
+	m.Term = max(hs.GetTerm(), m.Term)
+	k.peerDisks[node] = m
+	if started {
+		k.peerRestartTimes[node] = k.deps.Clock.Now()
+		k.savePeerDisksLocked()
+	}
+	return nil
+}
+
+// maxHandshakeDelay is how long after a peer restarts that a delayed handshake from its previous
+// process may still arrive.
+const maxHandshakeDelay = 30 * time.Second
+
+// provesDiskRollback reports whether a handshake proves that the peer's disk was rolled back. k.mu must be held.
+func (k *Manager) provesDiskRollback(node string, m peerDiskState, hs *lockstepv1.PeerHandshake) bool {
+	switch {
+	case hs.GetStartCount() > m.StartCount:
+		return hs.GetTerm() < m.Term || hs.GetLastIndex() < m.AckedIndex
+	case hs.GetStartCount() == m.StartCount:
+		return hs.GetProcessId() != m.ProcessID
+	default:
+		return k.deps.Clock.Since(k.peerRestartTimes[node]) > maxHandshakeDelay
+	}
+}
+
+// RecordPeerAck records that another node has reached term and has stored the committed log entry at
+// index.
+func (k *Manager) RecordPeerAck(node string, term, index uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	m, known := k.peerDisks[node]
+	if !known || term <= m.Term && index <= m.AckedIndex {
+		return
+	}
+	m.Term, m.AckedIndex = max(m.Term, term), max(m.AckedIndex, index)
+	k.peerDisks[node], k.peerDisksDirty = m, true
+}
+
+// AckedIndex returns the index of the last committed log entry that the node's disk is known to have.
+func (k *Manager) AckedIndex(node, disk string) uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if m := k.peerDisks[node]; m.DiskID == disk {
+		return m.AckedIndex
+	}
+	return 0
+}
+
+// SavePeerDisks persists this node's records of its peers. It releases k.mu before writing, so that a slow disk
+// does not block requests or status reports.
+func (k *Manager) SavePeerDisks() {
+	k.mu.Lock()
+	if !k.peerDisksDirty {
+		k.mu.Unlock()
+		return
+	}
+	peerDisks := maps.Clone(k.peerDisks)
+	k.peerDisksDirty = false
+	k.saveMu.Lock()
+	defer k.saveMu.Unlock()
+	k.mu.Unlock()
+	saveJSON(k.deps.Raft, peerDisksKey, peerDisks)
+}
+
+func (k *Manager) savePeerDisksLocked() {
+	k.saveMu.Lock()
+	defer k.saveMu.Unlock()
+	saveJSON(k.deps.Raft, peerDisksKey, k.peerDisks)
+	k.peerDisksDirty = false
+}

@@ -1,0 +1,125 @@
+package identity
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// RestoredIdentity is the identity of the disk that starts a new epoch after a restore. The other members start
+// with empty disks and replicate from it.
+//
+// If several nodes were restored, each would start a separate cluster. A restored cluster therefore
+// does not serve clients until a majority of its members have the data. Because a disk can only join
+// one cluster, at most one of them reaches a majority.
+type RestoredIdentity struct {
+	// ClusterID and DiskID are the new IDs.
+	ClusterID, DiskID string
+	// StableStoreValues holds the entries to write to the stable store. They must be written in the format used by
+	// raftwire.Raft.SaveLocal.
+	StableStoreValues map[string][]byte
+}
+
+// NewRestoredIdentity returns a new disk identity for a restored cluster.
+func NewRestoredIdentity(cluster string, epoch uint64, members int, r *rand.Rand) (RestoredIdentity, error) {
+	disk := randomID(r)
+	rec := diskIdentity{DiskID: disk, ClusterID: deriveClusterID(cluster, epoch, []initialMember{{DiskID: disk}}), RestoreQuorum: members/2 + 1}
+	if rec.RestoreQuorum == 1 {
+		rec.RestoreQuorum = 0
+	}
+	return rec.toRestoredIdentity()
+}
+
+func (r diskIdentity) toRestoredIdentity() (RestoredIdentity, error) {
+	data, err := json.Marshal(r)
+	return RestoredIdentity{ClusterID: r.ClusterID, DiskID: r.DiskID, StableStoreValues: map[string][]byte{diskIdentityKey: data}}, err
+}
+
+// NotReadyReason explains why the node has not joined a cluster. It returns nil if the node has joined.
+func (k *Manager) NotReadyReason() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.joinWaitReason == nil && k.diskIdentity.RestoreQuorum > 0 {
+		return k.restoreWaitReason()
+	}
+	if k.joinWaitReason == nil && k.recoveryStage() == lockstepv1.RecoveryStage_RECOVERY_STAGE_STARTING {
+		return k.recoveryWaitReason()
+	}
+	if k.joinWaitReason == nil {
+		return k.removalReasonLocked()
+	}
+	return k.joinWaitReason
+}
+
+// MayServeAsLeader reports whether this node can act as leader. In a restored cluster, a majority of the
+// members must be voters first.
+func (k *Manager) MayServeAsLeader() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.diskIdentity.Recovery != nil && !k.diskIdentity.Recovery.HasServed {
+		return k.tryServeAfterRecovery()
+	}
+	if k.diskIdentity.RestoreQuorum == 0 {
+		return true
+	}
+	voters := countVoters(toHandshakeMembers(k.deps.Raft.Members()))
+	if voters < k.diskIdentity.RestoreQuorum || !k.deps.Raft.IsMembershipCommitted() {
+		return false
+	}
+	k.diskIdentity.RestoreQuorum = 0
+	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
+	k.deps.Logger.Info("restored cluster has reached quorum", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID, "voters", voters)
+	return true
+}
+
+// MayPromoteMembers reports whether joining members can be promoted. In a restored cluster, a majority must
+// have stored the committed log first.
+func (k *Manager) MayPromoteMembers(committed uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	have := 1
+	for _, m := range k.deps.Raft.Members() {
+		if known := k.peerDisks[m.Node]; m.Node != k.cfg.Node && m.DiskID != "" && known.DiskID == m.DiskID && known.AckedIndex >= committed {
+			have++
+		}
+	}
+	return have >= k.diskIdentity.RestoreQuorum
+}
+
+// restoreWaitReason explains why a restored cluster is not serving yet. k.mu must be held.
+func (k *Manager) restoreWaitReason() error {
+	var missing []string
+	for _, m := range k.deps.Raft.Members() {
+		if !m.Voter {
+			missing = append(missing, m.Node)
+		}
+	}
+	return fmt.Errorf("cluster %q started a new epoch on %s and will begin serving once %d of its members have the data: "+
+		"start %s with empty data directories; "+
+		"if another node was also restored, remove its data directory",
+		k.cfg.Cluster, k.cfg.Node, k.diskIdentity.RestoreQuorum, strings.Join(missing, " and "))
+}
+
+func (k *Manager) hasLeaderAndStableConfig() bool {
+	leader, _ := k.deps.Raft.Leader()
+	return leader != "" && k.deps.Raft.IsMembershipCommitted()
+}
+
+// checkCanJoinVia returns nil if this node can join the peer's cluster. The peer must have data, because
+// otherwise its member list only reflects its configuration file. The peer must also have a leader. If it has
+// none, its disk may predate a restore, and joining it would lock this node out of the restored cluster.
+func (k *Manager) checkCanJoinVia(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
+	for _, m := range hs.GetMembers() {
+		if hs.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDiskId() == "" {
+			return transientProblem("%s has only just joined cluster %q, so %s is waiting for a node that has data", node, k.cfg.Cluster, k.cfg.Node)
+		}
+	}
+	if rejected := k.checkEmptyDisk(k.cfg.Node, k.diskIdentity.DiskID, hs.GetMembers()); rejected != nil || !hs.GetQuorumUncertain() {
+		return rejected
+	}
+	return transientProblem("%s cannot join cluster %q yet: %s has no leader or is waiting for a membership change to commit",
+		k.cfg.Node, k.cfg.Cluster, node)
+}
