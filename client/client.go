@@ -19,10 +19,10 @@ import (
 type Client struct {
 	apiHandle[internalAPI]
 
-	home     *Cluster
-	router   *router
-	closing  sync.Once
-	isClosed atomic.Bool
+	home      *Cluster
+	router    *router
+	closeOnce sync.Once
+	isClosed  atomic.Bool
 }
 
 // New is like [Open], but uses the network, clocks and random source in deps. It does not open sockets
@@ -35,14 +35,14 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 		return nil, err
 	}
 	home := newCluster(cfg, deps)
-	c := &Client{home: home, router: &router{home: home, learned: make(chan struct{})}}
+	c := &Client{home: home, router: &router{home: home, firstTableCh: make(chan struct{})}}
 	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: home})
-	c.router.attach(home)
+	c.router.attachCluster(home)
 	home.start()
 	if cfg.InBackground {
 		return c, nil
 	}
-	if err := c.awaitFirst(ctx); err != nil {
+	if err := c.awaitFirstConnection(ctx); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	return c, nil
 }
 
-// awaitFirst blocks until the first connection is established or another cluster in the federation responds.
-func (c *Client) awaitFirst(ctx context.Context) error {
+// awaitFirstConnection blocks until the first connection is established or another cluster in the federation responds.
+func (c *Client) awaitFirstConnection(ctx context.Context) error {
 	if c.home.cfg.RequestTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = c.home.withTimeout(ctx, c.home.cfg.RequestTimeout)
@@ -62,20 +62,20 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 	var last error
 	for {
 		select {
-		case <-c.router.learned:
+		case <-c.router.firstTableCh:
 			return nil
-		case <-c.home.links[0].ready:
+		case <-c.home.links[0].connectedCh:
 			return nil
-		case round := <-c.home.links[0].failures:
-			if round.fatal {
+		case round := <-c.home.links[0].dialFailureCh:
+			if round.isPermanent {
 				return withOp(opOpen, "", round.err)
 			}
 			last = round.err
 		case <-ctx.Done():
 			if last == nil {
-				last = fmt.Errorf("no response from %s: %w", strings.Join(c.home.known(), ", "), context.Cause(ctx))
+				last = fmt.Errorf("no response from %s: %w", strings.Join(c.home.currentEndpoints(), ", "), context.Cause(ctx))
 			}
-			return withOp(opOpen, "", unavailable(last))
+			return withOp(opOpen, "", newUnavailableError(last))
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 // The remaining locks are released in the background (see Deps.Closed), or expire with their session if
 // the process exits first. Explicit sessions without a running Do function expire after their TTL.
 func (c *Client) Close() error {
-	isAwaited, wasClosed := (*Grant).hasSignaledWork, c.isClosed.Swap(true)
+	isAwaited, wasClosed := (*Grant).hasCancelableWork, c.isClosed.Swap(true)
 	switch {
 	case isInsideDo():
 		if wasClosed {
@@ -98,9 +98,9 @@ func (c *Client) Close() error {
 		}
 		isAwaited = func(*Grant) bool { return false }
 	case c.home.deps.Closed == nil:
-		isAwaited = (*Grant).hasWork
+		isAwaited = (*Grant).blocksSessionEnd
 	}
-	c.closing.Do(func() { c.router.close(isAwaited) })
+	c.closeOnce.Do(func() { c.router.close(isAwaited) })
 	return nil
 }
 
@@ -113,7 +113,7 @@ func (c *Client) Home() *Cluster { return c.home }
 func (c *Client) NewOwner() OwnerID { return c.home.newOwner() }
 
 // Federated reports whether the cluster is known to be part of a federation.
-func (c *Client) Federated() bool { return c.home.federated.Load() }
+func (c *Client) Federated() bool { return c.home.isFederated.Load() }
 
 // For returns the cluster that currently owns path. Use it to open an explicit session, which is tied
 // to one cluster. If the path later moves, the session's requests fail with [ReasonMoved] and the
@@ -122,13 +122,13 @@ func (c *Client) Federated() bool { return c.home.federated.Load() }
 // For returns [ErrUnavailable] if the owner does not respond in time or the path currently has no
 // owner ([ReasonMoving]).
 func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
-	if !c.router.active() {
+	if !c.router.isActive() {
 		return c.home, nil
 	}
 	var owner *Cluster
-	err := route(ctx, c, routed{op: "locate", path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+	err := routeRequest(ctx, c, routedRequest{op: "locate", path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
 		owner = cluster
-		return cluster.checkServes(ctx, path)
+		return cluster.checkOwnsPath(ctx, path)
 	})
 	if err != nil {
 		return nil, err
@@ -136,15 +136,15 @@ func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
 	return owner, nil
 }
 
-// checkServes fetches the cluster's routing table and returns an error if the cluster would reject a
+// checkOwnsPath fetches the cluster's routing table and returns an error if the cluster would reject a
 // read of path.
-func (c *Cluster) checkServes(ctx context.Context, path string) error {
+func (c *Cluster) checkOwnsPath(ctx context.Context, path string) error {
 	table, err := c.readTable(ctx)
 	switch {
 	case err != nil || table.Serves(path):
 		return err
 	case !table.Active:
-		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: routes.InactiveDetail}
+		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, isClusterInactive: true, Detail: routes.InactiveDetail}
 	case table.Routes.IsSpread(path):
 		return nil
 	case table.Awaits(table.Routes.Find(path)):
@@ -160,19 +160,19 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 // The list comes from the first cluster to respond. If none responds, Clusters returns [ErrUnavailable].
 func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	r := c.router
-	if !r.active() {
+	if !r.isActive() {
 		return []*Cluster{c.home}, nil
 	}
-	known, err := r.clustersNamed(r.clusters().Names())
+	known, err := r.getOrDialClusters(r.clusters().Names())
 	if err != nil {
 		return nil, withOp("list clusters", "", err)
 	}
-	first, errs := r.race(ctx, known, func(ctx context.Context, i int) error {
+	first, errs := r.raceClusters(ctx, known, func(ctx context.Context, i int) error {
 		table, err := known[i].readTable(ctx)
 		if table == nil {
 			return err
 		}
-		r.learn(table, false /* prefer */)
+		r.mergeTable(table, false /* prefer */)
 		if len(known) > 1 && (!table.Active || table.Removed()) {
 			return errRerouted // prefer a table from an active cluster
 		}
@@ -181,21 +181,21 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	if first < 0 && !slices.ContainsFunc(errs, func(err error) bool { return errors.Is(err, errRerouted) }) {
 		return nil, errs[0]
 	}
-	all, err := r.clustersNamed(r.clusters().Names())
+	all, err := r.getOrDialClusters(r.clusters().Names())
 	return all, withOp("list clusters", "", err)
 }
 
-// race calls try on all clusters concurrently. When a call succeeds, race cancels the rest and returns
+// raceClusters calls try on all clusters concurrently. When a call succeeds, it cancels the rest and returns
 // its index. If all calls fail, it returns -1 and their errors, using errRerouted for clusters that
 // have left the federation.
-func (r *router) race(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
+func (r *router) raceClusters(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 	errs = make([]error, len(clusters))
-	inParallel(clusters, func(i int, cluster *Cluster) {
+	forEachCluster(clusters, func(i int, cluster *Cluster) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer r.track(&pendingRequest{at: cluster, needed: func() bool { return !r.isRemoved(cluster) }, interrupt: cancel})()
+		defer r.trackRequest(&pendingRequest{cluster: cluster, isStillRouted: func() bool { return !r.isRemoved(cluster) }, interrupt: cancel})()
 		switch err := try(ctx, i); {
 		case err == nil:
 			finish()
@@ -211,7 +211,7 @@ func (r *router) race(ctx context.Context, clusters []*Cluster, try func(ctx con
 // In returns the cluster with the given name, as reported in a listing or event. An empty name selects
 // the home cluster. In does not contact the server. It returns [ErrInvalid] with [ReasonWrongCluster]
 // if the name is unknown.
-func (c *Client) In(cluster string) (*Cluster, error) { return c.router.cluster(cluster) }
+func (c *Client) In(cluster string) (*Cluster, error) { return c.router.getOrDialCluster(cluster) }
 
 // Cluster returns the cluster that the session belongs to.
 func (s *Session) Cluster() *Cluster { return s.cluster }

@@ -23,96 +23,96 @@ import (
 type Cluster struct {
 	apiHandle[internalAPI]
 
-	// standalone is set if the cluster is not managed by a Client's router. Its requests fail with
-	// ReasonMoving instead of waiting for a move to finish, and reportHealth and sameClient are nil.
-	standalone bool
+	// isStandalone is set if the cluster is not managed by a Client's router. Its requests fail with
+	// ReasonMoving instead of waiting for a move to finish, and reportHealth and isSameClient are nil.
+	isStandalone bool
 	// reportHealth periodically reports whether the cluster is unresponsive.
 	reportHealth func(unresponsive bool)
-	// sameClient reports whether another cluster belongs to the same Client.
-	sameClient func(*Cluster) bool
+	// isSameClient reports whether another cluster belongs to the same Client.
+	isSameClient func(*Cluster) bool
 
 	health clusterHealth
-	// reloading serializes the router's reads of this cluster's table.
-	reloading chan struct{}
-	federated atomic.Bool
-	// federation, if set, is the federation that nodes must belong to. This guards against a cluster
+	// tableReloadSem serializes the router's reads of this cluster's table.
+	tableReloadSem chan struct{}
+	isFederated    atomic.Bool
+	// expectedFederation, if set, is the federation that nodes must belong to. This guards against a cluster
 	// that lost its table and would serve every path.
-	federation string
+	expectedFederation string
 
-	// reporting is set while reportWait is running.
-	reporting atomic.Bool
-	pollers   pollers
+	// isReportingWait is set while logLongWait is running.
+	isReportingWait atomic.Bool
+	pollLimiter     pollLimiter
 
 	cfg  Config
 	deps Deps
-	rng  *rng
+	rng  *lockedRand
 	log  *slog.Logger
 	// links holds Config.Connections links for sessions. If Config.NearestReads is set, it also holds
-	// the reader link, which is last.
-	links []*link
-	// reader carries watches and stale reads. It is links[0] unless Config.NearestReads is set.
-	reader *link
+	// readLink, which is last.
+	links []*clusterLink
+	// readLink carries watches and stale reads. It is links[0] unless Config.NearestReads is set.
+	readLink *clusterLink
 
-	ctx  context.Context
-	stop context.CancelCauseFunc
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 	// linkCtx outlives ctx while a closed client still has locks to release.
-	linkCtx   context.Context
-	stopLinks context.CancelCauseFunc
-	// running counts the client's goroutines that Close waits for.
-	running sync.WaitGroup
-	// closing ensures that Deps.Closed is called once.
-	closing sync.Once
+	linkCtx     context.Context
+	cancelLinks context.CancelCauseFunc
+	// goroutines counts the client's goroutines that Close waits for.
+	goroutines sync.WaitGroup
+	// releaseDepsOnce ensures that Deps.Closed is called once.
+	releaseDepsOnce sync.Once
 	// defaultSession is used by Acquire and Do.
 	defaultSession defaultSession
-	// lastOwner is the last owner ID assigned. It is shared across clusters so that IDs are never reused.
-	lastOwner *atomic.Uint64
-	// lastCall is the most recently assigned call number. The observer uses these numbers to identify calls.
-	lastCall atomic.Uint64
+	// lastOwnerID is the last owner ID assigned. It is shared across clusters so that IDs are never reused.
+	lastOwnerID *atomic.Uint64
+	// lastCallID is the most recently assigned call number. The observer uses these numbers to identify calls.
+	lastCallID atomic.Uint64
 
 	mu sync.Mutex
 	// endpoints comes from the Config or the most recent call to Deps.Endpoints.
 	endpoints []string
-	// listed holds the cluster's addresses from the routing table.
-	listed []string
-	name   string
+	// tableAddresses holds the cluster's addresses from the routing table.
+	tableAddresses []string
+	name           string
 	// clusterID is the first cluster ID reported by a node.
 	clusterID string
 	epoch     uint64
-	// serves is set once the cluster is known to have served in this epoch. Until then, the epoch could
+	// isEpochConfirmed is set once the cluster is known to have served in this epoch. Until then, the epoch could
 	// come from a node that was restored by mistake.
-	serves  bool
-	leader  *lockstepv1.Member
-	members []*lockstepv1.Member
-	// doubted is the leader's address when a connection was last lost. See doubtLeader.
-	doubted string
-	// led is the last member list received from a node that had a leader. It is kept because a removed
+	isEpochConfirmed bool
+	leader           *lockstepv1.Member
+	members          []*lockstepv1.Member
+	// suspectLeaderAddr is the leader's address when a connection was last lost. See markLeaderSuspect.
+	suspectLeaderAddr string
+	// lastMembersWithLeader is the last member list received from a node that had a leader. It is kept because a removed
 	// node may report an outdated list.
-	led     []*lockstepv1.Member
-	nextKey int
+	lastMembersWithLeader []*lockstepv1.Member
+	linkCursor            int
 }
 
 // newCluster returns a standalone cluster. It does not connect until start is called.
 func newCluster(cfg Config, deps Deps) *Cluster {
 	c := &Cluster{
-		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
-		standalone: true, reloading: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
+		cfg: cfg, deps: deps, rng: &lockedRand{source: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
+		isStandalone: true, tableReloadSem: make(chan struct{}, 1), lastOwnerID: new(atomic.Uint64),
 	}
 	c.apiHandle = clientapi.NewHandle(internalAPI{target: c, cluster: c})
 	c.defaultSession.sem = make(chan struct{}, 1)
-	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
+	c.lastOwnerID.Store(uint64(firstAutomaticOwner) - 1)
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
-	c.ctx, c.stop = context.WithCancelCause(context.Background())
-	c.linkCtx, c.stopLinks = context.WithCancelCause(context.Background())
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.linkCtx, c.cancelLinks = context.WithCancelCause(context.Background())
 	for i := range cfg.Connections {
 		c.links = append(c.links, newLink(c, i))
 	}
-	c.reader = c.links[0]
+	c.readLink = c.links[0]
 	if cfg.NearestReads {
-		c.reader = newLink(c, len(c.links))
-		c.reader.nearest = true
-		c.links = append(c.links, c.reader)
+		c.readLink = newLink(c, len(c.links))
+		c.readLink.prefersNearest = true
+		c.links = append(c.links, c.readLink)
 	}
 	return c
 }
@@ -124,7 +124,7 @@ func (c *Cluster) start() {
 }
 
 func (c *Cluster) close() {
-	c.finishClose(c.beginClose((*Grant).hasWork))
+	c.finishClose(c.beginClose((*Grant).blocksSessionEnd))
 	c.releaseDeps()
 }
 
@@ -135,7 +135,7 @@ func (c *Cluster) beginClose(isAwaited func(*Grant) bool) (draining []*Session) 
 	for _, s := range c.closeSessions() {
 		s.awaitClose(isAwaited)
 	}
-	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
+	c.cancel(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	for _, l := range c.links {
 		l.close()
 	}
@@ -159,13 +159,13 @@ func (c *Cluster) finishClose(draining []*Session) {
 	for _, s := range draining {
 		<-s.ctx.Done()
 	}
-	c.stopLinks(context.Cause(c.ctx))
-	c.running.Wait()
+	c.cancelLinks(context.Cause(c.ctx))
+	c.goroutines.Wait()
 }
 
 func (c *Cluster) releaseDeps() {
 	if c.deps.Closed != nil {
-		c.closing.Do(c.deps.Closed)
+		c.releaseDepsOnce.Do(c.deps.Closed)
 	}
 }
 
@@ -195,28 +195,27 @@ func (c *Cluster) Members() []Member {
 }
 
 // Endpoints returns the addresses that the client was given for this cluster.
-func (c *Cluster) Endpoints() []string { return slices.Clone(c.known()) }
+func (c *Cluster) Endpoints() []string { return slices.Clone(c.currentEndpoints()) }
 
-func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
+func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwnerID.Add(1)) }
 
-// now reads the monotonic, boot and wall clocks.
-func (c *Cluster) now() validity.Reading {
+func (c *Cluster) readClocks() validity.Reading {
 	k := c.deps.Clocks
 	return validity.Reading{Mono: k.Mono.Now(), Boot: k.Boot(), Wall: k.Wall()}
 }
 
-func (c *Cluster) mono() clockwork.Clock { return c.deps.Clocks.Mono }
+func (c *Cluster) clock() clockwork.Clock { return c.deps.Clocks.Mono }
 
 func (c *Cluster) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return clockwork.WithTimeout(ctx, c.mono(), d)
+	return clockwork.WithTimeout(ctx, c.clock(), d)
 }
 
-// pause backs off after attempt n. It returns false if ctx is done.
-func (c *Cluster) pause(ctx context.Context, n int) bool { return c.sleep(ctx, c.backoffFor(n)) }
+// backOff backs off after attempt n. It returns false if ctx is done.
+func (c *Cluster) backOff(ctx context.Context, n int) bool { return c.sleep(ctx, c.backoffDelay(n)) }
 
 // sleep waits for d. It returns false if ctx is done.
 func (c *Cluster) sleep(ctx context.Context, d time.Duration) bool {
-	timer := c.mono().NewTimer(d)
+	timer := c.clock().NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
@@ -226,18 +225,17 @@ func (c *Cluster) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (c *Cluster) backoffFor(n int) time.Duration {
-	return pause(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.draw)
+func (c *Cluster) backoffDelay(n int) time.Duration {
+	return jitteredBackoff(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.int64N)
 }
 
-// busyBackoff returns the extra delay after n dial rounds in which a node reported overload. It is not
+// busyBackoffDelay returns the extra delay after n dial rounds in which a node reported overload. It is not
 // applied to timeouts, so that the client recovers quickly from a partition.
-func (c *Cluster) busyBackoff(n int) time.Duration {
-	return pause(n, c.cfg.BackoffMax/4, 8*c.cfg.BackoffMax, c.rng.draw)
+func (c *Cluster) busyBackoffDelay(n int) time.Duration {
+	return jitteredBackoff(n, c.cfg.BackoffMax/4, 8*c.cfg.BackoffMax, c.rng.int64N)
 }
 
-// noteLeader records the leader reported by a node.
-func (c *Cluster) noteLeader(leader *lockstepv1.Member) {
+func (c *Cluster) recordLeader(leader *lockstepv1.Member) {
 	if leader.GetAddress() == "" {
 		return
 	}
@@ -246,25 +244,25 @@ func (c *Cluster) noteLeader(leader *lockstepv1.Member) {
 	c.leader = leader
 }
 
-// doubtLeader moves the last known leader to the end of the dial order after a lost connection. It has
-// probably died or been replaced, and dialing it first would add hedgeDelay to the outage.
-func (c *Cluster) doubtLeader(lost *conn) {
+// markLeaderSuspect moves the last known leader to the end of the dial order after a lost connection. It has
+// probably died or been replaced, and dialing it first would add dialHedgeDelay to the outage.
+func (c *Cluster) markLeaderSuspect(lost *conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.doubted = lost.welcome.GetLeader().GetAddress()
+	c.suspectLeaderAddr = lost.welcome.GetLeader().GetAddress()
 }
 
-// candidates returns the addresses to dial. The leader is first (see doubtLeader), followed by the
+// dialCandidates returns the addresses to dial. The leader is first (see markLeaderSuspect), followed by the
 // other members and endpoints in random order. Config.PreferEndpoints moves the endpoints to the
 // front. avoid is excluded unless it is the only address.
-func (c *Cluster) candidates(avoid string) []string {
+func (c *Cluster) dialCandidates(avoid string) []string {
 	c.mu.Lock()
 	endpoints := c.endpoints
 	addresses := slices.Clone(endpoints)
-	for _, m := range slices.Concat(c.members, c.led) {
+	for _, m := range slices.Concat(c.members, c.lastMembersWithLeader) {
 		addresses = append(addresses, m.GetAddress())
 	}
-	leader, doubted := c.leader.GetAddress(), c.doubted
+	leader, doubted := c.leader.GetAddress(), c.suspectLeaderAddr
 	c.mu.Unlock()
 	slices.Sort(addresses)
 	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a string) bool { return a == "" || a == leader })
@@ -280,9 +278,9 @@ func (c *Cluster) candidates(avoid string) []string {
 		addresses = slices.DeleteFunc(addresses, func(a string) bool { return !slices.Contains(endpoints, a) })
 	}
 	if c.cfg.PreferEndpoints {
-		slices.SortStableFunc(addresses, func(a, b string) int { return preference(endpoints, a) - preference(endpoints, b) })
+		slices.SortStableFunc(addresses, func(a, b string) int { return endpointRank(endpoints, a) - endpointRank(endpoints, b) })
 	}
-	addresses = c.withListed(addresses)
+	addresses = c.appendTableAddresses(addresses)
 	if others := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return a == avoid }); len(others) > 0 {
 		return others
 	}
@@ -291,13 +289,13 @@ func (c *Cluster) candidates(avoid string) []string {
 
 // mayDial reports whether the client is allowed to dial an advertised address.
 func (c *Cluster) mayDial(address string) bool {
-	return address != "" && (!c.cfg.OnlyEndpoints || slices.Contains(c.known(), address))
+	return address != "" && (!c.cfg.OnlyEndpoints || slices.Contains(c.currentEndpoints(), address))
 }
 
-// prefetchLocked resolves all node names in advance, so that failover does not wait for DNS.
-func (c *Cluster) prefetchLocked() {
-	network, can := c.deps.Network.(transport.Prefetcher)
-	if !can {
+// prefetchDNSLocked resolves all node names in advance, so that failover does not wait for DNS.
+func (c *Cluster) prefetchDNSLocked() {
+	network, ok := c.deps.Network.(transport.Prefetcher)
+	if !ok {
 		return
 	}
 	addresses := slices.Clone(c.endpoints)
@@ -307,8 +305,7 @@ func (c *Cluster) prefetchLocked() {
 	network.Prefetch(addresses)
 }
 
-// known returns the current endpoints.
-func (c *Cluster) known() []string {
+func (c *Cluster) currentEndpoints() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.endpoints
@@ -319,7 +316,7 @@ func (c *Cluster) reloadEndpoints() {
 	if c.deps.Endpoints == nil {
 		return
 	}
-	now, before := c.deps.Endpoints(), c.known()
+	now, before := c.deps.Endpoints(), c.currentEndpoints()
 	if len(now) == 0 || slices.Equal(now, before) {
 		return
 	}
@@ -329,8 +326,8 @@ func (c *Cluster) reloadEndpoints() {
 	c.mu.Unlock()
 }
 
-// preference returns 0 for an endpoint, and 1 for any other address.
-func preference(endpoints []string, address string) int {
+// endpointRank returns 0 for an endpoint, and 1 for any other address.
+func endpointRank(endpoints []string, address string) int {
 	if slices.Contains(endpoints, address) {
 		return 0
 	}
@@ -338,15 +335,15 @@ func preference(endpoints []string, address string) int {
 }
 
 // leastLoadedLink returns the link with the fewest sessions.
-func (c *Cluster) leastLoadedLink() *link {
+func (c *Cluster) leastLoadedLink() *clusterLink {
 	best, fewest := c.links[0], -1
 	c.mu.Lock()
-	c.nextKey++
-	start := c.nextKey
+	c.linkCursor++
+	start := c.linkCursor
 	c.mu.Unlock()
 	for i := range c.cfg.Connections {
 		l := c.links[(start+i)%c.cfg.Connections]
-		if n := l.load(); fewest < 0 || n < fewest {
+		if n := l.sessionCount(); fewest < 0 || n < fewest {
 			best, fewest = l, n
 		}
 	}
@@ -361,12 +358,11 @@ type ConfiguredCluster struct {
 	Endpoints     []string
 	OnlyEndpoints bool
 
-	// network is set if the cluster needs a different server name or transport from Deps.Network.
-	network func() (n transport.Network, release func(), err error)
+	// openNetwork is set if the cluster needs a different server name or transport from Deps.Network.
+	openNetwork func() (n transport.Network, release func(), err error)
 }
 
-// configured returns the currently configured clusters.
-func (c *Cluster) configured() []ConfiguredCluster {
+func (c *Cluster) configuredClusters() []ConfiguredCluster {
 	if c.deps.Clusters == nil {
 		return nil
 	}
@@ -375,7 +371,7 @@ func (c *Cluster) configured() []ConfiguredCluster {
 
 // findConfigured returns the named cluster's configuration, or the zero value if there is none.
 func (c *Cluster) findConfigured(name string) ConfiguredCluster {
-	for _, cluster := range c.configured() {
+	for _, cluster := range c.configuredClusters() {
 		if cluster.Name == name {
 			return cluster
 		}
@@ -386,7 +382,7 @@ func (c *Cluster) findConfigured(name string) ConfiguredCluster {
 // dialCluster connects to another cluster in the background, using c's network and settings. An empty
 // name accepts any cluster. The result is standalone and must be closed before c.
 func (c *Cluster) dialCluster(name string, addresses []string) (*Cluster, error) {
-	other, err := c.newSibling(name, addresses)
+	other, err := c.newSiblingCluster(name, addresses)
 	if err != nil {
 		return nil, err
 	}
@@ -394,13 +390,13 @@ func (c *Cluster) dialCluster(name string, addresses []string) (*Cluster, error)
 	return other, nil
 }
 
-// newSibling is like dialCluster, but does not start the cluster.
-func (c *Cluster) newSibling(name string, addresses []string) (*Cluster, error) {
+// newSiblingCluster is like dialCluster, but does not start the cluster.
+func (c *Cluster) newSiblingCluster(name string, addresses []string) (*Cluster, error) {
 	cfg, deps := c.cfg, c.deps
 	cfg.Cluster = name
 	var configured ConfiguredCluster
 	if name == c.Name() {
-		cfg.Endpoints = c.withListed(slices.Clone(c.known()))
+		cfg.Endpoints = c.appendTableAddresses(slices.Clone(c.currentEndpoints()))
 	} else {
 		configured = c.findConfigured(name)
 		cfg.Endpoints = configured.Endpoints
@@ -416,27 +412,27 @@ func (c *Cluster) newSibling(name string, addresses []string) (*Cluster, error) 
 	deps.Rand = rand.New(c.rng)
 	deps.Logger = c.log.With("cluster", name)
 	deps.Closed = nil
-	if configured.network != nil {
+	if configured.openNetwork != nil {
 		var err error
-		deps.Network, deps.Closed, err = configured.network()
+		deps.Network, deps.Closed, err = configured.openNetwork()
 		if err != nil {
 			return nil, err
 		}
 	}
 	if deps.Observer != nil {
-		deps.Observer = deps.Observer.Dialed(name)
+		deps.Observer = deps.Observer.ForCluster(name)
 	}
 	other := newCluster(cfg, deps)
-	other.listed = addresses
+	other.tableAddresses = addresses
 	return other, nil
 }
 
-// withListed appends any additional addresses from the routing table, in case the cluster was restored
+// appendTableAddresses appends any additional addresses from the routing table, in case the cluster was restored
 // elsewhere.
-func (c *Cluster) withListed(addresses []string) []string {
+func (c *Cluster) appendTableAddresses(addresses []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, address := range c.listed {
+	for _, address := range c.tableAddresses {
 		if !c.cfg.OnlyEndpoints && !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
 		}

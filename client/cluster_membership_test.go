@@ -22,23 +22,23 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// operator changes cluster membership and starts and stops nodes.
-type operator struct {
-	t       *testing.T
-	c       *cluster
-	admin   *admin.Client
-	changes int
-	// hosts is the number of hosts so far. host maps each running node to its host.
-	hosts int
-	host  map[string]string
+// membershipOperator changes cluster membership and starts and stops nodes.
+type membershipOperator struct {
+	t           *testing.T
+	cluster     *testCluster
+	admin       *admin.Client
+	changeCount int
+	// hostCount includes hosts that have been stopped.
+	hostCount  int
+	hostByNode map[string]string
 }
 
-// must asserts that a change was accepted, records it, and waits for the leader to complete it.
-func (o *operator) must(_ []admin.MemberInfo, err error) {
+// requireChange asserts that a change was accepted, records it, and waits for the leader to complete it.
+func (o *membershipOperator) requireChange(_ []admin.MemberInfo, err error) {
 	o.t.Helper()
 	require.NoError(o.t, err)
-	o.changes++
-	o.c.Await("the change is complete", func() bool {
+	o.changeCount++
+	o.cluster.Await("the change is complete", func() bool {
 		members, err := o.admin.ListMembers(o.t.Context())
 		for _, m := range members {
 			if m.Joining || m.Replaces != "" || !m.Connected || m.DiskID == "" {
@@ -49,18 +49,18 @@ func (o *operator) must(_ []admin.MemberInfo, err error) {
 	})
 }
 
-// start starts a new node on a new host.
-func (o *operator) start() (node, address string) {
-	o.hosts++
-	node = fmt.Sprintf("m%d", o.hosts)
-	o.c.PrepareNode(nodestest.NodeSpec{Host: node})
-	o.c.StartNode(node)
-	o.host[node] = node
-	return node, o.c.Address(node)
+// startNode starts a new node on a new host.
+func (o *membershipOperator) startNode() (node, address string) {
+	o.hostCount++
+	node = fmt.Sprintf("m%d", o.hostCount)
+	o.cluster.PrepareNode(nodestest.NodeSpec{Host: node})
+	o.cluster.StartNode(node)
+	o.hostByNode[node] = node
+	return node, o.cluster.Address(node)
 }
 
-// pick returns the leader if leads is true, and a voting follower otherwise.
-func (o *operator) pick(leads bool) string {
+// pickVoter returns the leader if leads is true, and a voting follower otherwise.
+func (o *membershipOperator) pickVoter(leads bool) string {
 	o.t.Helper()
 	members, err := o.admin.ListMembers(o.t.Context())
 	require.NoError(o.t, err)
@@ -73,49 +73,49 @@ func (o *operator) pick(leads bool) string {
 	return ""
 }
 
-// round makes ten changes, after which the cluster has three voters again.
-func (o *operator) round() {
-	ctx, c := o.t.Context(), o.c
-	node, address := o.start()
-	o.must(o.admin.AddMember(ctx, node, address))
-	o.must(o.admin.TransferLeadership(ctx, ""))
+// runChangeCycle makes ten changes, after which the cluster has three voters again.
+func (o *membershipOperator) runChangeCycle() {
+	ctx, c := o.t.Context(), o.cluster
+	node, address := o.startNode()
+	o.requireChange(o.admin.AddMember(ctx, node, address))
+	o.requireChange(o.admin.TransferLeadership(ctx, ""))
 
-	lost := o.pick(false)
-	c.Crash(o.host[lost])
-	node, address = o.start()
-	o.must(o.admin.ReplaceMemberBy(ctx, lost, node, address))
-	leader := o.pick(true)
-	o.must(o.admin.RemoveMember(ctx, leader))
-	c.Crash(o.host[leader])
+	lost := o.pickVoter(false)
+	c.Crash(o.hostByNode[lost])
+	node, address = o.startNode()
+	o.requireChange(o.admin.ReplaceMemberBy(ctx, lost, node, address))
+	leader := o.pickVoter(true)
+	o.requireChange(o.admin.RemoveMember(ctx, leader))
+	c.Crash(o.hostByNode[leader])
 
-	node, address = o.start()
-	o.must(o.admin.AddReplica(ctx, node, address))
-	o.must(o.admin.PromoteMember(ctx, node))
+	node, address = o.startNode()
+	o.requireChange(o.admin.AddReplica(ctx, node, address))
+	o.requireChange(o.admin.PromoteMember(ctx, node))
 
-	wiped := o.pick(false)
-	c.Crash(o.host[wiped])
-	c.SwapDisk(o.host[wiped], nil)
-	c.StartNode(o.host[wiped])
-	o.must(o.admin.ReplaceMember(ctx, wiped))
+	wiped := o.pickVoter(false)
+	c.Crash(o.hostByNode[wiped])
+	c.SwapDisk(o.hostByNode[wiped], nil)
+	c.StartNode(o.hostByNode[wiped])
+	o.requireChange(o.admin.ReplaceMember(ctx, wiped))
 
-	moved, from := o.pick(false), ""
-	o.hosts++
-	from, o.host[moved] = o.host[moved], fmt.Sprintf("m%d", o.hosts)
+	moved, from := o.pickVoter(false), ""
+	o.hostCount++
+	from, o.hostByNode[moved] = o.hostByNode[moved], fmt.Sprintf("m%d", o.hostCount)
 	c.Shutdown(from)
-	c.PrepareNode(nodestest.NodeSpec{Host: o.host[moved], Node: moved, Disk: c.Store(from)})
-	c.StartNode(o.host[moved])
-	o.must(o.admin.SetMemberAddress(ctx, moved, c.Address(o.host[moved])))
+	c.PrepareNode(nodestest.NodeSpec{Host: o.hostByNode[moved], Node: moved, Disk: c.Store(from)})
+	c.StartNode(o.hostByNode[moved])
+	o.requireChange(o.admin.SetMemberAddress(ctx, moved, c.Address(o.hostByNode[moved])))
 
-	demoted := o.pick(false)
-	o.must(o.admin.DemoteMember(ctx, demoted))
-	o.must(o.admin.RemoveMember(ctx, demoted))
-	c.Crash(o.host[demoted])
+	demoted := o.pickVoter(false)
+	o.requireChange(o.admin.DemoteMember(ctx, demoted))
+	o.requireChange(o.admin.RemoveMember(ctx, demoted))
+	c.Crash(o.hostByNode[demoted])
 }
 
 // Replace every node several times. Mutual exclusion must hold, tokens must increase, and no request may fail.
 func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		c.AwaitLeader()
 		cl, _ := c.connect(t)
 		ctx, stop := context.WithCancel(t.Context())
@@ -125,7 +125,7 @@ func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 			inside := 0
 			var last client.Token
 			for range 3 {
-				s := session(t, cl)
+				s := mustOpenSession(t, cl)
 				wg.Go(func() {
 					for ctx.Err() == nil {
 						g, err := s.Lock(fmt.Sprintf("/counter/%d", path)).Acquire(t.Context())
@@ -136,7 +136,7 @@ func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 						assert.Equal(t, 1, inside, "holders")
 						assert.Greater(t, g.Token(), last)
 						last = g.Token()
-						<-mono.After(20 * time.Millisecond)
+						<-testClock.After(20 * time.Millisecond)
 						assert.True(t, g.Held())
 						inside--
 						served.Add(1)
@@ -145,18 +145,18 @@ func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 				})
 			}
 		}
-		precious := session(t, cl)
+		precious := mustOpenSession(t, cl)
 		g, err := precious.Lock("/precious").Acquire(t.Context())
 		require.NoError(t, err)
 
 		ops, _ := c.connect(t)
-		o := &operator{t: t, c: c, admin: admin.New(ops), host: map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"}}
+		o := &membershipOperator{t: t, cluster: c, admin: admin.New(ops), hostByNode: map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"}}
 		for range 5 {
 			before := served.Load()
-			o.round()
+			o.runChangeCycle()
 			assert.Greater(t, served.Load(), before+100)
 		}
-		assert.GreaterOrEqual(t, o.changes, 50)
+		assert.GreaterOrEqual(t, o.changeCount, 50)
 		require.NoError(t, g.Validate(t.Context()))
 		stop()
 		wg.Wait()

@@ -20,8 +20,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// withCut calls f with a client and a function that disconnects it from all nodes.
-func withCut(t *testing.T, f func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func())) {
+// withPartitionableClient calls f with a client and a function that disconnects it from all nodes.
+func withPartitionableClient(t *testing.T, f func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func())) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
@@ -60,11 +60,11 @@ func TestClientRefreshesEndpoints(t *testing.T) {
 }
 
 // Log time stops while there is no leader, but reported durations must include the outage.
-func TestTimePassesWithoutALeader(t *testing.T) {
+func TestHeldDurationIncludesLeaderlessTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Configure: func(cfg *nodes.Config) { cfg.RecordWallTime = true }})
 		cl, _ := c.Connect(t)
-		_, err := session(t, cl, client.WithTTL(10*time.Minute)).Lock("/a").Acquire(t.Context())
+		_, err := mustOpenSession(t, cl, client.WithTTL(10*time.Minute)).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		held := func(options ...client.ReadOption) time.Duration {
 			list := cl.ListLocks(t.Context(), "/a", options...)
@@ -74,15 +74,15 @@ func TestTimePassesWithoutALeader(t *testing.T) {
 			read := list.Read()
 			return read.Passed(locks[0].Holders[0].GrantedAt, locks[0].Now).Round(time.Second)
 		}
-		mono.Sleep(5 * time.Second)
+		testClock.Sleep(5 * time.Second)
 		assert.Equal(t, 5*time.Second, held())
 		for _, n := range c.Names() {
 			c.Isolate(n)
 		}
-		mono.Sleep(time.Minute)
+		testClock.Sleep(time.Minute)
 		assert.Equal(t, 65*time.Second, held(client.ReadStale(client.AnyAge)))
 		c.Net().HealAll()
-		mono.Sleep(5 * time.Second)
+		testClock.Sleep(5 * time.Second)
 		assert.Equal(t, 70*time.Second, held())
 		status, err := admin.New(cl).Status(t.Context(), "")
 		require.NoError(t, err)
@@ -92,13 +92,13 @@ func TestTimePassesWithoutALeader(t *testing.T) {
 
 // Owner IDs from an expired session must not be reused in its replacement.
 func TestOwnersAreNotReused(t *testing.T) {
-	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
 		old, err := cl.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		cut()
-		mono.Sleep(15 * time.Second)
+		testClock.Sleep(15 * time.Second)
 		c.Net().HealAll()
-		mono.Sleep(5 * time.Second)
+		testClock.Sleep(5 * time.Second)
 		_, err = cl.Acquire(t.Context(), "/b")
 		require.NoError(t, err)
 		_, err = cl.Acquire(t.Context(), "/b", client.WithOwner(old.Owner()), client.WithWait(0))
@@ -107,7 +107,7 @@ func TestOwnersAreNotReused(t *testing.T) {
 }
 
 func TestNestedDoWithTheSameOwner(t *testing.T) {
-	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, _ func()) {
+	withPartitionableClient(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, _ func()) {
 		inner := func(context.Context, *client.Grant) error { return nil }
 		require.NoError(t, cl.Do(t.Context(), "/orders", func(ctx context.Context, g *client.Grant) error {
 			return cl.Do(ctx, "/orders/42", inner, client.Within(g))
@@ -116,22 +116,22 @@ func TestNestedDoWithTheSameOwner(t *testing.T) {
 }
 
 // A release timeout must not fail Do, or the caller might repeat work that has already completed.
-func TestDoInAnOutage(t *testing.T) {
-	withCut(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, cut func()) {
+func TestDoIgnoresReleaseTimeout(t *testing.T) {
+	withPartitionableClient(t, func(t *testing.T, _ *clienttest.Cluster, cl *client.Client, cut func()) {
 		require.NoError(t, cl.Do(t.Context(), "/a", func(ctx context.Context, _ *client.Grant) error {
 			cut()
-			mono.Sleep(4 * time.Second)
+			testClock.Sleep(4 * time.Second)
 			return ctx.Err()
 		}))
 	})
 }
 
 func TestDoWithSeveralLocksReportsALostOneInAnOutage(t *testing.T) {
-	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
-		s, other := session(t, cl), c.Session(t)
-		err := s.Locks(several("/a", "/b")).Do(t.Context(), func(_ context.Context, g *client.Grants) error {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
+		s, other := mustOpenSession(t, cl), c.Session(t)
+		err := s.Locks(lockRequestsFor("/a", "/b")).Do(t.Context(), func(_ context.Context, g *client.Grants) error {
 			assert.NoError(t, admin.InSession(other).Break(t.Context(), "/a", g.Token("/a")))
-			mono.Sleep(time.Second)
+			testClock.Sleep(time.Second)
 			cut()
 			return nil
 		})
@@ -140,20 +140,20 @@ func TestDoWithSeveralLocksReportsALostOneInAnOutage(t *testing.T) {
 }
 
 func TestNoBreakAfterContextDone(t *testing.T) {
-	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
 		g, err := cl.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, admin.InSession(c.Session(t)).Break(ended, "/a", g.Token()), client.ErrUnavailable)
-		mono.Sleep(time.Second)
+		testClock.Sleep(time.Second)
 		assert.True(t, g.Held())
 	})
 }
 
 // A request canceled by the loss of another lock must not itself report ErrLost.
-func TestErrorMatchesRequest(t *testing.T) {
-	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
+func TestCanceledRequestDoesNotReportErrLost(t *testing.T) {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, _ func()) {
 		s := c.Session(t)
 		_, err := s.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
@@ -171,7 +171,7 @@ func TestErrorMatchesRequest(t *testing.T) {
 }
 
 func TestClosingSessionIsReplaced(t *testing.T) {
-	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
+	withPartitionableClient(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
 		g, err := cl.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		cut()
@@ -185,22 +185,22 @@ func TestClosingSessionIsReplaced(t *testing.T) {
 	})
 }
 
-func TestAgentIsAlsoALabel(t *testing.T) {
+func TestAgentLengthIsLimited(t *testing.T) {
 	cfg := client.DefaultConfig("n1:1")
 	cfg.Agent = strings.Repeat("a", 257)
 	_, err := client.New(t.Context(), cfg, client.Deps{Rand: rand.New(rand.NewPCG(1, 2))})
 	require.ErrorContains(t, err, "Agent is too long: 257 bytes")
 }
 
-// searches is a log handler that counts how often a client looks for another node.
-type searches struct {
+// nodeSearchCounter is a log handler that counts how often a client looks for another node.
+type nodeSearchCounter struct {
 	slog.Handler
 	count atomic.Int64
 }
 
-func (*searches) Enabled(context.Context, slog.Level) bool { return true }
+func (*nodeSearchCounter) Enabled(context.Context, slog.Level) bool { return true }
 
-func (s *searches) Handle(_ context.Context, r slog.Record) error {
+func (s *nodeSearchCounter) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "looking for another node" {
 		s.count.Add(1)
 	}
@@ -209,24 +209,24 @@ func (s *searches) Handle(_ context.Context, r slog.Record) error {
 
 func TestTimeoutsAdaptToIncreasedLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		c.AwaitLeader()
 		network, host := c.NewClientHost("operator")
-		searches := &searches{Handler: slog.DiscardHandler}
+		searches := &nodeSearchCounter{Handler: slog.DiscardHandler}
 		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(searches),
 		})
 		require.NoError(t, err)
-		session(t, cl)
-		mono.Sleep(15 * time.Second)
+		mustOpenSession(t, cl)
+		testClock.Sleep(15 * time.Second)
 		require.Zero(t, searches.count.Load())
 		for _, n := range c.Names() {
 			c.Net().SetLatency(host, n, 300*time.Millisecond)
 			c.Net().SetLatency(n, host, 300*time.Millisecond)
 		}
-		mono.Sleep(5 * time.Minute)
+		testClock.Sleep(5 * time.Minute)
 		assert.LessOrEqual(t, searches.count.Load(), int64(1))
 		cl.Close()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 	})
 }

@@ -20,10 +20,10 @@ func TestClusterStatusWaitsBrieflyForUnreachableNodes(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		leader, followers := c.AwaitLeader(), c.Followers()
 		one, _ := c.Connect(t)
-		session(t, one) // connects to the leader
+		mustOpenSession(t, one) // connects to the leader
 		ask := func() admin.Cluster {
 			c.Sleep(3 * time.Second)
-			began := mono.Now()
+			began := testClock.Now()
 			var tabs sync.WaitGroup
 			var responses [10]admin.Cluster
 			for i := range responses {
@@ -34,7 +34,7 @@ func TestClusterStatusWaitsBrieflyForUnreachableNodes(t *testing.T) {
 				})
 			}
 			tabs.Wait()
-			assert.Less(t, mono.Since(began), 900*time.Millisecond)
+			assert.Less(t, testClock.Since(began), 900*time.Millisecond)
 			require.Len(t, responses[0].Nodes, 3)
 			return responses[0]
 		}

@@ -21,34 +21,34 @@ import (
 
 // These tests run real nodes with Raft on an in-memory network, in virtual time.
 
-var mono = clockwork.NewRealClock() // uses virtual time under synctest
+var testClock = clockwork.NewRealClock() // uses virtual time under synctest
 
-type cluster struct {
+type testCluster struct {
 	*nodestest.Cluster
-	clients uint64
+	clientCount uint64
 }
 
-func start(t *testing.T, cfg nodestest.Config) *cluster {
+func startCluster(t *testing.T, cfg nodestest.Config) *testCluster {
 	t.Helper()
-	return &cluster{Cluster: nodestest.Start(t, cfg)}
+	return &testCluster{Cluster: nodestest.Start(t, cfg)}
 }
 
 // connect starts a client process on its own host.
-func (c *cluster) connect(t *testing.T, change ...func(*client.Config)) (*client.Client, string) {
+func (c *testCluster) connect(t *testing.T, change ...func(*client.Config)) (*client.Client, string) {
 	t.Helper()
 	network, host := c.NewClientHost("operator")
-	c.clients++
+	c.clientCount++
 	cfg := client.DefaultConfig(c.Addresses()...)
 	for _, f := range change {
 		f(&cfg)
 	}
 	cl, err := client.New(t.Context(), cfg, client.Deps{
-		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, c.clients)),
+		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, c.clientCount)),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		cl.Close()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 	})
 	return cl, host
 }
@@ -60,7 +60,7 @@ type clientOrCluster interface {
 	Watch(context.Context, string, ...client.WatchOption) iter.Seq2[client.Event, error]
 }
 
-func session(t *testing.T, c clientOrCluster, opts ...client.SessionOption) *client.Session {
+func mustOpenSession(t *testing.T, c clientOrCluster, opts ...client.SessionOption) *client.Session {
 	t.Helper()
 	s, err := c.NewSession(t.Context(), opts...)
 	require.NoError(t, err)
@@ -69,24 +69,24 @@ func session(t *testing.T, c clientOrCluster, opts ...client.SessionOption) *cli
 
 func TestClusterAcquireWaitRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		c1, _ := c.connect(t)
 		c2, _ := c.connect(t)
-		g, err := session(t, c1).Lock("/a").Acquire(t.Context())
+		g, err := mustOpenSession(t, c1).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		assert.True(t, g.Held())
 		require.NoError(t, g.Validate(t.Context()))
-		_, err = session(t, c2).Lock("/a").TryAcquire(t.Context())
+		_, err = mustOpenSession(t, c2).Lock("/a").TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)
 
 		granted := make(chan *client.Grant, 1)
-		waiter := session(t, c2)
+		waiter := mustOpenSession(t, c2)
 		go func() {
 			g, err := waiter.Lock("/a").Acquire(t.Context())
 			assert.NoError(t, err)
 			granted <- g
 		}()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		var waiting []client.WaiterInfo
 		for w, err := range c1.ListWaiters(t.Context(), "/").All() {
 			require.NoError(t, err)
@@ -103,9 +103,9 @@ func TestClusterAcquireWaitRelease(t *testing.T) {
 	})
 }
 
-func TestClusterSurvivesItsLeader(t *testing.T) {
+func TestClusterSurvivesLeaderCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		c.AwaitLeader()
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
 		var wg sync.WaitGroup
@@ -113,7 +113,7 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 		counted, inside := 0, 0
 		var last client.Token
 		for range workers {
-			s := session(t, cl)
+			s := mustOpenSession(t, cl)
 			wg.Go(func() {
 				for range rounds {
 					g, err := s.Lock("/counter").Acquire(t.Context())
@@ -125,7 +125,7 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 					last = g.Token()
 					inside++
 					assert.Equal(t, 1, inside, "holders")
-					<-mono.After(50 * time.Millisecond)
+					<-testClock.After(50 * time.Millisecond)
 					inside--
 					counted++
 					assert.NoError(t, g.Release(t.Context()))
@@ -133,10 +133,10 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 			})
 		}
 		for range 5 {
-			<-mono.After(3 * time.Second)
+			<-testClock.After(3 * time.Second)
 			leader := c.AwaitLeader()
 			c.Crash(leader)
-			<-mono.After(2 * time.Second)
+			<-testClock.After(2 * time.Second)
 			c.StartNode(leader)
 		}
 		wg.Wait()
@@ -151,10 +151,10 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 
 func TestClusterReportsNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		leader := c.AwaitLeader()
 		cl, _ := c.connect(t)
-		s := session(t, cl, client.WithTTL(time.Minute))
+		s := mustOpenSession(t, cl, client.WithTTL(time.Minute))
 		var down []string
 		for _, n := range c.Names() {
 			if n != leader {
@@ -173,7 +173,7 @@ func TestClusterReportsNoQuorum(t *testing.T) {
 		require.NoError(t, err)
 		assert.True(t, g.Held())
 		// The abandoned request is canceled as soon as possible.
-		other := session(t, cl)
+		other := mustOpenSession(t, cl)
 		_, err = other.Lock("/a").Acquire(t.Context(), client.WithWait(10*time.Second))
 		require.NoError(t, err)
 	})
@@ -181,43 +181,43 @@ func TestClusterReportsNoQuorum(t *testing.T) {
 
 func TestClusterSessionExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		dead, host := c.connect(t)
 		living, _ := c.connect(t)
-		s := session(t, dead)
+		s := mustOpenSession(t, dead)
 		g, err := s.Lock("/a", client.WithLockDelay(0)).Acquire(t.Context())
 		require.NoError(t, err)
-		<-mono.After(5 * time.Second)
+		<-testClock.After(5 * time.Second)
 		for _, n := range c.Names() {
 			c.Net().Partition(host, n)
 		}
-		cut := mono.Now()
+		cut := testClock.Now()
 		ctx := g.Context()
-		next, err := session(t, living).Lock("/a").Acquire(t.Context())
+		next, err := mustOpenSession(t, living).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
-		took := mono.Since(cut)
+		took := testClock.Since(cut)
 		assert.Error(t, ctx.Err(), "validity ended before")
 		assert.False(t, g.Held())
 		assert.GreaterOrEqual(t, took, 8*time.Second, "TTL after the last heartbeat, which was at most TTL/5 before the cut")
 		assert.LessOrEqual(t, took, 11*time.Second)
 		assert.Greater(t, next.Token(), g.Token())
 		c.Net().HealAll()
-		<-mono.After(5 * time.Second)
+		<-testClock.After(5 * time.Second)
 		assert.Equal(t, client.StateExpired, s.State())
 	})
 }
 
 func TestClusterMaxHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: 5 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: 5 * time.Millisecond})
 		cl, _ := c.connect(t)
-		g, err := session(t, cl).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
+		g, err := mustOpenSession(t, cl).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
 		require.NoError(t, err)
-		next, err := session(t, cl).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
+		next, err := mustOpenSession(t, cl).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
 		require.NoError(t, err)
 		assert.False(t, g.Held())
 		assert.True(t, next.Held())
-		left := mono.Until(next.HeldUntil())
+		left := testClock.Until(next.HeldUntil())
 		assert.LessOrEqual(t, left, 4900*time.Millisecond)
 		assert.Greater(t, left, 4*time.Second)
 	})
@@ -226,10 +226,10 @@ func TestClusterMaxHold(t *testing.T) {
 // A watch receives every event exactly once and in order despite node failures.
 func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		c.AwaitLeader()
 		cl, host := c.connect(t)
-		s := session(t, cl)
+		s := mustOpenSession(t, cl)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		started := make(chan struct{})
@@ -275,7 +275,7 @@ func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 			case 15:
 				leader := c.AwaitLeader()
 				c.Crash(leader)
-				<-mono.After(time.Second)
+				<-testClock.After(time.Second)
 				c.StartNode(leader)
 			}
 		}
@@ -286,36 +286,36 @@ func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 
 // The leader is partitioned from its peers but not from its clients. The clients must find the new
 // leader before their sessions become invalid.
-func TestClusterLeaderIsIsolated(t *testing.T) {
+func TestClusterGrantSurvivesLeaderPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		leader := c.AwaitLeader()
 		cl, _ := c.connect(t)
-		s := session(t, cl)
+		s := mustOpenSession(t, cl)
 		g, err := s.Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		ctx := g.Context()
 		c.Isolate(leader)
-		<-mono.After(500 * time.Millisecond)
-		began := mono.Now()
+		<-testClock.After(500 * time.Millisecond)
+		began := testClock.Now()
 		_, err = s.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
-		t.Logf("a new lock after %v", mono.Since(began))
-		assert.Less(t, mono.Since(began), 6*time.Second)
-		<-mono.After(10 * time.Second)
+		t.Logf("a new lock after %v", testClock.Since(began))
+		assert.Less(t, testClock.Since(began), 6*time.Second)
+		<-testClock.After(10 * time.Second)
 		assert.NoError(t, ctx.Err(), "validity never ended")
 		assert.True(t, g.Held())
 		require.NoError(t, g.Validate(t.Context()))
 		c.Net().HealAll()
-		<-mono.After(3 * time.Second)
+		<-testClock.After(3 * time.Second)
 	})
 }
 
 // Several owners increment a counter under a lock while connections are dropped at random. The log
 // must show that each acquire took effect exactly once.
-func TestClusterExactlyOnceThroughCuts(t *testing.T) {
+func TestClusterExactlyOnceAcrossDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: 2 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: 2 * time.Millisecond})
 		c.AwaitLeader()
 		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Connections = 2 })
 		observer, _ := c.connect(t)
@@ -344,7 +344,7 @@ func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 		const workers, rounds = 8, 25
 		used := make(map[client.Token]bool)
 		for range workers {
-			s := session(t, cl, client.WithTTL(time.Minute))
+			s := mustOpenSession(t, cl, client.WithTTL(time.Minute))
 			lock := s.Lock("/counter")
 			wg.Go(func() {
 				for range rounds {
@@ -354,7 +354,7 @@ func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 					}
 					assert.False(t, used[g.Token()])
 					used[g.Token()] = true
-					<-mono.After(3 * time.Millisecond)
+					<-testClock.After(3 * time.Millisecond)
 					assert.NoError(t, g.Release(t.Context()))
 				}
 			})
@@ -367,14 +367,14 @@ func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 			select {
 			case <-done:
 				running = false
-			case <-mono.After(time.Duration(rng.IntN(60)) * time.Millisecond):
+			case <-testClock.After(time.Duration(rng.IntN(60)) * time.Millisecond):
 				for _, n := range c.Names() {
 					cuts += c.Net().CutConnections(host, n)
 				}
 			}
 		}
 		assert.Greater(t, cuts, 20)
-		<-mono.After(2 * time.Second)
+		<-testClock.After(2 * time.Second)
 		stopWatching()
 		<-watched
 		assert.Len(t, used, workers*rounds)
@@ -388,7 +388,7 @@ func TestClusterExactlyOnceThroughCuts(t *testing.T) {
 
 func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		defer c.Stop()
 		operator, _ := c.connect(t)
 		defer operator.Close()
@@ -412,7 +412,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 					}
 				}
 			}()
-			<-mono.After(15 * time.Second) // the client looks up an unknown leader every 10s
+			<-testClock.After(15 * time.Second) // the client looks up an unknown leader every 10s
 			grant, err := operator.Acquire(t.Context(), "/watched")
 			require.NoError(t, err)
 			assert.Equal(t, grant.Token(), (<-events).Token, name)
@@ -428,7 +428,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 			for range events { //nolint:revive // until the watch has ended
 			}
 			reader.Close()
-			<-mono.After(time.Second) // wait for the release to replicate
+			<-testClock.After(time.Second) // wait for the release to replicate
 		}
 	})
 }

@@ -90,7 +90,7 @@ const opOpen = "open"
 func (c Config) Validate() error {
 	var errs []error
 	reject := func(format string, args ...any) {
-		errs = append(errs, invalid(opOpen, format, args...))
+		errs = append(errs, newInvalidError(opOpen, format, args...))
 	}
 	if len(c.Endpoints) == 0 {
 		reject("Endpoints is empty: specify at least one node address")
@@ -100,11 +100,11 @@ func (c Config) Validate() error {
 			reject("Endpoints[%d] is empty", i)
 		}
 	}
-	if len(c.Agent) > maxAgent {
-		reject("Agent is too long: %d bytes (maximum %d)", len(c.Agent), maxAgent)
+	if len(c.Agent) > maxAgentBytes {
+		reject("Agent is too long: %d bytes (maximum %d)", len(c.Agent), maxAgentBytes)
 	}
-	if len(c.Host) > maxHost {
-		reject("Host is too long: %d bytes (maximum %d)", len(c.Host), maxHost)
+	if len(c.Host) > maxHostBytes {
+		reject("Host is too long: %d bytes (maximum %d)", len(c.Host), maxHostBytes)
 	}
 	if err := cmp.Or(checkString("Agent", c.Agent), checkString("Host", c.Host)); err != nil {
 		reject("%v", err)
@@ -162,24 +162,24 @@ type Deps struct {
 	// by this module's tests.
 	Observer clientapi.Observer
 
-	// dials is shared by all clients that Open returns.
-	dials *dialLimiter
+	// dialLimiter is shared by all clients that Open returns.
+	dialLimiter *dialLimiter
 
-	// droppedLog receives warnings about dropped grants. Only Open sets it, because the timing of
+	// leakLogger receives warnings about dropped grants. Only Open sets it, because the timing of
 	// garbage collection is not deterministic.
-	droppedLog *slog.Logger
+	leakLogger *slog.Logger
 }
 
 func (d Deps) validate() error {
 	var errs []error
 	if d.Network == nil {
-		errs = append(errs, invalid(opOpen, "Deps.Network is missing"))
+		errs = append(errs, newInvalidError(opOpen, "Deps.Network is missing"))
 	}
 	if d.Clocks.Mono == nil || d.Clocks.Boot == nil || d.Clocks.Wall == nil {
-		errs = append(errs, invalid(opOpen, "Deps.Clocks needs all three clocks"))
+		errs = append(errs, newInvalidError(opOpen, "Deps.Clocks needs all three clocks"))
 	}
 	if d.Rand == nil {
-		errs = append(errs, invalid(opOpen, "Deps.Rand is missing"))
+		errs = append(errs, newInvalidError(opOpen, "Deps.Rand is missing"))
 	}
 	return errors.Join(errs...)
 }

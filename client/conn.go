@@ -15,96 +15,94 @@ import (
 )
 
 const (
-	// opsQueue is the size of the request write buffer in bytes.
-	opsQueue = 4 << 20
-	// smallQueue is the write buffer size for heartbeats and watch requests.
-	smallQueue = 256 << 10
+	// opsBufferBytes is the size of the request write buffer in bytes.
+	opsBufferBytes = 4 << 20
+	// smallBufferBytes is the write buffer size for heartbeats and watch requests.
+	smallBufferBytes = 256 << 10
 )
 
 // conn is an established connection to a node. It is closed when any of its streams fails.
 type conn struct {
-	link    *link
-	raw     transport.Conn
-	address string
-	welcome *lockstepv1.Welcome
-	ops     *channel
+	link      *clusterLink
+	transport transport.Conn
+	address   string
+	welcome   *lockstepv1.Welcome
+	opsStream *frameStream
 
 	// ctx is canceled when the connection is closed.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	// Guarded by link.mu.
-	pending map[uint64]*call
-	lastID  uint64
-	// heard is when the last frame arrived.
-	heard time.Time
-	// owedSince is when a sweep first found requests pending on an unresponsive node.
-	owedSince time.Time
-	// useful is set once the node has sent any response after its Welcome.
-	useful bool
-	// direct is set once the node has acknowledged heartbeats as leader. It closes the heartbeat stream
+	// Guarded by clusterLink.mu.
+	pendingCalls map[uint64]*rpcCall
+	lastID       uint64
+	lastFrameAt  time.Time
+	// awaitingSince is when a sweep first found requests pending on an unresponsive node.
+	awaitingSince time.Time
+	// hasResponded is set once the node has sent any response after its Welcome.
+	hasResponded bool
+	// isLeader is set once the node has acknowledged heartbeats as leader. It closes the heartbeat stream
 	// if it steps down.
-	direct   bool
-	beats    *heartbeatStream
-	detector failureDetector
-	// kick wakes the heartbeat loop early.
-	kick chan struct{}
-	// read is closed when readOps has returned.
-	read chan struct{}
+	isLeader        bool
+	heartbeats      *heartbeatStream
+	detector        failureDetector
+	heartbeatWakeCh chan struct{}
+	// readLoopDoneCh is closed when readLoop has returned.
+	readLoopDoneCh chan struct{}
 
-	// confirming is set while a watch confirmation is pending.
-	confirming atomic.Bool
-	closeOnce  sync.Once
+	// isConfirmPending is set while a watch confirmation is pending.
+	isConfirmPending atomic.Bool
+	closeOnce        sync.Once
 }
 
-// channel is a stream with many writers and one reader.
-type channel struct {
+// frameStream is a stream with many writers and one reader.
+type frameStream struct {
 	stream transport.Stream
-	frames *transport.FrameReader
-	out    *transport.FrameWriter
+	reader *transport.FrameReader
+	writer *transport.FrameWriter
 }
 
-// openChannel opens a stream and sends a Hello. The caller must read the Welcome.
-func openChannel(
-	ctx context.Context, raw transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, queue int,
-) (*channel, error) {
+// openFrameStream opens a stream and sends a Hello. The caller must read the Welcome.
+func openFrameStream(
+	ctx context.Context, raw transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, bufferBytes int,
+) (*frameStream, error) {
 	stream, err := raw.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err
 	}
-	c := &channel{
+	c := &frameStream{
 		stream: stream,
-		frames: transport.NewFrameReader(stream, transport.MaxFrame),
-		out:    transport.NewFrameWriter(stream, queue),
+		reader: transport.NewFrameReader(stream, transport.MaxFrame),
+		writer: transport.NewFrameWriter(stream, bufferBytes),
 	}
-	if err := c.out.TryEnqueueMessage(hello); err != nil {
+	if err := c.writer.TryEnqueueMessage(hello); err != nil {
 		c.close(err)
 		return nil, err
 	}
 	return c, nil
 }
 
-// open opens an additional stream that is closed with the connection.
-func (c *conn) open(purpose transport.Purpose) (*channel, error) {
+// openStream opens an additional stream that is closed with the connection.
+func (c *conn) openStream(purpose transport.Purpose) (*frameStream, error) {
 	client := c.link.cluster
 	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
 	defer cancel()
-	ch, err := openChannel(ctx, c.raw, purpose, client.hello(), smallQueue)
+	ch, err := openFrameStream(ctx, c.transport, purpose, client.newHello(), smallBufferBytes)
 	if err == nil {
 		context.AfterFunc(c.ctx, func() { ch.close(context.Cause(c.ctx)) })
 	}
 	return ch, err
 }
 
-func (c *channel) close(why error) {
-	c.out.Fail(why)
+func (c *frameStream) close(cause error) {
+	c.writer.Fail(cause)
 	c.stream.Reset()
 }
 
 // readWelcome reads the Welcome, the first frame of every stream.
-func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
+func (c *frameStream) readWelcome() (*lockstepv1.Welcome, error) {
 	w := new(lockstepv1.Welcome)
-	if err := transport.ReadMessage(c.frames, w); err != nil {
+	if err := transport.ReadMessage(c.reader, w); err != nil {
 		return nil, err
 	}
 	if w.GetVersion() != ProtocolVersion && w.GetProblem() == nil {
@@ -118,19 +116,19 @@ func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
 
 // openConn dials a node and returns when its Welcome has arrived. Time spent in the dial queue
 // does not count toward the dial timeout.
-func (l *link) openConn(ctx context.Context, address string) (*conn, error) {
-	return l.cluster.deps.dials.do(ctx, l.cluster.mono(), address, func() (*conn, error) {
+func (l *clusterLink) openConn(ctx context.Context, address string) (*conn, error) {
+	return l.cluster.deps.dialLimiter.runDial(ctx, l.cluster.clock(), address, func() (*conn, error) {
 		return l.dial(ctx, address, false /* ignoreEpoch */)
 	})
 }
 
 // openWithRetry dials one specific node, and retries while that node is busy.
-func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
+func (l *clusterLink) openWithRetry(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
 	for n := 1; ; n++ {
 		c, err := l.dial(ctx, address, ignoreEpoch)
-		if !errors.Is(err, transport.ErrBusy) || !l.cluster.pause(ctx, n) {
+		if !errors.Is(err, transport.ErrBusy) || !l.cluster.backOff(ctx, n) {
 			return c, err
 		}
 	}
@@ -138,14 +136,14 @@ func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bo
 
 // dial connects to a node and performs the handshake. If ignoreEpoch is set, the client does not send
 // its epoch and does not adopt the node's epoch.
-func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
+func (l *clusterLink) dial(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
 	dialing, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
 	raw, err := l.cluster.deps.Network.Dial(dialing, address)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", address, dialError(address, err))
+		return nil, fmt.Errorf("%s: %w", address, classifyDialError(address, err))
 	}
-	c := &conn{link: l, raw: raw, address: address, pending: make(map[uint64]*call), kick: make(chan struct{}, 1)}
+	c := &conn{link: l, transport: raw, address: address, pendingCalls: make(map[uint64]*rpcCall), heartbeatWakeCh: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancelCause(l.ctx)
 	if err := c.handshake(ctx, ignoreEpoch); err != nil {
 		c.close(err)
@@ -154,15 +152,15 @@ func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*con
 	return c, nil
 }
 
-// dialError classifies a dial failure, marking certificate rejections as permanent. For hostnames, it
+// classifyDialError classifies a dial failure, marking certificate rejections as permanent. For hostnames, it
 // keeps the original error, which includes DNS details.
-func dialError(address string, err error) error {
+func classifyDialError(address string, err error) error {
 	if errors.Is(err, transport.ErrNotTLS) {
 		return transport.ErrNotTLS
 	}
-	if _, is := netip.ParseAddrPort(address); is == nil &&
+	if _, parseErr := netip.ParseAddrPort(address); parseErr == nil &&
 		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
-		return &silentError{address, err}
+		return &noResponseError{address, err}
 	}
 	if errors.Is(err, transport.ErrRejected) {
 		return &Error{Err: ErrNotPermitted, Detail: "mutual TLS authentication failed", Cause: err}
@@ -175,19 +173,19 @@ func dialError(address string, err error) error {
 func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 	ctx, cancel := c.link.cluster.withTimeout(ctx, c.link.cluster.cfg.DialTimeout)
 	defer cancel()
-	hello := c.link.cluster.hello()
+	hello := c.link.cluster.newHello()
 	if ignoreEpoch {
 		hello.Epoch, hello.ClusterId = 0, ""
 	}
 	// This also closes the connection to a peer that accepts it and then sends nothing.
-	stop := context.AfterFunc(ctx, func() { c.raw.Close("handshake timed out") })
+	stop := context.AfterFunc(ctx, func() { c.transport.Close("handshake timed out") })
 	defer stop()
-	ops, err := openChannel(ctx, c.raw, transport.PurposeOps, hello, opsQueue)
+	ops, err := openFrameStream(ctx, c.transport, transport.PurposeOps, hello, opsBufferBytes)
 	if err != nil {
 		return err
 	}
-	c.ops = ops
-	asked := c.link.cluster.mono().Now()
+	c.opsStream = ops
+	sentAt := c.link.cluster.clock().Now()
 	w, err := ops.readWelcome()
 	if err != nil {
 		if ctx.Err() != nil {
@@ -195,75 +193,75 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 		}
 		return err
 	}
-	c.welcome, c.detector.roundTrip = w, c.link.cluster.mono().Since(asked)
+	c.welcome, c.detector.roundTrip = w, c.link.cluster.clock().Since(sentAt)
 	if !ignoreEpoch {
-		return c.link.cluster.noteWelcome(w)
+		return c.link.cluster.applyWelcome(w)
 	}
 	if p := w.GetProblem(); p != nil {
-		_, err = classify(p)
+		_, err = classifyProblem(p)
 	}
 	return err
 }
 
-// exchange sends one request and reads the response. The connection must not be attached to a link,
+// sendAndReceive sends one request and reads the response. The connection must not be attached to a link,
 // and is closed if ctx is done first.
-func (c *conn) exchange(ctx context.Context, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+func (c *conn) sendAndReceive(ctx context.Context, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	stop := context.AfterFunc(ctx, func() { c.close(context.Cause(ctx)) })
 	defer stop()
-	if err := c.ops.out.TryEnqueueMessage(request); err != nil {
+	if err := c.opsStream.writer.TryEnqueueMessage(request); err != nil {
 		return nil, err
 	}
 	response := new(lockstepv1.NodeFrame)
-	return response, transport.ReadMessage(c.ops.frames, response)
+	return response, transport.ReadMessage(c.opsStream.reader, response)
 }
 
-// node returns the ID of the node at the other end.
-func (c *conn) node() string { return c.welcome.GetNode() }
+// nodeID returns the ID of the node at the other end.
+func (c *conn) nodeID() string { return c.welcome.GetNode() }
 
 // markAliveLocked records that the node is alive.
 func (c *conn) markAliveLocked() {
-	c.heard = c.link.cluster.mono().Now()
-	c.detector.heard()
-	c.owedSince = time.Time{}
-	c.useful = true
+	c.lastFrameAt = c.link.cluster.clock().Now()
+	c.detector.recordFrame()
+	c.awaitingSince = time.Time{}
+	c.hasResponded = true
 }
 
 // close closes the connection and cancels its context, which notifies the link.
-func (c *conn) close(why error) {
+func (c *conn) close(cause error) {
 	c.closeOnce.Do(func() {
-		c.cancel(why)
-		if c.ops != nil {
-			c.ops.close(why)
+		c.cancel(cause)
+		if c.opsStream != nil {
+			c.opsStream.close(cause)
 		}
-		c.raw.Close(why.Error())
+		c.transport.Close(cause.Error())
 	})
 }
 
-// readOps dispatches responses to their callers and events to their sessions.
-func (c *conn) readOps() {
-	defer close(c.read)
+// readLoop dispatches responses to their callers and events to their sessions.
+func (c *conn) readLoop() {
+	defer close(c.readLoopDoneCh)
 	for c.ctx.Err() == nil {
 		f := new(lockstepv1.NodeFrame)
-		if err := transport.ReadMessage(c.ops.frames, f); err != nil {
+		if err := transport.ReadMessage(c.opsStream.reader, f); err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}
 		if f.GetRejection().GetFederated() { // the cluster may have joined a federation since the Welcome
-			c.link.cluster.federated.Store(true)
+			c.link.cluster.isFederated.Store(true)
 		}
-		if c.link.feed(c, f) {
+		if c.link.deliverToSession(c, f) {
 			continue
 		}
 		// An unknown ID belongs to a request that was dropped.
-		if asked := c.link.take(c, f.GetId()); asked != nil {
-			c.link.dispatch(asked, c, f)
+		if pending := c.link.popPendingCall(c, f.GetId()); pending != nil {
+			c.link.dispatchResponse(pending, c, f)
 		}
 	}
 }
 
-// stamp returns the current time on the observer's clock, or 0 if there is no observer. Call it just
+// observerNow returns the current time on the observer's clock, or 0 if there is no observer. Call it just
 // before reading the client's clocks.
-func (c *Cluster) stamp() time.Duration {
+func (c *Cluster) observerNow() time.Duration {
 	if c.deps.Observer == nil {
 		return 0
 	}
@@ -271,39 +269,38 @@ func (c *Cluster) stamp() time.Duration {
 }
 
 // observeRequestLocked reports a request that is about to be sent on n.
-func (l *link) observeRequestLocked(c *call, n *conn) {
+func (l *clusterLink) observeRequestLocked(c *rpcCall, n *conn) {
 	o := l.cluster.deps.Observer
 	if o == nil {
 		return
 	}
-	if c.name == 0 {
-		c.name = l.cluster.lastCall.Add(1)
+	if c.callID == 0 {
+		c.callID = l.cluster.lastCallID.Add(1)
 	}
-	o.Request(clientapi.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
+	o.OnRequest(clientapi.RequestAttempt{CallID: c.callID, Attempt: c.sendCount + 1, Node: n.nodeID(), Frame: &c.frame})
 }
 
 // observeResponse reports a response that arrived on n.
-func (l *link) observeResponse(c *call, n *conn, f *lockstepv1.NodeFrame) {
+func (l *clusterLink) observeResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFrame) {
 	if o := l.cluster.deps.Observer; o != nil {
-		o.Response(clientapi.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
+		o.OnResponse(clientapi.RequestAttempt{CallID: c.callID, Attempt: c.sendCount, Node: n.nodeID(), Frame: &c.frame}, f)
 	}
 }
 
-// observeAcknowledged reports an acknowledgment to the observer. sent is the send time on the observer's clock.
-func (s *Session) observeAcknowledged(what clientapi.Acknowledged, sent time.Duration, behind bool) {
+// observeAck reports an acknowledgment to the observer. sent is the send time on the observer's clock.
+func (s *Session) observeAck(kind clientapi.KeepAliveKind, sent time.Duration, behind bool) {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.Acknowledged(clientapi.Acknowledgement{
-			Session: uint64(s.id), What: what, Sent: sent,
-			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
+		o.OnKeepAliveAck(clientapi.KeepAliveAck{
+			Session: uint64(s.id), Kind: kind, SentAt: sent,
+			TTL: s.validity.ttl, Grace: s.validity.grace, IsMissingEvents: behind,
 		})
 	}
 }
 
-// observeChangeLocked reports the session's state.
-func (s *Session) observeChangeLocked() {
+func (s *Session) observeStateLocked() {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.SessionChanged(clientapi.SessionChange{
-			Session: uint64(s.id), State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
+		o.OnSessionChange(clientapi.SessionChange{
+			Session: uint64(s.id), State: uint8(s.state), TTL: s.validity.ttl, Grace: s.validity.grace, Cause: s.endCause,
 		})
 	}
 }

@@ -25,30 +25,30 @@ func TestBackoffGrowsToMaximum(t *testing.T) {
 		"just below there": {61, 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, c.want, pause(c.n, 20*time.Millisecond, 2*time.Second, most))
+			assert.Equal(t, c.want, jitteredBackoff(c.n, 20*time.Millisecond, 2*time.Second, most))
 		})
 	}
 }
 
-func TestProp_PauseIsWithinBounds(t *testing.T) {
+func TestProp_BackoffIsWithinLimits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lowest := time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "lowest"))
 		highest := time.Duration(rapid.Int64Range(int64(lowest), int64(24*time.Hour)).Draw(t, "highest"))
 		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
-		got := pause(rapid.IntRange(0, 200).Draw(t, "n"), lowest, highest, rng.Int64N)
+		got := jitteredBackoff(rapid.IntRange(0, 200).Draw(t, "n"), lowest, highest, rng.Int64N)
 		if got < 0 || got > highest {
 			t.Fatalf("pause %v is outside the range 0 to %v", got, highest)
 		}
 	})
 }
 
-func TestFillCoversEveryByte(t *testing.T) {
+func TestRandomFillCoversEveryByte(t *testing.T) {
 	for n := range 20 {
-		d := rng{rng: rand.New(rand.NewPCG(1, 2))}
+		d := lockedRand{source: rand.New(rand.NewPCG(1, 2))}
 		seen := make([]byte, n)
 		for range 64 {
 			b := make([]byte, n)
-			d.fill(b)
+			d.fillBytes(b)
 			for i := range b {
 				seen[i] |= b[i]
 			}

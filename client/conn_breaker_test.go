@@ -14,30 +14,30 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func errOf[T any](_ T, err error) error { return err }
+func errorOnly[T any](_ T, err error) error { return err }
 
 func TestBreakerOpensInAnOutage(t *testing.T) {
-	for name, outage := range map[string]func(c *cluster, node, host string){
-		"no quorum": func(c *cluster, node, _ string) {
+	for name, outage := range map[string]func(c *testCluster, node, host string){
+		"no quorum": func(c *testCluster, node, _ string) {
 			for _, other := range c.Names() {
 				if other != node {
 					c.Net().Partition(node, other)
 				}
 			}
 		},
-		"no response": func(c *cluster, node, host string) { c.Net().Partition(node, host) },
+		"no response": func(c *testCluster, node, host string) { c.Net().Partition(node, host) },
 	} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { breakerOpens(t, outage) }) })
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { checkBreakerOpens(t, outage) }) })
 	}
 }
 
-func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
+func checkBreakerOpens(t *testing.T, outage func(c *testCluster, node, host string)) {
 	t.Helper()
-	c, ctx := start(t, nodestest.Config{}), t.Context()
+	c, ctx := startCluster(t, nodestest.Config{}), t.Context()
 	cl, host := c.connect(t)
 	long, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
-	s := session(t, cl, client.WithTTL(time.Minute))
+	s := mustOpenSession(t, cl, client.WithTTL(time.Minute))
 	kept, err := s.Lock("/kept", client.WithMode(client.ModeShared)).Acquire(ctx)
 	require.NoError(t, err)
 	freed, err := s.Lock("/freed").Acquire(ctx)
@@ -47,50 +47,50 @@ func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
 	for _, node := range c.Names() {
 		outage(c, node, host)
 	}
-	require.ErrorIs(t, errOf(s.Lock("/a").TryAcquire(ctx)), client.ErrUnavailable)
+	require.ErrorIs(t, errorOnly(s.Lock("/a").TryAcquire(ctx)), client.ErrUnavailable)
 
 	limited, cancel := context.WithTimeout(ctx, 9*time.Second)
 	defer cancel()
-	began := mono.Now()
+	began := testClock.Now()
 	for i, err := range []error{
-		errOf(s.Lock("/a").TryAcquire(ctx)),
-		errOf(s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Acquire(limited)),
-		errOf(cl.Acquire(ctx, "/a", client.WithWait(9*time.Second))),
-		errOf(cl.AcquireLease(ctx, client.LeaseRequest{Path: "/a"}, client.WithWait(0))),
-		errOf(cl.NewSession(limited)),
-		errOf(cl.Value(limited, "/a")),
+		errorOnly(s.Lock("/a").TryAcquire(ctx)),
+		errorOnly(s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Acquire(limited)),
+		errorOnly(cl.Acquire(ctx, "/a", client.WithWait(9*time.Second))),
+		errorOnly(cl.AcquireLease(ctx, client.LeaseRequest{Path: "/a"}, client.WithWait(0))),
+		errorOnly(cl.NewSession(limited)),
+		errorOnly(cl.Value(limited, "/a")),
 		kept.Upgrade(limited),
 	} {
 		require.ErrorIs(t, err, client.ReasonCircuitOpen, "call %d", i)
 		require.ErrorIs(t, err, client.ErrUnavailable)
 		require.NotErrorIs(t, err, client.ErrOutcomeUnknown)
 	}
-	require.Zero(t, mono.Since(began))
+	require.Zero(t, testClock.Since(began))
 
 	goesOn := make(chan error, 5)
 	go func() { goesOn <- freed.Release(limited) }()
 	go func() { goesOn <- lease.Extend(limited, time.Minute) }()
-	go func() { goesOn <- errOf(cl.Acquire(ctx, "/patient")) }()
-	go func() { goesOn <- errOf(cl.Acquire(ctx, "/long-wait", client.WithWait(time.Hour))) }()
-	go func() { goesOn <- errOf(cl.Acquire(long, "/long-context")) }()
+	go func() { goesOn <- errorOnly(cl.Acquire(ctx, "/patient")) }()
+	go func() { goesOn <- errorOnly(cl.Acquire(ctx, "/long-wait", client.WithWait(time.Hour))) }()
+	go func() { goesOn <- errorOnly(cl.Acquire(long, "/long-context")) }()
 	synctest.Wait()
 	c.Net().HealAll()
 	for range cap(goesOn) {
 		require.NoError(t, <-goesOn)
 	}
-	require.NoError(t, errOf(s.Lock("/freed").TryAcquire(ctx)))
+	require.NoError(t, errorOnly(s.Lock("/freed").TryAcquire(ctx)))
 	require.True(t, kept.Held())
 }
 
-func TestBreakerClosesByItself(t *testing.T) {
+func TestBreakerClosesAfterRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
 		read := func(opts ...client.ReadOption) error {
-			return errOf(cl.Value(t.Context(), "/a", append(opts, client.ReadPageTimeout(500*time.Millisecond))...))
+			return errorOnly(cl.Value(t.Context(), "/a", append(opts, client.ReadPageTimeout(500*time.Millisecond))...))
 		}
 		followers := c.Followers()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		require.NoError(t, read())
 		for _, node := range followers {
 			c.Crash(node)
@@ -99,33 +99,33 @@ func TestBreakerClosesByItself(t *testing.T) {
 			require.Error(t, read())
 		}
 		require.ErrorIs(t, read(), client.ReasonCircuitOpen)
-		<-mono.After(time.Minute)
+		<-testClock.After(time.Minute)
 		require.NoError(t, read(client.ReadStale(client.AnyAge)))
 		require.ErrorIs(t, read(), client.ReasonCircuitOpen)
 		c.StartNode(followers[0])
 		c.AwaitLeader()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		require.NoError(t, read())
 	})
 }
 
 func TestBreakerIgnoresElectionsAndQuotas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
 		tries := func() {
 			for range 60 {
 				go func() {
-					assert.NotErrorIs(t, errOf(cl.Acquire(t.Context(), "/a", client.WithWait(0))), client.ReasonCircuitOpen)
+					assert.NotErrorIs(t, errorOnly(cl.Acquire(t.Context(), "/a", client.WithWait(0))), client.ReasonCircuitOpen)
 				}()
-				<-mono.After(100 * time.Millisecond)
+				<-testClock.After(100 * time.Millisecond)
 			}
 		}
-		require.NoError(t, errOf(cl.Acquire(t.Context(), "/a")))
+		require.NoError(t, errorOnly(cl.Acquire(t.Context(), "/a")))
 		c.Crash(c.AwaitLeader())
 		tries()
 		require.NoError(t, admin.New(cl).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Requests: 1}}}, 0, true))
 		tries()
-		<-mono.After(time.Minute)
+		<-testClock.After(time.Minute)
 	})
 }

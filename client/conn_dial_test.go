@@ -20,17 +20,17 @@ import (
 	"lockstep/transport"
 )
 
-// slowNode is a network that delays handshakes with one node.
-type slowNode struct {
+// slowDialNetwork is a network that delays handshakes with one node.
+type slowDialNetwork struct {
 	transport.Network
 	node  string
 	delay time.Duration
 }
 
-func (n slowNode) Dial(ctx context.Context, address string) (transport.Conn, error) {
+func (n slowDialNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	if strings.HasPrefix(address, n.node+":") {
 		select {
-		case <-mono.After(n.delay):
+		case <-testClock.After(n.delay):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -42,18 +42,18 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"quick leader": 0, "busy leader": time.Second, "frozen leader": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := start(t, nodestest.Config{})
+				c := startCluster(t, nodestest.Config{})
 				leader := c.AwaitLeader()
-				<-mono.After(time.Second)
+				<-testClock.After(time.Second)
 				for seed := range uint64(6) {
 					network, _ := c.NewClientHost("operator")
-					began := mono.Now()
+					began := testClock.Now()
 					cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
-						Network: slowNode{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
+						Network: slowDialNetwork{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
 					})
 					require.NoError(t, err)
-					assert.Less(t, mono.Since(began), min(delay, 300*time.Millisecond)+50*time.Millisecond)
-					<-mono.After(2 * time.Second)
+					assert.Less(t, testClock.Since(began), min(delay, 300*time.Millisecond)+50*time.Millisecond)
+					<-testClock.After(2 * time.Second)
 					status, err := admin.New(cl).Status(t.Context(), "")
 					require.NoError(t, err)
 					assert.Equal(t, delay < time.Hour, status.Node == leader)
@@ -66,12 +66,12 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 
 func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		requests := func(node string) uint64 {
 			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(node)}, true })
-			session(t, cl)
+			mustOpenSession(t, cl)
 			before := c.Node(node).Stats().RequestCount
-			<-mono.After(25 * time.Second)
+			<-testClock.After(25 * time.Second)
 			return c.Node(node).Stats().RequestCount - before
 		}
 		assert.Zero(t, requests(c.AwaitLeader()))
@@ -81,14 +81,14 @@ func TestOnlyFollowerClientsPollForLeader(t *testing.T) {
 
 func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Nodes: 1, Latency: 100 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Nodes: 1, Latency: 100 * time.Millisecond})
 		network, _ := c.NewClientHost("operator")
-		began := mono.Now()
+		began := testClock.Now()
 		probe, err := network.Dial(t.Context(), c.Address("n1"))
 		require.NoError(t, err)
 		probe.Close("measured")
 		cfg := client.DefaultConfig(c.Addresses()...)
-		slow := slowNode{network, "n1", cfg.DialTimeout - mono.Since(began) - 50*time.Millisecond}
+		slow := slowDialNetwork{network, "n1", cfg.DialTimeout - testClock.Since(began) - 50*time.Millisecond}
 		cl, err := client.New(t.Context(), cfg, client.Deps{Network: slow, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
 		require.NoError(t, err)
 		cl.Close()
@@ -97,17 +97,17 @@ func TestSlowHandshakeLeavesTimeForTheWelcome(t *testing.T) {
 
 func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := start(t, nodestest.Config{Nodes: 1}), t.Context()
+		c, ctx := startCluster(t, nodestest.Config{Nodes: 1}), t.Context()
 		cl, host := c.connect(t)
 		const paths = 200
 		for i := range paths {
 			path := fmt.Sprint("/a/", i)
-			require.NoError(t, errOf(cl.Acquire(ctx, path)))
-			follow(t, cl, path)
+			require.NoError(t, errorOnly(cl.Acquire(ctx, path)))
+			collectEvents(t, cl, path)
 			go func() { _, _ = cl.Acquire(ctx, path) }()
 			go func() { _, _ = cl.AcquireLease(ctx, client.LeaseRequest{Path: path}, client.WithWait(time.Minute)) }()
 		}
-		mono.Sleep(5 * time.Second)
+		testClock.Sleep(5 * time.Second)
 		waiters, err := cl.ListWaiters(ctx, "/").Collect()
 		require.NoError(t, err)
 		require.Len(t, waiters, 2*paths)
@@ -116,15 +116,15 @@ func TestLocksWaitersAndWatchesShareOneConnection(t *testing.T) {
 	})
 }
 
-// failingDials counts dials, and fails them as busy or unreachable.
-type failingDials struct {
+// failingDialNetwork counts dials, and fails them as busy or unreachable.
+type failingDialNetwork struct {
 	transport.Network
-	busy  atomic.Bool
-	dials atomic.Int64
+	busy      atomic.Bool
+	dialCount atomic.Int64
 }
 
-func (n *failingDials) Dial(context.Context, string) (transport.Conn, error) {
-	n.dials.Add(1)
+func (n *failingDialNetwork) Dial(context.Context, string) (transport.Conn, error) {
+	n.dialCount.Add(1)
 	if n.busy.Load() {
 		return nil, transport.ErrBusy
 	}
@@ -133,7 +133,7 @@ func (n *failingDials) Dial(context.Context, string) (transport.Conn, error) {
 
 func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, network := start(t, nodestest.Config{Nodes: 1}), new(failingDials)
+		c, network := startCluster(t, nodestest.Config{Nodes: 1}), new(failingDialNetwork)
 		cfg := client.DefaultConfig(c.Addresses()...)
 		cfg.InBackground = true
 		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
@@ -141,24 +141,24 @@ func TestDialRateFallsOnlyWhileNodesAreBusy(t *testing.T) {
 		defer cl.Close()
 		dialsPerMinute := func(busy bool) int {
 			network.busy.Store(busy)
-			mono.Sleep(20 * time.Second)
-			network.dials.Store(0)
-			mono.Sleep(time.Minute)
-			return int(network.dials.Load())
+			testClock.Sleep(20 * time.Second)
+			network.dialCount.Store(0)
+			testClock.Sleep(time.Minute)
+			return int(network.dialCount.Load())
 		}
 		assert.Less(t, dialsPerMinute(true), 15)
 		assert.GreaterOrEqual(t, dialsPerMinute(false), int(time.Minute/cfg.BackoffMax))
 	})
 }
 
-// downUntil is a network whose dials fail until a given time.
-type downUntil struct {
+// recoveringNetwork is a network whose dials fail until a given time.
+type recoveringNetwork struct {
 	transport.Network
-	recovery time.Time
+	recoverAt time.Time
 }
 
-func (n downUntil) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	if mono.Now().Before(n.recovery) {
+func (n recoveringNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if testClock.Now().Before(n.recoverAt) {
 		return nil, transport.ErrUnreachable
 	}
 	return n.Network.Dial(ctx, address)
@@ -166,12 +166,12 @@ func (n downUntil) Dial(ctx context.Context, address string) (transport.Conn, er
 
 func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Nodes: 1})
+		c := startCluster(t, nodestest.Config{Nodes: 1})
 		network, _ := c.NewClientHost("operator")
 		cfg := client.DefaultConfig(c.Address("n1"), "dead:1")
 		cfg.InBackground = true
-		restarting := downUntil{network, mono.Now().Add(time.Second)}
-		deps := client.WithDialQueue(client.Deps{Network: slowNode{restarting, "dead", time.Hour}, Clocks: c.Clocks()})
+		restarting := recoveringNetwork{network, testClock.Now().Add(time.Second)}
+		deps := client.WithDialQueue(client.Deps{Network: slowDialNetwork{restarting, "dead", time.Hour}, Clocks: c.Clocks()})
 		var calls sync.WaitGroup
 		for seed := range uint64(20) {
 			deps.Rand = rand.New(rand.NewPCG(1, seed))
@@ -179,7 +179,7 @@ func TestDialQueueOfDeadNodeDoesNotBlockRecovery(t *testing.T) {
 			require.NoError(t, err)
 			calls.Go(func() {
 				defer cl.Close()
-				assert.NoError(t, errOf(cl.Value(t.Context(), "/a")))
+				assert.NoError(t, errorOnly(cl.Value(t.Context(), "/a")))
 			})
 		}
 		calls.Wait()

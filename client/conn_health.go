@@ -12,21 +12,20 @@ import (
 )
 
 const (
-	// pingAfter is how long the client waits for a pending response before pinging the node.
-	pingAfter = 100 * time.Millisecond
-	// waitingPingAfter is the ping interval while a session is queued for a lock, which can take arbitrarily long.
-	waitingPingAfter = 500 * time.Millisecond
-	// holdingPingAfter is the ping interval while a session holds locks. It leaves time to fail over
+	// pingDelay is how long the client waits for a pending response before pinging the node.
+	pingDelay = 100 * time.Millisecond
+	// queuedPingInterval is the ping interval while a session is queued for a lock, which can take arbitrarily long.
+	queuedPingInterval = 500 * time.Millisecond
+	// holdingPingInterval is the ping interval while a session holds locks. It leaves time to fail over
 	// before they expire.
-	holdingPingAfter = time.Second
+	holdingPingInterval = time.Second
 	// pingTimeout is how long to wait for a ping response, in addition to the node's usual latency.
 	pingTimeout = 300 * time.Millisecond
-	// maxLag caps failureDetector.lag.
-	maxLag = 300 * time.Millisecond
+	// maxResponseLag caps failureDetector.responseLag.
+	maxResponseLag = 300 * time.Millisecond
 )
 
-// errNoPong means that a ping timed out.
-var errNoPong = errors.New("the node stopped responding")
+var errPingTimeout = errors.New("the node stopped responding")
 
 // detectorState advances through the following states while a node is unresponsive. Any frame from the
 // node resets it to detectorIdle.
@@ -45,39 +44,39 @@ const (
 
 // failureDetector determines whether a connection's node is dead. It pings with an empty heartbeat request,
 // which nodes handle immediately even without a leader. It sums nominal sweep intervals instead of reading a
-// clock, so that a local process pause is not mistaken for a node failure. It is guarded by link.mu.
+// clock, so that a local process pause is not mistaken for a node failure. It is guarded by clusterLink.mu.
 type failureDetector struct {
 	state detectorState
-	// silence is the time spent in detectorWaiting. It is 0 in detectorIdle.
-	silence time.Duration
+	// idleTime is the time spent in detectorWaiting. It is 0 in detectorIdle.
+	idleTime time.Duration
 	// pingAge is the time since the ping became due. It is 0 before that.
 	pingAge time.Duration
 	// pingID is the ID of the ping on the heartbeat stream. It is set in detectorPingSent only.
 	pingID uint64
-	// owed is how long a response has been outstanding. It is used to update lag when the next frame arrives.
-	owed time.Duration
+	// responseWait is how long a response has been outstanding. It is used to update responseLag when the next frame arrives.
+	responseWait time.Duration
 
 	// roundTrip is how long the node took to send its Welcome. If the node is wrongly declared dead,
 	// roundTrip is raised to at least pingTimeout, because the network may have become slower.
 	roundTrip time.Duration
-	// lag is a decaying maximum of the node's response time, capped at maxLag. It delays pings and
+	// responseLag is a decaying maximum of the node's response time, capped at maxResponseLag. It delays pings and
 	// reconnects, which would add load to a busy node.
-	lag time.Duration
+	responseLag time.Duration
 }
 
 // tick advances the detector by one sweep and reports whether a ping is now due. last is the previous sweep's
-// mode, and owes is true if a prompt response is outstanding. maxSilence is the idle limit, or 0 for no limit.
-func (d *failureDetector) tick(last sweepMode, owes bool, maxSilence time.Duration) (ping bool) {
+// mode, and isAwaiting is true if a prompt response is outstanding. maxIdle is 0 for no limit.
+func (d *failureDetector) tick(last sweepMode, isAwaiting bool, maxIdle time.Duration) (ping bool) {
 	elapsed := last.interval()
-	if d.pinging() {
+	if d.isPinging() {
 		d.pingAge += elapsed
-		d.owed += elapsed
+		d.responseWait += elapsed
 		return false
 	}
-	if !owes {
-		d.lag = max(d.lag-elapsed/4, 0) // decay over time, since an idle client gets few samples
+	if !isAwaiting {
+		d.responseLag = max(d.responseLag-elapsed/4, 0) // decay over time, since an idle client gets few samples
 	}
-	if !owes && maxSilence == 0 {
+	if !isAwaiting && maxIdle == 0 {
 		d.reset()
 		return false
 	}
@@ -85,65 +84,65 @@ func (d *failureDetector) tick(last sweepMode, owes bool, maxSilence time.Durati
 		d.state = detectorWaiting
 		return false
 	}
-	d.silence += elapsed
-	if owes && last == sweepBusy {
-		d.owed += elapsed
+	d.idleTime += elapsed
+	if isAwaiting && last == sweepBusy {
+		d.responseWait += elapsed
 	}
-	responseLate := owes && d.silence >= pingAfter+2*d.lag
-	silentTooLong := maxSilence > 0 && d.silence >= maxSilence
-	if !responseLate && !silentTooLong {
+	responseLate := isAwaiting && d.idleTime >= pingDelay+2*d.responseLag
+	idleTooLong := maxIdle > 0 && d.idleTime >= maxIdle
+	if !responseLate && !idleTooLong {
 		return false
 	}
 	d.state = detectorPingDue
 	return true
 }
 
-// pinging reports whether a ping is due or in flight.
-func (d *failureDetector) pinging() bool {
+// isPinging reports whether a ping is due or in flight.
+func (d *failureDetector) isPinging() bool {
 	return d.state == detectorPingDue || d.state == detectorPingSent
 }
 
-// dead reports whether the ping has timed out.
-func (d *failureDetector) dead() bool {
-	return d.pinging() && d.pingAge >= pingTimeout+2*max(d.roundTrip, d.lag)
+// isDead reports whether the ping has timed out.
+func (d *failureDetector) isDead() bool {
+	return d.isPinging() && d.pingAge >= pingTimeout+2*max(d.roundTrip, d.responseLag)
 }
 
-// heard records the arrival of a frame. lag decays to zero after twelve prompt responses.
-func (d *failureDetector) heard() {
-	d.lag = min(max(d.owed, d.lag-maxLag/12), maxLag)
+// recordFrame resets the detector. responseLag decays to zero after twelve prompt responses.
+func (d *failureDetector) recordFrame() {
+	d.responseLag = min(max(d.responseWait, d.responseLag-maxResponseLag/12), maxResponseLag)
 	d.reset()
 }
 
 // reset returns to detectorIdle, keeping the latency estimates.
 func (d *failureDetector) reset() {
-	*d = failureDetector{state: detectorIdle, roundTrip: d.roundTrip, lag: d.lag}
+	*d = failureDetector{state: detectorIdle, roundTrip: d.roundTrip, responseLag: d.responseLag}
 }
 
-// checkNode advances n's failure detector. It reports whether the node is considered dead and returns
+// tickFailureDetector advances n's failure detector. It reports whether the node is considered dead and returns
 // the next sweep mode.
-func (l *link) checkNode(n *conn, last sweepMode, maxSilence time.Duration) (dead bool, next sweepMode) {
+func (l *clusterLink) tickFailureDetector(n *conn, last sweepMode, maxIdle time.Duration) (dead bool, next sweepMode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n.beats == nil {
+	if n.heartbeats == nil {
 		return false, sweepIdle
 	}
-	_, owesHeartbeat := n.beats.oldest()
-	owes := owesHeartbeat || n.responseDueLocked()
-	if !owes && (len(n.pending) > 0 || n.confirming.Load()) { // only lease polls or watch confirmations are pending
-		maxSilence = waitingPingAfter
+	_, awaitsHeartbeat := n.heartbeats.oldestUnacked()
+	isAwaiting := awaitsHeartbeat || n.awaitsResponseLocked()
+	if !isAwaiting && (len(n.pendingCalls) > 0 || n.isConfirmPending.Load()) { // only lease polls or watch confirmations are pending
+		maxIdle = queuedPingInterval
 	}
-	if n.detector.tick(last, owes, maxSilence) {
-		n.kickLocked()
+	if n.detector.tick(last, isAwaiting, maxIdle) {
+		n.wakeHeartbeatsLocked()
 	}
-	if owes || n.detector.pinging() {
-		return n.detector.dead(), sweepBusy
+	if isAwaiting || n.detector.isPinging() {
+		return n.detector.isDead(), sweepBusy
 	}
 	return false, sweepIdle
 }
 
-// responseDueLocked reports whether a prompt response is outstanding. AwaitLease is excluded because it is a long poll.
-func (c *conn) responseDueLocked() bool {
-	for _, pending := range c.pending {
+// awaitsResponseLocked reports whether a prompt response is outstanding. AwaitLease is excluded because it is a long poll.
+func (c *conn) awaitsResponseLocked() bool {
+	for _, pending := range c.pendingCalls {
 		if pending.frame.GetAwaitLease() == nil {
 			return true
 		}
@@ -159,22 +158,22 @@ func (c *conn) sendPing() error {
 		l.mu.Unlock()
 		return nil
 	}
-	c.beats.lastID++
-	id := c.beats.lastID
+	c.heartbeats.lastID++
+	id := c.heartbeats.lastID
 	c.detector.state, c.detector.pingID = detectorPingSent, id
 	l.mu.Unlock()
-	return c.sendBeats(id, nil)
+	return c.sendHeartbeatFrame(id, nil)
 }
 
-// pong handles a ping response. It returns false if id does not match the outstanding ping.
-func (c *conn) pong(id uint64) bool {
+// handlePong handles a ping response. It returns false if id does not match the outstanding ping.
+func (c *conn) handlePong(id uint64) bool {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
 	if c.detector.state != detectorPingSent || id != c.detector.pingID {
 		return false
 	}
 	testprobe.Reached(testprobe.ClientPinged)
-	c.detector.heard()
+	c.detector.recordFrame()
 	return true
 }
 
@@ -197,16 +196,16 @@ func (m sweepMode) interval() time.Duration {
 
 // sweepLoop checks all deadlines periodically, which avoids a timer per request. It runs more often
 // while a response is outstanding, to detect a dead node quickly.
-func (l *link) sweepLoop() {
+func (l *clusterLink) sweepLoop() {
 	mode := sweepIdle
-	timer := l.cluster.mono().NewTimer(mode.interval())
+	timer := l.cluster.clock().NewTimer(mode.interval())
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.Chan():
-			mode = l.sweep(mode)
+			mode = l.checkDeadlines(mode)
 			if mode == sweepIdle {
-				timer.Reset(untilSweep(l.cluster.deps.Clocks.Wall()))
+				timer.Reset(nextSweepDelay(l.cluster.deps.Clocks.Wall()))
 			} else {
 				timer.Reset(mode.interval())
 			}
@@ -216,133 +215,133 @@ func (l *link) sweepLoop() {
 	}
 }
 
-// sweep checks all deadlines. last is the mode that the previous sweep returned.
-func (l *link) sweep(last sweepMode) sweepMode {
-	now := l.cluster.mono().Now()
+// checkDeadlines runs one sweep. last is the mode that the previous sweep returned.
+func (l *clusterLink) checkDeadlines(last sweepMode) sweepMode {
+	now := l.cluster.clock().Now()
 	l.mu.Lock()
-	var late []*call
-	rejected := l.rejected
-	unserved := false
-	check := func(c *call) {
-		unserved = unserved || !c.settled && c.needsLeader()
-		if !c.settled && c.isLate(now, rejected) {
-			if c.problem == nil {
-				c.problem = l.why
+	var late []*rpcCall
+	rejected := l.authErr
+	awaitsLeader := false
+	check := func(c *rpcCall) {
+		awaitsLeader = awaitsLeader || !c.done && c.needsLeader()
+		if !c.done && c.markIfTimedOut(now, rejected) {
+			if c.lastErr == nil {
+				c.lastErr = l.lastConnErr
 			}
 			late = append(late, c)
 		}
 	}
-	for _, c := range l.waiting {
+	for _, c := range l.unsentCalls {
 		check(c)
 	}
 	n := l.conn
 	if n != nil {
-		for _, c := range n.pending {
+		for _, c := range n.pendingCalls {
 			check(c)
 		}
 	}
-	ask := n != nil && !n.direct && now.After(l.checkAt)
-	if ask {
-		l.checkAt = now.Add(leaderCheckInterval)
+	queriesLeader := n != nil && !n.isLeader && now.After(l.nextLeaderCheckAt)
+	if queriesLeader {
+		l.nextLeaderCheckAt = now.Add(leaderCheckInterval)
 	}
 	sessions := slices.Collect(maps.Values(l.sessions))
-	stuck := n == nil || n.detector.dead() || unserved && l.breaker.unserved > 0
+	isStalled := n == nil || n.detector.isDead() || awaitsLeader && l.breaker.stalledFor > 0
 	l.mu.Unlock()
 
-	if unserved && rejected == nil {
-		l.noteUnserved(last.interval())
+	if awaitsLeader && rejected == nil {
+		l.recordStall(last.interval())
 	}
 	if rejected != nil {
-		l.noteServed() // close the breaker so that callers see the certificate error
-		l.watches.failAll(rejected)
+		l.closeBreaker() // close the breaker so that callers see the certificate error
+		l.watchHub.failAll(rejected)
 	}
 	for _, c := range late {
-		if c.handler.overdue(c) {
-			l.discard(c)
+		if c.handler.onTimeout(c) {
+			l.discardCall(c)
 		}
 	}
-	maxSilence := time.Duration(0)
+	maxIdle := time.Duration(0)
 	for _, s := range sessions {
-		if q := s.sweep(now, rejected); maxSilence == 0 || q > 0 && q < maxSilence {
-			maxSilence = q
+		if q := s.checkDeadlines(now, rejected); maxIdle == 0 || q > 0 && q < maxIdle {
+			maxIdle = q
 		}
 	}
-	silent := n != nil && l.silent(n)
-	if !l.cluster.standalone && l.index == 0 {
-		l.cluster.reportHealth(stuck || silent)
+	unresponsive := n != nil && l.isUnresponsive(n)
+	if !l.cluster.isStandalone && l.index == 0 {
+		l.cluster.reportHealth(isStalled || unresponsive)
 	}
 	if n == nil {
 		return sweepIdle
 	}
-	if silent {
+	if unresponsive {
 		testprobe.Reached(testprobe.ClientNodeFellSilent)
-		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s is not responding to requests", n.node())})
+		l.startNodeSearch(n, nodeSearch{isUnresponsive: true, cause: fmt.Errorf("node %s is not responding to requests", n.nodeID())})
 	}
-	dead, next := l.checkNode(n, last, maxSilence)
+	dead, next := l.tickFailureDetector(n, last, maxIdle)
 	if dead {
 		testprobe.Reached(testprobe.ClientNodeDied)
-		l.seek(n, searchGoal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
+		l.startNodeSearch(n, nodeSearch{isUnresponsive: true, pingTimedOut: true, cause: fmt.Errorf("node %s: %w", n.nodeID(), errPingTimeout)})
 	}
-	if unserved {
+	if awaitsLeader {
 		l.bypassStalledRelay(n)
 	}
-	if ask {
+	if queriesLeader {
 		l.queryLeader(n)
 	}
-	if l.nearest {
-		l.measureIfDue(n, now)
+	if l.prefersNearest {
+		l.searchNearestIfDue(n, now)
 	}
 	return next
 }
 
 // bypassStalledRelay switches to the leader if a follower has not served any request within ResponseTimeout.
 // Pings cannot detect this, because a follower with a bad link to the leader still responds to them.
-func (l *link) bypassStalledRelay(n *conn) {
+func (l *clusterLink) bypassStalledRelay(n *conn) {
 	l.mu.Lock()
-	stalled := l.breaker.unserved >= l.cluster.cfg.ResponseTimeout && !n.direct && !l.missed
+	stalled := l.breaker.stalledFor >= l.cluster.cfg.ResponseTimeout && !n.isLeader && !l.leaderDialFailed
 	l.mu.Unlock()
 	l.cluster.mu.Lock()
 	leader := l.cluster.leader
 	l.cluster.mu.Unlock()
-	if stalled && leader.GetNode() != n.node() && l.cluster.mayDial(leader.GetAddress()) {
-		l.seek(n, searchGoal{leader: leader.GetAddress(), why: fmt.Errorf("node %s is not relaying requests", n.node())})
+	if stalled && leader.GetNode() != n.nodeID() && l.cluster.mayDial(leader.GetAddress()) {
+		l.startNodeSearch(n, nodeSearch{leaderAddr: leader.GetAddress(), cause: fmt.Errorf("node %s is not relaying requests", n.nodeID())})
 	}
 }
 
-// silent reports whether a response is outstanding and the node has sent nothing for ResponseTimeout.
-func (l *link) silent(n *conn) bool {
+// isUnresponsive reports whether a response is outstanding and the node has sent nothing for ResponseTimeout.
+func (l *clusterLink) isUnresponsive(n *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	since := l.cluster.mono().Now().Add(-l.cluster.cfg.ResponseTimeout)
-	if n.heard.After(since) || n.beats == nil {
+	since := l.cluster.clock().Now().Add(-l.cluster.cfg.ResponseTimeout)
+	if n.lastFrameAt.After(since) || n.heartbeats == nil {
 		return false
 	}
-	if n.responseDueLocked() {
+	if n.awaitsResponseLocked() {
 		// Start timing now, because the request may have just been sent.
-		if n.owedSince.IsZero() {
-			n.owedSince = l.cluster.mono().Now()
+		if n.awaitingSince.IsZero() {
+			n.awaitingSince = l.cluster.clock().Now()
 		}
-		return n.owedSince.Before(since)
+		return n.awaitingSince.Before(since)
 	}
-	n.owedSince = time.Time{}
-	oldest, owed := n.beats.oldest()
-	return owed && oldest.Before(since)
+	n.awaitingSince = time.Time{}
+	oldest, isAwaiting := n.heartbeats.oldestUnacked()
+	return isAwaiting && oldest.Before(since)
 }
 
 // leaderQuery looks up the current leader on the connected node.
 type leaderQuery struct {
-	call
+	rpcCall
 	conn *conn
 }
 
-func (l *link) queryLeader(n *conn) {
+func (l *clusterLink) queryLeader(n *conn) {
 	q := &leaderQuery{conn: n}
-	q.handler, q.oneConn = q, true
+	q.handler, q.isPinnedToConn = q, true
 	q.frame.Body = &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}
-	l.submit(&q.call)
+	l.submit(&q.rpcCall)
 }
 
-func (q *leaderQuery) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
+func (q *leaderQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error) {
 	if err != nil {
 		return
 	}
@@ -351,11 +350,11 @@ func (q *leaderQuery) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 		// The node may have been removed from the cluster. It still relays requests, but has no
 		// events for watches.
 		testprobe.Reached(testprobe.ClientNodeKnowsNoLeader)
-		q.link.seek(q.conn, searchGoal{informed: true})
+		q.link.startNodeSearch(q.conn, nodeSearch{wantOtherLeader: true})
 		return
 	}
-	q.link.cluster.noteLeader(leader)
+	q.link.cluster.recordLeader(leader)
 	q.link.followLeader(q.conn, leader)
 }
 
-func (q *leaderQuery) overdue(*call) bool { return true }
+func (q *leaderQuery) onTimeout(*rpcCall) bool { return true }

@@ -14,17 +14,17 @@ import (
 
 // Regression test: pings and reconnects from thousands of clients slowed an overloaded leader until
 // all sessions expired.
-func TestBusyNodeGetsLongerTimeoutsForAWhile(t *testing.T) {
-	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: {}}}
+func TestBusyNodeGetsLongerPingTimeouts(t *testing.T) {
+	l, n := new(clusterLink), &conn{heartbeats: newHeartbeatStream(), pendingCalls: map[uint64]*rpcCall{1: {}}}
 	// responseAfter returns the times at which the client pinged the node and declared it dead, or 0 if
 	// it never did.
 	responseAfter := func(d time.Duration) (pinged, died time.Duration) {
-		defer n.detector.heard()
+		defer n.detector.recordFrame()
 		for at := time.Duration(0); at < d; at += busySweepInterval {
-			if dead, _ := l.checkNode(n, sweepBusy, 0); dead && died == 0 {
+			if dead, _ := l.tickFailureDetector(n, sweepBusy, 0); dead && died == 0 {
 				died = at
 			}
-			if n.detector.pinging() && pinged == 0 {
+			if n.detector.isPinging() && pinged == 0 {
 				pinged = at
 			}
 		}
@@ -32,50 +32,50 @@ func TestBusyNodeGetsLongerTimeoutsForAWhile(t *testing.T) {
 	}
 	for range 2 {
 		pinged, died := responseAfter(time.Minute)
-		assert.Equal(t, []time.Duration{pingAfter, pingAfter + pingTimeout}, []time.Duration{pinged, died})
+		assert.Equal(t, []time.Duration{pingDelay, pingDelay + pingTimeout}, []time.Duration{pinged, died})
 		pinged, _ = responseAfter(600 * time.Millisecond)
 		assert.Zero(t, pinged)
 		_, died = responseAfter(time.Minute)
-		assert.Equal(t, pingAfter+pingTimeout+4*maxLag, died)
+		assert.Equal(t, pingDelay+pingTimeout+4*maxResponseLag, died)
 		for range 12 {
 			responseAfter(0)
 		}
 	}
 	responseAfter(time.Minute)
-	clear(n.pending)
-	for range 4 * maxLag / busySweepInterval {
-		l.checkNode(n, sweepBusy, 0)
+	clear(n.pendingCalls)
+	for range 4 * maxResponseLag / busySweepInterval {
+		l.tickFailureDetector(n, sweepBusy, 0)
 	}
-	assert.Zero(t, n.detector.lag)
+	assert.Zero(t, n.detector.responseLag)
 }
 
 func TestSearchSkipsDialAfterNodeResponds(t *testing.T) {
-	run(t, func(t *testing.T) {
-		c := newService(t, "n1", "n2").connect(t, "c")
-		pass(time.Second)
-		l, n := searching(c)
-		began := mono.Now()
-		pass(time.Millisecond)
-		c.session(t)
-		assert.Nil(t, l.reach(n, searchGoal{silent: true, heard: began}))
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1", "n2").connect(t, "c")
+		sleep(time.Second)
+		l, n := markSearching(c)
+		began := testClock.Now()
+		sleep(time.Millisecond)
+		c.openSession(t)
+		assert.Nil(t, l.findBetterConn(n, nodeSearch{isUnresponsive: true, lastFrameAt: began}))
 		for range 10 {
-			l.search(n, searchGoal{silent: true, heard: began})
+			l.runNodeSearch(n, nodeSearch{isUnresponsive: true, lastFrameAt: began})
 		}
-		assert.Equal(t, 1, l.seekTries, "false alarms do not add up")
+		assert.Equal(t, 1, l.searchCount, "false alarms do not add up")
 	})
 }
 
 func TestPingSendFailureClosesConnection(t *testing.T) {
-	run(t, func(t *testing.T) {
-		c := newService(t, "n1").connect(t, "c")
-		pass(time.Second)
-		l, n := searching(c)
-		full := transport.NewFrameWriter(io.Discard, smallQueue)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1").connect(t, "c")
+		sleep(time.Second)
+		l, n := markSearching(c)
+		full := transport.NewFrameWriter(io.Discard, smallBufferBytes)
 		full.Fail(transport.ErrFull)
 		l.mu.Lock()
-		n.beats.channel = &channel{out: full}
+		n.heartbeats.stream = &frameStream{writer: full}
 		n.detector.state = detectorPingDue
-		n.kickLocked()
+		n.wakeHeartbeatsLocked()
 		l.mu.Unlock()
 		synctest.Wait()
 		assert.ErrorIs(t, context.Cause(n.ctx), transport.ErrFull)

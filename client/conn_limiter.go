@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// initialDials and maxConcurrentDials are the initial and maximum number of concurrent dials per address.
-	initialDials, maxConcurrentDials = 4, 32
-	// slowDial is the threshold above which a successful dial suggests CPU contention.
-	slowDial = time.Second
+	// initialDialLimit and maxConcurrentDials are the initial and maximum number of concurrent dials per address.
+	initialDialLimit, maxConcurrentDials = 4, 32
+	// slowDialThreshold is the threshold above which a successful dial suggests CPU contention.
+	slowDialThreshold = time.Second
 )
 
 // dialLimiter limits concurrent dials across all clients in a process. Without it, thousands of
@@ -22,8 +22,8 @@ const (
 // The limit adapts like TCP's congestion window. It doubles after a window of fast dials, grows by one after a
 // window of slow dials, and halves on failure. It never drops below one, so recovery is always detected.
 type dialLimiter struct {
-	mu     sync.Mutex
-	queues map[string]*dialQueue
+	mu           sync.Mutex
+	queuesByAddr map[string]*dialQueue
 }
 
 type dialQueue struct {
@@ -31,72 +31,72 @@ type dialQueue struct {
 
 	// Guarded by dialLimiter.mu.
 
-	// users counts the running and waiting dials.
-	users int
-	// window is the current limit. reserved counts the slots that are kept filled to enforce it.
-	window   float64
-	reserved int
+	// refCount counts the running and waiting dials.
+	refCount int
+	// limit is the current window. reservedSlots counts the slots that are kept filled to enforce it.
+	limit         float64
+	reservedSlots int
 }
 
-// do calls dial when a slot is free, unless ctx is done first.
-func (d *dialLimiter) do(ctx context.Context, clock clockwork.Clock, address string, dial func() (*conn, error)) (*conn, error) {
+// runDial calls dial when a slot is free, unless ctx is done first.
+func (d *dialLimiter) runDial(ctx context.Context, clock clockwork.Clock, address string, dial func() (*conn, error)) (*conn, error) {
 	if d == nil {
 		return dial()
 	}
-	q := d.join(address)
-	defer d.leave(address, q)
+	q := d.refQueue(address)
+	defer d.unrefQueue(address, q)
 	select {
 	case q.slots <- struct{}{}:
 		began := clock.Now()
 		c, err := dial()
-		d.finish(ctx, q, clock.Since(began), err)
+		d.finishDial(ctx, q, clock.Since(began), err)
 		return c, err
 	case <-ctx.Done():
-		return nil, &silentError{address, context.Cause(ctx)}
+		return nil, &noResponseError{address, context.Cause(ctx)}
 	}
 }
 
-// finish adapts the window to the result of a dial, and frees as many slots as the window allows.
-func (d *dialLimiter) finish(ctx context.Context, q *dialQueue, took time.Duration, err error) {
+// finishDial adapts the window to the result of a dial, and frees as many slots as the window allows.
+func (d *dialLimiter) finishDial(ctx context.Context, q *dialQueue, took time.Duration, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case err == nil && took < slowDial:
-		q.window = min(q.window+1, maxConcurrentDials)
+	case err == nil && took < slowDialThreshold:
+		q.limit = min(q.limit+1, maxConcurrentDials)
 	case err == nil:
-		q.window = min(q.window+1/q.window, maxConcurrentDials)
+		q.limit = min(q.limit+1/q.limit, maxConcurrentDials)
 	case ctx.Err() == nil: // cancellation does not indicate overload
-		q.window = max(q.window/2, 1)
+		q.limit = max(q.limit/2, 1)
 	}
-	q.reserved++ // this dial's slot
-	for ; q.reserved > maxConcurrentDials-int(q.window); q.reserved-- {
+	q.reservedSlots++ // this dial's slot
+	for ; q.reservedSlots > maxConcurrentDials-int(q.limit); q.reservedSlots-- {
 		<-q.slots
 	}
 }
 
 func newDialQueue() *dialQueue {
-	q := &dialQueue{slots: make(chan struct{}, maxConcurrentDials), window: initialDials, reserved: maxConcurrentDials - initialDials}
-	for range q.reserved {
+	q := &dialQueue{slots: make(chan struct{}, maxConcurrentDials), limit: initialDialLimit, reservedSlots: maxConcurrentDials - initialDialLimit}
+	for range q.reservedSlots {
 		q.slots <- struct{}{}
 	}
 	return q
 }
 
-func (d *dialLimiter) join(address string) *dialQueue {
+func (d *dialLimiter) refQueue(address string) *dialQueue {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.queues[address] == nil {
-		d.queues[address] = newDialQueue()
+	if d.queuesByAddr[address] == nil {
+		d.queuesByAddr[address] = newDialQueue()
 	}
-	d.queues[address].users++
-	return d.queues[address]
+	d.queuesByAddr[address].refCount++
+	return d.queuesByAddr[address]
 }
 
-func (d *dialLimiter) leave(address string, q *dialQueue) {
+func (d *dialLimiter) unrefQueue(address string, q *dialQueue) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	q.users--
-	if q.users == 0 {
-		delete(d.queues, address)
+	q.refCount--
+	if q.refCount == 0 {
+		delete(d.queuesByAddr, address)
 	}
 }

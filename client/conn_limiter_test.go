@@ -13,13 +13,13 @@ import (
 
 func TestDialsAreQueuedPerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limiter := dialLimiter{queues: map[string]*dialQueue{}}
+		limiter := dialLimiter{queuesByAddr: map[string]*dialQueue{}}
 		var started atomic.Int32
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		finish := make(chan struct{})
 		dial := func(address string) {
-			_, _ = limiter.do(ctx, clockwork.NewRealClock(), address, func() (*conn, error) {
+			_, _ = limiter.runDial(ctx, clockwork.NewRealClock(), address, func() (*conn, error) {
 				started.Add(1)
 				select {
 				case <-finish:
@@ -32,21 +32,21 @@ func TestDialsAreQueuedPerAddress(t *testing.T) {
 			go dial("n1:1")
 		}
 		synctest.Wait()
-		require.EqualValues(t, initialDials, started.Load())
+		require.EqualValues(t, initialDialLimit, started.Load())
 		finish <- struct{}{}
 		go dial("n2:1")
 		synctest.Wait()
-		require.EqualValues(t, initialDials+1, started.Load())
+		require.EqualValues(t, initialDialLimit+1, started.Load())
 		cancel()
 		synctest.Wait()
-		require.Empty(t, limiter.queues)
+		require.Empty(t, limiter.queuesByAddr)
 	})
 }
 
 func TestDialLimitAdaptsToTheCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 3 * time.Second
-		limiter := dialLimiter{queues: map[string]*dialQueue{}}
+		limiter := dialLimiter{queuesByAddr: map[string]*dialQueue{}}
 		var running, connected, cost atomic.Int64
 		clock := clockwork.NewRealClock()
 		cost.Store(int64(500 * time.Millisecond))
@@ -64,7 +64,7 @@ func TestDialLimitAdaptsToTheCPU(t *testing.T) {
 		for range clients {
 			go func() {
 				for {
-					if _, err := limiter.do(t.Context(), clock, "n1:1", dial); err == nil {
+					if _, err := limiter.runDial(t.Context(), clock, "n1:1", dial); err == nil {
 						return
 					}
 				}

@@ -16,126 +16,124 @@ import (
 	"lockstep/transport"
 )
 
-// link is a logical connection that reconnects automatically. It owns each call from submission until
+// clusterLink is a logical connection that reconnects automatically. It owns each call from submission until
 // the response arrives, and resends pending calls after a reconnect.
 //
-// Lock order: Session.mu before link.mu before Cluster.mu.
-type link struct {
+// Lock order: Session.mu before clusterLink.mu before Cluster.mu.
+type clusterLink struct {
 	cluster *Cluster
 	index   int
-	// nearest is set if the link prefers the nearest node to the leader.
-	nearest bool
-	ctx     context.Context
-	// ready is closed after the first successful handshake. failures receives failed dial rounds on a
-	// best-effort basis.
-	ready    chan struct{}
-	failures chan dialRound
-	// found delivers a connection that is better than the current one.
-	found   chan *conn
-	watches *watchHub
-	// readingElsewhere serializes calls to readElsewhere.
-	readingElsewhere chan struct{}
+	// prefersNearest is set if the link prefers the nearest node to the leader.
+	prefersNearest bool
+	ctx            context.Context
+	// connectedCh is closed after the first successful handshake. dialFailureCh receives failed dial
+	// rounds on a best-effort basis.
+	connectedCh   chan struct{}
+	dialFailureCh chan dialRoundFailure
+	betterConnCh  chan *conn
+	watchHub      *watchHub
+	// fallbackReadSem serializes calls to readFromOtherNodes.
+	fallbackReadSem chan struct{}
 
 	mu       sync.Mutex
 	conn     *conn
 	sessions map[SessionID]*Session
-	// opening is the number of sessions that are being opened. It helps to spread sessions evenly.
-	opening int
-	waiting []*call
-	closed  bool
-	// why is the last connection error while the link is disconnected.
-	why error
-	// rejected is the authentication error, set once a majority of nodes have been rejecting the client
-	// for rejectionTimeout. rejectedSince is when the rejections started.
-	rejected      error
-	rejectedSince time.Time
-	retryAt       time.Time
-	retryTimer    clockwork.Timer
-	readied       bool
+	// openingSessions is the number of sessions that are being opened. It helps to spread sessions evenly.
+	openingSessions int
+	unsentCalls     []*rpcCall
+	closed          bool
+	// lastConnErr is the last connection error while the link is disconnected.
+	lastConnErr error
+	// authErr is the authentication error, set once a majority of nodes have been rejecting the client
+	// for authRejectionTimeout. authErrSince is when the rejections started.
+	authErr      error
+	authErrSince time.Time
+	nextFlushAt  time.Time
+	flushTimer   clockwork.Timer
+	hasConnected bool
 
-	seeking bool
-	// missed is set if the last attempt to connect to the reported leader failed.
-	missed    bool
-	seekTries int
-	seekAfter time.Time
-	checkAt   time.Time
-	// measureAt is when to next reevaluate the nearest node.
-	measureAt time.Time
+	isSearching       bool
+	leaderDialFailed  bool
+	searchCount       int
+	nextSearchAt      time.Time
+	nextLeaderCheckAt time.Time
+	// nextMeasureAt is when to next reevaluate the nearest node.
+	nextMeasureAt time.Time
 
-	breaker breaker
+	breaker circuitBreaker
 }
 
-func newLink(c *Cluster, index int) *link {
-	l := &link{
+func newLink(c *Cluster, index int) *clusterLink {
+	l := &clusterLink{
 		cluster: c, index: index, ctx: c.linkCtx,
-		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),
-		sessions: make(map[SessionID]*Session), breaker: breaker{requestTimeout: c.cfg.RequestTimeout},
-		readingElsewhere: make(chan struct{}, 1),
+		connectedCh: make(chan struct{}), dialFailureCh: make(chan dialRoundFailure, 1), betterConnCh: make(chan *conn),
+		sessions: make(map[SessionID]*Session), breaker: circuitBreaker{requestTimeout: c.cfg.RequestTimeout},
+		fallbackReadSem: make(chan struct{}, 1),
 	}
-	l.watches = newWatchHub(l)
+	l.watchHub = newWatchHub(l)
 	return l
 }
 
-func (l *link) start() {
-	l.cluster.running.Go(l.run)
-	l.cluster.running.Go(l.sweepLoop)
+func (l *clusterLink) start() {
+	l.cluster.goroutines.Go(l.connectLoop)
+	l.cluster.goroutines.Go(l.sweepLoop)
 }
 
-// run maintains a connection until the client is closed.
-func (l *link) run() {
-	defer l.stopRetries()
+// connectLoop maintains a connection until the client is closed.
+func (l *clusterLink) connectLoop() {
+	defer l.stopRetryTimer()
 	busyRounds := 0
 	for tries := 0; l.ctx.Err() == nil; {
-		c, err := l.connect(l.ctx, "")
+		c, err := l.connectToAnyNode(l.ctx, "")
 		switch {
 		case err != nil:
-			l.unreachable(err)
+			l.recordDialFailure(err)
 			if errors.Is(err, transport.ErrBusy) {
-				l.cluster.sleep(l.ctx, l.cluster.busyBackoff(busyRounds))
+				l.cluster.sleep(l.ctx, l.cluster.busyBackoffDelay(busyRounds))
 				busyRounds++
 			}
-		case l.serve(c):
+		case l.useConn(c):
 			tries, busyRounds = 0, 0 // only reset the backoff if the connection actually worked
 		}
-		if !l.cluster.pause(l.ctx, tries) {
+		if !l.cluster.backOff(l.ctx, tries) {
 			return
 		}
 		tries++
 	}
 }
 
-func (l *link) stopRetries() {
+func (l *clusterLink) stopRetryTimer() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.retryTimer != nil {
-		l.retryTimer.Stop()
+	if l.flushTimer != nil {
+		l.flushTimer.Stop()
 	}
 }
 
-// serve uses c until it fails, switching to better connections as they are found. It reports whether
+// useConn uses c until it fails, switching to better connections as they are found. It reports whether
 // the last connection received any response.
-func (l *link) serve(c *conn) (useful bool) {
+func (l *clusterLink) useConn(c *conn) (hasResponded bool) {
 	for {
-		l.adopt(c)
-		next := l.guard(c)
-		useful = l.drop(c, context.Cause(c.ctx))
+		l.attachConn(c)
+		next := l.awaitBetterConn(c)
+		hasResponded = l.detachConn(c, context.Cause(c.ctx))
 		if next == nil {
-			l.cluster.doubtLeader(c)
-			return useful
+			l.cluster.markLeaderSuspect(c)
+			return hasResponded
 		}
 		testprobe.Reached(testprobe.ClientFoundABetterNode)
 		c = next
 	}
 }
 
-// guard blocks until a better connection is found and returns it. It returns nil if c closes first.
-func (l *link) guard(c *conn) *conn {
+// awaitBetterConn blocks until a better connection is found and returns it. It returns nil if c closes first.
+func (l *clusterLink) awaitBetterConn(c *conn) *conn {
 	for {
 		select {
 		case <-c.ctx.Done():
 			return nil
-		case next := <-l.found:
-			if c.ctx.Err() == nil && next.address == c.address && !l.silent(c) && !transport.Outlives(next.raw, c.raw) {
+		case next := <-l.betterConnCh:
+			if c.ctx.Err() == nil && next.address == c.address && !l.isUnresponsive(c) && !transport.Outlives(next.transport, c.transport) {
 				next.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 				continue
 			}
@@ -144,53 +142,53 @@ func (l *link) guard(c *conn) *conn {
 	}
 }
 
-// adopt makes c the link's connection and sends the waiting calls on it.
-func (l *link) adopt(c *conn) {
-	l.cluster.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.raw.Peer().Transport, "link", l.index)
+// attachConn makes c the link's connection and sends the waiting calls on it.
+func (l *clusterLink) attachConn(c *conn) {
+	l.cluster.log.Info("connected", "node", c.nodeID(), "address", c.address, "transport", c.transport.Peer().Transport, "link", l.index)
 	l.mu.Lock()
-	l.missed = false
-	now := l.cluster.mono().Now()
+	l.leaderDialFailed = false
+	now := l.cluster.clock().Now()
 	l.conn = c
-	l.why = nil
-	c.heard = now
-	l.noteRoundLocked(nil)
-	l.checkAt, l.measureAt = now.Add(leaderCheckInterval), now.Add(measureInterval)
-	c.beats, c.read = newBeats(), make(chan struct{})
-	if !l.readied {
-		l.readied = true
-		close(l.ready)
+	l.lastConnErr = nil
+	c.lastFrameAt = now
+	l.recordDialRoundLocked(nil)
+	l.nextLeaderCheckAt, l.nextMeasureAt = now.Add(leaderCheckInterval), now.Add(rttMeasureInterval)
+	c.heartbeats, c.readLoopDoneCh = newHeartbeatStream(), make(chan struct{})
+	if !l.hasConnected {
+		l.hasConnected = true
+		close(l.connectedCh)
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
-		l.bindLocked(l.sessions[id])
+		l.bindSessionLocked(l.sessions[id])
 	}
-	l.flushLocked(now)
+	l.flushUnsentLocked(now)
 	l.mu.Unlock()
-	l.cluster.running.Go(c.readOps)
-	l.cluster.running.Go(c.beatLoop)
-	if !c.raw.Peer().Expires.IsZero() {
-		l.cluster.running.Go(func() { l.renew(c) })
+	l.cluster.goroutines.Go(c.readLoop)
+	l.cluster.goroutines.Go(c.heartbeatLoop)
+	if !c.transport.Peer().Expires.IsZero() {
+		l.cluster.goroutines.Go(func() { l.renewBeforeCertExpiry(c) })
 	}
-	l.watches.attach(c)
+	l.watchHub.attachConn(c)
 	l.followLeader(c, c.welcome.GetLeader())
 }
 
-// drop closes c and requeues its pending calls, which may or may not have taken effect.
-func (l *link) drop(c *conn, why error) (useful bool) {
-	if why == nil {
-		why = fmt.Errorf("connection to %s replaced by a better one: %w", c.address, transport.ErrClosed)
+// detachConn closes c and requeues its pending calls, which may or may not have taken effect.
+func (l *clusterLink) detachConn(c *conn, cause error) (hasResponded bool) {
+	if cause == nil {
+		cause = fmt.Errorf("connection to %s replaced by a better one: %w", c.address, transport.ErrClosed)
 	}
-	c.close(why)
-	<-c.read // don't interleave frames from two connections
-	l.watches.detach(c)
+	c.close(cause)
+	<-c.readLoopDoneCh // don't interleave frames from two connections
+	l.watchHub.detachConn(c)
 	l.mu.Lock()
-	calls := slices.SortedFunc(maps.Values(c.pending), func(a, b *call) int { return cmp.Compare(a.wireID(), b.wireID()) })
-	c.pending = nil
+	calls := slices.SortedFunc(maps.Values(c.pendingCalls), func(a, b *rpcCall) int { return cmp.Compare(a.wireID(), b.wireID()) })
+	c.pendingCalls = nil
 	kept := calls[:0]
 	for _, k := range calls {
-		k.conn, k.uncertain = nil, true
-		k.problem = why
-		if k.oneConn {
-			k.settled = true
+		k.conn, k.mayHaveExecuted = nil, true
+		k.lastErr = cause
+		if k.isPinnedToConn {
+			k.done = true
 			continue
 		}
 		kept = append(kept, k)
@@ -198,137 +196,133 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 	if len(kept) > 0 {
 		testprobe.Reached(testprobe.ClientLostAConnectionWithRequests)
 	}
-	l.waiting = slices.DeleteFunc(l.waiting, func(k *call) bool { return k.oneConn }) // these were waiting for a retry
-	l.waiting = append(kept, l.waiting...)
+	l.unsentCalls = slices.DeleteFunc(l.unsentCalls, func(k *rpcCall) bool { return k.isPinnedToConn }) // these were waiting for a retry
+	l.unsentCalls = append(kept, l.unsentCalls...)
 	if l.conn == c {
-		l.conn, l.why = nil, why
+		l.conn, l.lastConnErr = nil, cause
 	}
 	for _, s := range l.sessions {
-		s.bound, s.binding = nil, nil
+		s.boundConn, s.bindingConn = nil, nil
 	}
 	closed := l.closed
-	useful = c.useful
+	hasResponded = c.hasResponded
 	l.mu.Unlock()
 	if !closed {
-		l.cluster.log.Info("disconnected", "node", c.node(), "address", c.address, "link", l.index, "reason", why)
+		l.cluster.log.Info("disconnected", "node", c.nodeID(), "address", c.address, "link", l.index, "reason", cause)
 	}
-	return useful
+	return hasResponded
 }
 
 // submit sends the call as soon as possible. It may be called with Session.mu held, because it
 // never calls the handler.
-func (l *link) submit(c *call) {
+func (l *clusterLink) submit(c *rpcCall) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.link == nil { // session requests set it earlier, and it may be read concurrently
 		c.link = l
 	}
-	if timeout := l.cluster.cfg.RequestTimeout; timeout > 0 && !c.oneConn {
-		c.deadline = l.cluster.mono().Now().Add(timeout)
+	if timeout := l.cluster.cfg.RequestTimeout; timeout > 0 && !c.isPinnedToConn {
+		c.deadline = l.cluster.clock().Now().Add(timeout)
 	}
-	if l.closedForLocked(c) {
-		c.settled = true
-		go c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+	if l.rejectsAsClosedLocked(c) {
+		c.done = true
+		go c.handler.onResponse(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 		return
 	}
-	if !l.failOrphanLocked(c) && !l.sendLocked(c) {
-		l.waiting = append(l.waiting, c)
+	if !l.failIfSessionEndedLocked(c) && !l.trySendLocked(c) {
+		l.unsentCalls = append(l.unsentCalls, c)
 	}
 }
 
-// closedForLocked reports whether a call must fail because the client is closed. Calls that keep a
+// rejectsAsClosedLocked reports whether a call must fail because the client is closed. Calls that keep a
 // draining session connected or release its locks are exempt.
-func (l *link) closedForLocked(c *call) bool { return l.closed && c.session == nil && !c.oneConn }
+func (l *clusterLink) rejectsAsClosedLocked(c *rpcCall) bool {
+	return l.closed && c.session == nil && !c.isPinnedToConn
+}
 
-// failOrphanLocked fails the call if its session has already ended, and reports whether it did.
-func (l *link) failOrphanLocked(c *call) bool {
+func (l *clusterLink) failIfSessionEndedLocked(c *rpcCall) bool {
 	s := c.session
 	if s == nil || l.sessions[s.id] == s {
 		return false
 	}
-	c.settled = true
+	c.done = true
 	go func() {
 		s.mu.Lock()
-		why := s.cause
+		cause := s.endCause
 		s.mu.Unlock()
-		c.handler.responded(c, nil, why)
+		c.handler.onResponse(c, nil, cause)
 	}()
 	return true
 }
 
-// sendLocked tries to send the call on the current connection and reports whether it succeeded.
-func (l *link) sendLocked(c *call) bool {
+func (l *clusterLink) trySendLocked(c *rpcCall) bool {
 	n := l.conn
-	if n == nil || n.pending == nil || c.session != nil && c.session.bound != n {
+	if n == nil || n.pendingCalls == nil || c.session != nil && c.session.boundConn != n {
 		return false
 	}
-	if c.timed && !c.sent {
-		c.stamp, c.first = l.cluster.stamp(), l.cluster.now()
+	if c.tracksSendTime && !c.wasSent {
+		c.observerSentAt, c.firstSentAt = l.cluster.observerNow(), l.cluster.readClocks()
 	}
 	n.lastID++
 	c.frame.Id = n.lastID
 	l.observeRequestLocked(c, n)
 	send := (*transport.FrameWriter).TryEnqueueMessage
-	if len(l.sessions) == 1 && len(n.pending) == 0 {
+	if len(l.sessions) == 1 && len(n.pendingCalls) == 0 {
 		send = (*transport.FrameWriter).TrySendMessage
 	}
-	if err := send(n.ops.out, &c.frame); err != nil {
+	if err := send(n.opsStream.writer, &c.frame); err != nil {
 		// The queue is full or the connection is failing. Retry on the next flush.
-		c.problem = err
-		c.notBefore = l.cluster.mono().Now().Add(l.cluster.cfg.BackoffMin)
-		l.wakeAtLocked(c.notBefore)
+		c.lastErr = err
+		c.retryAt = l.cluster.clock().Now().Add(l.cluster.cfg.BackoffMin)
+		l.scheduleFlushLocked(c.retryAt)
 		return false
 	}
-	n.pending[c.frame.Id] = c
-	c.conn, c.sent = n, true
-	c.attempts++
+	n.pendingCalls[c.frame.Id] = c
+	c.conn, c.wasSent = n, true
+	c.sendCount++
 	return true
 }
 
-// flushLocked sends every waiting call that can be sent.
-func (l *link) flushLocked(now time.Time) {
-	calls := l.waiting
-	l.waiting = l.waiting[:0]
+func (l *clusterLink) flushUnsentLocked(now time.Time) {
+	calls := l.unsentCalls
+	l.unsentCalls = l.unsentCalls[:0]
 	for _, c := range calls {
-		if c.settled {
+		if c.done {
 			continue
 		}
-		if now.Before(c.notBefore) {
-			l.wakeAtLocked(c.notBefore)
-		} else if l.sendLocked(c) {
+		if now.Before(c.retryAt) {
+			l.scheduleFlushLocked(c.retryAt)
+		} else if l.trySendLocked(c) {
 			continue
 		}
-		l.waiting = append(l.waiting, c)
+		l.unsentCalls = append(l.unsentCalls, c)
 	}
-	clear(calls[len(l.waiting):])
+	clear(calls[len(l.unsentCalls):])
 }
 
-// wakeAtLocked schedules a flush at t.
-func (l *link) wakeAtLocked(t time.Time) {
-	if !l.retryAt.IsZero() && !t.Before(l.retryAt) || l.ctx.Err() != nil {
+func (l *clusterLink) scheduleFlushLocked(t time.Time) {
+	if !l.nextFlushAt.IsZero() && !t.Before(l.nextFlushAt) || l.ctx.Err() != nil {
 		return
 	}
-	l.retryAt = t
-	if l.retryTimer != nil {
-		l.retryTimer.Stop()
+	l.nextFlushAt = t
+	if l.flushTimer != nil {
+		l.flushTimer.Stop()
 	}
-	l.retryTimer = l.cluster.mono().AfterFunc(max(t.Sub(l.cluster.mono().Now()), 0), func() {
+	l.flushTimer = l.cluster.clock().AfterFunc(max(t.Sub(l.cluster.clock().Now()), 0), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.retryAt = time.Time{}
-		l.flushLocked(l.cluster.mono().Now())
+		l.nextFlushAt = time.Time{}
+		l.flushUnsentLocked(l.cluster.clock().Now())
 	})
 }
 
-// load returns the number of sessions that use this link.
-func (l *link) load() int {
+func (l *clusterLink) sessionCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.sessions) + l.opening
+	return len(l.sessions) + l.openingSessions
 }
 
-// olderThan returns the sessions opened before the given epoch.
-func (l *link) olderThan(epoch uint64) []*Session {
+func (l *clusterLink) sessionsBeforeEpoch(epoch uint64) []*Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var old []*Session
@@ -340,55 +334,55 @@ func (l *link) olderThan(epoch uint64) []*Session {
 	return old
 }
 
-func (l *link) listSessions() []*Session {
+func (l *clusterLink) listSessions() []*Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Values(l.sessions))
 }
 
 // close ends the link's watches and sessionless calls, and rejects new ones. The caller must end its sessions.
-func (l *link) close() {
+func (l *clusterLink) close() {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
 		return
 	}
 	l.closed = true
-	l.breaker.servedLocked() // close the breaker so that callers see ReasonClosed
-	orphans := l.settleAllLocked(nil)
+	l.breaker.closeLocked() // close the breaker so that callers see ReasonClosed
+	orphans := l.removeCallsLocked(nil)
 	l.mu.Unlock()
 	for _, c := range orphans {
-		c.handler.responded(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+		c.handler.onResponse(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
-	l.watches.close()
+	l.watchHub.close()
 }
 
-// forget removes the session and returns its calls, marked as settled.
-func (l *link) forget(s *Session) []*call {
+// removeSession removes the session and returns its calls, marked as done.
+func (l *clusterLink) removeSession(s *Session) []*rpcCall {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.sessions[s.id] == s {
 		delete(l.sessions, s.id)
 	}
-	s.bound, s.binding = nil, nil
-	return l.settleAllLocked(s)
+	s.boundConn, s.bindingConn = nil, nil
+	return l.removeCallsLocked(s)
 }
 
-// settleAllLocked removes all of a session's calls, or all sessionless calls if s is nil. It returns
+// removeCallsLocked removes all of a session's calls, or all sessionless calls if s is nil. It returns
 // the calls that were still pending.
-func (l *link) settleAllLocked(s *Session) (calls []*call) {
-	settles := func(c *call) bool {
-		if c.session == s && !c.settled {
-			c.settled = true
-			c.uncertain = c.uncertain || c.conn != nil
+func (l *clusterLink) removeCallsLocked(s *Session) (calls []*rpcCall) {
+	remove := func(c *rpcCall) bool {
+		if c.session == s && !c.done {
+			c.done = true
+			c.mayHaveExecuted = c.mayHaveExecuted || c.conn != nil
 			c.conn = nil
 			calls = append(calls, c)
 		}
 		return c.session == s
 	}
-	l.waiting = slices.DeleteFunc(l.waiting, settles)
+	l.unsentCalls = slices.DeleteFunc(l.unsentCalls, remove)
 	if l.conn != nil {
-		maps.DeleteFunc(l.conn.pending, func(_ uint64, c *call) bool { return settles(c) })
+		maps.DeleteFunc(l.conn.pendingCalls, func(_ uint64, c *rpcCall) bool { return remove(c) })
 	}
 	return calls
 }

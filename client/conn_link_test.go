@@ -18,7 +18,7 @@ import (
 	"lockstep/transport/simnet"
 )
 
-func (p *process) connected(t *testing.T) string {
+func (p *clientProcess) connectedNode(t *testing.T) string {
 	t.Helper()
 	l := p.home.links[0]
 	l.mu.Lock()
@@ -26,132 +26,132 @@ func (p *process) connected(t *testing.T) string {
 	if l.conn == nil {
 		return ""
 	}
-	return l.conn.node()
+	return l.conn.nodeID()
 }
 
 func TestClientFindsTheLeader(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2", "n3")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2", "n3")
 		s.leader = "n3"
 		c := s.connect(t, "c", func(c *Config) { c.Endpoints = []string{"n1:1"} })
 		synctest.Wait()
-		pass(time.Second)
-		assert.Equal(t, "n3", c.connected(t))
+		sleep(time.Second)
+		assert.Equal(t, "n3", c.connectedNode(t))
 		assert.Len(t, c.Home().Members(), 3)
 		assert.Equal(t, "test", c.Home().Name())
 	})
 }
 
 func TestClientFollowsTheLeader(t *testing.T) {
-	for name, notify := range map[string]func(*service){
-		"told by a problem": func(s *service) {
-			s.intercept = func(*lockstepv1.ClientFrame) bool { return false }
-			s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[1]}
-			mono.AfterFunc(100*time.Millisecond, func() { s.with(func() { s.problem = nil }) })
+	for name, notify := range map[string]func(*fakeService){
+		"told by a problem": func(s *fakeService) {
+			s.dropRequest = func(*lockstepv1.ClientFrame) bool { return false }
+			s.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[1]}
+			testClock.AfterFunc(100*time.Millisecond, func() { s.withMutex(func() { s.injectedProblem = nil }) })
 		},
-		"found by asking": func(*service) {},
+		"found by asking": func(*fakeService) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1", "n2")
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1", "n2")
 				c := s.connect(t, "c")
-				session := c.session(t)
-				g := acquired(t, session.Lock("/a"))
-				s.with(func() {
+				session := c.openSession(t)
+				g := mustAcquireLock(t, session.Lock("/a"))
+				s.withMutex(func() {
 					s.leader = "n2"
 					notify(s)
 				})
-				acquired(t, session.Lock("/b"))
-				pass(15 * time.Second)
-				assert.Equal(t, "n2", c.connected(t))
+				mustAcquireLock(t, session.Lock("/b"))
+				sleep(15 * time.Second)
+				assert.Equal(t, "n2", c.connectedNode(t))
 				assert.True(t, g.Held())
-				s.exactlyOnce(t)
+				s.requireAtMostOnce(t)
 			})
 		})
 	}
 }
 
 // Switch to the leader at various points in the heartbeat interval, including while a heartbeat is in flight.
-func TestMoveToTheLeaderLosesNoHeartbeat(t *testing.T) {
+func TestSwitchToLeaderLosesNoHeartbeat(t *testing.T) {
 	for phase := time.Duration(0); phase < 600*time.Millisecond; phase += 50 * time.Millisecond {
-		run(t, func(t *testing.T) {
-			s := newService(t, "n1", "n2")
+		runInVirtualTime(t, func(t *testing.T) {
+			s := newFakeService(t, "n1", "n2")
 			c := s.connect(t, "c")
-			pass(time.Second + phase)
-			require.Equal(t, "n1", c.connected(t))
-			ctx := acquired(t, c.session(t, WithTTL(3*time.Second), WithGrace(1900*time.Millisecond)).Lock("/a")).Context()
+			sleep(time.Second + phase)
+			require.Equal(t, "n1", c.connectedNode(t))
+			ctx := mustAcquireLock(t, c.openSession(t, WithTTL(3*time.Second), WithGrace(1900*time.Millisecond)).Lock("/a")).Context()
 			for _, node := range []string{"n1", "n2"} {
 				s.net.SetLatency("c", node, 120*time.Millisecond)
 				s.net.SetLatency(node, "c", 120*time.Millisecond)
 			}
-			s.with(func() { s.leader = "n2" })
-			pass(3 * leaderCheckInterval)
-			require.Equal(t, "n2", c.connected(t))
+			s.withMutex(func() { s.leader = "n2" })
+			sleep(3 * leaderCheckInterval)
+			require.Equal(t, "n2", c.connectedNode(t))
 			assert.NoError(t, ctx.Err(), "at phase %v", phase)
 		})
 	}
 }
 
 func TestUnreachableLeaderIsReachedThroughAnotherNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		ctx := g.Context()
 		s.net.Partition("c", "n1")
-		began := mono.Now()
-		acquired(t, session.Lock("/b"))
-		assert.Less(t, mono.Since(began), 5*time.Second)
-		assert.Equal(t, "n2", c.connected(t))
-		pass(20 * time.Second)
+		began := testClock.Now()
+		mustAcquireLock(t, session.Lock("/b"))
+		assert.Less(t, testClock.Since(began), 5*time.Second)
+		assert.Equal(t, "n2", c.connectedNode(t))
+		sleep(20 * time.Second)
 		assert.NoError(t, ctx.Err(), "validity never ended")
 	})
 }
 
-func TestFailoverFromSilentNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+func TestFailoverFromUnresponsiveNode(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		// Simulate a suspended process on n1. Its host acknowledges packets, but it never responds.
-		pass(time.Second) // let the client find the leader
-		require.Equal(t, "n1", c.connected(t))
-		s.with(func() { s.silent, s.leader = "n1", "n2" })
-		acquired(t, session.Lock("/b"))
-		assert.Equal(t, "n2", c.connected(t))
+		sleep(time.Second) // let the client find the leader
+		require.Equal(t, "n1", c.connectedNode(t))
+		s.withMutex(func() { s.unresponsiveNode, s.leader = "n1", "n2" })
+		mustAcquireLock(t, session.Lock("/b"))
+		assert.Equal(t, "n2", c.connectedNode(t))
 		assert.True(t, g.Held())
 	})
 }
 
 func TestFailoverFromLeaderlessNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		c := s.connect(t, "c")
-		pass(time.Second) // let the client find the leader
-		require.Equal(t, "n1", c.connected(t))
-		s.with(func() { s.removed, s.leader = "n1", "n2" })
-		pass(2 * leaderCheckInterval)
-		assert.Equal(t, "n2", c.connected(t))
+		sleep(time.Second) // let the client find the leader
+		require.Equal(t, "n1", c.connectedNode(t))
+		s.withMutex(func() { s.removedNode, s.leader = "n1", "n2" })
+		sleep(2 * leaderCheckInterval)
+		assert.Equal(t, "n2", c.connectedNode(t))
 	})
 }
 
 // n1 and the client are partitioned from the leader, n3. n1 still forwards to the old leader, n2,
 // which redirects to n3. The client can only make progress by connecting to n2.
 func TestFailoverOnUnreachableLeaderHint(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2", "n3")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2", "n3")
 		c := s.connect(t, "c")
-		pass(time.Second) // let the client find the leader
-		require.Equal(t, "n1", c.connected(t))
-		session := c.session(t)
+		sleep(time.Second) // let the client find the leader
+		require.Equal(t, "n1", c.connectedNode(t))
+		session := c.openSession(t)
 		s.net.Partition("c", "n3")
-		s.with(func() {
-			s.removed, s.leader = "n1", "n3"
-			s.misleading = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[2]}
+		s.withMutex(func() {
+			s.removedNode, s.leader = "n1", "n3"
+			s.removedNodeProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[2]}
 		})
-		began := mono.Now()
+		began := testClock.Now()
 		var all sync.WaitGroup
 		for i := range 20 {
 			all.Go(func() {
@@ -160,111 +160,111 @@ func TestFailoverOnUnreachableLeaderHint(t *testing.T) {
 			})
 		}
 		all.Wait()
-		assert.Less(t, mono.Since(began), 10*time.Second)
-		assert.Equal(t, "n2", c.connected(t))
+		assert.Less(t, testClock.Since(began), 10*time.Second)
+		assert.Equal(t, "n2", c.connectedNode(t))
 	})
 }
 
 // The client's only endpoint was removed from the cluster and no longer lists n3. It keeps responding
 // while n3, the leader, is unreachable.
 func TestRemovedNodeKeepsMemberList(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n3")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n3")
 		all := s.nodes
-		s.with(func() { s.leader = "n3" })
+		s.withMutex(func() { s.leader = "n3" })
 		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{all[0].GetAddress()} })
-		pass(time.Second) // let the client find the leader
-		c.session(t)
-		require.Equal(t, "n3", c.connected(t))
-		s.with(func() { s.nodes = all[:1] })
+		sleep(time.Second) // let the client find the leader
+		c.openSession(t)
+		require.Equal(t, "n3", c.connectedNode(t))
+		s.withMutex(func() { s.nodes = all[:1] })
 		s.net.Partition("c", "n3")
-		pass(10 * time.Second)
-		require.Equal(t, "n1", c.connected(t))
-		assert.Contains(t, c.home.candidates(""), all[1].GetAddress())
+		sleep(10 * time.Second)
+		require.Equal(t, "n1", c.connectedNode(t))
+		assert.Contains(t, c.home.dialCandidates(""), all[1].GetAddress())
 	})
 }
 
 func TestJoiningNodeKeepsMemberList(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n3")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n3")
 		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{s.nodes[0].GetAddress()} })
-		pass(time.Second)
+		sleep(time.Second)
 		joining := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Leader: s.nodes[1]}
 		removed := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Members: s.nodes[:1]}
-		require.NoError(t, c.home.noteWelcome(joining))
-		require.NoError(t, c.home.noteWelcome(removed))
-		assert.Contains(t, c.home.candidates(""), s.nodes[1].GetAddress())
+		require.NoError(t, c.home.applyWelcome(joining))
+		require.NoError(t, c.home.applyWelcome(removed))
+		assert.Contains(t, c.home.dialCandidates(""), s.nodes[1].GetAddress())
 	})
 }
 
-// searching returns a client's link and its connection, as if a search for a better one had begun.
-func searching(c *process) (*link, *conn) {
+// markSearching returns a client's link and its connection, as if a search for a better one had begun.
+func markSearching(c *clientProcess) (*clusterLink, *conn) {
 	l := c.home.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seeking = true
+	l.isSearching = true
 	return l, l.conn
 }
 
-func TestMoveToTheLeaderDoesNotWaitForADeadNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+func TestSwitchToLeaderDoesNotWaitForDeadNode(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		c := s.connect(t, "c")
-		pass(time.Second) // let the client find the leader
-		acquired(t, c.session(t, WithTTL(3*time.Second)).Lock("/a"))
-		l, n := searching(c)
-		s.with(func() { s.leader = "n2" })
+		sleep(time.Second) // let the client find the leader
+		mustAcquireLock(t, c.openSession(t, WithTTL(3*time.Second)).Lock("/a"))
+		l, n := markSearching(c)
+		s.withMutex(func() { s.leader = "n2" })
 		s.net.Partition("c", "n1")
-		pass(1500 * time.Millisecond) // a heartbeat and a ping are unanswered
-		began := mono.Now()
-		l.search(n, searchGoal{leader: s.nodes[1].GetAddress()})
-		assert.Less(t, mono.Since(began), 500*time.Millisecond)
-		pass(time.Minute) // n1 drops the connection
+		sleep(1500 * time.Millisecond) // a heartbeat and a ping are unanswered
+		began := testClock.Now()
+		l.runNodeSearch(n, nodeSearch{leaderAddr: s.nodes[1].GetAddress()})
+		assert.Less(t, testClock.Since(began), 500*time.Millisecond)
+		sleep(time.Minute) // n1 drops the connection
 	})
 }
 
 func TestStaleSearchDoesNotAffectNewConnection(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		pass(time.Second)
-		l, n := searching(c)
+		sleep(time.Second)
+		l, n := markSearching(c)
 		s.net.CutConnections("c", "n1")
-		pass(time.Second)
-		l.search(n, searchGoal{leader: "nowhere:1"})
+		sleep(time.Second)
+		l.runNodeSearch(n, nodeSearch{leaderAddr: "nowhere:1"})
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		require.NotSame(t, n, l.conn)
-		assert.False(t, l.missed)
+		assert.False(t, l.leaderDialFailed)
 	})
 }
 
 func TestDeadEndpointsAreSkipped(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		s.net.Host("dead", simnet.AsNode("dead"))
 		s.connect(t, "c", func(c *Config) { c.Endpoints = []string{"dead:1", "nowhere:1", "n1:1"} })
 	})
 }
 
 func TestOpenFailsFastOnPermanentErrors(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		open := func(host string, who simnet.Identity, change func(*Config)) error {
 			cfg := DefaultConfig("n1:1", "n2:1")
 			change(&cfg)
 			c, err := New(t.Context(), cfg, Deps{
-				Network: s.net.Host(host, who), Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
+				Network: s.net.Host(host, who), Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if c != nil {
 				c.Close()
 			}
 			return err
 		}
-		began := mono.Now()
+		began := testClock.Now()
 		require.ErrorIs(t, open("c1", simnet.AsClient("c1"), func(c *Config) { c.Cluster = "other" }), ReasonWrongCluster)
 		require.ErrorIs(t, open("c2", simnet.AsUntrusted("c2"), func(*Config) {}), ErrNotPermitted)
-		assert.Less(t, mono.Since(began), time.Second)
+		assert.Less(t, testClock.Since(began), time.Second)
 		err := open("c3", simnet.AsClient("c3"), func(c *Config) { c.Endpoints = []string{"nowhere:1"} })
 		require.ErrorIs(t, err, ErrUnavailable)
 		assert.ErrorContains(t, err, "nowhere:1")
@@ -294,26 +294,26 @@ func TestConfigIsValidated(t *testing.T) {
 }
 
 func TestSessionsShareConnections(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c", func(c *Config) { c.Connections = 4 })
 		var sessions []*Session
 		for range 64 {
-			sessions = append(sessions, c.session(t))
+			sessions = append(sessions, c.openSession(t))
 		}
 		assert.Equal(t, 4, s.net.Connections("c", "n1"))
 		for _, l := range c.home.links {
-			assert.Equal(t, 16, l.load())
+			assert.Equal(t, 16, l.sessionCount())
 		}
 		bundles := 0
-		s.with(func() {
-			s.beat = func(r *lockstepv1.SendHeartbeats) bool {
+		s.withMutex(func() {
+			s.onHeartbeats = func(r *lockstepv1.SendHeartbeats) bool {
 				bundles++
 				assert.Len(t, r.GetHeartbeats(), 16)
 				return true
 			}
 		})
-		pass(10 * time.Second)
+		sleep(10 * time.Second)
 		assert.InDelta(t, 4*5, bundles, 4, "one bundle a connection and interval")
 		for _, session := range sessions {
 			assert.Equal(t, StateAlive, session.State())
@@ -322,9 +322,9 @@ func TestSessionsShareConnections(t *testing.T) {
 }
 
 // Several owners increment a counter under a lock while connections are dropped at random.
-func TestExactlyOnceThroughCuts(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+func TestRequestsApplyOnceAcrossDisconnects(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		s.net.SetLatency("n1", "c", 3*time.Millisecond)
 		s.net.SetLatency("c", "n1", 2*time.Millisecond)
 		s.net.SetLatency("c", "n2", time.Millisecond)
@@ -334,7 +334,7 @@ func TestExactlyOnceThroughCuts(t *testing.T) {
 		inside, counted := 0, 0
 		tokens := make(map[Token]bool)
 		for range workers {
-			session := c.session(t, WithTTL(time.Minute))
+			session := c.openSession(t, WithTTL(time.Minute))
 			wg.Go(func() {
 				for range rounds {
 					g, err := session.Lock("/counter").Acquire(t.Context())
@@ -346,7 +346,7 @@ func TestExactlyOnceThroughCuts(t *testing.T) {
 					tokens[g.Token()] = true
 					inside++
 					assert.Equal(t, 1, inside)
-					<-mono.After(time.Millisecond)
+					<-testClock.After(time.Millisecond)
 					inside--
 					counted++
 					assert.NoError(t, g.Release(t.Context()))
@@ -363,10 +363,10 @@ func TestExactlyOnceThroughCuts(t *testing.T) {
 				case <-stop:
 					cutter <- cuts
 					return
-				case <-mono.After(time.Duration(rng.IntN(20)) * time.Millisecond):
+				case <-testClock.After(time.Duration(rng.IntN(20)) * time.Millisecond):
 					cuts += s.net.CutConnections("c", "n1") + s.net.CutConnections("c", "n2")
 					if rng.IntN(4) == 0 {
-						s.with(func() { s.leader = s.nodes[rng.IntN(2)].GetNode() })
+						s.withMutex(func() { s.leader = s.nodes[rng.IntN(2)].GetNode() })
 					}
 				}
 			}
@@ -375,16 +375,16 @@ func TestExactlyOnceThroughCuts(t *testing.T) {
 		close(stop)
 		assert.Greater(t, <-cutter, 50, "cuts")
 		assert.Equal(t, workers*rounds, counted)
-		assert.Zero(t, s.holders("/counter"))
-		s.exactlyOnce(t)
+		assert.Zero(t, s.holderCount("/counter"))
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestStatusOfOneNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1", "n2")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1", "n2")
 		c := s.connect(t, "c")
-		pass(time.Second) // let the client find the leader
+		sleep(time.Second) // let the client find the leader
 		st, err := clientapi.Of(c).Status(t.Context(), "n2:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n2", st.Node)
@@ -400,21 +400,21 @@ func TestStatusOfOneNode(t *testing.T) {
 // busyNetwork rejects the first few connections, like an overloaded node.
 type busyNetwork struct {
 	transport.Network
-	busy int
+	rejectionsLeft int
 }
 
 func (n *busyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	n.busy--
-	if n.busy >= 0 {
+	n.rejectionsLeft--
+	if n.rejectionsLeft >= 0 {
 		return nil, transport.ErrBusy
 	}
 	return n.Network.Dial(ctx, address)
 }
 
-func TestStatusOfABusyNode(t *testing.T) {
-	run(t, func(t *testing.T) {
-		c := newService(t, "n1").connect(t, "c")
-		pass(time.Second)
+func TestStatusRetriesBusyNode(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1").connect(t, "c")
+		sleep(time.Second)
 		c.home.deps.Network = &busyNetwork{c.home.deps.Network, 3}
 		st, err := clientapi.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err)
@@ -423,12 +423,12 @@ func TestStatusOfABusyNode(t *testing.T) {
 }
 
 func TestListPagination(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
+		session := c.openSession(t)
 		for i := range 25 {
-			acquired(t, session.Lock("/"+string(rune('a'+i))))
+			mustAcquireLock(t, session.Lock("/"+string(rune('a'+i))))
 		}
 		var paths string
 		list := c.ListLocks(t.Context(), "/", ReadPageSize(7))

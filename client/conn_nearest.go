@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// measureInterval is how often the nearest node is reevaluated.
-	measureInterval = time.Minute
-	// measurePings is the number of round trips measured per node. The minimum is used.
-	measurePings = 3
-	// Two round-trip times are considered equal if they differ by less than equalWithin plus 1/equalPart
+	// rttMeasureInterval is how often the nearest node is reevaluated.
+	rttMeasureInterval = time.Minute
+	// rttSampleCount is the number of round trips measured per node. The minimum is used.
+	rttSampleCount = 3
+	// Two round-trip times are considered equal if they differ by less than rttTolerance plus 1/rttToleranceDivisor
 	// of the shorter one.
-	equalWithin = time.Millisecond
-	equalPart   = 5
+	rttTolerance        = time.Millisecond
+	rttToleranceDivisor = 5
 )
 
 // measuredNode is a new connection and its round-trip time.
@@ -33,26 +33,26 @@ func (s measuredNode) hasLeader() bool {
 	return s.err == nil && s.conn.welcome.GetLeader().GetNode() != ""
 }
 
-func (l *link) measureIfDue(n *conn, now time.Time) {
+func (l *clusterLink) searchNearestIfDue(n *conn, now time.Time) {
 	l.mu.Lock()
-	due := now.After(l.measureAt)
+	due := now.After(l.nextMeasureAt)
 	if due {
-		l.measureAt = now.Add(measureInterval/2 + time.Duration(l.cluster.rng.draw(int64(measureInterval))))
+		l.nextMeasureAt = now.Add(rttMeasureInterval/2 + time.Duration(l.cluster.rng.int64N(int64(rttMeasureInterval))))
 	}
 	l.mu.Unlock()
 	if due {
-		l.seek(n, searchGoal{nearer: true})
+		l.startNodeSearch(n, nodeSearch{wantNearer: true})
 	}
 }
 
 // connectNearest connects to the nearest node. current is the node now in use, if any.
-func (l *link) connectNearest(ctx context.Context, avoid, current string) (*conn, error) {
+func (l *clusterLink) connectNearest(ctx context.Context, avoid, current string) (*conn, error) {
 	found, errs := l.measureNodes(ctx, avoid)
 	if len(found) == 0 {
-		return nil, &roundError{errs: errs}
+		return nil, &dialRoundError{errs: errs}
 	}
 	l.cluster.rng.shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
-	best := nearestOf(slices.Clone(found), current)
+	best := pickNearestConn(slices.Clone(found), current)
 	for _, s := range found {
 		if s.conn != best {
 			s.conn.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
@@ -61,9 +61,9 @@ func (l *link) connectNearest(ctx context.Context, avoid, current string) (*conn
 	return best, nil
 }
 
-// nearestOf returns the least loaded of the nearest nodes. It favors the current node so that jitter
+// pickNearestConn returns the least loaded of the nearest nodes. It favors the current node so that jitter
 // and the client's own load do not cause flapping.
-func nearestOf(found []measuredNode, current string) *conn {
+func pickNearestConn(found []measuredNode, current string) *conn {
 	if slices.ContainsFunc(found, measuredNode.hasLeader) {
 		found = slices.DeleteFunc(found, func(s measuredNode) bool { return !s.hasLeader() })
 	}
@@ -71,10 +71,10 @@ func nearestOf(found []measuredNode, current string) *conn {
 		return cmp.Compare(a.conn.welcome.GetLoadLevel(), b.conn.welcome.GetLoadLevel())
 	})
 	shortest := slices.MinFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
-	tolerance := equalWithin + shortest/equalPart
+	tolerance := rttTolerance + shortest/rttToleranceDivisor
 	best := found[slices.IndexFunc(found, func(s measuredNode) bool { return s.roundTrip < shortest+tolerance })].conn
 	for _, s := range found {
-		if s.conn.node() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoadLevel() <= best.welcome.GetLoadLevel()+1 {
+		if s.conn.nodeID() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoadLevel() <= best.welcome.GetLoadLevel()+1 {
 			return s.conn
 		}
 	}
@@ -83,16 +83,16 @@ func nearestOf(found []measuredNode, current string) *conn {
 
 // measureNodes measures all candidates concurrently, including any members discovered along the way.
 // Once a node with a leader has responded, much slower nodes are abandoned.
-func (l *link) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
+func (l *clusterLink) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
 	ctx, cancel := l.cluster.withTimeout(ctx, 2*l.cluster.cfg.DialTimeout)
 	defer cancel()
 	results, dialled := make(chan measuredNode), map[string]bool{}
 	var enough <-chan time.Time
 	for {
-		for _, address := range l.cluster.candidates(avoid) {
+		for _, address := range l.cluster.dialCandidates(avoid) {
 			if !dialled[address] {
 				dialled[address] = true
-				go func() { results <- l.measure(ctx, address) }()
+				go func() { results <- l.measureNode(ctx, address) }()
 			}
 		}
 		if len(found)+len(errs) == len(dialled) {
@@ -108,24 +108,24 @@ func (l *link) measureNodes(ctx context.Context, avoid string) (found []measured
 			}
 			found = append(found, s)
 			if enough == nil && s.hasLeader() {
-				enough = l.cluster.mono().After(hedgeDelay + 2*measurePings*s.roundTrip)
+				enough = l.cluster.clock().After(dialHedgeDelay + 2*rttSampleCount*s.roundTrip)
 			}
 		}
 	}
 }
 
-// measure connects to a node and pings it.
-func (l *link) measure(ctx context.Context, address string) measuredNode {
+// measureNode connects to a node and pings it.
+func (l *clusterLink) measureNode(ctx context.Context, address string) measuredNode {
 	n, err := l.openConn(ctx, address)
 	if err != nil {
 		return measuredNode{dialResult: dialResult{err: err}}
 	}
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	shortest := n.detector.roundTrip
-	for i := 0; i < measurePings && err == nil; i++ {
-		sent := l.cluster.mono().Now()
-		err = n.pingUnused()
-		shortest = min(shortest, l.cluster.mono().Since(sent))
+	for i := 0; i < rttSampleCount && err == nil; i++ {
+		sent := l.cluster.clock().Now()
+		err = n.pingUnattached()
+		shortest = min(shortest, l.cluster.clock().Since(sent))
 	}
 	if !stop() {
 		err = context.Cause(ctx)
@@ -137,12 +137,12 @@ func (l *link) measure(ctx context.Context, address string) measuredNode {
 	return measuredNode{dialResult{conn: n}, shortest}
 }
 
-// pingUnused pings over a connection that is not yet attached to a link.
-func (c *conn) pingUnused() error {
+// pingUnattached pings over a connection that is not yet attached to a link.
+func (c *conn) pingUnattached() error {
 	c.lastID++
 	ping := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{}}
-	if err := c.ops.out.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: c.lastID, Body: ping}); err != nil {
+	if err := c.opsStream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: c.lastID, Body: ping}); err != nil {
 		return err
 	}
-	return transport.ReadMessage(c.ops.frames, new(lockstepv1.NodeFrame))
+	return transport.ReadMessage(c.opsStream.reader, new(lockstepv1.NodeFrame))
 }

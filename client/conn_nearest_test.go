@@ -11,47 +11,47 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func answeredBy(t *testing.T, cl *client.Client, opts ...client.ReadOption) string {
+func readServingNode(t *testing.T, cl *client.Client, opts ...client.ReadOption) string {
 	t.Helper()
 	listing := cl.ListLocks(t.Context(), "/", opts...)
-	require.NoError(t, errOf(listing.Collect()))
+	require.NoError(t, errorOnly(listing.Collect()))
 	return listing.Read().Node
 }
 
 func TestReadsGoToTheNearestNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: 20 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: 20 * time.Millisecond})
 		leader, near, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
 		cl, host := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.NearestReads = []string{c.Address(leader)}, true })
 		c.Net().SetLatency(host, near, time.Millisecond)
 		c.Net().SetLatency(near, host, time.Millisecond)
 		c.Net().SetLatency(other, host, time.Millisecond)
 		stale := client.ReadStale(time.Second)
-		events := follow(t, cl, "/a")
-		<-mono.After(2 * time.Minute)
-		require.Equal(t, near, answeredBy(t, cl, stale))
+		events := collectEvents(t, cl, "/a")
+		<-testClock.After(2 * time.Minute)
+		require.Equal(t, near, readServingNode(t, cl, stale))
 		require.Equal(t, 1, c.Node(near).Stats().Watches.OpenWatches)
-		require.Equal(t, leader, answeredBy(t, cl))
+		require.Equal(t, leader, readServingNode(t, cl))
 		require.Equal(t, 1, c.Net().Connections(host, leader))
 		require.Zero(t, c.Net().Connections(host, other))
 
 		c.Net().Partition(near, leader)
 		c.Net().Partition(near, other)
-		require.NoError(t, errOf(cl.Acquire(t.Context(), "/a")))
-		<-mono.After(2 * time.Second)
-		require.NotEqual(t, near, answeredBy(t, cl, stale))
+		require.NoError(t, errorOnly(cl.Acquire(t.Context(), "/a")))
+		<-testClock.After(2 * time.Second)
+		require.NotEqual(t, near, readServingNode(t, cl, stale))
 		require.Equal(t, client.EventGranted, (<-events).Kind)
-		require.Equal(t, other, answeredBy(t, cl, stale))
+		require.Equal(t, other, readServingNode(t, cl, stale))
 
 		c.Net().Heal(near, leader)
-		<-mono.After(2 * time.Minute)
-		require.Equal(t, near, answeredBy(t, cl, stale))
+		<-testClock.After(2 * time.Minute)
+		require.Equal(t, near, readServingNode(t, cl, stale))
 	})
 }
 
 func TestReadsGoToTheLeastLoadedOfEqualNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		idle := c.Followers()[0]
 		for range 20 {
 			for _, busy := range []string{c.AwaitLeader(), c.Followers()[1]} {
@@ -60,7 +60,7 @@ func TestReadsGoToTheLeastLoadedOfEqualNodes(t *testing.T) {
 		}
 		for range 6 {
 			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.NearestReads = true })
-			require.Equal(t, idle, answeredBy(t, cl, client.ReadStale(time.Second)))
+			require.Equal(t, idle, readServingNode(t, cl, client.ReadStale(time.Second)))
 		}
 	})
 }

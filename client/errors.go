@@ -50,9 +50,9 @@ type Reason string
 // Error returns a description of the reason. The text may change between versions.
 func (r Reason) Error() string {
 	if r == "" {
-		return prefix + "no reason"
+		return errorPrefix + "no reason"
 	}
-	return prefix + string(r)
+	return errorPrefix + string(r)
 }
 
 // Reasons reported with [ErrHeld].
@@ -215,20 +215,20 @@ type Error struct {
 	// a node, or ErrOutcomeUnknown.
 	Cause error
 
-	// unconfirmed is set if the reason is ReasonMoving and the cluster has not been activated since it
+	// isClusterInactive is set if the reason is ReasonMoving and the cluster has not been activated since it
 	// was created, wiped or restored.
-	unconfirmed bool
+	isClusterInactive bool
 	// leaseEnded is set for ErrLost if the cluster still has a record of the ended lease.
 	leaseEnded bool
-	// run is the existing run record for ReasonAlreadyRun.
-	run *lockstepv1.Run
+	// existingRun is the existing run record for ReasonAlreadyRun.
+	existingRun *lockstepv1.Run
 }
 
 // Error implements the error interface. The message starts with a single "lockstep: " prefix.
-func (e *Error) Error() string { return prefix + e.text() }
+func (e *Error) Error() string { return errorPrefix + e.message() }
 
-// text is Error without the prefix.
-func (e *Error) text() string {
+// message is Error without the prefix.
+func (e *Error) message() string {
 	var b strings.Builder
 	add := func(separator, text string) {
 		if text != "" && b.Len() > 0 {
@@ -253,22 +253,22 @@ func (e *Error) text() string {
 	if e.RetryAfter > 0 {
 		fmt.Fprintf(&b, " (try again in %v)", e.RetryAfter)
 	}
-	add(": ", unprefixed(e.Cause))
+	add(": ", messageWithoutPrefix(e.Cause))
 	return b.String()
 }
 
-// prefix starts every error message in this package. It is stripped from wrapped errors.
-const prefix = "lockstep: "
+// errorPrefix starts every error message in this package. It is stripped from wrapped errors.
+const errorPrefix = "lockstep: "
 
-// unprefixed returns err's message with the prefix stripped from it and from any wrapped errors.
+// messageWithoutPrefix returns err's message with the prefix stripped from it and from any wrapped errors.
 // Occurrences inside paths and file names are preserved. It returns "" for a nil error.
-func unprefixed(err error) string {
+func messageWithoutPrefix(err error) string {
 	var wrapped []error
 	switch err := err.(type) { //nolint:errorlint // this walks the tree of errors
 	case nil:
 		return ""
 	case *Error:
-		return err.text()
+		return err.message()
 	case interface{ Unwrap() error }:
 		wrapped = []error{err.Unwrap()}
 	case interface{ Unwrap() []error }:
@@ -277,10 +277,10 @@ func unprefixed(err error) string {
 	text := err.Error()
 	for _, inner := range wrapped {
 		if inner != nil {
-			text = strings.Replace(text, inner.Error(), unprefixed(inner), 1)
+			text = strings.Replace(text, inner.Error(), messageWithoutPrefix(inner), 1)
 		}
 	}
-	return strings.TrimPrefix(text, prefix)
+	return strings.TrimPrefix(text, errorPrefix)
 }
 
 // summary returns a summary of the error, or "" if the detail or cause makes a summary redundant.
@@ -292,9 +292,9 @@ func (e *Error) summary() string {
 	case e.Reason != "" && errors.As(e.Cause, &narrower) && narrower.Op == "" && errors.Is(narrower, e.Err) && narrower.Reason != "":
 		return ""
 	case e.Reason != "":
-		return unprefixed(e.Reason)
+		return messageWithoutPrefix(e.Reason)
 	}
-	return unprefixed(e.Err)
+	return messageWithoutPrefix(e.Err)
 }
 
 // Unwrap returns Err, and Reason and Cause if they are set.
@@ -309,8 +309,8 @@ func (e *Error) Unwrap() []error {
 	return all
 }
 
-// invalid returns an ErrInvalid for a request that fails client-side validation.
-func invalid(op, format string, args ...any) error {
+// newInvalidError returns an ErrInvalid for a request that fails client-side validation.
+func newInvalidError(op, format string, args ...any) error {
 	return &Error{Op: op, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -339,8 +339,8 @@ type CompactedError struct {
 	WallTime time.Time
 }
 
-// with copies the snapshot in an EventListing to the error.
-func (e *CompactedError) with(listing Event) *CompactedError {
+// withListing copies the snapshot in an EventListing to the error.
+func (e *CompactedError) withListing(listing Event) *CompactedError {
 	e.Locks = listing.Locks
 	e.Position = listing.Position
 	e.Time = listing.Time
@@ -351,10 +351,10 @@ func (e *CompactedError) with(listing Event) *CompactedError {
 // Error implements error.
 func (e *CompactedError) Error() string {
 	if len(e.Unavailable) > 0 {
-		return prefix + "watch missed events and is continuing without these unavailable clusters: " + strings.Join(e.Unavailable, ", ")
+		return errorPrefix + "watch missed events and is continuing without these unavailable clusters: " + strings.Join(e.Unavailable, ", ")
 	}
 	if e.Moved {
-		return fmt.Sprintf("%swatched paths have moved to another cluster; resuming from a fresh listing of %d locks", prefix, len(e.Locks))
+		return fmt.Sprintf("%swatched paths have moved to another cluster; resuming from a fresh listing of %d locks", errorPrefix, len(e.Locks))
 	}
 	if e.Restored {
 		return fmt.Sprintf("%v; resuming from a fresh listing at %v", ReasonNewEpoch, e.Position)
@@ -380,35 +380,35 @@ func checkString(name, text string) error {
 	return nil
 }
 
-// cause returns the context's cancellation cause. An *Error cause belongs to a different request, so
+// contextCause returns the context's cancellation cause. An *Error cause belongs to a different request, so
 // it is included in the message but not wrapped, which keeps errors.Is from matching it.
-func cause(ctx context.Context) error {
-	why := context.Cause(ctx)
+func contextCause(ctx context.Context) error {
+	cause := context.Cause(ctx)
 	var e *Error
-	if errors.As(why, &e) {
-		return fmt.Errorf("%w: %s", ctx.Err(), unprefixed(why))
+	if errors.As(cause, &e) {
+		return fmt.Errorf("%w: %s", ctx.Err(), messageWithoutPrefix(cause))
 	}
-	return why
+	return cause
 }
 
-// causes combines several underlying errors.
-type causes []error
+// joinedErrors combines several underlying errors.
+type joinedErrors []error
 
-// joined combines the non-nil errors. It returns nil if there are none.
-func joined(errs ...error) error {
+// joinErrors combines the non-nil errors. It returns nil if there are none.
+func joinErrors(errs ...error) error {
 	all := slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(all) == 0 {
 		return nil
 	}
-	return causes(all)
+	return joinedErrors(all)
 }
 
 // Error joins the messages into one line, omitting "deadline exceeded" if there is a more specific cause.
-func (c causes) Error() string {
+func (c joinedErrors) Error() string {
 	var texts []string
 	for _, err := range c {
 		if err != context.DeadlineExceeded { //nolint:errorlint // keep wrapped errors, which add detail
-			texts = append(texts, unprefixed(err))
+			texts = append(texts, messageWithoutPrefix(err))
 		}
 	}
 	if len(texts) == 0 {
@@ -418,4 +418,4 @@ func (c causes) Error() string {
 }
 
 // Unwrap returns all of the errors.
-func (c causes) Unwrap() []error { return c }
+func (c joinedErrors) Unwrap() []error { return c }

@@ -23,21 +23,21 @@ func (e *problemError) Error() string {
 	return e.detail
 }
 
-// unavailable returns an ErrUnavailable with the given cause, which may be nil.
-func unavailable(why error) *Error {
-	e := &Error{Err: ErrUnavailable, Cause: why}
-	if why == nil {
+// newUnavailableError returns an ErrUnavailable with the given cause, which may be nil.
+func newUnavailableError(cause error) *Error {
+	e := &Error{Err: ErrUnavailable, Cause: cause}
+	if cause == nil {
 		e.Detail = "no node has responded; check the endpoints and the network, and that a majority of the nodes are running"
 	}
 	return e
 }
 
-// action determines how a call proceeds after a node reports a Problem.
-type action uint8
+// problemAction determines how a call proceeds after a node reports a Problem.
+type problemAction uint8
 
 const (
 	// actionRetry resends the request after a delay. The request was not executed.
-	actionRetry action = iota + 1
+	actionRetry problemAction = iota + 1
 	// actionRetryUncertain is like actionRetry, but the request may have been executed.
 	actionRetryUncertain
 	// actionRebind binds the session to the connection again and then resends the request.
@@ -48,11 +48,11 @@ const (
 	actionEndSession
 )
 
-// classify maps a Problem to an action and an error.
-func classify(p *lockstepv1.Problem) (action, error) {
+// classifyProblem maps a Problem to an action and an error.
+func classifyProblem(p *lockstepv1.Problem) (problemAction, error) {
 	cause := &problemError{code: p.GetCode(), detail: p.GetDetail()}
-	fail := func(family error, reason Reason) (action, error) {
-		return actionFail, &Error{Err: family, Reason: reason, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
+	fail := func(category error, reason Reason) (problemAction, error) {
+		return actionFail, &Error{Err: category, Reason: reason, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
 	}
 	switch p.GetCode() {
 	case lockstepv1.Code_CODE_NO_LEADER, lockstepv1.Code_CODE_NO_QUORUM,
@@ -86,8 +86,8 @@ func classify(p *lockstepv1.Problem) (action, error) {
 	return actionRetryUncertain, cause
 }
 
-// permanent reports whether retrying on the same node would fail again.
-func permanent(err error) bool {
+// isPermanent reports whether retrying on the same node would fail again.
+func isPermanent(err error) bool {
 	return errors.Is(err, ErrNotPermitted) || errors.Is(err, ErrInvalid)
 }
 
@@ -108,8 +108,8 @@ func withOp(op, path string, err error) error {
 	return &Error{Op: op, Path: path, Err: ErrUnavailable, Cause: err}
 }
 
-// rejections maps server rejection reasons to client errors.
-var rejections = map[lockstepv1.Reason]struct {
+// errorsByReason maps server rejection reasons to client errors.
+var errorsByReason = map[lockstepv1.Reason]struct {
 	err    error
 	reason Reason
 }{
@@ -159,18 +159,18 @@ var rejections = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }
 
-// rejected converts a Rejection to an *Error.
-func rejected(op, path string, r *lockstepv1.Rejection) *Error {
+// newRejectionError converts a Rejection to an *Error.
+func newRejectionError(op, path string, r *lockstepv1.Rejection) *Error {
 	e := &Error{
 		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
-		unconfirmed: r.GetInactive(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
-		RetryAfter: time.Duration(r.GetRetryAfterNs()), run: r.GetRun(),
+		isClusterInactive: r.GetInactive(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
+		RetryAfter: time.Duration(r.GetRetryAfterNs()), existingRun: r.GetRun(),
 	}
 	if h := r.GetHolder(); h != nil {
 		info := grantInfo(h)
 		e.Holder = &info
 	}
-	known, ok := rejections[r.GetReason()]
+	known, ok := errorsByReason[r.GetReason()]
 	if !ok {
 		e.Err = ErrInvalid
 		e.Detail = fmt.Sprintf("rejected for an unknown reason (%d): %s", r.GetReason(), r.GetDetail())
@@ -180,27 +180,27 @@ func rejected(op, path string, r *lockstepv1.Rejection) *Error {
 	return e
 }
 
-// sessionOver reports whether a rejection means that the session can no longer be used.
-func sessionOver(r *lockstepv1.Rejection) bool {
+// isSessionEnded reports whether a rejection means that the session can no longer be used.
+func isSessionEnded(r *lockstepv1.Rejection) bool {
 	reason := r.GetReason()
 	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED ||
 		reason == lockstepv1.Reason_REASON_WRONG_CREDENTIAL
 }
 
-// unexpected returns the error for a response that does not match the request.
-func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
+// newUnexpectedError returns the error for a response that does not match the request.
+func newUnexpectedError(op, path string, f *lockstepv1.NodeFrame) *Error {
 	return &Error{
 		Op: op, Path: path, Err: ErrInvalid, Reason: ReasonIncompatibleVersion, Detail: fmt.Sprintf("unexpected response type %T", f.GetBody()),
 	}
 }
 
-// notSent returns the error for a call whose context was done before it could be sent.
-func notSent(ctx context.Context, op, path string, family error) *Error {
-	return &Error{Op: op, Path: path, Err: family, Detail: "the request was not sent", Cause: cause(ctx)}
+// newNotSentError returns the error for a call whose context was done before it could be sent.
+func newNotSentError(ctx context.Context, op, path string, category error) *Error {
+	return &Error{Op: op, Path: path, Err: category, Detail: "the request was not sent", Cause: contextCause(ctx)}
 }
 
-// forbidden returns the error for a request whose permission was removed while it was queued.
-func forbidden(op, path string) *Error {
+// newForbiddenError returns the error for a request whose permission was removed while it was queued.
+func newForbiddenError(op, path string) *Error {
 	return &Error{
 		Op: op, Path: path, Err: ErrNotPermitted, Reason: ReasonForbidden,
 		Detail: fmt.Sprintf("the acquire permission on %s was removed while the request was waiting, or the principal was revoked: "+

@@ -39,7 +39,7 @@ func TestReferenceDocs(t *testing.T) {
 		if !exists {
 			continue
 		}
-		e := rejected("try", "/a", &lockstepv1.Rejection{Reason: r, Detail: "what to do"})
+		e := newRejectionError("try", "/a", &lockstepv1.Rejection{Reason: r, Detail: "what to do"})
 		assert.Equal(t, "what to do", e.Detail, "%s is not known", name)
 		require.Contains(t, names, e.Err, name)
 		require.ErrorIs(t, e, e.Err)

@@ -15,7 +15,7 @@ import (
 )
 
 // Local validation errors must also have the type *Error.
-func TestErrorsWithoutARequestHaveDetails(t *testing.T) {
+func TestValidationErrorsHaveDetails(t *testing.T) {
 	fails := func(_ any, err error) error { return err }
 	for name, err := range map[string]error{
 		"configuration":   Config{}.Validate(),
@@ -54,16 +54,16 @@ func TestErrorsHaveNoDuplicateText(t *testing.T) {
 }
 
 // The package prefix appears once, at the start, no matter how errors are wrapped.
-func TestErrorsNameThePackageOnce(t *testing.T) {
+func TestErrorPrefixAppearsOnce(t *testing.T) {
 	all := []error{
 		ErrHeld, ErrTimeout, ErrLost, ErrSessionExpired, ErrOutcomeUnknown, ErrUnavailable, ErrNotPermitted, ErrInvalid,
-		Reason(""), ReasonReleased, errReleased, &CompactedError{}, invalid("", "no such mode"),
+		Reason(""), ReasonReleased, errReleased, &CompactedError{}, newInvalidError("", "no such mode"),
 	}
 	for reason := range lockstepv1.Reason_name {
-		all = append(all, rejected("acquire", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(reason)}))
+		all = append(all, newRejectionError("acquire", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(reason)}))
 	}
 	for code := range lockstepv1.Code_name {
-		_, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
+		_, err := classifyProblem(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
 		all = append(all, withOp("acquire", "/a", err))
 	}
 	once := func(err error) {
@@ -74,41 +74,41 @@ func TestErrorsNameThePackageOnce(t *testing.T) {
 		ended, cancel := context.WithCancelCause(t.Context())
 		cancel(err)
 		atNode := fmt.Errorf("n1: %w", err)
-		for _, why := range []error{
-			err, atNode, errors.Join(err, err), joined(ErrOutcomeUnknown, atNode), &roundError{errs: []error{atNode, atNode}},
-			cause(ended), fmt.Errorf("%w (%w)", unavailable(atNode), err),
+		for _, cause := range []error{
+			err, atNode, errors.Join(err, err), joinErrors(ErrOutcomeUnknown, atNode), &dialRoundError{errs: []error{atNode, atNode}},
+			contextCause(ended), fmt.Errorf("%w (%w)", newUnavailableError(atNode), err),
 		} {
-			once(&Error{Err: ErrInvalid, Cause: why})
-			once(&Error{Op: "release", Path: "/b", Err: ErrLost, Reason: ReasonNotHeld, Detail: "more", Cause: why})
+			once(&Error{Err: ErrInvalid, Cause: cause})
+			once(&Error{Op: "release", Path: "/b", Err: ErrLost, Reason: ReasonNotHeld, Detail: "more", Cause: cause})
 		}
 	}
 	named := &Error{Op: "open", Path: "/lockstep", Err: ErrInvalid, Cause: errors.New("read /etc/lockstep: is a directory")}
-	assert.EqualError(t, unavailable(fmt.Errorf("n1: %w", named)),
+	assert.EqualError(t, newUnavailableError(fmt.Errorf("n1: %w", named)),
 		"lockstep: cluster unavailable: n1: open /lockstep: read /etc/lockstep: is a directory")
 }
 
-func TestErrorsAreOneLineAndNameSilentNodesOnce(t *testing.T) {
+func TestErrorsGroupUnresponsiveNodesOnOneLine(t *testing.T) {
 	silent := func(address string) error {
-		return dialError(address, fmt.Errorf("transport: dial %s: %w", address, context.DeadlineExceeded))
+		return classifyDialError(address, fmt.Errorf("transport: dial %s: %w", address, context.DeadlineExceeded))
 	}
-	round := &roundError{errs: []error{silent("10.0.0.1:7411"), errors.New("db2: the name is not resolved yet"), silent("10.0.0.3:7411")}}
-	late := undecided("acquire", "/b", true /* uncertain */, round, context.DeadlineExceeded)
+	round := &dialRoundError{errs: []error{silent("10.0.0.1:7411"), errors.New("db2: the name is not resolved yet"), silent("10.0.0.3:7411")}}
+	late := newAbandonedError("acquire", "/b", true /* uncertain */, round, context.DeadlineExceeded)
 	assert.Equal(t, "lockstep: acquire /b: cluster unavailable: the request is being withdrawn in the background: "+
 		"request outcome unknown: db2: the name is not resolved yet; no response from 10.0.0.1:7411, 10.0.0.3:7411",
 		late.Error())
-	for _, is := range []error{ErrUnavailable, ErrOutcomeUnknown, context.DeadlineExceeded} {
-		require.ErrorIs(t, late, is)
+	for _, ok := range []error{ErrUnavailable, ErrOutcomeUnknown, context.DeadlineExceeded} {
+		require.ErrorIs(t, late, ok)
 	}
 }
 
 // A string that cannot be sent is rejected locally and does not affect other requests on the connection.
-func TestUnencodableText(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestInvalidStringsAreRejectedLocally(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		held := acquired(t, session.Lock("/a"))
-		began := c.home.mono().Now()
+		session := c.openSession(t)
+		held := mustAcquireLock(t, session.Lock("/a"))
+		began := c.home.clock().Now()
 		for name, text := range map[string]string{"not UTF-8": "/caf\xe9", "too long": "/" + strings.Repeat("a", maxStringBytes)} {
 			_, err := c.NewSession(t.Context(), WithLabel(text))
 			calls := map[string]error{"label": err}
@@ -124,7 +124,7 @@ func TestUnencodableText(t *testing.T) {
 				require.ErrorIs(t, err, ErrInvalid, "%s %s", call, name)
 			}
 		}
-		assert.Less(t, c.home.mono().Since(began), time.Second)
+		assert.Less(t, c.home.clock().Since(began), time.Second)
 		assert.True(t, held.Held())
 		require.NoError(t, held.Release(context.Background()))
 	})

@@ -15,19 +15,19 @@ import (
 
 // exampleCluster is an in-process, three-node cluster. Real applications use client.Open.
 var exampleCluster = sync.OnceValue(func() *nodestest.Cluster {
-	cluster := nodestest.Start(outsideTests{}, nodestest.Config{})
+	cluster := nodestest.Start(panickingTB{}, nodestest.Config{})
 	cluster.AwaitLeader()
 	return cluster
 })
 
-var exampleClients uint64
+var exampleClientCount uint64
 
-func connect() *client.Client {
+func connectExampleClient() *client.Client {
 	cluster := exampleCluster()
 	network, _ := cluster.NewClientHost("operator")
-	exampleClients++
+	exampleClientCount++
 	c, err := client.New(context.Background(), client.DefaultConfig(cluster.Addresses()...), client.Deps{
-		Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(99, exampleClients)),
+		Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(99, exampleClientCount)),
 	})
 	if err != nil {
 		panic(err)
@@ -35,18 +35,18 @@ func connect() *client.Client {
 	return c
 }
 
-// outsideTests runs a test cluster outside of a test.
-type outsideTests struct{ testing.TB }
+// panickingTB runs a test cluster outside of a test.
+type panickingTB struct{ testing.TB }
 
-func (outsideTests) Helper()                   {}
-func (outsideTests) Cleanup(func())            {}
-func (outsideTests) Errorf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
-func (outsideTests) FailNow()                  { panic("failed") }
+func (panickingTB) Helper()                   {}
+func (panickingTB) Cleanup(func())            {}
+func (panickingTB) Errorf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
+func (panickingTB) FailNow()                  { panic("failed") }
 
 // Open a session, acquire a lock, and pass its token to the resource that it protects.
 func Example() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 	session, err := c.NewSession(ctx, client.WithTTL(10*time.Second), client.WithLabel("example"))
 	if err != nil {
@@ -70,7 +70,7 @@ func Example() {
 // Do cancels the function's context if the lock is lost, and releases the lock when the function returns.
 func ExampleLock_Do() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 	session, _ := c.NewSession(ctx)
 	defer session.End(ctx)
@@ -88,7 +88,7 @@ func ExampleLock_Do() {
 // Use errors.Is and errors.As to handle errors.
 func ExampleLock_TryAcquire() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 	session, _ := c.NewSession(ctx)
 	defer session.End(ctx)
@@ -111,7 +111,7 @@ func ExampleLock_TryAcquire() {
 // Use a short hold and extend it after each step, so that the lock is released quickly if the work hangs.
 func ExampleGrant_Extend() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 
 	err := c.Do(ctx, "/example/extend", func(ctx context.Context, g *client.Grant) error {
@@ -134,7 +134,7 @@ func ExampleGrant_Extend() {
 // Readers share the lock. A writer waits for all of them.
 func ExampleWithMode_shared() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 	session, _ := c.NewSession(ctx)
 	defer session.End(ctx)
@@ -152,7 +152,7 @@ func ExampleWithMode_shared() {
 // Range over a watch to receive lock events.
 func ExampleClient_Watch() {
 	ctx := context.Background()
-	c := connect()
+	c := connectExampleClient()
 	defer c.Close()
 	session, _ := c.NewSession(ctx)
 	defer session.End(ctx)

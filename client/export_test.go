@@ -6,25 +6,27 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// Fake exposes the fake cluster to external tests, which need to import package admin.
-type Fake struct{ service *service }
+// FakeCluster exposes the fake cluster to external tests, which need to import package admin.
+type FakeCluster struct{ service *fakeService }
 
-func RunWithFake(t *testing.T, test func(*testing.T, Fake)) {
-	run(t, func(t *testing.T) { test(t, Fake{newService(t, "n1")}) })
+func RunWithFake(t *testing.T, test func(*testing.T, FakeCluster)) {
+	runInVirtualTime(t, func(t *testing.T) { test(t, FakeCluster{newFakeService(t, "n1")}) })
 }
 
-func (f Fake) Connect(t *testing.T, host string) *Client { return f.service.connect(t, host).Client }
+func (f FakeCluster) Connect(t *testing.T, host string) *Client {
+	return f.service.connect(t, host).Client
+}
 
 // Intercept makes the service drop the requests for which drop returns true.
-func (f Fake) Intercept(drop func(*lockstepv1.ClientFrame) bool) {
-	f.service.with(func() { f.service.intercept = drop })
+func (f FakeCluster) Intercept(drop func(*lockstepv1.ClientFrame) bool) {
+	f.service.withMutex(func() { f.service.dropRequest = drop })
 }
 
 // WithDialQueue adds a shared dial queue to deps, as Open does.
 func WithDialQueue(deps Deps) Deps {
-	deps.dials = &dialLimiter{queues: map[string]*dialQueue{}}
+	deps.dialLimiter = &dialLimiter{queuesByAddr: map[string]*dialQueue{}}
 	return deps
 }
 
-// UnlessLost exposes unlessLost, so that tests can lose a grant after a request's initial checks.
-var UnlessLost = unlessLost
+// WaitUnlessLost exposes waitUnlessLost, so that tests can lose a grant after a request's initial checks.
+var WaitUnlessLost = waitUnlessLost

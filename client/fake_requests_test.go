@@ -9,90 +9,90 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// request handles a request synchronously.
-func (o *fakeStream) request(node string, f *lockstepv1.ClientFrame) {
-	s := o.s
+// handleRequest handles a request synchronously.
+func (o *fakeStream) handleRequest(node string, f *lockstepv1.ClientFrame) {
+	s := o.service
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if st := f.GetGetStatus(); st != nil {
 		status := &lockstepv1.Status{Node: node, Cluster: "test", Epoch: s.epoch}
 		for _, m := range s.nodes {
-			if m.GetNode() == s.leader && node != s.removed {
+			if m.GetNode() == s.leader && node != s.removedNode {
 				status.Leader = m
 			}
 		}
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
 		return
 	}
-	if f.GetListMembers() != nil && (s.intercept == nil || !s.intercept(f)) {
+	if f.GetListMembers() != nil && (s.dropRequest == nil || !s.dropRequest(f)) {
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_MemberList{MemberList: &lockstepv1.MemberList{}}})
 		return
 	}
-	if s.misleading != nil && node == s.removed {
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.misleading}})
+	if s.removedNodeProblem != nil && node == s.removedNode {
+		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.removedNodeProblem}})
 		return
 	}
-	if s.problem != nil {
-		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.problem}})
+	if s.injectedProblem != nil {
+		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.injectedProblem}})
 		return
 	}
-	if node == s.silent || s.intercept != nil && s.intercept(f) {
+	if node == s.unresponsiveNode || s.dropRequest != nil && s.dropRequest(f) {
 		return
 	}
-	response := o.decide(f)
+	response := o.execute(f)
 	response.Id = f.GetId()
 	o.send(response)
 }
 
-func rejection(reason lockstepv1.Reason) *lockstepv1.NodeFrame {
+func rejectionFrame(reason lockstepv1.Reason) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Rejection{Rejection: &lockstepv1.Rejection{Reason: reason}}}
 }
 
-func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
-	s := o.s
+func (o *fakeStream) execute(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	s := o.service
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
-		return o.open(b.OpenSession)
+		return o.openSession(b.OpenSession)
 	case *lockstepv1.ClientFrame_BindSession:
 		x := s.sessions[b.BindSession.GetSession()]
 		if x == nil {
-			return rejection(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
+			return rejectionFrame(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
 		}
-		o.bind(x)
+		o.bindSession(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
-			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)},
+			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)},
 		}}}
 	case *lockstepv1.ClientFrame_GetSession:
 		x := s.sessions[b.GetSession.GetSession()]
 		if x == nil {
-			return rejection(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
+			return rejectionFrame(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
 		}
-		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: s.state(x)}}
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: s.sessionState(x)}}
 	case *lockstepv1.ClientFrame_Validate:
 		v := b.Validate
-		response := &lockstepv1.Validated{Held: s.find(v.GetPath(), v.GetToken()) != nil}
-		if end, ok := s.lock(v.GetPath()).ends[v.GetToken()]; ok {
-			response.HoldRemainingNs = int64(mono.Until(end))
+		response := &lockstepv1.Validated{Held: s.findGrant(v.GetPath(), v.GetToken()) != nil}
+		if end, ok := s.getOrCreateLock(v.GetPath()).holdExpiryByToken[v.GetToken()]; ok {
+			response.HoldRemainingNs = int64(testClock.Until(end))
 		}
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: response}}
 	case *lockstepv1.ClientFrame_ListLocks:
 		return s.listLocks(b.ListLocks)
 	case *lockstepv1.ClientFrame_Acquire:
-		return o.sequenced(b.Acquire.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.acquire(x, b.Acquire) })
+		return o.executeOnce(b.Acquire.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.acquire(x, b.Acquire) })
 	case *lockstepv1.ClientFrame_Release:
-		return o.sequenced(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
+		return o.executeOnce(b.Release.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.release(x, b.Release) })
 	case *lockstepv1.ClientFrame_Cancel:
-		return o.sequenced(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
+		return o.executeOnce(b.Cancel.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.cancel(x, b.Cancel.GetTargetSequence()) })
 	case *lockstepv1.ClientFrame_Revoke:
-		return o.sequenced(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.revoked(b.Revoke) })
+		return o.executeOnce(b.Revoke.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame { return s.handleRevoke(b.Revoke) })
 	case *lockstepv1.ClientFrame_AckRevocation:
-		return o.sequenced(b.AckRevocation.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
-			return s.revocationSeen(x, b.AckRevocation.GetRevocationNumber())
+		return o.executeOnce(b.AckRevocation.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
+			return s.handleRevocationSeen(x, b.AckRevocation.GetRevocationNumber())
 		})
 	case *lockstepv1.ClientFrame_EndSession:
-		return o.sequenced(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
-			s.expire(x, lockstepv1.EndReason_END_REASON_SESSION_ENDED)
-			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
+		return o.executeOnce(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
+			s.expireSession(x, lockstepv1.EndReason_END_REASON_SESSION_ENDED)
+			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.nextPosition()}}}
 		})
 	}
 	return &lockstepv1.NodeFrame{
@@ -100,24 +100,24 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	}
 }
 
-// bind moves the events of a session to this stream.
-func (o *fakeStream) bind(x *fakeSession) {
-	if x.on != o {
-		x.interrupt()
+// bindSession moves the events of a session to this stream.
+func (o *fakeStream) bindSession(x *fakeSession) {
+	if x.eventStream != o {
+		x.interruptEvents()
 	}
-	x.on, o.bound[x.info.GetSession()] = o, true
+	x.eventStream, o.boundSessions[x.info.GetSession()] = o, true
 }
 
-func (x *fakeSession) interrupt() {
-	if x.on != nil {
+func (x *fakeSession) interruptEvents() {
+	if x.eventStream != nil {
 		events := &lockstepv1.SessionEvents{Session: x.info.GetSession(), Interrupted: true}
-		x.on.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
-		x.on = nil
+		x.eventStream.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
+		x.eventStream = nil
 	}
 }
 
-func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
-	s := o.s
+func (o *fakeStream) openSession(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
+	s := o.service
 	var x *fakeSession
 	for _, other := range s.sessions {
 		if bytes.Equal(other.secret, m.GetSecret()) {
@@ -128,67 +128,67 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 		s.lastID++
 		x = &fakeSession{
 			info:   &lockstepv1.SessionInfo{Session: s.lastID, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(), Label: m.GetLabel()},
-			secret: m.GetSecret(), responses: make(map[uint64]*lockstepv1.NodeFrame), cancelled: make(map[uint64]bool),
+			secret: m.GetSecret(), responses: make(map[uint64]*lockstepv1.NodeFrame), canceledSequences: make(map[uint64]bool),
 		}
-		x.grantsAt = s.at()
+		x.lastGrantChange = s.nextPosition()
 		s.sessions[s.lastID] = x
-		x.expiry = mono.AfterFunc(time.Duration(m.GetTtlNs()), func() {
+		x.expiryTimer = testClock.AfterFunc(time.Duration(m.GetTtlNs()), func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.expire(x, lockstepv1.EndReason_END_REASON_SESSION_EXPIRED)
+			s.expireSession(x, lockstepv1.EndReason_END_REASON_SESSION_EXPIRED)
 		})
 	}
-	o.bind(x)
+	o.bindSession(x)
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
 		Session: x.info.GetSession(), TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
-		Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)},
+		Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)},
 	}}}
 }
 
-// sequenced executes a request at most once, and saves its response for retries.
-func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession) *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
-	s := o.s
+// executeOnce executes a request at most once, and saves its response for retries.
+func (o *fakeStream) executeOnce(h *lockstepv1.RequestHeader, do func(*fakeSession) *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
+	s := o.service
 	x := s.sessions[h.GetSession()]
 	switch {
 	case x == nil:
-		return rejection(lockstepv1.Reason_REASON_SESSION_EXPIRED)
-	case !o.bound[h.GetSession()]:
+		return rejectionFrame(lockstepv1.Reason_REASON_SESSION_EXPIRED)
+	case !o.boundSessions[h.GetSession()]:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_BOUND}}}
 	}
-	for x.acked < h.GetAckedThrough() {
-		x.acked++
-		delete(x.responses, x.acked)
+	for x.ackedThrough < h.GetAckedThrough() {
+		x.ackedThrough++
+		delete(x.responses, x.ackedThrough)
 	}
-	seen := position(h.GetEventsSeenThrough())
-	x.ended = slices.DeleteFunc(x.ended, func(w *lockstepv1.WaitOutcome) bool { return position(w.GetPosition()).Compare(seen) <= 0 })
-	if h.GetSequence() <= x.acked {
-		return rejection(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
+	seen := positionFromProto(h.GetEventsSeenThrough())
+	x.waitOutcomes = slices.DeleteFunc(x.waitOutcomes, func(w *lockstepv1.WaitOutcome) bool { return positionFromProto(w.GetPosition()).Compare(seen) <= 0 })
+	if h.GetSequence() <= x.ackedThrough {
+		return rejectionFrame(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
 	}
-	if h.GetSequence() > x.acked+maxOutstanding {
-		return rejection(lockstepv1.Reason_REASON_SEQUENCE_TOO_HIGH)
+	if h.GetSequence() > x.ackedThrough+maxInFlightWrites {
+		return rejectionFrame(lockstepv1.Reason_REASON_SEQUENCE_TOO_HIGH)
 	}
 	if a := x.responses[h.GetSequence()]; a != nil {
-		return clone(a)
+		return cloneFrame(a)
 	}
-	if x.cancelled[h.GetSequence()] {
-		return rejection(lockstepv1.Reason_REASON_CANCELLED)
+	if x.canceledSequences[h.GetSequence()] {
+		return rejectionFrame(lockstepv1.Reason_REASON_CANCELLED)
 	}
-	s.executed[[2]uint64{h.GetSession(), h.GetSequence()}]++
+	s.executionCounts[[2]uint64{h.GetSession(), h.GetSequence()}]++
 	a := do(x)
 	a.Session, a.Sequence = h.GetSession(), h.GetSequence()
 	x.responses[h.GetSequence()] = a
-	if x.on != o && x.on != nil {
-		x.on.send(clone(a))
+	if x.eventStream != o && x.eventStream != nil {
+		x.eventStream.send(cloneFrame(a))
 	}
-	return clone(a)
+	return cloneFrame(a)
 }
 
-func clone(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
+func cloneFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Session: f.GetSession(), Sequence: f.GetSequence(), Body: f.GetBody()}
 }
 
-func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
-	st := &lockstepv1.SessionState{Session: x.info, WaitOutcomes: x.ended, Position: &lockstepv1.Position{Index: s.index, Ordinal: ^uint32(0)}}
+func (s *fakeService) sessionState(x *fakeSession) *lockstepv1.SessionState {
+	st := &lockstepv1.SessionState{Session: x.info, WaitOutcomes: x.waitOutcomes, Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: ^uint32(0)}}
 	for _, sequence := range slices.Sorted(maps.Keys(x.responses)) {
 		st.Responses = append(st.Responses, x.responses[sequence])
 	}
@@ -196,8 +196,8 @@ func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
 		for _, h := range l.holders {
 			if h.GetSession() == x.info.GetSession() {
 				hg := &lockstepv1.HeldGrant{Grant: h}
-				if end, ok := l.ends[h.GetToken()]; ok {
-					hg.HoldRemainingNs = int64(mono.Until(end))
+				if end, ok := l.holdExpiryByToken[h.GetToken()]; ok {
+					hg.HoldRemainingNs = int64(testClock.Until(end))
 				}
 				st.Grants = append(st.Grants, hg)
 			}
@@ -211,7 +211,7 @@ func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
 	return st
 }
 
-func (s *service) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
+func (s *fakeService) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
 	var paths []string
 	for p := range s.locks {
 		if p > m.GetAfterPath() {
@@ -221,7 +221,7 @@ func (s *service) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
 	slices.Sort(paths)
 	list := &lockstepv1.LockList{
 		ReadInfo: &lockstepv1.ReadInfo{
-			Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.index, Ordinal: 9},
+			Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.logIndex, Ordinal: 9},
 		},
 	}
 	for i, p := range paths {
@@ -234,9 +234,9 @@ func (s *service) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: list}}
 }
 
-func (s *service) expire(x *fakeSession, reason lockstepv1.EndReason) {
+func (s *fakeService) expireSession(x *fakeSession, reason lockstepv1.EndReason) {
 	delete(s.sessions, x.info.GetSession())
-	x.expiry.Stop()
+	x.expiryTimer.Stop()
 	for _, l := range s.locks {
 		l.queue = slices.DeleteFunc(l.queue, func(w *fakeWaiter) bool { return w.waiter.GetSession() == x.info.GetSession() })
 		for _, h := range slices.Clone(l.holders) {
@@ -245,18 +245,18 @@ func (s *service) expire(x *fakeSession, reason lockstepv1.EndReason) {
 			}
 		}
 	}
-	s.push(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, Position: s.at()})
+	s.pushEvent(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, Position: s.nextPosition()})
 }
 
-func (s *service) push(x *fakeSession, e *lockstepv1.Event) {
-	if s.mute {
-		x.interrupt()
+func (s *fakeService) pushEvent(x *fakeSession, e *lockstepv1.Event) {
+	if s.dropEvents {
+		x.interruptEvents()
 	}
-	if x.on == nil {
+	if x.eventStream == nil {
 		return
 	}
 	e.Session = x.info.GetSession()
-	x.on.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{
+	x.eventStream.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{
 		Session: e.GetSession(), Events: []*lockstepv1.Event{e},
 	}}})
 }

@@ -6,28 +6,28 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// revocation simulates an operator revoking a grant and returns the revocation number.
-func (s *service) revocation(path string, token Token) uint64 {
+// revokeGrant simulates an operator revoking a grant and returns the revocation number.
+func (s *fakeService) revokeGrant(path string, token Token) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.find(path, uint64(token))
+	g := s.findGrant(path, uint64(token))
 	if g.GetRevocationNumber() == 0 {
 		s.lastID++
 		g.RevocationNumber = s.lastID
 		x := s.sessions[g.GetSession()]
-		x.grantsAt = s.at()
-		s.push(x, &lockstepv1.Event{
-			Kind: lockstepv1.EventKind_EVENT_KIND_REVOKING, Position: x.grantsAt, Path: path, Owner: g.GetOwner(),
+		x.lastGrantChange = s.nextPosition()
+		s.pushEvent(x, &lockstepv1.Event{
+			Kind: lockstepv1.EventKind_EVENT_KIND_REVOKING, Position: x.lastGrantChange, Path: path, Owner: g.GetOwner(),
 			Token: g.GetToken(), RevocationNumber: g.GetRevocationNumber(),
 		})
 	}
 	return g.GetRevocationNumber()
 }
 
-func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
-	g := s.find(m.GetPath(), m.GetToken())
+func (s *fakeService) handleRevoke(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
+	g := s.findGrant(m.GetPath(), m.GetToken())
 	if g == nil {
-		return rejection(lockstepv1.Reason_REASON_NO_GRANT)
+		return rejectionFrame(lockstepv1.Reason_REASON_NO_GRANT)
 	}
 	response := &lockstepv1.Revoked{}
 	if m.GetImmediate() {
@@ -37,11 +37,11 @@ func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
 		g.RevocationNumber = s.lastID
 		response.RevocationNumber = g.GetRevocationNumber()
 	}
-	response.Position = s.at()
+	response.Position = s.nextPosition()
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Revoked{Revoked: response}}
 }
 
-func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.NodeFrame {
+func (s *fakeService) handleRevocationSeen(x *fakeSession, number uint64) *lockstepv1.NodeFrame {
 	for _, l := range s.locks {
 		for _, g := range slices.Clone(l.holders) {
 			if g.GetSession() == x.info.GetSession() && g.GetRevocationNumber() == number {
@@ -49,5 +49,5 @@ func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.Node
 			}
 		}
 	}
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.nextPosition()}}}
 }

@@ -17,105 +17,104 @@ import (
 // fakeEpoch is the epoch in which the fake cluster starts.
 const fakeEpoch = 7
 
-// service is a fake cluster whose nodes share a single state. It can inject faults that are hard to
+// fakeService is a fake cluster whose nodes share a single state. It can inject faults that are hard to
 // trigger in a real cluster.
-type service struct {
+type fakeService struct {
 	ctx       context.Context
 	mu        sync.Mutex
 	net       *simnet.Net
-	index     uint64
+	logIndex  uint64
 	epoch     uint64
 	clusterID string
-	// hello is the last Hello that a client sent.
-	hello     *lockstepv1.Hello
+	lastHello *lockstepv1.Hello
 	lastToken uint64
 	lastID    uint64
 	leader    string
 	nodes     []*lockstepv1.Member
 	sessions  map[uint64]*fakeSession
 	locks     map[string]*fakeLock
-	// executed counts how often each write was applied, by session and sequence number.
-	executed map[[2]uint64]int
+	// executionCounts counts how often each write was applied, by session and sequence number.
+	executionCounts map[[2]uint64]int
 
-	// intercept, if set, is called for every request. If it returns true, the request is dropped without
+	// dropRequest, if set, is called for every request. If it returns true, the request is dropped without
 	// being executed.
-	intercept func(*lockstepv1.ClientFrame) bool
-	// swallow, if set, is called for every response. If it returns true, the response is dropped.
-	swallow func(*lockstepv1.NodeFrame) bool
-	// beat, if set, is called for every batch of heartbeats. If it returns false, no response is sent.
-	beat func(*lockstepv1.SendHeartbeats) bool
-	// forgets drops all session bindings once, as a leader change does.
-	forgets bool
-	// silent is a node that ignores requests and heartbeats.
-	silent string
-	// removed is a node that reports no leader.
-	removed string
-	// reject, if set, returns the error for a new stream, or nil to accept it.
-	reject func(transport.Purpose) *lockstepv1.Problem
-	// misleading, if set, is the removed node's response to every request.
-	misleading *lockstepv1.Problem
-	// problem, if set, is the response to every request.
-	problem *lockstepv1.Problem
-	// mute interrupts a session's event stream instead of sending the next event.
-	mute bool
+	dropRequest func(*lockstepv1.ClientFrame) bool
+	// dropResponse, if set, is called for every response. If it returns true, the response is dropped.
+	dropResponse func(*lockstepv1.NodeFrame) bool
+	// onHeartbeats, if set, is called for every batch of heartbeats. If it returns false, no response is sent.
+	onHeartbeats func(*lockstepv1.SendHeartbeats) bool
+	// dropBindingsOnce drops all session bindings once, as a leader change does.
+	dropBindingsOnce bool
+	// unresponsiveNode is a node that ignores requests and heartbeats.
+	unresponsiveNode string
+	// removedNode is a node that reports no leader.
+	removedNode string
+	// rejectStream, if set, returns the error for a new stream, or nil to accept it.
+	rejectStream func(transport.Purpose) *lockstepv1.Problem
+	// removedNodeProblem, if set, is the removed node's response to every request.
+	removedNodeProblem *lockstepv1.Problem
+	// injectedProblem, if set, is the response to every request.
+	injectedProblem *lockstepv1.Problem
+	// dropEvents interrupts a session's event stream instead of sending the next event.
+	dropEvents bool
 	// onWatch, if set, handles each new watch.
 	onWatch func(*fakeStream, *lockstepv1.StartWatch)
 }
 
 type fakeSession struct {
-	info      *lockstepv1.SessionInfo
-	secret    []byte
-	responses map[uint64]*lockstepv1.NodeFrame
-	acked     uint64
-	cancelled map[uint64]bool
-	ended     []*lockstepv1.WaitOutcome
-	on        *fakeStream
-	expiry    clockwork.Timer
-	grantsAt  *lockstepv1.Position
+	info              *lockstepv1.SessionInfo
+	secret            []byte
+	responses         map[uint64]*lockstepv1.NodeFrame
+	ackedThrough      uint64
+	canceledSequences map[uint64]bool
+	waitOutcomes      []*lockstepv1.WaitOutcome
+	eventStream       *fakeStream
+	expiryTimer       clockwork.Timer
+	lastGrantChange   *lockstepv1.Position
 }
 
 type fakeLock struct {
-	holders []*lockstepv1.Grant
-	ends    map[uint64]time.Time // hold expiry by token
-	queue   []*fakeWaiter
+	holders           []*lockstepv1.Grant
+	holdExpiryByToken map[uint64]time.Time // hold expiry by token
+	queue             []*fakeWaiter
 }
 
 type fakeWaiter struct {
-	waiter *lockstepv1.Waiter
-	hold   time.Duration
-	timer  clockwork.Timer
+	waiter    *lockstepv1.Waiter
+	holdLimit time.Duration
+	timer     clockwork.Timer
 }
 
 type fakeStream struct {
-	s     *service
-	out   *transport.FrameWriter
-	bound map[uint64]bool
+	service       *fakeService
+	writer        *transport.FrameWriter
+	boundSessions map[uint64]bool
 }
 
-func newService(t *testing.T, nodes ...string) *service {
+func newFakeService(t *testing.T, nodes ...string) *fakeService {
 	t.Helper()
-	s := &service{
+	s := &fakeService{
 		ctx:      t.Context(),
-		net:      simnet.New(realClocks(), simnet.DefaultConfig()),
+		net:      simnet.New(unskewedClocks(), simnet.DefaultConfig()),
 		epoch:    fakeEpoch,
-		sessions: make(map[uint64]*fakeSession), locks: make(map[string]*fakeLock), executed: make(map[[2]uint64]int),
+		sessions: make(map[uint64]*fakeSession), locks: make(map[string]*fakeLock), executionCounts: make(map[[2]uint64]int),
 	}
 	t.Cleanup(s.net.Close)
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, &lockstepv1.Member{Node: n, Address: n + ":1", Voter: true})
-		s.start(n)
+		s.startNode(n)
 	}
 	s.leader = nodes[0]
 	return s
 }
 
-// start starts a node that listens on a host of the same name.
-func (s *service) start(node string) {
+// startNode starts a node that listens on a host of the same name.
+func (s *fakeService) startNode(node string) {
 	host := s.net.Host(node, simnet.AsNode(node))
 	s.listen(host)
 }
 
-func (s *service) listen(host *simnet.Host) {
+func (s *fakeService) listen(host *simnet.Host) {
 	l, err := host.Listen(host.Name() + ":1")
 	if err != nil {
 		panic(err)
@@ -126,32 +125,32 @@ func (s *service) listen(host *simnet.Host) {
 			if err != nil {
 				return
 			}
-			go s.accept(host.Name(), c)
+			go s.acceptStreams(host.Name(), c)
 		}
 	}()
 }
 
-func (s *service) accept(node string, c transport.Conn) {
+func (s *fakeService) acceptStreams(node string, c transport.Conn) {
 	bound := make(map[uint64]bool)
 	for {
 		stream, err := c.AcceptStream(s.ctx)
 		if err != nil {
 			return
 		}
-		go s.serve(node, stream, bound)
+		go s.serveStream(node, stream, bound)
 	}
 }
 
-func (s *service) serve(node string, stream transport.Stream, bound map[uint64]bool) {
+func (s *fakeService) serveStream(node string, stream transport.Stream, bound map[uint64]bool) {
 	frames := transport.NewFrameReader(stream, 1<<20)
 	hello := new(lockstepv1.Hello)
 	if transport.ReadMessage(frames, hello) != nil {
 		return
 	}
-	out := &fakeStream{s: s, out: transport.NewFrameWriter(stream, 1<<24), bound: bound}
-	defer out.out.Fail(transport.ErrClosed)
-	if !out.welcome(node, hello, stream.Purpose()) {
-		_ = out.out.Close(s.ctx)
+	out := &fakeStream{service: s, writer: transport.NewFrameWriter(stream, 1<<24), boundSessions: bound}
+	defer out.writer.Fail(transport.ErrClosed)
+	if !out.sendWelcome(node, hello, stream.Purpose()) {
+		_ = out.writer.Close(s.ctx)
 		_ = stream.CloseWrite()
 		return
 	}
@@ -163,15 +162,15 @@ func (s *service) serve(node string, stream transport.Stream, bound map[uint64]b
 		switch stream.Purpose() {
 		case transport.PurposeOps:
 			f := new(lockstepv1.ClientFrame)
-			must(transport.DecodeMessage(payload, f))
-			out.request(node, f)
+			panicOnError(transport.DecodeMessage(payload, f))
+			out.handleRequest(node, f)
 		case transport.PurposeHeartbeat:
 			f := new(lockstepv1.ClientFrame)
-			must(transport.DecodeMessage(payload, f))
-			out.heartbeats(node, f.GetId(), f.GetSendHeartbeats())
+			panicOnError(transport.DecodeMessage(payload, f))
+			out.handleHeartbeats(node, f.GetId(), f.GetSendHeartbeats())
 		case transport.PurposeWatch:
 			f := new(lockstepv1.WatchRequest)
-			must(transport.DecodeMessage(payload, f))
+			panicOnError(transport.DecodeMessage(payload, f))
 			s.mu.Lock()
 			on := s.onWatch
 			s.mu.Unlock()
@@ -183,53 +182,53 @@ func (s *service) serve(node string, stream transport.Stream, bound map[uint64]b
 	}
 }
 
-func must(err error) {
+func panicOnError(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-func (o *fakeStream) welcome(node string, hello *lockstepv1.Hello, purpose transport.Purpose) bool {
-	o.s.mu.Lock()
-	defer o.s.mu.Unlock()
-	o.s.hello = hello
+func (o *fakeStream) sendWelcome(node string, hello *lockstepv1.Hello, purpose transport.Purpose) bool {
+	o.service.mu.Lock()
+	defer o.service.mu.Unlock()
+	o.service.lastHello = hello
 	w := &lockstepv1.Welcome{
-		Version: ProtocolVersion, Cluster: "test", ClusterId: o.s.clusterID, Epoch: o.s.epoch, Node: node, Members: o.s.nodes,
+		Version: ProtocolVersion, Cluster: "test", ClusterId: o.service.clusterID, Epoch: o.service.epoch, Node: node, Members: o.service.nodes,
 	}
-	for _, m := range o.s.nodes {
-		if m.GetNode() == o.s.leader && node != o.s.removed {
+	for _, m := range o.service.nodes {
+		if m.GetNode() == o.service.leader && node != o.service.removedNode {
 			w.Leader = m
 		}
 	}
 	switch {
 	case hello.GetCluster() != "" && hello.GetCluster() != "test":
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_CLUSTER}
-	case hello.GetEpoch() != 0 && hello.GetEpoch() != o.s.epoch:
+	case hello.GetEpoch() != 0 && hello.GetEpoch() != o.service.epoch:
 		w.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_EPOCH}
-	case o.s.reject != nil:
-		w.Problem = o.s.reject(purpose)
+	case o.service.rejectStream != nil:
+		w.Problem = o.service.rejectStream(purpose)
 	}
-	_ = o.out.TryEnqueueMessage(w)
+	_ = o.writer.TryEnqueueMessage(w)
 	return w.GetProblem() == nil
 }
 
 func (o *fakeStream) send(f *lockstepv1.NodeFrame) {
-	if f.GetId() != 0 && o.s.swallow != nil && o.s.swallow(f) {
+	if f.GetId() != 0 && o.service.dropResponse != nil && o.service.dropResponse(f) {
 		return
 	}
-	_ = o.out.TryEnqueueMessage(f)
+	_ = o.writer.TryEnqueueMessage(f)
 }
 
-func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartbeats) {
-	s := o.s
+func (o *fakeStream) handleHeartbeats(node string, id uint64, r *lockstepv1.SendHeartbeats) {
+	s := o.service
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if node == s.silent || s.beat != nil && !s.beat(r) {
+	if node == s.unresponsiveNode || s.onHeartbeats != nil && !s.onHeartbeats(r) {
 		return
 	}
-	if s.forgets {
-		clear(o.bound)
-		s.forgets = false
+	if s.dropBindingsOnce {
+		clear(o.boundSessions)
+		s.dropBindingsOnce = false
 	}
 	reply := &lockstepv1.HeartbeatReply{}
 	for _, h := range r.GetHeartbeats() {
@@ -238,54 +237,51 @@ func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartb
 		switch {
 		case x == nil:
 			result.State = lockstepv1.HeartbeatResult_STATE_GONE
-		case !o.bound[h.GetSession()]:
+		case !o.boundSessions[h.GetSession()]:
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
 		default:
-			result.TtlNs, result.GraceNs, result.LastGrantChange = x.info.GetTtlNs(), x.info.GetGraceNs(), x.grantsAt
-			if s.problem == nil {
-				x.expiry.Reset(time.Duration(x.info.GetTtlNs()))
+			result.TtlNs, result.GraceNs, result.LastGrantChange = x.info.GetTtlNs(), x.info.GetGraceNs(), x.lastGrantChange
+			if s.injectedProblem == nil {
+				x.expiryTimer.Reset(time.Duration(x.info.GetTtlNs()))
 			}
 		}
 		reply.Results = append(reply.Results, result)
 	}
 	f := &lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
-	if s.problem != nil {
-		f.Body = &lockstepv1.NodeFrame_Problem{Problem: s.problem}
+	if s.injectedProblem != nil {
+		f.Body = &lockstepv1.NodeFrame_Problem{Problem: s.injectedProblem}
 	}
-	_ = o.out.TryEnqueueMessage(f)
+	_ = o.writer.TryEnqueueMessage(f)
 }
 
-func (s *service) at() *lockstepv1.Position {
-	s.index++
-	return &lockstepv1.Position{Index: s.index, Ordinal: 1}
+func (s *fakeService) nextPosition() *lockstepv1.Position {
+	s.logIndex++
+	return &lockstepv1.Position{Index: s.logIndex, Ordinal: 1}
 }
 
-// with calls f while holding the mutex.
-func (s *service) with(f func()) {
+func (s *fakeService) withMutex(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-// holders returns the number of holders of a lock.
-func (s *service) holders(path string) int {
+func (s *fakeService) holderCount(path string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.lock(path).holders)
+	return len(s.getOrCreateLock(path).holders)
 }
 
-func (s *service) waiters(path string) int {
+func (s *fakeService) waiterCount(path string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.lock(path).queue)
+	return len(s.getOrCreateLock(path).queue)
 }
 
-// exactlyOnce fails unless every request took effect at most once.
-func (s *service) exactlyOnce(t *testing.T) {
+func (s *fakeService) requireAtMostOnce(t *testing.T) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, n := range s.executed {
+	for id, n := range s.executionCounts {
 		require.Equal(t, 1, n, "session %d sequence %d", id[0], id[1])
 	}
 }

@@ -24,26 +24,25 @@ import (
 // the secret, and have the receiver call [Client.AdoptLease].
 type Lease struct {
 	// client is used to locate the lease's cluster. It is nil if the cluster was known up front.
-	client *Client
-	now    func() validity.Reading
-	secret string
-	// adopter is a random ID for handles created by AdoptLease, and 0 otherwise.
-	adopter uint64
+	client     *Client
+	readClocks func() validity.Reading
+	secret     string
+	// adopterID is a random ID for handles created by AdoptLease, and 0 otherwise.
+	adopterID uint64
 	// cluster is the lease's cluster, or nil if it is not yet known.
 	cluster atomic.Pointer[Cluster]
-	// stray is set if the request was rejected because its path was moving, but a delayed earlier
+	// mayBeOrphaned is set if the request was rejected because its path was moving, but a delayed earlier
 	// attempt could still create the lease.
-	stray bool
+	mayBeOrphaned bool
 	// onQueued is LeaseRequest.OnQueued.
 	onQueued func(SessionID)
 
-	mu     sync.Mutex
-	grants []GrantInfo
-	span   validity.Span
-	// over is set once the handle has sent a release or found that the lease has ended or was adopted.
-	over bool
-	// lapsed is set once the handle has reported the lease as expired.
-	lapsed bool
+	mu       sync.Mutex
+	grants   []GrantInfo
+	validity validity.Span
+	// ended is set once the handle has sent a release or found that the lease has ended or was adopted.
+	ended           bool
+	reportedExpired bool
 }
 
 // unlimitedValidity is the validity of a lease without a TTL.
@@ -53,12 +52,12 @@ const unlimitedValidity = 100 * 365 * 24 * time.Hour
 // process. It does not contact the server, so the handle has no grants and is not held until Extend
 // succeeds. In a federation, the first request is sent to every cluster.
 func (c *Client) Lease(secret string) *Lease {
-	return &Lease{client: c, now: c.home.now, secret: secret}
+	return &Lease{client: c, readClocks: c.home.readClocks, secret: secret}
 }
 
 // Lease is like [Client.Lease], for a lease that is known to be in this cluster.
 func (c *Cluster) Lease(secret string) *Lease {
-	l := &Lease{now: c.now, secret: secret}
+	l := &Lease{readClocks: c.readClocks, secret: secret}
 	l.cluster.Store(c)
 	return l
 }
@@ -77,9 +76,9 @@ func (c *Cluster) Lease(secret string) *Lease {
 //     it expires.
 func (c *Client) AdoptLease(ctx context.Context, secret string, ttl time.Duration) (*Lease, error) {
 	var random [8]byte
-	c.home.rng.fill(random[:])
+	c.home.rng.fillBytes(random[:])
 	l := c.Lease(secret)
-	l.adopter = max(binary.BigEndian.Uint64(random[:]), 1)
+	l.adopterID = max(binary.BigEndian.Uint64(random[:]), 1)
 	if err := l.extend(ctx, "adopt", ttl); err != nil {
 		return nil, err
 	}
@@ -92,7 +91,7 @@ func (l *Lease) Secret() string { return l.secret }
 
 // String returns the first lock's path and token. It omits the secret, so it is safe to log.
 func (l *Lease) String() string {
-	return fmt.Sprintf("lease of %s with token %v", l.first().Path, l.Token())
+	return fmt.Sprintf("lease of %s with token %v", l.firstGrant().Path, l.Token())
 }
 
 // Grants returns the lease's grants, starting with LeaseRequest.Path and followed by the rest in path
@@ -103,7 +102,7 @@ func (l *Lease) Grants() []GrantInfo {
 	return slices.Clone(l.grants)
 }
 
-func (l *Lease) first() GrantInfo {
+func (l *Lease) firstGrant() GrantInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.grants) == 0 {
@@ -113,10 +112,10 @@ func (l *Lease) first() GrantInfo {
 }
 
 // Token returns the fencing token of the first grant; see Grant.Token.
-func (l *Lease) Token() Token { return l.first().Token }
+func (l *Lease) Token() Token { return l.firstGrant().Token }
 
 // Floor returns the floor of the first grant; see Grant.Floor.
-func (l *Lease) Floor() Token { return l.first().Floor }
+func (l *Lease) Floor() Token { return l.firstGrant().Floor }
 
 // Held reports whether the lease is currently valid.
 func (l *Lease) Held() bool { return !l.HeldUntil().IsZero() }
@@ -128,23 +127,23 @@ func (l *Lease) HeldUntil() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	end := l.heldUntilLocked()
-	l.lapsed = end.IsZero() && len(l.grants) > 0
+	l.reportedExpired = end.IsZero() && len(l.grants) > 0
 	return end
 }
 
-// valid is like Held, but does not permanently mark an expired handle as lapsed.
-func (l *Lease) valid() bool {
+// isValid is like Held, but does not set reportedExpired.
+func (l *Lease) isValid() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.heldUntilLocked().IsZero()
 }
 
 func (l *Lease) heldUntilLocked() time.Time {
-	if l.over || l.lapsed {
+	if l.ended || l.reportedExpired {
 		return time.Time{}
 	}
-	now := l.now()
-	return until(now, l.span.Remaining(now))
+	now := l.readClocks()
+	return validUntil(now, l.validity.Remaining(now))
 }
 
 // Extend renews the lease for at least ttl from now. If ttl is 0, it uses the TTL that the lease was
@@ -164,9 +163,9 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 }
 
 func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error {
-	q := leaseQuery(op, l.first().Path)
+	q := newLeaseCall(op, l.firstGrant().Path)
 	l.mu.Lock()
-	lapsed := l.lapsed && !l.over // otherwise the server returns a more specific error
+	lapsed := l.reportedExpired && !l.ended // otherwise the server returns a more specific error
 	l.mu.Unlock()
 	if lapsed {
 		return &Error{Op: op, Path: q.path, Err: ErrLost, Detail: "the lease was not extended in time"}
@@ -174,13 +173,13 @@ func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error 
 	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{
 		// The token keeps us from extending a different lease that a delayed duplicate request created
 		// with the same secret.
-		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl), Adopter: l.adopter,
+		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl), Adopter: l.adopterID,
 	}}
-	_, err := l.learn(ctx, q)
-	if err == nil && op == "adopt" && !l.valid() { // validity counts from the first send, which an outage may have delayed
-		again := leaseQuery(op, q.path)
+	_, err := l.sendAndUpdate(ctx, q)
+	if err == nil && op == "adopt" && !l.isValid() { // validity counts from the first send, which an outage may have delayed
+		again := newLeaseCall(op, q.path)
 		again.frame.Body = q.frame.GetBody()
-		_, _ = l.learn(ctx, again) // on failure, the lease is not held
+		_, _ = l.sendAndUpdate(ctx, again) // on failure, the lease is not held
 	}
 	if err == nil && !l.Held() {
 		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended but expired before the response arrived"}
@@ -197,54 +196,56 @@ func (l *Lease) extend(ctx context.Context, op string, ttl time.Duration) error 
 //   - [ErrHeld] with [ReasonAdopted]: another handle adopted the lease and still holds it.
 func (l *Lease) Release(ctx context.Context) error {
 	if checkString("the secret", l.secret) != nil {
-		return errSecret("release")
+		return newInvalidSecretError("release")
 	}
-	_, err := askLease(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
+	_, err := callLeaseCluster(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
 	return err
 }
 
 // beginRelease invalidates the handle and returns the release request.
-func (l *Lease) beginRelease() *query {
-	q := leaseQuery("release", l.first().Path)
-	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret), Adopter: l.adopter}}
+func (l *Lease) beginRelease() *unaryCall {
+	q := newLeaseCall("release", l.firstGrant().Path)
+	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret), Adopter: l.adopterID}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.over = true
+	l.ended = true
 	return q
 }
 
-func leaseQuery(op, path string) *query {
-	q := newQuery(op, path)
-	q.timed, q.changes = true, true
+func newLeaseCall(op, path string) *unaryCall {
+	q := newUnaryCall(op, path)
+	q.tracksSendTime, q.isWrite = true, true
 	return q
 }
 
-// errSecret returns the error for an invalid secret. It omits the secret, because errors end up in logs.
-func errSecret(op string) error { return invalid(op, "the secret must be a string of 16 to 256 bytes") }
+// newInvalidSecretError returns the error for an invalid secret. It omits the secret, because errors end up in logs.
+func newInvalidSecretError(op string) error {
+	return newInvalidError(op, "the secret must be a string of 16 to 256 bytes")
+}
 
-// learn sends q, updates the lease from the response, and reports whether the lease is still queued. Validity is
+// sendAndUpdate sends q, updates the lease from the response, and reports whether the lease is still queued. Validity is
 // measured from the first send, which is safe because the server computed the remaining time after that.
-func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
+func (l *Lease) sendAndUpdate(ctx context.Context, q *unaryCall) (isQueued bool, err error) {
 	if checkString("the secret", l.secret) != nil {
-		return false, errSecret(q.op)
+		return false, newInvalidSecretError(q.op)
 	}
-	response, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
+	response, err := callLeaseCluster(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
 	if response.GetWaiter() != 0 && l.onQueued != nil {
 		l.onQueued(SessionID(response.GetSession()))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil || response.GetWaiter() != 0 {
-		l.over = l.over || errors.Is(err, ReasonAdopted) || errors.Is(err, ErrLost) && len(l.grants) > 0
+		l.ended = l.ended || errors.Is(err, ReasonAdopted) || errors.Is(err, ErrLost) && len(l.grants) > 0
 		return err == nil, err
 	}
 	l.grants = append(l.grants[:0], grantInfo(response.GetGrant()))
 	for _, g := range response.GetAdditionalGrants() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
-	forEach(l.grants, l.origin().grant)
+	forEach(l.grants, l.origin().tagGrant)
 	remaining := cmp.Or(time.Duration(response.GetHoldRemainingNs()), unlimitedValidity)
-	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.now())
+	l.validity = validity.Later(l.validity, validity.Since(q.firstSentAt, validity.HoldLength(remaining)), l.readClocks())
 	return false, nil
 }
 
@@ -252,23 +253,23 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 // cluster is not yet known.
 func (l *Lease) Cluster() string { return l.origin().Cluster }
 
-func (l *Lease) origin() origin {
+func (l *Lease) origin() logOrigin {
 	if cluster := l.cluster.Load(); cluster != nil {
 		return cluster.origin()
 	}
-	return origin{}
+	return logOrigin{}
 }
 
-// askLease sends a request to the lease's cluster. The secret does not identify the cluster, so the
+// callLeaseCluster sends a request to the lease's cluster. The secret does not identify the cluster, so the
 // request goes to every cluster if it is not yet known.
-func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+func callLeaseCluster[A any](ctx context.Context, l *Lease, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	cluster := l.cluster.Load()
 	if cluster != nil {
-		response, err := ask(ctx, cluster.links[0], q, get)
+		response, err := invoke(ctx, cluster.links[0], q, get)
 		return response, cluster.annotateError(err)
 	}
 	if !l.client.Federated() {
-		response, err := ask(ctx, l.client.home.links[0], q, get)
+		response, err := invoke(ctx, l.client.home.links[0], q, get)
 		if err == nil {
 			l.cluster.Store(l.client.home)
 		}
@@ -280,12 +281,12 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 	if err != nil {
 		return nil, err
 	}
-	q.first = l.now() // before any of the requests is sent
+	q.firstSentAt = l.readClocks() // before any of the requests is sent
 	responses := make([]*A, len(clusters))
-	first, errs := l.client.router.race(ctx, clusters, func(ctx context.Context, i int) (err error) {
-		again := leaseQuery(q.op, q.path)
+	first, errs := l.client.router.raceClusters(ctx, clusters, func(ctx context.Context, i int) (err error) {
+		again := newLeaseCall(q.op, q.path)
 		again.frame.Body = q.frame.GetBody()
-		responses[i], err = ask(ctx, clusters[i].links[0], again, get)
+		responses[i], err = invoke(ctx, clusters[i].links[0], again, get)
 		return err
 	})
 	if first < 0 {

@@ -18,9 +18,9 @@ const (
 	// NoTTL requests a lease that never expires. It lasts until it is released or an operator removes it.
 	NoTTL time.Duration = -1
 
-	// awaitTimeout is the timeout for one AwaitLease request. It is longer than the server's long poll,
+	// awaitLeaseTimeout is the timeout for one AwaitLease request. It is longer than the server's long poll,
 	// but only half as long as the server waits before dropping an unpolled lease from the queue.
-	awaitTimeout = 5 * time.Second
+	awaitLeaseTimeout = 5 * time.Second
 )
 
 // LeaseRequest describes a lease. Only Path is required.
@@ -73,12 +73,12 @@ func (c *Cluster) AcquireLease(ctx context.Context, r LeaseRequest, opts ...Lock
 
 func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOption) (*Lease, error) {
 	r.Label = cmp.Or(r.Label, t.homeCluster().cfg.Agent)
-	options := lockOptionsOf(opts)
+	options := newLockOptions(opts)
 	if err := r.check(&options); err != nil {
 		return nil, err
 	}
 	if ctx.Err() != nil {
-		return nil, notSent(ctx, "acquire", r.Path, ErrTimeout)
+		return nil, newNotSentError(ctx, "acquire", r.Path, ErrTimeout)
 	}
 	var l *Lease
 	err := traceAcquire(ctx, r.Path, func(ctx context.Context) (err error) {
@@ -91,38 +91,38 @@ func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOpti
 // routeLease acquires a lease from the cluster that owns its locks. A caller-supplied secret is never
 // sent to a second cluster while its outcome on the first is unknown.
 func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
-	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != "", failIfMoving: r.FailIfMoving}
+	q := routedRequest{op: "acquire", path: r.Path, waitLimit: options.waitLimit, noRerouteIfUnknown: r.Secret != "", failIfMoving: r.FailIfMoving}
 	paths := []string{r.Path}
 	for _, other := range r.AdditionalLocks {
 		paths = append(paths, other.Path)
 	}
 	q.path = slices.Min(paths) // route by the first path
-	turn := t.homeCluster().defaultSession.order.join(paths, options.mode == ModeShared && len(r.AdditionalLocks) == 0)
-	defer turn.leave()
+	ticket := t.homeCluster().defaultSession.sendOrder.enqueue(paths, options.mode == ModeShared && len(r.AdditionalLocks) == 0)
+	defer ticket.dequeue()
 	var l *Lease
-	var strays []*Lease
-	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) error {
-		wait, err := turn.await(ctx, cluster, wait)
+	var orphans []*Lease
+	err := routeRequest(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) error {
+		wait, err := ticket.awaitTurn(ctx, cluster, wait)
 		if err != nil {
 			return err
 		}
-		if err := cluster.links[0].breaker.reject(ctx, q.op, r.Path, wait); err != nil {
+		if err := cluster.links[0].breaker.check(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
-		if r.Secret == "" || !q.stays && l.over { // a withdrawn secret cannot be reused
+		if r.Secret == "" || !q.noRerouteIfUnknown && l.ended { // a withdrawn secret cannot be reused
 			r.Secret = t.homeCluster().newLeaseSecret()
 		}
 		l = cluster.Lease(r.Secret)
 		l.onQueued = r.OnQueued
-		err = l.acquire(ctx, turn, r.message(new(options.waiting(wait)), cluster.cfg.Host))
-		if l.stray {
-			strays = append(strays, l)
+		err = l.acquire(ctx, ticket, r.toProto(new(options.withWaitLimit(wait)), cluster.cfg.Host))
+		if l.mayBeOrphaned {
+			orphans = append(orphans, l)
 		}
 		return err
 	})
-	for _, stray := range strays {
-		if err != nil || stray.cluster.Load() != l.cluster.Load() || stray.secret != l.secret {
-			stray.releaseInBackground()
+	for _, orphan := range orphans {
+		if err != nil || orphan.cluster.Load() != l.cluster.Load() || orphan.secret != l.secret {
+			orphan.releaseInBackground()
 		}
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 
 func (c *Cluster) newLeaseSecret() string {
 	var random [secretBytes / 2]byte
-	c.rng.fill(random[:])
+	c.rng.fillBytes(random[:])
 	return hex.EncodeToString(random[:])
 }
 
@@ -145,21 +145,21 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	}
 	switch {
 	case err != nil:
-	case o.hold != 0 || o.owner != 0 || o.persistent || o.yield.do != nil || o.within != nil:
+	case o.holdLimit != 0 || o.owner != 0 || o.persistent || o.yield.callback != nil || o.outerGrants != nil:
 		err = errors.New("Within, WithHold, WithOwner, WithPersistence and WithYield need a session and cannot be used with a lease")
 	case len(r.Value) > MaxValue:
 		err = fmt.Errorf("the value is too long: %d bytes (maximum %d)", len(r.Value), MaxValue)
 	default:
 		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.AdditionalLocks...))
 	}
-	return invalid("acquire", "%v", err)
+	return newInvalidError("acquire", "%v", err)
 }
 
-func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireLease {
+func (r *LeaseRequest) toProto(o *lockOptions, host string) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
 		Secret: []byte(r.Secret), Label: r.Label, Host: host, ClientKind: r.ClientKind,
-		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, TotalPermits: o.of, Link: o.link,
-		WaitNs: int64(o.wait), LockDelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
+		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, TotalPermits: o.totalPermits, Link: o.linkURL,
+		WaitNs: int64(o.waitLimit), LockDelayNs: int64(o.lockDelay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}
 	if r.TTL != NoTTL {
 		m.HoldNs = int64(cmp.Or(r.TTL, DefaultLeaseTTL))
@@ -169,7 +169,7 @@ func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireL
 		case w.Permits != 0 || w.TotalPermits != 0:
 			w.Mode = ModePermit
 		case w.Mode == 0:
-			w.Mode, w.Permits, w.TotalPermits = o.mode, o.permits, o.of
+			w.Mode, w.Permits, w.TotalPermits = o.mode, o.permits, o.totalPermits
 		}
 		m.AdditionalLocks = append(m.AdditionalLocks, &lockstepv1.LockRequest{
 			Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, TotalPermits: w.TotalPermits,
@@ -180,20 +180,20 @@ func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireL
 
 // acquire resends the request until the lease is granted or rejected. It also retries if the lease's
 // client-side validity has expired by the time the response arrives.
-func (l *Lease) acquire(ctx context.Context, turn *turn, m *lockstepv1.AcquireLease) error {
-	for begun := false; !l.valid(); begun = true {
-		q := leaseQuery("acquire", m.GetPath())
+func (l *Lease) acquire(ctx context.Context, ticket *sendTicket, m *lockstepv1.AcquireLease) error {
+	for begun := false; !l.isValid(); begun = true {
+		q := newLeaseCall("acquire", m.GetPath())
 		q.frame.Body = &lockstepv1.ClientFrame_AcquireLease{AcquireLease: m}
-		waits, err := l.learn(ctx, q)
+		waits, err := l.sendAndUpdate(ctx, q)
 		if !begun && (!errors.Is(err, ErrUnavailable) || errors.Is(err, ReasonMoving)) {
-			turn.responded(waits, err)
+			ticket.recordResponse(waits, err)
 		}
 		switch {
 		case waits:
-			l.await(ctx)
+			l.awaitGrant(ctx)
 		case err == nil:
 		case errors.Is(err, ReasonMoving) || errors.Is(err, ReasonMoved):
-			l.stray = begun || q.wasInDoubt()
+			l.mayBeOrphaned = begun || q.isOutcomeUnknown()
 			return err
 		case errors.Is(err, ErrLost) || errors.Is(err, ReasonRevoked):
 			l.releaseInBackground() // if a response was lost, the lease may still hold some locks
@@ -209,45 +209,45 @@ func (l *Lease) acquire(ctx context.Context, turn *turn, m *lockstepv1.AcquireLe
 	return nil
 }
 
-// await long-polls the server for a queued lease. When it returns, the caller should resend the acquire request.
-func (l *Lease) await(ctx context.Context) {
+// awaitGrant long-polls the server for a queued lease. When it returns, the caller should resend the acquire request.
+func (l *Lease) awaitGrant(ctx context.Context) {
 	c := l.cluster.Load()
-	ctx, cancel := c.withTimeout(ctx, awaitTimeout)
+	ctx, cancel := c.withTimeout(ctx, awaitLeaseTimeout)
 	defer cancel()
-	q := newQuery("acquire", "")
+	q := newUnaryCall("acquire", "")
 	q.frame.Body = &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: []byte(l.secret)}}
-	if _, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
-		c.pause(ctx, 0)
+	if _, err := invoke(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
+		c.backOff(ctx, 0)
 	}
 }
 
-// withdrawal releases a lease in the background. It never times out, because the caller may not have
+// backgroundRelease releases a lease in the background. It never times out, because the caller may not have
 // the secret needed to retry.
-type withdrawal struct{ *query }
+type backgroundRelease struct{ *unaryCall }
 
-func (withdrawal) overdue(*call) bool { return false }
+func (backgroundRelease) onTimeout(*rpcCall) bool { return false }
 
-func (l *Lease) releaseInBackground() *query {
+func (l *Lease) releaseInBackground() *unaryCall {
 	q := l.beginRelease()
-	q.handler = withdrawal{q}
-	l.cluster.Load().links[0].submit(&q.call)
+	q.handler = backgroundRelease{q}
+	l.cluster.Load().links[0].submit(&q.rpcCall)
 	return q
 }
 
 // withdraw releases a lease whose acquire request is still pending, and returns the error for that request.
-func (l *Lease) withdraw(ctx context.Context, request *query) error {
+func (l *Lease) withdraw(ctx context.Context, request *unaryCall) error {
 	q := l.releaseInBackground()
-	timer := l.cluster.Load().mono().NewTimer(cancelTimeout)
+	timer := l.cluster.Load().clock().NewTimer(cancelTimeout)
 	defer timer.Stop()
 	var confirmed bool
 	select {
-	case r := <-q.done:
-		confirmed = r.frame.GetDone() != nil || errors.Is(rejected("", "", r.frame.GetRejection()), ErrLost)
+	case r := <-q.resultCh:
+		confirmed = r.frame.GetDone() != nil || errors.Is(newRejectionError("", "", r.frame.GetRejection()), ErrLost)
 	case <-timer.Chan():
 	}
 	if confirmed && ctx.Err() != nil {
-		return &Error{Op: request.op, Path: request.path, Err: ErrTimeout, Detail: "the request was withdrawn", Cause: cause(ctx)}
+		return &Error{Op: request.op, Path: request.path, Err: ErrTimeout, Detail: "the request was withdrawn", Cause: contextCause(ctx)}
 	}
-	_, problem := q.outcome()
-	return undecided(request.op, request.path, !confirmed, problem, cause(ctx))
+	_, problem := q.pendingStatus()
+	return newAbandonedError(request.op, request.path, !confirmed, problem, contextCause(ctx))
 }

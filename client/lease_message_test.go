@@ -9,7 +9,7 @@ import (
 func TestLeaseRequestIdentifiesClient(t *testing.T) {
 	t.Parallel()
 	r := LeaseRequest{Path: "/deploy", ClientKind: "deployer"}
-	m := r.message(new(lockOptions), "web-1")
+	m := r.toProto(new(lockOptions), "web-1")
 	assert.Equal(t, "deployer", m.GetClientKind())
 	assert.Equal(t, "web-1", m.GetHost())
 }

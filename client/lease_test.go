@@ -33,14 +33,14 @@ func TestLeaseIsOwnedBySecret(t *testing.T) {
 		_, err = h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/d", Secret: l.Secret()})
 		require.ErrorIs(t, err, client.ErrInvalid)
 
-		heir := h.client.Lease(l.Secret())
-		assert.False(t, heir.Held())
-		require.NoError(t, heir.Extend(ctx, 0))
-		assert.Equal(t, l.Token(), heir.Token())
-		require.NoError(t, heir.Release(ctx))
-		assert.False(t, heir.Held())
-		require.NoError(t, heir.Release(ctx))
-		require.ErrorIs(t, heir.Extend(ctx, 0), client.ErrLost)
+		receiver := h.client.Lease(l.Secret())
+		assert.False(t, receiver.Held())
+		require.NoError(t, receiver.Extend(ctx, 0))
+		assert.Equal(t, l.Token(), receiver.Token())
+		require.NoError(t, receiver.Release(ctx))
+		assert.False(t, receiver.Held())
+		require.NoError(t, receiver.Release(ctx))
+		require.ErrorIs(t, receiver.Extend(ctx, 0), client.ErrLost)
 	})
 }
 
@@ -73,20 +73,20 @@ func TestAdoptionShortensTheLease(t *testing.T) {
 		adopted, err := h.client.AdoptLease(ctx, producer.Secret(), 3*time.Second)
 		require.NoError(t, err)
 		require.NoError(t, adopted.Extend(ctx, 0))
-		assert.InDelta(t, 3, mono.Until(adopted.HeldUntil()).Seconds(), 0.2)
-		acquire(t, session(t, h.client), "/job", client.WithWait(4*time.Second))
+		assert.InDelta(t, 3, testClock.Until(adopted.HeldUntil()).Seconds(), 0.2)
+		mustAcquire(t, mustOpenSession(t, h.client), "/job", client.WithWait(4*time.Second))
 		assert.False(t, adopted.Held())
 	})
 }
 
 func TestLeaseValidityStartsAtSendTime(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
-		h.delay(time.Millisecond, 200*time.Millisecond)
-		sent := mono.Now()
+		h.setLatency(time.Millisecond, 200*time.Millisecond)
+		sent := testClock.Now()
 		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: time.Second})
 		require.NoError(t, err)
 		assert.Equal(t, 980*time.Millisecond, l.HeldUntil().Sub(sent))
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		assert.False(t, l.Held())
 		require.ErrorIs(t, l.Extend(t.Context(), time.Minute), client.ErrLost)
 		_, err = h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: 100 * time.Millisecond})
@@ -99,18 +99,18 @@ func TestStaleHandleCannotExtendNewLease(t *testing.T) {
 		r := client.LeaseRequest{Path: "/b", TTL: time.Second, Secret: "sixteen bytes or more"}
 		old, err := h.client.AcquireLease(t.Context(), r)
 		require.NoError(t, err)
-		<-mono.After(time.Minute)
+		<-testClock.After(time.Minute)
 		_, err = h.client.AcquireLease(t.Context(), r)
 		require.NoError(t, err)
 		require.ErrorIs(t, old.Extend(t.Context(), 0), client.ErrLost)
 	})
 }
 
-func TestLeaseWaits(t *testing.T) {
+func TestLeaseWaitsInQueue(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		ctx, r := t.Context(), client.LeaseRequest{Path: "/a", TTL: client.NoTTL}
 		require.NoError(t, h.grant.Extend(ctx, time.Minute))
-		end := mono.Now().Add(time.Minute)
+		end := testClock.Now().Add(time.Minute)
 		c, _ := h.connect(t)
 		_, err := c.AcquireLease(ctx, r, client.WithHold(time.Second))
 		require.ErrorIs(t, err, client.ErrInvalid)
@@ -130,8 +130,8 @@ func TestLeaseWaits(t *testing.T) {
 
 		l, err := c.AcquireLease(ctx, r)
 		require.NoError(t, err)
-		assert.WithinDuration(t, end, mono.Now(), 200*time.Millisecond)
-		assert.Greater(t, mono.Until(l.HeldUntil()), 1000*time.Hour)
+		assert.WithinDuration(t, end, testClock.Now(), 200*time.Millisecond)
+		assert.Greater(t, testClock.Until(l.HeldUntil()), 1000*time.Hour)
 	})
 }
 
@@ -139,11 +139,11 @@ func TestLateExtensionDoesNotReviveALease(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b"})
 		require.NoError(t, err)
-		mono.Sleep(mono.Until(l.HeldUntil()))
+		testClock.Sleep(testClock.Until(l.HeldUntil()))
 		require.False(t, l.Held())
 		require.ErrorIs(t, l.Extend(t.Context(), time.Hour), client.ErrLost)
 		assert.False(t, l.Held())
-		acquire(t, session(t, h.client), "/b", client.WithWait(time.Minute))
+		mustAcquire(t, mustOpenSession(t, h.client), "/b", client.WithWait(time.Minute))
 	})
 }
 
@@ -151,8 +151,8 @@ func TestAdoptionSurvivesADelayedRequest(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: 350 * time.Millisecond})
 		require.NoError(t, err)
-		h.delay(200*time.Millisecond, time.Millisecond)
-		mono.AfterFunc(150*time.Millisecond, func() { h.delay(time.Millisecond, time.Millisecond) })
+		h.setLatency(200*time.Millisecond, time.Millisecond)
+		testClock.AfterFunc(150*time.Millisecond, func() { h.setLatency(time.Millisecond, time.Millisecond) })
 		adopted, err := h.client.AdoptLease(t.Context(), l.Secret(), 100*time.Millisecond)
 		require.NoError(t, err)
 		assert.True(t, adopted.Held())

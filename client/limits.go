@@ -5,9 +5,9 @@ import "time"
 const (
 	// ProtocolVersion is the wire protocol version used by this client.
 	ProtocolVersion = 9
-	// maxOutstanding is the maximum number of in-flight writes per session. It matches the number of
+	// maxInFlightWrites is the maximum number of in-flight writes per session. It matches the number of
 	// responses the server retains. Additional requests are queued in the client.
-	maxOutstanding = 64
+	maxInFlightWrites = 64
 	// MaxLocksAtOnce is the maximum number of locks in one request.
 	MaxLocksAtOnce = 64
 	// MaxOuters is the maximum number of outer owners per session. See WithOuters.
@@ -15,12 +15,12 @@ const (
 	// heartbeatsPerTTL sets the heartbeat interval of a session to TTL/heartbeatsPerTTL. The
 	// interval is shorter if a long grace period requires it.
 	heartbeatsPerTTL = 5
-	// maxHeartbeatsPerBundle is the maximum number of heartbeats in one frame. A client with more sessions
+	// maxHeartbeatsPerBatch is the maximum number of heartbeats in one frame. A client with more sessions
 	// sends several frames.
-	maxHeartbeatsPerBundle = 1024
-	// maxBundlesInFlight is the number of unacknowledged heartbeat frames tracked per connection. Older
+	maxHeartbeatsPerBatch = 1024
+	// maxBatchesInFlight is the number of unacknowledged heartbeat frames tracked per connection. Older
 	// frames are treated as lost.
-	maxBundlesInFlight = 32
+	maxBatchesInFlight = 32
 	// MaxWatchBuffer is the number of events buffered per watch. When the buffer fills up, the client
 	// pauses the watch until the consumer catches up, so a slow consumer does not delay other watches.
 	MaxWatchBuffer = 4096
@@ -47,15 +47,15 @@ const (
 	busySweepInterval = 100 * time.Millisecond
 	// leaderCheckInterval is how often a client connected to a follower looks up the current leader.
 	leaderCheckInterval = 10 * time.Second
-	// hedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
-	hedgeDelay = 300 * time.Millisecond
+	// dialHedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
+	dialHedgeDelay = 300 * time.Millisecond
 	// cancelTimeout is how long a canceled acquire waits for the server to confirm the cancellation
 	// before returning ErrOutcomeUnknown.
 	cancelTimeout = time.Second
-	// maxAgent is the maximum length of Config.Agent. It matches the server's limit on session labels.
-	maxAgent = 256
-	// maxHost is the maximum length of Config.Host that the server accepts, in bytes.
-	maxHost = 64
+	// maxAgentBytes is the maximum length of Config.Agent. It matches the server's limit on session labels.
+	maxAgentBytes = 256
+	// maxHostBytes is the maximum length of Config.Host that the server accepts, in bytes.
+	maxHostBytes = 64
 	// statusTimeout is the timeout for a status request, which includes a quorum check.
 	statusTimeout = 5 * time.Second
 )

@@ -21,11 +21,11 @@ type Lock struct {
 // Lock returns a handle for the lock at path, such as "/orders/eu/42". It does not contact the server.
 // An invalid path or option is reported by Acquire.
 func (s *Session) Lock(path string, opts ...LockOption) *Lock {
-	l := &Lock{session: s, path: path, options: lockOptionsOf(opts)}
+	l := &Lock{session: s, path: path, options: newLockOptions(opts)}
 	l.owner = l.options.owner
 	if l.owner == 0 {
 		l.owner = s.cluster.newOwner()
-	} else if uint64(l.owner) > s.cluster.lastOwner.Load() {
+	} else if uint64(l.owner) > s.cluster.lastOwnerID.Load() {
 		l.options.err = fmt.Errorf("invalid owner %d: must be between 1 and %d, or come from Client.NewOwner",
 			l.owner, firstAutomaticOwner-1)
 	}
@@ -61,7 +61,7 @@ func (l *Lock) Owner() OwnerID { return l.owner }
 //   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversionRequired],
 //     [ReasonAlreadyWaiting], [ReasonPermitsMismatch], [ReasonLockOrder], [ReasonMoved] and [ReasonCrossShard].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
-	grants, err := l.session.acquire(ctx, l.options.forRequest(opts), l)
+	grants, err := l.session.acquire(ctx, l.options.withRequestOptions(opts), l)
 	if err != nil {
 		return nil, err
 	}
@@ -71,41 +71,41 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 // acquire acquires locks together, and retries while their paths are moving.
 func (s *Session) acquire(ctx context.Context, options lockOptions, locks ...*Lock) ([]*Grant, error) {
 	isShared := options.mode == ModeShared && !slices.ContainsFunc(locks, func(l *Lock) bool { return l.options.mode != ModeShared })
-	call, err := beginCall(s.cluster, &s.order, &options, isShared, pathsOf(locks)...)
+	call, err := beginLockCall(s.cluster, &s.sendOrder, &options, isShared, pathsOf(locks)...)
 	if err != nil {
 		return nil, err
 	}
 	return call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
-		q := routed{op: "acquire", path: locks[0].path, wait: options.wait, failIfMoving: options.failIfMoving}
-		err = s.route(ctx, q, func(wait time.Duration) (err error) {
-			wait, err = call.turn.await(ctx, s.cluster, wait)
+		q := routedRequest{op: "acquire", path: locks[0].path, waitLimit: options.waitLimit, failIfMoving: options.failIfMoving}
+		err = s.routeRequest(ctx, q, func(wait time.Duration) (err error) {
+			wait, err = call.ticket.awaitTurn(ctx, s.cluster, wait)
 			if err != nil {
 				return err
 			}
-			grants, err = s.acquireOnce(ctx, call, options.waiting(wait), locks...)
+			grants, err = s.acquireAttempt(ctx, call, options.withWaitLimit(wait), locks...)
 			return err
 		})
 		return grants, err
 	})
 }
 
-// acquireOnce makes a single attempt, without retrying if a path is moving.
-func (s *Session) acquireOnce(ctx context.Context, call *lockCall, options lockOptions, locks ...*Lock) ([]*Grant, error) {
-	if outer := call.outerIn(s.cluster); outer != nil && outer.session != s {
+// acquireAttempt makes a single attempt, without retrying if a path is moving.
+func (s *Session) acquireAttempt(ctx context.Context, call *lockCall, options lockOptions, locks ...*Lock) ([]*Grant, error) {
+	if outer := call.outerGrantIn(s.cluster); outer != nil && outer.session != s {
 		return nil, &Error{Op: "acquire", Path: locks[0].path, Err: ErrInvalid, Detail: "the outer grant belongs to another session"}
 	}
 	for _, l := range locks {
-		if err := l.check(ctx, call, &options); err != nil {
+		if err := l.checkRequest(ctx, call, &options); err != nil {
 			return nil, err
 		}
 	}
-	a := newAcquire(&options, call, locks[0], locks[1:]...)
+	a := newAcquireRequest(&options, call, locks[0], locks[1:]...)
 	if err := traceAcquire(ctx, locks[0].path, func(ctx context.Context) error { return a.run(ctx, &options) }); err != nil {
 		return nil, err
 	}
-	grants := make([]*Grant, len(a.parts))
-	for i := range a.parts {
-		grants[i] = a.parts[i].grant
+	grants := make([]*Grant, len(a.locks))
+	for i := range a.locks {
+		grants[i] = a.locks[i].grant
 	}
 	return grants, nil
 }
@@ -115,8 +115,8 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 	return l.Acquire(ctx, WithWait(0))
 }
 
-// check rejects requests that are oversized, malformed or would self-deadlock. The server validates the rest.
-func (l *Lock) check(ctx context.Context, call *lockCall, o *lockOptions) error {
+// checkRequest rejects requests that are oversized, malformed or would self-deadlock. The server validates the rest.
+func (l *Lock) checkRequest(ctx context.Context, call *lockCall, o *lockOptions) error {
 	err := o.err
 	if err == nil {
 		err = checkString("the path", l.path)
@@ -124,24 +124,24 @@ func (l *Lock) check(ctx context.Context, call *lockCall, o *lockOptions) error 
 	switch {
 	case err != nil:
 	case ctx.Err() != nil:
-		return notSent(ctx, "acquire", l.path, ErrTimeout)
+		return newNotSentError(ctx, "acquire", l.path, ErrTimeout)
 	case !strings.HasPrefix(l.path, "/"):
 		err = fmt.Errorf("invalid path %q: must start with a slash", l.path)
-	case o.delay < 0:
-		err = fmt.Errorf("the lock delay must not be negative, got %v", o.delay)
-	case o.yield.do != nil && o.yield.within <= 0:
-		err = fmt.Errorf("the WithYield timeout must be positive, got %v", o.yield.within)
+	case o.lockDelay < 0:
+		err = fmt.Errorf("the lock delay must not be negative, got %v", o.lockDelay)
+	case o.yield.callback != nil && o.yield.timeout <= 0:
+		err = fmt.Errorf("the WithYield timeout must be positive, got %v", o.yield.timeout)
 	}
 	if err != nil {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: err.Error()}
 	}
-	if err := l.rejectNested(ctx, call, o); err != nil {
+	if err := l.checkSelfDeadlock(ctx, call, o); err != nil {
 		return err
 	}
-	if err := l.rejectAcross(ctx, call, o); err != nil {
+	if err := l.checkCrossClusterWait(ctx, call, o); err != nil {
 		return err
 	}
-	if err := l.session.link.breaker.reject(ctx, "acquire", l.path, o.wait); err != nil && l.session.accepts() {
+	if err := l.session.link.breaker.check(ctx, "acquire", l.path, o.waitLimit); err != nil && l.session.isOpen() {
 		return err
 	}
 	return nil
@@ -153,47 +153,46 @@ type Grant struct{ *acquisition }
 // acquisition holds a Grant's state. It is a separate type so that the client can detect when the
 // application leaks a Grant without releasing it.
 type acquisition struct {
-	session *Session
-	lock    *Lock
-	held    *held
-	call    *lockCall
-	onWrite func(data []byte) // see internalAPI.OnWrite
-	// scoped is set if Do releases the grant.
-	scoped bool
+	session      *Session
+	lock         *Lock
+	record       *grantRecord
+	lockCall     *lockCall
+	onWrite      func(data []byte) // see internalAPI.OnWrite
+	releasedByDo bool
 
 	// Guarded by Session.mu.
 
-	release *release
-	// waits holds the cancel functions of pending requests that must fail if this grant is lost.
-	waits []*context.CancelCauseFunc
-	// detached is set once the grant is released or its stop margin has elapsed. If the grant had been
-	// lost by then, lost holds the error.
-	detached bool
-	lost     error
+	releaseRequest *releaseRequest
+	// cancelsOnLoss holds the cancel functions of pending requests that must fail if this grant is lost.
+	cancelsOnLoss []*context.CancelCauseFunc
+	// isDetached is set once the grant is released or its stop margin has elapsed. If the grant had been
+	// lost by then, lossErr holds the error.
+	isDetached bool
+	lossErr    error
 }
 
-// info returns the grant's current details without checking its validity.
-func (g *Grant) info() GrantInfo {
+// currentInfo returns the grant's current details without checking its validity.
+func (g *Grant) currentInfo() GrantInfo {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.held.info
+	return g.record.info
 }
 
 // Path returns the lock's path.
-func (g *Grant) Path() string { return g.held.path }
+func (g *Grant) Path() string { return g.record.path }
 
 // Mode returns the mode in which the lock is held. A conversion changes the mode, token and floor
 // together, so use [Grant.State] to read them consistently.
-func (g *Grant) Mode() Mode { return g.info().Mode }
+func (g *Grant) Mode() Mode { return g.currentInfo().Mode }
 
 // Token returns the grant's fencing token. Tokens increase with every new grant or conversion of a
 // lock. Send the token with every write to the protected resource.
-func (g *Grant) Token() Token { return g.info().Token }
+func (g *Grant) Token() Token { return g.currentInfo().Token }
 
 // Floor returns the grant's fencing floor, which is less than its token and at least as high as the
 // token of every earlier conflicting grant. The protected resource can safely reject writes with
 // tokens at or below the floor.
-func (g *Grant) Floor() Token { return g.info().Floor }
+func (g *Grant) Floor() Token { return g.currentInfo().Floor }
 
 // GrantState is a snapshot of a grant.
 type GrantState struct {
@@ -211,22 +210,22 @@ func (g *Grant) State() GrantState {
 	s := g.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info := &g.held.info
+	info := &g.record.info
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
-	if g.release == nil {
-		now := s.cluster.now()
-		if g.held.checkLocked(now) == nil {
-			st.HeldUntil = until(now, g.held.remainingLocked(now))
+	if g.releaseRequest == nil {
+		now := s.cluster.readClocks()
+		if g.record.checkValidLocked(now) == nil {
+			st.HeldUntil = validUntil(now, g.record.validForLocked(now))
 		}
-		if _, watched := s.grants.watched[g.held]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.alarmAt) {
-			s.armLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
+		if _, watched := s.grants.monitored[g.record]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.validityTimerAt) {
+			s.armValidityTimerLocked(now) // the timer is late after a system suspend, so reset it to fire at HeldUntil
 		}
 	}
 	return st
 }
 
 // Owner returns the owner that holds the lock.
-func (g *Grant) Owner() OwnerID { return g.held.owner }
+func (g *Grant) Owner() OwnerID { return g.record.owner }
 
 // Session returns the session that the grant belongs to.
 func (g *Grant) Session() *Session { return g.session }
@@ -253,25 +252,24 @@ func (g *Grant) Context() context.Context {
 	s := g.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if g.release != nil {
+	if g.releaseRequest != nil {
 		ctx, cancel := context.WithCancelCause(context.Background())
-		cancel(cmp.Or[error](g.lost, errReleased))
+		cancel(cmp.Or[error](g.lossErr, errReleased))
 		return ctx
 	}
-	return g.held.contextLocked(s.cluster.now())
+	return g.record.contextLocked(s.cluster.readClocks())
 }
 
 // String describes the grant for logs.
 func (g *Grant) String() string {
-	st := g.info()
+	st := g.currentInfo()
 	return fmt.Sprintf("%s %s token %d floor %d", g.Path(), st.Mode, st.Token, st.Floor)
 }
 
-// over reports whether this process has released or lost the grant.
-func (g *Grant) over() bool {
+func (g *Grant) isReleasedOrLost() bool {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.release != nil || g.held.endCause != nil
+	return g.releaseRequest != nil || g.record.endCause != nil
 }
 
 // Holder is the interface that packages such as election and semaphore use to acquire locks and write

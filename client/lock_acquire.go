@@ -15,98 +15,98 @@ import (
 	"lockstep/internal/tracecontext"
 )
 
-// acquire is one pending Acquire call, for one lock or several.
-type acquire struct {
-	request
-	body   lockstepv1.ClientFrame_Acquire
-	msg    lockstepv1.Acquire
-	caller *lockCall
-	scoped bool
-	// reenters is the enclosing grant that the request shares, if any.
-	reenters *held
+// acquireRequest is one pending Acquire call, for one lock or several.
+type acquireRequest struct {
+	sessionRequest
+	frameBody    lockstepv1.ClientFrame_Acquire
+	msg          lockstepv1.Acquire
+	lockCall     *lockCall
+	releasedByDo bool
+	// reenteredGrant is the enclosing grant that the request shares, if any.
+	reenteredGrant *grantRecord
 
 	// Guarded by Session.mu until run has returned nil.
 
-	// parts holds one entry per requested lock, sorted by path. The server grants them atomically, with
+	// locks holds one entry per requested lock, sorted by path. The server grants them atomically, with
 	// consecutive tokens.
-	parts []part
-	sole  [1]part
-	// disposing is the number of grants that giveBackLocked is still releasing. When it reaches zero,
+	locks      []requestedLock
+	inlineLock [1]requestedLock
+	// pendingReleases is the number of grants that releaseGrantsLocked is still releasing. When it reaches zero,
 	// the call returns the error in failure, or a cancellation error if failure is nil.
-	disposing int
-	failure   error
+	pendingReleases int
+	failure         error
 }
 
-// part is one lock in an acquire request.
-type part struct {
+// requestedLock is one lock in an acquire request.
+type requestedLock struct {
 	lock *Lock
-	// grant is nil until the lock is granted. It is returned to the caller once all parts are valid.
+	// grant is nil until the lock is granted. It is returned to the caller once all grants are valid.
 	grant *Grant
 }
 
-// newAcquire builds a request for l and any additional locks. The options apply to all of them, but
+// newAcquireRequest builds a request for l and any additional locks. The options apply to all of them, but
 // each additional lock keeps its mode and permits.
-func newAcquire(o *lockOptions, caller *lockCall, l *Lock, and ...*Lock) *acquire {
-	a := &acquire{caller: caller, scoped: o.scoped}
+func newAcquireRequest(o *lockOptions, call *lockCall, l *Lock, additional ...*Lock) *acquireRequest {
+	a := &acquireRequest{lockCall: call, releasedByDo: o.releasedByDo}
 	a.init(l.session, "acquire", l.path, a)
-	a.sole[0].lock, a.parts = l, a.sole[:]
-	a.withdraws = true
-	a.timed = o.hold > 0
+	a.inlineLock[0].lock, a.locks = l, a.inlineLock[:]
+	a.withdrawOnCancel = true
+	a.tracksSendTime = o.holdLimit > 0
 	a.msg.Header = &a.header
 	a.msg.Path = l.path
 	a.msg.Mode = lockstepv1.Mode(o.mode)
-	a.msg.WaitNs = int64(o.wait)
-	a.msg.HoldNs = int64(o.hold)
-	a.msg.LockDelayNs = int64(o.delay)
+	a.msg.WaitNs = int64(o.waitLimit)
+	a.msg.HoldNs = int64(o.holdLimit)
+	a.msg.LockDelayNs = int64(o.lockDelay)
 	a.msg.Permits = o.permits
-	a.msg.TotalPermits = o.of
+	a.msg.TotalPermits = o.totalPermits
 	a.msg.Priority = o.priority
 	a.msg.Persistent = o.persistent
-	a.msg.Link = o.link
-	a.body.Acquire = &a.msg
-	a.frame.Body = &a.body
-	for _, other := range and {
-		a.parts = append(a.parts, part{lock: other})
+	a.msg.Link = o.linkURL
+	a.frameBody.Acquire = &a.msg
+	a.frame.Body = &a.frameBody
+	for _, other := range additional {
+		a.locks = append(a.locks, requestedLock{lock: other})
 		a.msg.AdditionalLocks = append(a.msg.AdditionalLocks, &lockstepv1.LockRequest{
-			Path: other.path, Mode: lockstepv1.Mode(other.options.mode), Permits: other.options.permits, TotalPermits: other.options.of,
+			Path: other.path, Mode: lockstepv1.Mode(other.options.mode), Permits: other.options.permits, TotalPermits: other.options.totalPermits,
 		})
 	}
-	if len(and) > 0 {
-		a.path = together(a.parts)
+	if len(additional) > 0 {
+		a.path = formatLockPaths(a.locks)
 	}
 	return a
 }
 
 // run sends the request and returns nil once all locks are granted and valid. On failure, any granted
 // locks are released, possibly in the background.
-func (a *acquire) run(ctx context.Context, o *lockOptions) error {
+func (a *acquireRequest) run(ctx context.Context, o *lockOptions) error {
 	s := a.session
-	a.ready = make(chan struct{})
-	a.propagate(ctx)
+	a.doneCh = make(chan struct{})
+	a.setTraceContext(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := cmp.Or(s.closedLocked(a.op, a.path), a.chooseOwnerLocked(o)); err != nil {
+	if err := cmp.Or(s.checkOpenLocked(a.op, a.path), a.chooseOwnerLocked(o)); err != nil {
 		return err
 	}
-	if h := a.reenters; h != nil {
-		h.reentries++
-		defer func() { h.reentries-- }()
+	if h := a.reenteredGrant; h != nil {
+		h.pendingReentries++
+		defer func() { h.pendingReentries-- }()
 	}
-	s.grants.users[a.owner()]++
-	defer s.grants.users.decrement(a.owner())
+	s.grants.usesByOwner[a.owner()]++
+	defer s.grants.usesByOwner.decrement(a.owner())
 	if err := a.awaitIdleOwnerLocked(ctx); err != nil {
 		return err
 	}
-	s.grants.inFlight[a.owner()]++
-	a.issueLocked()
+	s.grants.inFlightByOwner[a.owner()]++
+	a.submitLocked()
 	s.mu.Unlock()
 	defer s.mu.Lock()
-	return a.obtain(ctx)
+	return a.awaitValidGrants(ctx)
 }
 
-func (a *acquire) obtain(ctx context.Context) error {
+func (a *acquireRequest) awaitValidGrants(ctx context.Context) error {
 	if c := a.session.cluster; c.cfg.LongWait > 0 {
-		defer c.mono().AfterFunc(c.cfg.LongWait, func() { a.reportWait(ctx) }).Stop()
+		defer c.clock().AfterFunc(c.cfg.LongWait, func() { a.logLongWait(ctx) }).Stop()
 	}
 	if err := a.await(ctx); err != nil {
 		return err
@@ -117,60 +117,60 @@ func (a *acquire) obtain(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil
 	}
-	a.ready, a.notified = make(chan struct{}), false
-	a.giveBackLocked()
+	a.doneCh, a.callerNotified = make(chan struct{}), false
+	a.releaseGrantsLocked()
 	s.mu.Unlock()
 	err := a.await(ctx)
 	if ctx.Err() != nil {
-		return withCause(cause(ctx), err)
+		return withCause(contextCause(ctx), err)
 	}
 	return err
 }
 
-// decidedLocked implements decider.
-func (a *acquire) decidedLocked(d decision) {
+// onOutcomeLocked implements outcomeHandler.
+func (a *acquireRequest) onOutcomeLocked(d requestOutcome) {
 	s := a.session
-	s.grants.inFlight.decrement(a.owner())
-	s.wakeLocked()
-	a.advanceTurnLocked(false /* queued */, d.err)
+	s.grants.inFlightByOwner.decrement(a.owner())
+	s.signalChangeLocked()
+	a.advanceSendOrderLocked(false /* queued */, d.err)
 	switch {
 	case d.err != nil:
-		a.notifyLocked(d.err)
+		a.notifyCallerLocked(d.err)
 		return
-	case a.notified && !a.abandoned: // the session is closing or was handed to another process
+	case a.callerNotified && !a.isAbandoned: // the session is closing or was handed to another process
 		return
 	}
-	for i := range a.parts {
-		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.response.GetGranted().GetHoldRemainingNs()))
+	for i := range a.locks {
+		a.attachGrantLocked(&a.locks[i], d.token+Token(i), time.Duration(d.response.GetGranted().GetHoldRemainingNs()))
 	}
-	if a.abandoned {
+	if a.isAbandoned {
 		testprobe.Reached(testprobe.ClientCancelledTooLate)
-		if a.notified {
+		if a.callerNotified {
 			testprobe.Reached(testprobe.ClientGrantBehindATimeout)
 		}
 	}
-	if a.abandoned || a.failure != nil {
-		a.giveBackLocked()
+	if a.isAbandoned || a.failure != nil {
+		a.releaseGrantsLocked()
 		return
 	}
-	a.notifyLocked(nil)
+	a.notifyCallerLocked(nil)
 }
 
-// advanceTurnLocked notifies the sendOrder that this request has received a response, so that the next
+// advanceSendOrderLocked notifies the sendOrder that this request has received a response, so that the next
 // request for the path can be sent. It does nothing if the caller has stopped waiting.
-func (a *acquire) advanceTurnLocked(queued bool, err error) {
-	if !a.notified && !a.abandoned {
-		a.caller.turn.responded(queued, err)
+func (a *acquireRequest) advanceSendOrderLocked(queued bool, err error) {
+	if !a.callerNotified && !a.isAbandoned {
+		a.lockCall.ticket.recordResponse(queued, err)
 	}
 }
 
-// attachLocked creates the Grant for one of the requested locks. remaining is the time left until the
+// attachGrantLocked creates the Grant for one of the requested locks. remaining is the time left until the
 // hold limit if the lock was granted immediately, and 0 otherwise.
-func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
-	h := a.session.grants.find(a.owner(), p.lock.path, token)
+func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remaining time.Duration) {
+	h := a.session.grants.findByToken(a.owner(), p.lock.path, token)
 	if h == nil {
 		testprobe.Reached(testprobe.ClientHeardOfTheEndFirst)
-		a.failure = cmp.Or(a.failure, missed(p.lock.path))
+		a.failure = cmp.Or(a.failure, newGrantEndedError(p.lock.path))
 		return
 	}
 	if errors.Is(h.endCause, ReasonReleased) && !h.revoked {
@@ -178,106 +178,106 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		// held, so make it valid again. Existing contexts remain canceled.
 		h.endCause = nil
 	}
-	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
+	if a.tracksSendTime && h.hasHoldLimit && remaining > 0 && (!h.isHoldKnown || len(h.handles) == 0) {
 		// The server measured the remaining time after we first sent the request, so it is safe to count
 		// from the send time. A request without a hold limit does not record its send time, so it skips
 		// this step even if it reenters a grant that has a limit.
-		h.setHold(a.first, remaining)
+		h.setHoldLimit(a.firstSentAt, remaining)
 	}
 	lock := p.lock
-	if lock.options.within != nil { // hand-over-hand locking must not retain every earlier grant
+	if lock.options.outerGrants != nil { // hand-over-hand locking must not retain every earlier grant
 		lock = new(*lock)
-		lock.options.within = nil
+		lock.options.outerGrants = nil
 	}
-	p.grant = &Grant{&acquisition{session: a.session, lock: lock, held: h, call: a.caller, scoped: a.scoped}}
-	a.session.grants.users[h.owner]++
+	p.grant = &Grant{&acquisition{session: a.session, lock: lock, record: h, lockCall: a.lockCall, releasedByDo: a.releasedByDo}}
+	a.session.grants.usesByOwner[h.owner]++
 	h.handles = append(h.handles, p.grant)
 }
 
 // awaitValidityLocked waits for all grants to become valid and reports whether they did. If not, it
 // sets a.failure unless ctx is done.
-func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
+func (a *acquireRequest) awaitValidityLocked(ctx context.Context) bool {
 	s := a.session
-	now := s.cluster.now()
-	for granted := now.Mono; ; now = s.cluster.now() {
+	now := s.cluster.readClocks()
+	for granted := now.Mono; ; now = s.cluster.readClocks() {
 		valid := true
-		a.failure = s.closedLocked(a.op, a.path)
-		for i := range a.parts {
-			h := a.parts[i].grant.held
-			valid, a.failure = valid && h.remainingLocked(now) > 0, cmp.Or(a.failure, h.endCause)
+		a.failure = s.checkOpenLocked(a.op, a.path)
+		for i := range a.locks {
+			h := a.locks[i].grant.record
+			valid, a.failure = valid && h.validForLocked(now) > 0, cmp.Or(a.failure, h.endCause)
 		}
 		if valid || a.failure != nil {
 			return valid
 		}
-		if s.lifetime.tooSlowAt.Sub(granted) >= s.lifetime.ttl {
+		if s.validity.lastLateAckAt.Sub(granted) >= s.validity.ttl {
 			// At this latency the grants will never become valid, and would only block other clients.
 			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "the lock was granted, but the latency is too high " +
 				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
 			return false
 		}
 		testprobe.Reached(testprobe.ClientGrantWaitedForValidity)
-		if !s.waitLocked(ctx) {
+		if !s.awaitChangeLocked(ctx) {
 			return false
 		}
 	}
 }
 
-// giveBackLocked releases the grants of an abandoned or partially failed request. The caller is
+// releaseGrantsLocked releases the grants of an abandoned or partially failed request. The caller is
 // notified once the server confirms the releases.
-func (a *acquire) giveBackLocked() {
+func (a *acquireRequest) releaseGrantsLocked() {
 	// The caller of a closing session does not wait for the releases.
-	isClosing := a.session.ending && !a.abandoned
-	a.abandoned, a.disposing = true, 1
-	for i := range a.parts {
-		switch g := a.parts[i].grant; {
+	isClosing := a.session.isEnding && !a.isAbandoned
+	a.isAbandoned, a.pendingReleases = true, 1
+	for i := range a.locks {
+		switch g := a.locks[i].grant; {
 		case g == nil:
-		case g.detached || !g.held.releasableLocked():
-			a.failure = cmp.Or(a.failure, g.held.endCause, a.session.closedLocked(a.op, a.path))
+		case g.isDetached || !g.record.needsReleaseLocked():
+			a.failure = cmp.Or(a.failure, g.record.endCause, a.session.checkOpenLocked(a.op, a.path))
 			g.detachLocked()
 		case isClosing:
-			a.failure = cmp.Or(a.failure, a.session.closedLocked(a.op, a.path))
+			a.failure = cmp.Or(a.failure, a.session.checkOpenLocked(a.op, a.path))
 			g.releaseLocked(nil)
 		default:
 			if a.failure != nil {
 				testprobe.Reached(testprobe.ClientGaveBackTheOthers)
 			}
-			a.disposing++
+			a.pendingReleases++
 			g.releaseLocked(a)
 		}
 	}
-	a.disposedLocked(nil)
+	a.onReleasedLocked(nil)
 }
 
-// disposedLocked records the result of a release started by giveBackLocked.
-func (a *acquire) disposedLocked(err error) {
+// onReleasedLocked records the result of a release started by releaseGrantsLocked.
+func (a *acquireRequest) onReleasedLocked(err error) {
 	switch {
 	case errors.Is(err, ReasonNotHeld):
-		a.failure = cmp.Or(a.failure, missed(a.path))
+		a.failure = cmp.Or(a.failure, newGrantEndedError(a.path))
 	case err != nil:
 		a.failure = err
 	}
-	a.disposing--
-	if a.disposing == 0 {
-		a.notifyLocked(cmp.Or[error](a.failure, a.withdrawn()))
+	a.pendingReleases--
+	if a.pendingReleases == 0 {
+		a.notifyCallerLocked(cmp.Or[error](a.failure, a.newWithdrawnError()))
 	}
 }
 
-// missed returns the error for a grant that ended before the caller received it.
-func missed(path string) error {
+// newGrantEndedError returns the error for a grant that ended before the caller received it.
+func newGrantEndedError(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
 }
 
-// reportWait logs the holders that are blocking a request after Config.LongWait. It does nothing if
+// logLongWait logs the holders that are blocking a request after Config.LongWait. It does nothing if
 // another report is in progress.
-func (a *acquire) reportWait(ctx context.Context) {
+func (a *acquireRequest) logLongWait(ctx context.Context) {
 	c := a.session.cluster
-	if !c.reporting.CompareAndSwap(false, true) {
+	if !c.isReportingWait.CompareAndSwap(false, true) {
 		return
 	}
-	defer c.reporting.Store(false)
-	m := &lockstepv1.Explain{Path: a.sole[0].lock.path, Limit: 1}
+	defer c.isReportingWait.Store(false)
+	m := &lockstepv1.Explain{Path: a.inlineLock[0].lock.path, Limit: 1}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
-	x, err := read(ctx, c, "explain", m.GetPath(), readOptions{}, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	x, err := routeRead(ctx, c, "explain", m.GetPath(), readOptions{}, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil || len(x.GetWaiters()) == 0 {
 		return // an outage is logged elsewhere
 	}
@@ -311,13 +311,13 @@ func traceAcquire(ctx context.Context, path string, acquire func(context.Context
 
 // errorKind returns the error's category without the details, which may contain labels and arguments.
 func errorKind(err error) string {
-	if e, is := errors.AsType[*Error](err); is && e.Err != nil {
+	if e, ok := errors.AsType[*Error](err); ok && e.Err != nil {
 		return e.Err.Error()
 	}
 	return "failed"
 }
 
-// propagate attaches the trace context to the call. It must be called before submit.
-func (c *call) propagate(ctx context.Context) {
+// setTraceContext must be called before submit.
+func (c *rpcCall) setTraceContext(ctx context.Context) {
 	c.frame.TraceContext = tracecontext.Encode(trace.SpanContextFromContext(ctx))
 }

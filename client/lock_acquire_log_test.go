@@ -14,9 +14,9 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestLongWaitNamesTheHolder(t *testing.T) {
+func TestLongWaitLogsTheHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		holder, _ := c.connect(t, func(cfg *client.Config) { cfg.Agent = "importer" })
 		_, err := holder.Acquire(t.Context(), "/a")
 		require.NoError(t, err)

@@ -16,11 +16,11 @@ import (
 )
 
 func TestAcquireAndRelease(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		lock := session.Lock("/a")
-		g := acquired(t, lock)
+		g := mustAcquireLock(t, lock)
 		assert.True(t, g.Held())
 		assert.Equal(t, "/a", g.Path())
 		assert.Equal(t, ModeExclusive, g.Mode())
@@ -34,17 +34,17 @@ func TestAcquireAndRelease(t *testing.T) {
 		assert.ErrorIs(t, context.Cause(ctx), ReasonReleased)
 		assert.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld, "released twice")
 		assert.ErrorIs(t, g.Validate(t.Context()), ReasonNotHeld)
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 	})
 }
 
 func TestReentrantAcquiresShareTheGrant(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		lock := session.Lock("/a")
-		first := acquired(t, lock)
-		second := acquired(t, lock, Within(first), Reentrant())
+		first := mustAcquireLock(t, lock)
+		second := mustAcquireLock(t, lock, Within(first), Reentrant())
 		assert.Equal(t, first.Token(), second.Token())
 		require.NoError(t, first.Release(t.Context()))
 		assert.False(t, first.Held())
@@ -52,15 +52,15 @@ func TestReentrantAcquiresShareTheGrant(t *testing.T) {
 		assert.NoError(t, second.Context().Err())
 		require.NoError(t, second.Release(t.Context()))
 		assert.False(t, second.Held())
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 	})
 }
 
 func TestUsersOfOneHandleExcludeEachOther(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		lock := c.session(t).Lock("/a")
+		lock := c.openSession(t).Lock("/a")
 		owners, inside := map[OwnerID]bool{}, 0
 		var all sync.WaitGroup
 		for range 5 {
@@ -69,7 +69,7 @@ func TestUsersOfOneHandleExcludeEachOther(t *testing.T) {
 					inside++
 					assert.Equal(t, 1, inside)
 					owners[g.Owner()] = true
-					<-c.home.mono().After(time.Second)
+					<-c.home.clock().After(time.Second)
 					inside--
 					return nil
 				}))
@@ -77,16 +77,16 @@ func TestUsersOfOneHandleExcludeEachOther(t *testing.T) {
 		}
 		all.Wait()
 		assert.Len(t, owners, 5)
-		g := acquired(t, lock)
+		g := mustAcquireLock(t, lock)
 		assert.Equal(t, lock.Owner(), g.Owner(), "it keeps its owner, and so its age")
 	})
 }
 
 func TestHandlesOfOneSessionExcludeEachOther(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		acquired(t, session.Lock("/a"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		mustAcquireLock(t, session.Lock("/a"))
 		_, err := session.Lock("/a").TryAcquire(t.Context())
 		require.ErrorIs(t, err, ErrHeld)
 		var e *Error
@@ -96,12 +96,12 @@ func TestHandlesOfOneSessionExcludeEachOther(t *testing.T) {
 }
 
 func TestWaiterIsGrantedByPush(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		g := acquired(t, c.session(t).Lock("/a"))
-		waiting := inBackground(t.Context(), c.session(t).Lock("/a"))
-		require.Equal(t, 1, s.waiters("/a"))
+		g := mustAcquireLock(t, c.openSession(t).Lock("/a"))
+		waiting := acquireInBackground(t.Context(), c.openSession(t).Lock("/a"))
+		require.Equal(t, 1, s.waiterCount("/a"))
 		require.NoError(t, g.Release(t.Context()))
 		got := <-waiting
 		require.NoError(t, got.err)
@@ -111,12 +111,12 @@ func TestWaiterIsGrantedByPush(t *testing.T) {
 }
 
 func TestWaiterPollsAfterLostPush(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		g := acquired(t, c.session(t).Lock("/a"))
-		waiting := inBackground(t.Context(), c.session(t).Lock("/a"))
-		s.with(func() { s.mute = true })
+		g := mustAcquireLock(t, c.openSession(t).Lock("/a"))
+		waiting := acquireInBackground(t.Context(), c.openSession(t).Lock("/a"))
+		s.withMutex(func() { s.dropEvents = true })
 		require.NoError(t, g.Release(t.Context()))
 		got := <-waiting
 		require.NoError(t, got.err)
@@ -125,15 +125,15 @@ func TestWaiterPollsAfterLostPush(t *testing.T) {
 }
 
 func TestWaiterIsGrantedAcrossReconnect(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		holder, waiter := s.connect(t, "holder"), s.connect(t, "c2") // equal-length names would generate the same secret
-		g := acquired(t, holder.session(t).Lock("/a"))
-		waiting := inBackground(t.Context(), waiter.session(t).Lock("/a"))
-		require.Equal(t, 1, s.waiters("/a"))
+		g := mustAcquireLock(t, holder.openSession(t).Lock("/a"))
+		waiting := acquireInBackground(t.Context(), waiter.openSession(t).Lock("/a"))
+		require.Equal(t, 1, s.waiterCount("/a"))
 		s.net.Partition("c2", "n1")
 		require.NoError(t, g.Release(t.Context()))
-		pass(time.Second)
+		sleep(time.Second)
 		s.net.CutConnections("c2", "n1")
 		s.net.HealAll()
 		got := <-waiting
@@ -145,12 +145,12 @@ func TestWaiterIsGrantedAcrossReconnect(t *testing.T) {
 func TestWaitTimeout(t *testing.T) {
 	for name, mute := range map[string]bool{"told": false, "found by asking": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1")
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1")
 				c := s.connect(t, "c")
-				acquired(t, c.session(t).Lock("/a"))
-				s.with(func() { s.mute = mute })
-				_, err := c.session(t).Lock("/a").Acquire(t.Context(), WithWait(3*time.Second))
+				mustAcquireLock(t, c.openSession(t).Lock("/a"))
+				s.withMutex(func() { s.dropEvents = mute })
+				_, err := c.openSession(t).Lock("/a").Acquire(t.Context(), WithWait(3*time.Second))
 				require.ErrorIs(t, err, ErrTimeout)
 				assert.NotErrorIs(t, err, ErrOutcomeUnknown)
 			})
@@ -159,79 +159,79 @@ func TestWaitTimeout(t *testing.T) {
 }
 
 func TestContextWithdrawsTheWaiter(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		acquired(t, c.session(t).Lock("/a"))
+		mustAcquireLock(t, c.openSession(t).Lock("/a"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := c.session(t).Lock("/a").Acquire(ctx)
+		_, err := c.openSession(t).Lock("/a").Acquire(ctx)
 		require.ErrorIs(t, err, ErrTimeout)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.NotErrorIs(t, err, ErrOutcomeUnknown)
-		assert.Zero(t, s.waiters("/a"))
+		assert.Zero(t, s.waiterCount("/a"))
 	})
 }
 
 func TestDoneContextSendsNothing(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err := session.Lock("/a").Acquire(ctx)
 		require.ErrorIs(t, err, context.Canceled)
-		assert.Empty(t, s.executed)
+		assert.Empty(t, s.executionCounts)
 	})
 }
 
 // Drop the responses to both the acquire and its cancellation. The outcome is unknown, but no grant may leak.
 func TestUnknownOutcomeLeaksNoLock(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		s.with(func() { s.swallow = func(*lockstepv1.NodeFrame) bool { return true } })
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() { s.dropResponse = func(*lockstepv1.NodeFrame) bool { return true } })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := session.Lock("/a").Acquire(ctx)
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Equal(t, 1, s.holders("/a"), "it was granted")
-		s.with(func() { s.swallow = nil })
+		require.Equal(t, 1, s.holderCount("/a"), "it was granted")
+		s.withMutex(func() { s.dropResponse = nil })
 		s.net.CutConnections("c", "n1")
-		pass(5 * time.Second)
-		assert.Zero(t, s.holders("/a"), "released in the background")
+		sleep(5 * time.Second)
+		assert.Zero(t, s.holderCount("/a"), "released in the background")
 		assert.Equal(t, StateAlive, session.State())
-		s.exactlyOnce(t)
-		assert.Equal(t, session.window.last, session.window.acked, "every sequence has come to an end")
+		s.requireAtMostOnce(t)
+		assert.Equal(t, session.window.lastSequence, session.window.ackedThrough, "every sequence has come to an end")
 	})
 }
 
 // The server discards a wait's outcome once the client acknowledges it. The response to a late
 // cancellation then omits the grant, so the client must track it.
-func TestAbandonedAfterStateShowsLostGrant(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		blockers := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
-		session := s.connect(t, "c").session(t)
-		s.with(func() {
-			s.mute = true
-			s.swallow = func(f *lockstepv1.NodeFrame) bool { return f.GetQueued() != nil }
-			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil || f.GetGetSession() != nil }
+func TestLateCancelReportsGrantLostInStateFetch(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		blocker := mustAcquireLock(t, s.connect(t, "other").openSession(t).Lock("/a"))
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() {
+			s.dropEvents = true
+			s.dropResponse = func(f *lockstepv1.NodeFrame) bool { return f.GetQueued() != nil }
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil || f.GetGetSession() != nil }
 		})
 		ctx, giveUp := context.WithCancel(t.Context())
-		done := inBackground(ctx, session.Lock("/a", WithHold(100*time.Millisecond)))
-		require.NoError(t, blockers.Release(t.Context()))
-		pass(time.Second)
+		done := acquireInBackground(ctx, session.Lock("/a", WithHold(100*time.Millisecond)))
+		require.NoError(t, blocker.Release(t.Context()))
+		sleep(time.Second)
 		giveUp()
 		synctest.Wait()
-		s.with(func() { s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil } })
+		s.withMutex(func() { s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil } })
 		s.net.CutConnections("c", "n1") // the client fetches the state
-		pass(cancelTimeout / 3)
-		acquired(t, session.Lock("/b")) // and acknowledges it
-		s.with(func() {
-			assert.Empty(t, s.sessions[uint64(session.ID())].ended)
-			s.intercept = nil
+		sleep(cancelTimeout / 3)
+		mustAcquireLock(t, session.Lock("/b")) // and acknowledges it
+		s.withMutex(func() {
+			assert.Empty(t, s.sessions[uint64(session.ID())].waitOutcomes)
+			s.dropRequest = nil
 		})
 		s.net.CutConnections("c", "n1") // the cancellation arrives
 		require.ErrorIs(t, (<-done).err, ErrLost)
@@ -239,76 +239,76 @@ func TestAbandonedAfterStateShowsLostGrant(t *testing.T) {
 }
 
 func TestNoQuorumError(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t, WithTTL(time.Minute))
-		s.with(func() {
-			s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_QUORUM, Detail: "no quorum: start the nodes that are down"}
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t, WithTTL(time.Minute))
+		s.withMutex(func() {
+			s.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_QUORUM, Detail: "no quorum: start the nodes that are down"}
 		})
-		began := mono.Now()
+		began := testClock.Now()
 		_, err := session.Lock("/a").Acquire(t.Context())
 		require.ErrorIs(t, err, ErrUnavailable)
 		assert.NotErrorIs(t, err, ErrOutcomeUnknown, "every attempt was rejected unexecuted")
 		assert.ErrorContains(t, err, "start the nodes that are down")
-		assert.InDelta(t, 10*time.Second, mono.Since(began), float64(time.Second))
+		assert.InDelta(t, 10*time.Second, testClock.Since(began), float64(time.Second))
 
-		s.with(func() { s.problem = nil })
-		acquired(t, session.Lock("/b"))
-		pass(3 * time.Second)
-		assert.Zero(t, s.holders("/a"), "what was given up is withdrawn")
-		s.exactlyOnce(t)
+		s.withMutex(func() { s.injectedProblem = nil })
+		mustAcquireLock(t, session.Lock("/b"))
+		sleep(3 * time.Second)
+		assert.Zero(t, s.holderCount("/a"), "what was given up is withdrawn")
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestUnknownOutcomeIsRetried(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		s.with(func() {
-			s.swallow = func(f *lockstepv1.NodeFrame) bool {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() {
+			s.dropResponse = func(f *lockstepv1.NodeFrame) bool {
 				// The acquire is executed, but its outcome is unknown to the caller.
-				s.swallow = nil
+				s.dropResponse = nil
 				f.Body = &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_UNKNOWN_OUTCOME}}
 				return false
 			}
 		})
-		g := acquired(t, session.Lock("/a"))
+		g := mustAcquireLock(t, session.Lock("/a"))
 		assert.True(t, g.Held())
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestRequestsQueueWhenWindowIsFull(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		held := 0
-		s.with(func() {
-			s.intercept = func(f *lockstepv1.ClientFrame) bool {
+		s.withMutex(func() {
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
 				if f.GetAcquire() != nil {
 					held++
 				}
 				return f.GetAcquire() != nil
 			}
 		})
-		var waiting []<-chan outcome
-		for i := range maxOutstanding + 20 {
-			waiting = append(waiting, inBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
+		var waiting []<-chan acquireResult
+		for i := range maxInFlightWrites + 20 {
+			waiting = append(waiting, acquireInBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
 		}
-		s.with(func() { assert.Equal(t, maxOutstanding, held); s.intercept = nil })
+		s.withMutex(func() { assert.Equal(t, maxInFlightWrites, held); s.dropRequest = nil })
 		s.net.CutConnections("c", "n1")
 		for _, w := range waiting {
 			got := <-w
 			require.NoError(t, got.err)
 		}
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestInvalidRequestsAreRejectedLocally(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		for name, lock := range map[string]*Lock{
 			"no slash":       session.Lock("a"),
 			"empty":          session.Lock(""),
@@ -319,15 +319,15 @@ func TestInvalidRequestsAreRejectedLocally(t *testing.T) {
 			_, err := lock.Acquire(t.Context())
 			require.ErrorIs(t, err, ErrInvalid, name)
 		}
-		assert.Empty(t, s.executed)
+		assert.Empty(t, s.executionCounts)
 	})
 }
 
 // The context is canceled while the grant is in flight.
-func TestCancelRaces(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+func TestCancelRacingWithGrantLeaksNoLock(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		s.net.SetLatency("n1", "c", 300*time.Millisecond)
 		for _, after := range []time.Duration{0, time.Millisecond, 299 * time.Millisecond, 300 * time.Millisecond, 301 * time.Millisecond} {
 			ctx, cancel := context.WithTimeout(t.Context(), after)
@@ -338,64 +338,64 @@ func TestCancelRaces(t *testing.T) {
 			} else {
 				require.True(t, errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnavailable), "%v", err)
 				require.NotErrorIs(t, err, ErrOutcomeUnknown)
-				assert.Zero(t, s.holders("/a"), "told that nothing is held, context ended after %v", after)
+				assert.Zero(t, s.holderCount("/a"), "told that nothing is held, context ended after %v", after)
 			}
-			pass(2 * time.Second)
-			assert.Zero(t, s.holders("/a"), "context ended after %v", after)
-			assert.Equal(t, session.window.last, session.window.acked)
+			sleep(2 * time.Second)
+			assert.Zero(t, s.holderCount("/a"), "context ended after %v", after)
+			assert.Equal(t, session.window.lastSequence, session.window.ackedThrough)
 		}
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestReleaseRetriesInBackground(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		s.net.Partition("c", "n1")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := g.Release(ctx)
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
 		assert.False(t, g.Held(), "validity ended before the request left")
-		assert.Equal(t, 1, s.holders("/a"))
+		assert.Equal(t, 1, s.holderCount("/a"))
 		s.net.HealAll()
 		require.NoError(t, g.Release(t.Context()), "waits for the same release")
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 		assert.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld)
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 // The outer grant is released after the server applies the reentrant acquire, but before the response arrives.
 func TestReentrySurvivesTheReleaseOfItsOuterGrant(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		lock := s.connect(t, "c").session(t).Lock("/a")
-		outer := acquired(t, lock)
-		s.with(func() {
-			s.intercept = func(f *lockstepv1.ClientFrame) bool {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		lock := s.connect(t, "c").openSession(t).Lock("/a")
+		outer := mustAcquireLock(t, lock)
+		s.withMutex(func() {
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
 				if f.GetAcquire() != nil {
 					outer.beginRelease()
 				}
 				return false
 			}
 		})
-		inner := acquired(t, lock, Within(outer), Reentrant())
-		pass(time.Second)
+		inner := mustAcquireLock(t, lock, Within(outer), Reentrant())
+		sleep(time.Second)
 		assert.Equal(t, outer.Token(), inner.Token())
 		assert.True(t, inner.Held())
 		assert.False(t, outer.Held())
 		require.NoError(t, inner.Release(t.Context()))
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 	})
 }
 
 func TestDo(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		lock := session.Lock("/a")
 		broken := errors.New("broken")
 		err := lock.Do(t.Context(), func(ctx context.Context, g *Grant) error {
@@ -404,12 +404,12 @@ func TestDo(t *testing.T) {
 			return broken
 		})
 		require.ErrorIs(t, err, broken)
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 
 		assert.Panics(t, func() {
 			_ = lock.Do(t.Context(), func(context.Context, *Grant) error { panic("in the middle") })
 		})
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 
 		// The grant becomes invalid while fn is running.
 		err = lock.Do(t.Context(), func(ctx context.Context, g *Grant) error {

@@ -9,13 +9,13 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// conversion is a request to change a grant's mode.
-type conversion struct {
-	request
-	body     lockstepv1.ClientFrame_Convert
-	msg      lockstepv1.Convert
-	held     *held
-	from, to Mode
+// convertRequest is a request to change a grant's mode.
+type convertRequest struct {
+	sessionRequest
+	frameBody        lockstepv1.ClientFrame_Convert
+	msg              lockstepv1.Convert
+	record           *grantRecord
+	fromMode, toMode Mode
 }
 
 // Convert changes the mode in which the lock is held, which also changes the token and floor. It applies to all
@@ -36,35 +36,35 @@ type conversion struct {
 //   - [ErrInvalid] with [ReasonRunActive]: a run-once job is running under the grant.
 //   - Any other error from [Lock.Acquire].
 func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error {
-	options := lockOptions{wait: noLimit}.forRequest(opts)
+	options := lockOptions{waitLimit: noWaitLimit}.withRequestOptions(opts)
 	if options.priority != 0 {
 		options.err = errors.New("a conversion has no priority because it is always served before new requests: omit WithPriority")
 	}
-	if options.link != "" {
+	if options.linkURL != "" {
 		options.err = errors.New("a conversion cannot change the grant's link: omit WithLink")
 	}
 	if options.err != nil {
 		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.err.Error()}
 	}
-	if err := g.session.link.breaker.reject(ctx, "convert", g.Path(), options.wait); err != nil && !g.Mode().Covers(to) {
+	if err := g.session.link.breaker.check(ctx, "convert", g.Path(), options.waitLimit); err != nil && !g.Mode().Covers(to) {
 		return err
 	}
-	c, err := g.begin(ctx, to, options.wait)
+	c, err := g.beginConversion(ctx, to, options.waitLimit)
 	if err != nil {
 		return err
 	}
-	required := g.all()
-	if !c.from.Covers(to) { // a downgrade never waits
-		required = append(required, g.call.outerGrants()...)
+	required := g.grantList()
+	if !c.fromMode.Covers(to) { // a downgrade never waits
+		required = append(required, g.lockCall.outerGrants()...)
 	}
-	lost, err := unlessLost(ctx, required, c.await)
+	lost, err := waitUnlessLost(ctx, required, c.await)
 	if lost != nil && lost != g {
 		return &Error{Op: "convert", Path: g.Path(), Err: ErrLost, Detail: "the outer grant of " + lost.Path() + " is no longer held"}
 	}
 	if err != nil {
 		return err
 	}
-	return g.loss()
+	return g.lossError()
 }
 
 // Upgrade converts the grant to ModeExclusive. If two shared holders both wait to upgrade, the
@@ -76,66 +76,66 @@ func (g *Grant) Upgrade(ctx context.Context, opts ...LockOption) error {
 // Downgrade converts the grant to [ModeShared], allowing other shared holders to acquire the lock.
 func (g *Grant) Downgrade(ctx context.Context) error { return g.Convert(ctx, ModeShared) }
 
-// begin downgrades the client-side lock mode to permit only what both the old and new modes allow, and
+// beginConversion downgrades the client-side lock mode to permit only what both the old and new modes allow, and
 // then sends the conversion request.
-func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conversion, error) {
-	s, h := g.session, g.held
+func (g *Grant) beginConversion(ctx context.Context, to Mode, wait time.Duration) (*convertRequest, error) {
+	s, h := g.session, g.record
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reject := func(err error, reason Reason, detail string, cause error) (*conversion, error) { //nolint:unparam // begin's results
+	reject := func(err error, reason Reason, detail string, cause error) (*convertRequest, error) { //nolint:unparam // the method's results
 		return nil, &Error{Op: "convert", Path: h.path, Err: err, Reason: reason, Detail: detail, Cause: cause}
 	}
-	over := s.closedLocked("convert", h.path)
+	closedErr := s.checkOpenLocked("convert", h.path)
 	switch {
-	case over != nil:
-		return nil, over
+	case closedErr != nil:
+		return nil, closedErr
 	case ctx.Err() != nil:
-		return nil, notSent(ctx, "convert", h.path, ErrTimeout)
-	case permissions(to) == 0:
+		return nil, newNotSentError(ctx, "convert", h.path, ErrTimeout)
+	case accessBits(to) == 0:
 		return reject(ErrInvalid, "", "unknown mode", nil)
-	case g.release != nil || h.endCause != nil || !s.grants.has(h):
+	case g.releaseRequest != nil || h.endCause != nil || !s.grants.has(h):
 		return reject(ErrLost, ReasonNotHeld, "", h.endCause)
-	case h.converting:
+	case h.isConverting:
 		return reject(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
-	case len(h.handles)+h.reentries > 1 && !to.Covers(h.info.Mode):
+	case len(h.handles)+h.pendingReentries > 1 && !to.Covers(h.info.Mode):
 		return reject(ErrInvalid, "", "a reentrant call shares the grant and relies on its mode: release one of them first", nil)
 	}
-	c := newConversion(h, to, wait)
-	h.converting, h.info.Mode = true, common(c.from, to)
-	c.issueLocked()
+	c := newConvertRequest(h, to, wait)
+	h.isConverting, h.info.Mode = true, strongestCommonMode(c.fromMode, to)
+	c.submitLocked()
 	return c, nil
 }
 
-func newConversion(h *held, to Mode, wait time.Duration) *conversion {
-	c := &conversion{held: h, from: h.info.Mode, to: to}
+func newConvertRequest(h *grantRecord, to Mode, wait time.Duration) *convertRequest {
+	c := &convertRequest{record: h, fromMode: h.info.Mode, toMode: to}
 	c.init(h.session, "convert", h.path, c)
-	c.withdraws, c.ready = true, make(chan struct{})
+	c.withdrawOnCancel, c.doneCh = true, make(chan struct{})
 	c.msg.Header = &c.header
 	c.msg.Owner = uint64(h.owner)
 	c.msg.Path = h.path
 	c.msg.Token = uint64(h.info.Token)
 	c.msg.Mode, c.msg.WaitNs = lockstepv1.Mode(to), int64(wait)
-	c.body.Convert = &c.msg
-	c.frame.Body = &c.body
+	c.frameBody.Convert = &c.msg
+	c.frame.Body = &c.frameBody
 	return c
 }
 
-// decidedLocked implements decider. On success, the grant already has its new token.
-func (c *conversion) decidedLocked(d decision) {
-	h := c.held
-	h.converting = false
+// onOutcomeLocked implements outcomeHandler. On success, the grant already has its new token.
+func (c *convertRequest) onOutcomeLocked(d requestOutcome) {
+	h := c.record
+	h.isConverting = false
 	switch {
 	case d.err == nil && !c.session.grants.has(h):
 		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, but has since ended", Cause: h.endCause}
 	case d.err == nil: // the server may already have had this mode after a canceled downgrade
-		h.info.Mode = c.to
+		h.info.Mode = c.toMode
 	case errors.Is(d.err, ReasonNotHeld):
-		h.loseLocked(h.unknown())
-	case h.info.Mode != c.to, errors.Is(d.err, ReasonRunActive):
-		h.info.Mode = c.from
+		h.removeAsLostLocked(h.newGoneError())
+	case h.info.Mode != c.toMode, errors.Is(d.err, ReasonRunActive):
+		h.info.Mode = c.fromMode
 	}
-	c.notifyLocked(d.err)
+	c.notifyCallerLocked(d.err)
 }
 
-// holding returns the grant's first token, which identifies it across conversions.
-func (g *GrantInfo) holding() Token { return cmp.Or(g.FirstToken, g.Token) }
+// firstToken identifies the grant across conversions.
+func (g *GrantInfo) firstToken() Token { return cmp.Or(g.FirstToken, g.Token) }

@@ -11,15 +11,15 @@ import (
 
 // The grant is converted and then expires. The client discovers both from a state fetch.
 func TestConvertEndedGrant(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		g := acquired(t, s.connect(t, "a").session(t).Lock("/a"))
-		s.with(func() {
-			s.intercept = func(f *lockstepv1.ClientFrame) bool {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		g := mustAcquireLock(t, s.connect(t, "a").openSession(t).Lock("/a"))
+		s.withMutex(func() {
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
 				if f.GetConvert() == nil {
 					return false
 				}
-				before := s.find("/a", f.GetConvert().GetToken())
+				before := s.findGrant("/a", f.GetConvert().GetToken())
 				x := s.sessions[before.GetSession()]
 				converted := &lockstepv1.Grant{
 					Path: "/a", Session: before.GetSession(), Owner: before.GetOwner(), Mode: lockstepv1.Mode_MODE_SHARED,
@@ -27,9 +27,9 @@ func TestConvertEndedGrant(t *testing.T) {
 				}
 				x.responses[f.GetConvert().GetHeader().GetSequence()] = &lockstepv1.NodeFrame{
 					Sequence: f.GetConvert().GetHeader().GetSequence(),
-					Body:     &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Grant: converted, Position: s.at()}},
+					Body:     &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Grant: converted, Position: s.nextPosition()}},
 				}
-				s.mute = true
+				s.dropEvents = true
 				s.endGrant(before, lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
 				return true
 			}

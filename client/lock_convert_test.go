@@ -13,7 +13,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func acquire(t *testing.T, s *client.Session, path string, opts ...client.LockOption) *client.Grant {
+func mustAcquire(t *testing.T, s *client.Session, path string, opts ...client.LockOption) *client.Grant {
 	t.Helper()
 	g, err := s.Lock(path, opts...).Acquire(t.Context())
 	require.NoError(t, err)
@@ -22,11 +22,11 @@ func acquire(t *testing.T, s *client.Session, path string, opts ...client.LockOp
 
 func TestUpgradeWaitsForReadersAndHasANewToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
-		mine := acquire(t, session(t, one), "/a", client.WithMode(client.ModeShared))
-		other := acquire(t, session(t, two), "/a", client.WithMode(client.ModeShared))
+		mine := mustAcquire(t, mustOpenSession(t, one), "/a", client.WithMode(client.ModeShared))
+		other := mustAcquire(t, mustOpenSession(t, two), "/a", client.WithMode(client.ModeShared))
 		before := mine.State()
 		require.ErrorIs(t, mine.Upgrade(t.Context(), client.WithWait(0)), client.ErrHeld)
 		require.ErrorIs(t, mine.Upgrade(t.Context(), client.WithWait(time.Second)), client.ErrTimeout)
@@ -35,7 +35,7 @@ func TestUpgradeWaitsForReadersAndHasANewToken(t *testing.T) {
 
 		done := make(chan error, 1)
 		go func() { done <- mine.Upgrade(t.Context()) }()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		assert.Equal(t, client.ModeShared, mine.Mode(), "until it is heard of")
 		assert.True(t, mine.Held(), "and held all the while")
 		require.ErrorIs(t, other.Upgrade(t.Context()), client.ReasonUpgradeConflict)
@@ -54,19 +54,19 @@ func TestUpgradeWaitsForReadersAndHasANewToken(t *testing.T) {
 
 func TestDowngradeAdmitsReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: 10 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: 10 * time.Millisecond})
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
-		mine := acquire(t, session(t, one), "/a")
+		mine := mustAcquire(t, mustOpenSession(t, one), "/a")
 		first := mine.Token()
 		reading := make(chan *client.Grant, 1)
-		reader := session(t, two)
+		reader := mustOpenSession(t, two)
 		go func() {
 			g, err := reader.Lock("/a", client.WithMode(client.ModeShared)).Acquire(t.Context())
 			assert.NoError(t, err)
 			reading <- g
 		}()
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		done := make(chan error, 1)
 		go func() { done <- mine.Downgrade(t.Context()) }()
 		synctest.Wait()
@@ -83,12 +83,12 @@ func TestDowngradeAdmitsReaders(t *testing.T) {
 // Validate is sent with the old token, but is processed after the conversion.
 func TestValidateDuringAConversion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: 10 * time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: 10 * time.Millisecond})
 		cl, _ := c.connect(t)
-		mine := acquire(t, session(t, cl), "/a", client.WithMode(client.ModeShared))
+		mine := mustAcquire(t, mustOpenSession(t, cl), "/a", client.WithMode(client.ModeShared))
 		first, done := mine.Token(), make(chan error, 1)
 		go func() { done <- mine.Upgrade(t.Context()) }()
-		<-mono.After(15 * time.Millisecond)
+		<-testClock.After(15 * time.Millisecond)
 		require.Equal(t, first, mine.Token())
 		require.NoError(t, mine.Validate(t.Context()))
 		require.NoError(t, <-done)
@@ -97,10 +97,10 @@ func TestValidateDuringAConversion(t *testing.T) {
 
 func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
-		mine, other := acquire(t, s, "/a", client.WithMode(client.ModeShared)), acquire(t, s, "/a", client.WithMode(client.ModeShared))
+		s := mustOpenSession(t, cl)
+		mine, other := mustAcquire(t, s, "/a", client.WithMode(client.ModeShared)), mustAcquire(t, s, "/a", client.WithMode(client.ModeShared))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := mine.Upgrade(ctx)
@@ -115,15 +115,15 @@ func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 // mode, so it responds to an upgrade with the original token.
 func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, host := c.connect(t)
-		g := acquire(t, session(t, one), "/a")
+		g := mustAcquire(t, mustOpenSession(t, one), "/a")
 		token := g.Token()
 		for _, node := range c.Names() {
 			c.Net().Cut(host, node)
 			c.Net().CutConnections(host, node)
 		}
-		<-mono.After(100 * time.Millisecond)
+		<-testClock.After(100 * time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		require.ErrorIs(t, g.Downgrade(ctx), context.DeadlineExceeded)
@@ -139,17 +139,17 @@ func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 // A conversion takes effect exactly once, even if a leader failure loses its response.
 func TestUpgradeSurvivesFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
-		mine, other := acquire(t, s, "/a", client.WithMode(client.ModeShared)), acquire(t, s, "/a", client.WithMode(client.ModeShared))
+		s := mustOpenSession(t, cl)
+		mine, other := mustAcquire(t, s, "/a", client.WithMode(client.ModeShared)), mustAcquire(t, s, "/a", client.WithMode(client.ModeShared))
 		done := make(chan error, 1)
 		go func() { done <- mine.Upgrade(t.Context()) }()
-		<-mono.After(100 * time.Millisecond)
+		<-testClock.After(100 * time.Millisecond)
 		leader := c.AwaitLeader()
 		released := make(chan error, 1)
 		go func() { released <- other.Release(t.Context()) }()
-		<-mono.After(time.Millisecond)
+		<-testClock.After(time.Millisecond)
 		c.Crash(leader)
 		require.NoError(t, <-released)
 		require.NoError(t, <-done)
@@ -164,15 +164,15 @@ func TestUpgradeSurvivesFailover(t *testing.T) {
 // All acquisitions of an owner are converted together, and each one must be released.
 func TestConversionOfAReentrantGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
-		first := acquire(t, s, "/a", client.WithMode(client.ModeShared))
-		second := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(first))
+		s := mustOpenSession(t, cl)
+		first := mustAcquire(t, s, "/a", client.WithMode(client.ModeShared))
+		second := mustAcquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(first))
 		require.NoError(t, first.Upgrade(t.Context()))
 		assert.Equal(t, first.State().Token, second.State().Token)
-		third := acquire(t, s, "/a", client.Within(second), client.Reentrant())
-		covered := acquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(third), client.Reentrant())
+		third := mustAcquire(t, s, "/a", client.Within(second), client.Reentrant())
+		covered := mustAcquire(t, s, "/a", client.WithMode(client.ModeShared), client.Within(third), client.Reentrant())
 		for _, g := range []*client.Grant{first, second, third, covered} {
 			require.True(t, g.Held())
 			require.NoError(t, g.Release(t.Context()))
@@ -182,7 +182,7 @@ func TestConversionOfAReentrantGrant(t *testing.T) {
 	})
 }
 
-func TestModes(t *testing.T) {
+func TestModeParsingAndCoverage(t *testing.T) {
 	for m := client.ModeIntentShared; m <= client.ModeExclusive; m++ {
 		parsed, err := client.ParseMode(m.String())
 		require.NoError(t, err)
@@ -203,9 +203,9 @@ func TestModes(t *testing.T) {
 
 func TestReentrantCallCannotDowngradeItsCaller(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
-		s := session(t, h.client)
-		outer := acquire(t, s, "/b")
-		inner := acquire(t, s, "/b", client.Within(outer), client.Reentrant())
+		s := mustOpenSession(t, h.client)
+		outer := mustAcquire(t, s, "/b")
+		inner := mustAcquire(t, s, "/b", client.Within(outer), client.Reentrant())
 		downgradeErr := inner.Downgrade(t.Context())
 		require.NoError(t, inner.Release(t.Context()))
 		_, err := s.Lock("/b", client.WithMode(client.ModeShared)).TryAcquire(t.Context())

@@ -22,46 +22,46 @@ import (
 // also matches [ErrLost] or [ReasonJeopardy], respectively. A release that times out is retried in the
 // background and is not reported as an error.
 func (l *Lock) Do(ctx context.Context, fn func(context.Context, *Grant) error, opts ...LockOption) error {
-	g, err := l.Acquire(ctx, scoped(opts)...)
+	g, err := l.Acquire(ctx, withReleasedByDo(opts)...)
 	if err != nil {
 		return err
 	}
-	return runHolding(ctx, g, fn)
+	return runAndRelease(ctx, g, fn)
 }
 
 // Do is like [Lock.Do], but acquires all of the locks. The context passed to fn is canceled when any
 // grant becomes invalid.
 func (l *Locks) Do(ctx context.Context, fn func(context.Context, *Grants) error, opts ...LockOption) error {
-	g, err := l.Acquire(ctx, scoped(opts)...)
+	g, err := l.Acquire(ctx, withReleasedByDo(opts)...)
 	if err != nil {
 		return err
 	}
-	return runHolding(ctx, g, fn)
+	return runAndRelease(ctx, g, fn)
 }
 
-// scoped marks a request as coming from Do.
-func scoped(opts []LockOption) []LockOption {
-	return append(slices.Clip(opts), func(o *lockOptions) { o.scoped = true })
+// withReleasedByDo marks a request as coming from Do.
+func withReleasedByDo(opts []LockOption) []LockOption {
+	return append(slices.Clip(opts), func(o *lockOptions) { o.releasedByDo = true })
 }
 
 // heldLocks is a Grant or Grants.
 type heldLocks interface {
 	Parent
 	Context() context.Context
-	// finish releases the lock and returns an error if it was lost. A pending release is not an error.
-	finish(ctx context.Context) error
+	// releaseAfterDo releases the lock and returns an error if it was lost. A pending release is not an error.
+	releaseAfterDo(ctx context.Context) error
 }
 
-func (g *Grant) finish(ctx context.Context) error {
-	lost := g.loss()
+func (g *Grant) releaseAfterDo(ctx context.Context) error {
+	lost := g.lossError()
 	if err := g.Release(ctx); lost == nil && !errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
 	return lost
 }
 
-func (g *Grants) finish(ctx context.Context) error {
-	return g.each(func(one *Grant) error { return one.finish(ctx) })
+func (g *Grants) releaseAfterDo(ctx context.Context) error {
+	return g.forEachInParallel(func(grant *Grant) error { return grant.releaseAfterDo(ctx) })
 }
 
 // isInsideDo reports whether the calling goroutine is running a Do function. It only lets Close and End
@@ -71,23 +71,23 @@ func isInsideDo() bool {
 	callers := make([]uintptr, maxFrames)
 	for frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers)]); ; {
 		f, more := frames.Next()
-		if isDo := strings.HasPrefix(f.Function, "lockstep/client.runHolding["); isDo || !more {
+		if isDo := strings.HasPrefix(f.Function, "lockstep/client.runAndRelease["); isDo || !more {
 			return isDo
 		}
 	}
 }
 
-// runHolding runs fn while g is held, and then releases g.
-func runHolding[G heldLocks](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
-	held, cancel := context.WithCancelCause(withOuterGrants(ctx, g.all()))
+// runAndRelease runs fn while g is held, and then releases g.
+func runAndRelease[G heldLocks](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
+	held, cancel := context.WithCancelCause(withOuterGrants(ctx, g.grantList()))
 	validity := g.Context()
 	stop := context.AfterFunc(validity, func() { cancel(context.Cause(validity)) })
 	defer func() {
 		stop()
-		lapse := context.Cause(g.Context()) // this also checks the clocks, in case the timer is late
-		lapse = cmp.Or(context.Cause(validity), lapse)
+		invalidErr := context.Cause(g.Context()) // this also checks the clocks, in case the timer is late
+		invalidErr = cmp.Or(context.Cause(validity), invalidErr)
 		cancel(errReleased)
-		for _, problem := range []error{lapse, g.finish(context.WithoutCancel(ctx))} {
+		for _, problem := range []error{invalidErr, g.releaseAfterDo(context.WithoutCancel(ctx))} {
 			if problem != nil && !errors.Is(err, problem) {
 				err = errors.Join(err, problem)
 			}
@@ -99,8 +99,8 @@ func runHolding[G heldLocks](ctx context.Context, g G, fn func(context.Context, 
 // outerGrantsKey is the context key for the grants held by enclosing Do calls.
 type outerGrantsKey struct{}
 
-// outerGrants returns the grants held by enclosing Do calls, outermost first.
-func outerGrants(ctx context.Context) []*Grant {
+// outerGrantsFromContext returns the grants held by enclosing Do calls, outermost first.
+func outerGrantsFromContext(ctx context.Context) []*Grant {
 	grants, _ := ctx.Value(outerGrantsKey{}).([]*Grant)
 	return grants
 }
@@ -108,31 +108,31 @@ func outerGrants(ctx context.Context) []*Grant {
 // withOuterGrants returns a context that records the given grants in addition to those of any
 // enclosing Do calls.
 func withOuterGrants(ctx context.Context, grants []*Grant) context.Context {
-	return context.WithValue(ctx, outerGrantsKey{}, slices.Concat(outerGrants(ctx), grants))
+	return context.WithValue(ctx, outerGrantsKey{}, slices.Concat(outerGrantsFromContext(ctx), grants))
 }
 
 // withoutDetachedGrants removes the outer grants from ctx if it cannot be canceled, as after
 // context.WithoutCancel. Calls that use the result are not treated as nested.
 func withoutDetachedGrants(ctx context.Context) context.Context {
-	if ctx.Done() != nil || len(outerGrants(ctx)) == 0 {
+	if ctx.Done() != nil || len(outerGrantsFromContext(ctx)) == 0 {
 		return ctx
 	}
 	return context.WithValue(ctx, outerGrantsKey{}, nil)
 }
 
-// rejectAcross rejects an unlimited wait while the caller holds a lock in another cluster, because
+// checkCrossClusterWait rejects an unlimited wait while the caller holds a lock in another cluster, because
 // neither cluster could detect a deadlock.
-func (l *Lock) rejectAcross(ctx context.Context, call *lockCall, o *lockOptions) error {
+func (l *Lock) checkCrossClusterWait(ctx context.Context, call *lockCall, o *lockOptions) error {
 	c := l.session.cluster
-	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone || call.reenters(l.path) {
+	if _, limited := ctx.Deadline(); limited || o.waitLimit != noWaitLimit || c.isStandalone || call.isReentry(l.path) {
 		return nil
 	}
-	for _, g := range slices.Concat(call.enclosing, outerGrants(withoutDetachedGrants(ctx))) {
+	for _, g := range slices.Concat(call.enclosingGrants, outerGrantsFromContext(withoutDetachedGrants(ctx))) {
 		other := g.session.cluster
-		if other == c || !c.sameClient(other) || g.over() {
+		if other == c || !c.isSameClient(other) || g.isReleasedOrLost() {
 			continue
 		}
-		if err := c.checkServes(ctx, l.path); err != nil { // the path may have moved to the grant's cluster
+		if err := c.checkOwnsPath(ctx, l.path); err != nil { // the path may have moved to the grant's cluster
 			return withOp("acquire", l.path, err)
 		}
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Reason: ReasonCrossShard, Detail: fmt.Sprintf(
@@ -142,19 +142,19 @@ func (l *Lock) rejectAcross(ctx context.Context, call *lockCall, o *lockOptions)
 	return nil
 }
 
-// rejectNested returns ErrInvalid if the request would wait for a grant held by an enclosing Do. The
+// checkSelfDeadlock returns ErrInvalid if the request would wait for a grant held by an enclosing Do. The
 // wait could never succeed, because releasing that grant cancels ctx.
-func (l *Lock) rejectNested(ctx context.Context, call *lockCall, o *lockOptions) error {
-	outers := outerGrants(ctx)
+func (l *Lock) checkSelfDeadlock(ctx context.Context, call *lockCall, o *lockOptions) error {
+	outers := outerGrantsFromContext(ctx)
 	// Skip requests that do not wait, and contexts that were detached from Do for work that outlives the
 	// grant. We can only detect a detached context if it cannot be canceled.
-	if len(outers) == 0 || o.wait == 0 || ctx.Done() == nil {
+	if len(outers) == 0 || o.waitLimit == 0 || ctx.Done() == nil {
 		return nil
 	}
 	permits := uint64(l.options.permits)
 	for i, g := range outers {
-		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.held == g.held })
-		if reentered || g.session.cluster != l.session.cluster || g.call.stack == call.stack {
+		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.record == g.record })
+		if reentered || g.session.cluster != l.session.cluster || g.lockCall.chain == call.chain {
 			continue
 		}
 		outer := g.State()
@@ -164,15 +164,15 @@ func (l *Lock) rejectNested(ctx context.Context, call *lockCall, o *lockOptions)
 		var blocks bool
 		switch wanted := l.options.mode; {
 		case lockpath.IsAncestor(g.Path(), l.path):
-			blocks = excludes(outer.Mode, intent(wanted)) && l.inHierarchy(ctx)
+			blocks = modesConflict(outer.Mode, intentMode(wanted)) && l.isHierarchyEnabled(ctx)
 		case lockpath.IsAncestor(l.path, g.Path()):
-			blocks = excludes(intent(outer.Mode), wanted) && l.inHierarchy(ctx)
+			blocks = modesConflict(intentMode(outer.Mode), wanted) && l.isHierarchyEnabled(ctx)
 		case l.path != g.Path():
 		case outer.Mode != ModePermit && wanted != ModePermit:
-			blocks = excludes(outer.Mode, wanted)
-		case g.lock.options.of == l.options.of: // otherwise the server rejects with ReasonPermitsMismatch
+			blocks = modesConflict(outer.Mode, wanted)
+		case g.lock.options.totalPermits == l.options.totalPermits: // otherwise the server rejects with ReasonPermitsMismatch
 			permits += uint64(outer.Permits)
-			blocks = permits > uint64(l.options.of)
+			blocks = permits > uint64(l.options.totalPermits)
 		}
 		if blocks {
 			return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: fmt.Sprintf(
@@ -183,26 +183,26 @@ func (l *Lock) rejectNested(ctx context.Context, call *lockCall, o *lockOptions)
 	return nil
 }
 
-// inHierarchy reports whether hierarchical locking is enabled in the lock's namespace. The setting
+// isHierarchyEnabled reports whether hierarchical locking is enabled in the lock's namespace. The setting
 // cannot change while a lock in the namespace is held. If the lookup fails, it returns false so that
 // the request proceeds normally.
-func (l *Lock) inHierarchy(ctx context.Context) bool {
+func (l *Lock) isHierarchyEnabled(ctx context.Context) bool {
 	rules, err := l.session.cluster.ListRules(ctx, l.path).Collect()
 	return err == nil && len(rules) == 1 && rules[0].Hierarchy
 }
 
-// intent returns the intention mode that m requires on ancestor locks.
-func intent(m Mode) Mode {
+// intentMode returns the intention mode that m requires on ancestor locks.
+func intentMode(m Mode) Mode {
 	if ModeShared.Covers(m) {
 		return ModeIntentShared
 	}
 	return ModeIntentExclusive
 }
 
-// excludes reports whether two modes conflict. ModePermit is treated like ModeIntentExclusive.
-func excludes(a, b Mode) bool {
+// modesConflict reports whether two modes conflict. ModePermit is treated like ModeIntentExclusive.
+func modesConflict(a, b Mode) bool {
 	disturbs := func(reader, writer Mode) bool {
-		return reader.Covers(ModeShared) && intent(writer) == ModeIntentExclusive
+		return reader.Covers(ModeShared) && intentMode(writer) == ModeIntentExclusive
 	}
 	return a == ModeExclusive || b == ModeExclusive || disturbs(a, b) || disturbs(b, a)
 }

@@ -22,7 +22,7 @@ func requireSelfDeadlock(t *testing.T, err error, under string, about ...any) {
 	require.ErrorContains(t, err, "the caller already holds "+under+" and would wait for itself", about...)
 }
 
-func nothing(context.Context, *client.Grant) error { return nil }
+func noopWork(context.Context, *client.Grant) error { return nil }
 
 // The client rejects a nested call if and only if it would block on the server.
 func TestNestedSelfDeadlockIsRejected(t *testing.T) {
@@ -31,7 +31,7 @@ func TestNestedSelfDeadlockIsRejected(t *testing.T) {
 		ways[m.String()] = client.WithMode(m)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		cl, _ := start(t, nodestest.Config{}).connect(t)
+		cl, _ := startCluster(t, nodestest.Config{}).connect(t)
 		require.NoError(t, admin.New(cl).SetRules(t.Context(), "/flat", admin.RuleHierarchy(false)))
 		rejected := 0
 		for _, paths := range [][2]string{
@@ -48,8 +48,8 @@ func TestNestedSelfDeadlockIsRejected(t *testing.T) {
 				require.NoError(t, cl.Do(t.Context(), paths[0], func(ctx context.Context, _ *client.Grant) error {
 					for innerName, inner := range ways {
 						about := fmt.Sprintf("%s %s under %s %s", paths[1], innerName, paths[0], outerName)
-						tried := cl.Do(ctx, paths[1], nothing, inner, client.WithWait(0))
-						err := cl.Do(ctx, paths[1], nothing, inner, client.WithWait(time.Second))
+						tried := cl.Do(ctx, paths[1], noopWork, inner, client.WithWait(0))
+						err := cl.Do(ctx, paths[1], noopWork, inner, client.WithWait(time.Second))
 						if errors.Is(tried, client.ErrHeld) {
 							requireSelfDeadlock(t, err, paths[0], about)
 							rejected++
@@ -65,34 +65,34 @@ func TestNestedSelfDeadlockIsRejected(t *testing.T) {
 	})
 }
 
-func TestNestedCallsOfAllKinds(t *testing.T) {
+func TestSelfDeadlockIsDetectedForAllCallKinds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
-		elsewhere, _ := start(t, nodestest.Config{}).connect(t)
+		s := mustOpenSession(t, cl)
+		elsewhere, _ := startCluster(t, nodestest.Config{}).connect(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
 		later := make(chan error, 1)
 		require.NoError(t, cl.Do(ctx, "/a", func(ctx context.Context, g *client.Grant) error {
-			requireSelfDeadlock(t, cl.Do(ctx, "/a", nothing), "/a", "without a limit")
-			requireSelfDeadlock(t, s.Lock("/a").Do(ctx, nothing), "/a", "in another session")
-			requireSelfDeadlock(t, s.Lock("/a", client.WithOwner(g.Owner())).Do(ctx, nothing), "/a", "owners belong to sessions")
+			requireSelfDeadlock(t, cl.Do(ctx, "/a", noopWork), "/a", "without a limit")
+			requireSelfDeadlock(t, s.Lock("/a").Do(ctx, noopWork), "/a", "in another session")
+			requireSelfDeadlock(t, s.Lock("/a", client.WithOwner(g.Owner())).Do(ctx, noopWork), "/a", "owners belong to sessions")
 			_, err := s.Locks([]client.LockRequest{{Path: "/0"}, {Path: "/a/b"}}).Acquire(ctx)
 			requireSelfDeadlock(t, err, "/a", "as one of several")
 			requireSelfDeadlock(t, cl.Do(ctx, "/b", func(ctx context.Context, _ *client.Grant) error {
-				return cl.Do(ctx, "/a", nothing)
+				return cl.Do(ctx, "/a", noopWork)
 			}), "/a", "two levels down")
-			require.NoError(t, cl.Do(ctx, "/a", nothing, client.Within(g), client.Reentrant()), "the same owner")
-			require.NoError(t, cl.Do(ctx, "/a/b", nothing, client.Within(g)), "the same owner below")
-			require.NoError(t, elsewhere.Do(ctx, "/a", nothing), "in another cluster")
-			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing) }()
-			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing, client.WithWait(time.Minute)) }()
+			require.NoError(t, cl.Do(ctx, "/a", noopWork, client.Within(g), client.Reentrant()), "the same owner")
+			require.NoError(t, cl.Do(ctx, "/a/b", noopWork, client.Within(g)), "the same owner below")
+			require.NoError(t, elsewhere.Do(ctx, "/a", noopWork), "in another cluster")
+			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", noopWork) }()
+			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", noopWork, client.WithWait(time.Minute)) }()
 			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 			defer cancel()
-			require.ErrorContains(t, cl.Do(limited, "/a", nothing), "use a context that is not derived from Do's")
-			<-mono.After(time.Second)
+			require.ErrorContains(t, cl.Do(limited, "/a", noopWork), "use a context that is not derived from Do's")
+			<-testClock.After(time.Second)
 			return nil
 		}))
 		require.NoError(t, <-later, "work that outlives the function waits for its turn")
@@ -100,22 +100,22 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 
 		handle := s.Lock("/a")
 		require.NoError(t, handle.Do(ctx, func(ctx context.Context, _ *client.Grant) error {
-			requireSelfDeadlock(t, handle.Do(ctx, nothing), "/a", "a handle is not reentrant")
+			requireSelfDeadlock(t, handle.Do(ctx, noopWork), "/a", "a handle is not reentrant")
 			return nil
 		}))
 
 		both := s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}})
 		require.NoError(t, both.Do(ctx, func(ctx context.Context, g *client.Grants) error {
-			requireSelfDeadlock(t, cl.Do(ctx, "/b", nothing), "/b", "under several")
+			requireSelfDeadlock(t, cl.Do(ctx, "/b", noopWork), "/b", "under several")
 			require.NoError(t, g.At("/b").Downgrade(ctx))
-			return cl.Do(ctx, "/b", nothing, client.WithMode(client.ModeShared))
+			return cl.Do(ctx, "/b", noopWork, client.WithMode(client.ModeShared))
 		}))
 
 		one := client.WithPermits(1, 2)
 		require.NoError(t, cl.Do(ctx, "/pool", func(ctx context.Context, g *client.Grant) error {
 			return cl.Do(ctx, "/pool", func(ctx context.Context, _ *client.Grant) error { // reuses the same permit
 				return cl.Do(ctx, "/pool", func(ctx context.Context, _ *client.Grant) error {
-					requireSelfDeadlock(t, cl.Do(ctx, "/pool", nothing, one), "/pool", "permits add up")
+					requireSelfDeadlock(t, cl.Do(ctx, "/pool", noopWork, one), "/pool", "permits add up")
 					return nil
 				}, one)
 			}, one, client.Within(g), client.Reentrant())

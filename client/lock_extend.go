@@ -10,11 +10,11 @@ import (
 	"lockstep/client/validity"
 )
 
-// extension is a request to extend a hold. A late extension is harmless, so the request is not
+// extendRequest is a request to extend a hold. A late extension is harmless, so the request is not
 // canceled if the caller stops waiting.
-type extension struct {
-	request
-	held *held
+type extendRequest struct {
+	sessionRequest
+	record *grantRecord
 }
 
 // Extend extends a hold set by [WithHold] to expire d from now, where d is between 1ms and 30 days.
@@ -36,64 +36,64 @@ type extension struct {
 //   - [ErrInvalid]: d is out of range.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
-	s, h := g.session, g.held
+	s, h := g.session, g.record
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost, closed := g.lossLocked(), s.closedLocked(op, h.path)
+	lost, closed := g.lossErrorLocked(), s.checkOpenLocked(op, h.path)
 	switch {
 	case d <= 0:
 		return &Error{
 			Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold must be positive, got %v: release the lock to end it", d),
 		}
-	case g.release != nil || h.endCause != nil:
+	case g.releaseRequest != nil || h.endCause != nil:
 		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: lost}
 	case closed != nil:
 		return closed
 	case ctx.Err() != nil:
-		return notSent(ctx, op, h.path, ErrUnavailable)
+		return newNotSentError(ctx, op, h.path, ErrUnavailable)
 	}
-	x := &extension{held: h}
+	x := &extendRequest{record: h}
 	x.init(s, op, h.path, x)
-	x.timed = true
+	x.tracksSendTime = true
 	x.frame.Body = &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
 		Header: &x.header, Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), HoldNs: int64(d),
 	}}
-	x.ready = make(chan struct{})
-	x.propagate(ctx)
-	h.extensions++
-	x.issueLocked()
+	x.doneCh = make(chan struct{})
+	x.setTraceContext(ctx)
+	h.pendingExtends++
+	x.submitLocked()
 	s.mu.Unlock()
 	defer s.mu.Lock()
 	return x.await(ctx)
 }
 
-// decidedLocked implements decider.
-func (x *extension) decidedLocked(d decision) {
-	h, granted := x.held, d.response.GetGranted()
-	h.extensions--
+// onOutcomeLocked implements outcomeHandler.
+func (x *extendRequest) onOutcomeLocked(d requestOutcome) {
+	h, granted := x.record, d.response.GetGranted()
+	h.pendingExtends--
 	switch {
 	case errors.Is(d.err, ReasonNotHeld):
-		h.loseLocked(h.unknown())
+		h.removeAsLostLocked(h.newGoneError())
 	case d.err != nil:
 	case granted == nil:
-		d.err = unexpected(x.op, x.path, d.response)
+		d.err = newUnexpectedError(x.op, x.path, d.response)
 	case h.endCause != nil:
 		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but the grant has since ended", Cause: h.endCause}
-	case h.capped:
-		d.err = x.applyLocked(time.Duration(granted.GetHoldRemainingNs()))
+	case h.hasHoldLimit:
+		d.err = x.applyNewHoldLocked(time.Duration(granted.GetHoldRemainingNs()))
 	}
-	x.notifyLocked(d.err)
+	x.notifyCallerLocked(d.err)
 }
 
-// applyLocked updates the hold from the remaining time reported by the server. It counts from the
+// applyNewHoldLocked updates the hold from the remaining time reported by the server. It counts from the
 // first send, which precedes the commit even if the request was retried. Holds never shrink, so it
 // keeps the previous expiry if that is later.
-func (x *extension) applyLocked(remaining time.Duration) error {
-	h, now := x.held, x.session.cluster.now()
-	h.hold = validity.Later(h.hold, h.holdSpan(x.first, remaining), now)
-	x.session.refreshLocked(now)
-	if h.hold.Remaining(now) <= 0 {
-		return h.checkLocked(now)
+func (x *extendRequest) applyNewHoldLocked(remaining time.Duration) error {
+	h, now := x.record, x.session.cluster.readClocks()
+	h.holdValidity = validity.Later(h.holdValidity, h.usableHoldSpan(x.firstSentAt, remaining), now)
+	x.session.refreshValidityLocked(now)
+	if h.holdValidity.Remaining(now) <= 0 {
+		return h.checkValidLocked(now)
 	}
 	return nil
 }

@@ -16,20 +16,20 @@ import (
 
 // timedHolder is a client that has just acquired /a with a 5s hold.
 type timedHolder struct {
-	*cluster
-	client *client.Client
-	host   string
-	grant  *client.Grant
+	*testCluster
+	client     *client.Client
+	clientHost string
+	grant      *client.Grant
 }
 
 func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := timedHolder{cluster: start(t, nodestest.Config{Latency: time.Millisecond})}
+		h := timedHolder{testCluster: startCluster(t, nodestest.Config{Latency: time.Millisecond})}
 		h.AwaitLeader()
-		<-mono.After(10 * time.Second) // let the cluster settle
-		h.client, h.host = h.connect(t)
-		s := session(t, h.client, client.WithTTL(10*time.Minute))
-		clientapi.Of(s).UseFullHolds()
+		<-testClock.After(10 * time.Second) // let the cluster settle
+		h.client, h.clientHost = h.connect(t)
+		s := mustOpenSession(t, h.client, client.WithTTL(10*time.Minute))
+		clientapi.Of(s).DisableHoldMargin()
 		var err error
 		h.grant, err = s.Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
 		require.NoError(t, err)
@@ -37,11 +37,11 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	})
 }
 
-// delay sets the latencies of the holder's requests and of their responses.
-func (h timedHolder) delay(requests, responses time.Duration) {
+// setLatency sets the latencies of the holder's requests and of their responses.
+func (h timedHolder) setLatency(requests, responses time.Duration) {
 	for _, node := range []string{"n1", "n2", "n3"} {
-		h.Net().SetLatency(h.host, node, requests)
-		h.Net().SetLatency(node, h.host, responses)
+		h.Net().SetLatency(h.clientHost, node, requests)
+		h.Net().SetLatency(node, h.clientHost, responses)
 	}
 }
 
@@ -58,9 +58,9 @@ func TestExtendMovesHoldDeadline(t *testing.T) {
 			}
 		}()
 		held, before := h.grant.Context(), h.grant.State()
-		<-mono.After(time.Second)
-		h.delay(200*time.Millisecond, 200*time.Millisecond)
-		sent := mono.Now()
+		<-testClock.After(time.Second)
+		h.setLatency(200*time.Millisecond, 200*time.Millisecond)
+		sent := testClock.Now()
 		require.NoError(t, h.grant.Extend(t.Context(), 10*time.Second))
 		before.HeldUntil = sent.Add(9800 * time.Millisecond)
 		assert.Equal(t, before, h.grant.State(), "it counts from the sending, and nothing else changes")
@@ -69,50 +69,50 @@ func TestExtendMovesHoldDeadline(t *testing.T) {
 		assert.Equal(t, 10*time.Second, seen.ExpiresAt.Sub(seen.Time))
 
 		<-held.Done()
-		assert.Equal(t, before.HeldUntil, mono.Now())
+		assert.Equal(t, before.HeldUntil, testClock.Now())
 		other, _ := h.connect(t)
 		_, err := other.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
-		assert.InDelta(t, 10.2, mono.Since(sent).Seconds(), 0.1)
+		assert.InDelta(t, 10.2, testClock.Since(sent).Seconds(), 0.1)
 	})
 }
 
 func TestExtendNeverShortens(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		until := h.grant.HeldUntil()
-		h.delay(time.Second, time.Millisecond) // measured from the send time, the new expiry would be earlier
+		h.setLatency(time.Second, time.Millisecond) // measured from the send time, the new expiry would be earlier
 		require.NoError(t, h.grant.Extend(t.Context(), time.Second))
 		assert.Equal(t, until, h.grant.HeldUntil())
 
 		unlimited, err := h.grant.Session().Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, unlimited.Extend(t.Context(), time.Millisecond))
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		require.NoError(t, unlimited.Validate(t.Context()))
 	})
 }
 
 func TestExtendIsIdempotentOnLostResponse(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
-		held, until, sent := h.grant.Context(), h.grant.HeldUntil(), mono.Now()
-		h.delay(time.Millisecond, time.Second)
+		held, until, sent := h.grant.Context(), h.grant.HeldUntil(), testClock.Now()
+		h.setLatency(time.Millisecond, time.Second)
 		impatient, giveUp := context.WithCancel(t.Context())
-		mono.AfterFunc(500*time.Millisecond, giveUp)
+		testClock.AfterFunc(500*time.Millisecond, giveUp)
 		require.ErrorIs(t, h.grant.Extend(impatient, 2*time.Minute), client.ErrOutcomeUnknown)
 		assert.Equal(t, until, h.grant.HeldUntil(), "without a response, the old expiry applies")
-		h.cutOff(h.host)
-		h.delay(time.Millisecond, time.Millisecond)
-		<-mono.After(40 * time.Second) // the connection breaks
+		h.partitionHost(h.clientHost)
+		h.setLatency(time.Millisecond, time.Millisecond)
+		<-testClock.After(40 * time.Second) // the connection breaks
 		require.ErrorContains(t, context.Cause(held), "the hold has expired")
 
 		h.Net().HealAll()
-		<-mono.After(30 * time.Second)
+		<-testClock.After(30 * time.Second)
 		assert.Equal(t, sent.Add(2*time.Minute*98/100), h.grant.HeldUntil())
 		require.NoError(t, h.grant.Context().Err())
 		other, _ := h.connect(t)
 		_, err := other.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
-		assert.InDelta(t, 120, mono.Since(sent).Seconds(), 0.1)
+		assert.InDelta(t, 120, testClock.Since(sent).Seconds(), 0.1)
 	})
 }
 
@@ -126,11 +126,11 @@ func TestLateExtensionsFail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTimedHolder(t, func(t *testing.T, h timedHolder) {
-				<-mono.After(4 * time.Second)
-				h.delay(c.request, c.response)
+				<-testClock.After(4 * time.Second)
+				h.setLatency(c.request, c.response)
 				require.ErrorIs(t, h.grant.Extend(t.Context(), c.hold), c.want)
 				assert.False(t, h.grant.Held())
-				h.delay(time.Millisecond, time.Millisecond)
+				h.setLatency(time.Millisecond, time.Millisecond)
 			})
 		})
 	}
@@ -147,7 +147,7 @@ func TestExtendWithTheContextOfALostGrant(t *testing.T) {
 	})
 }
 
-func TestExtendRejects(t *testing.T) {
+func TestExtendRejectsInvalidCalls(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		for _, d := range []time.Duration{-1, 0, time.Microsecond, 721 * time.Hour} {
 			require.ErrorIs(t, h.grant.Extend(t.Context(), d), client.ErrInvalid, d)

@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// held is the session's record of a grant, shared by all of the owner's acquisitions. Guarded by Session.mu.
-type held struct {
+// grantRecord is the session's record of a grant, shared by all of the owner's acquisitions. Guarded by Session.mu.
+type grantRecord struct {
 	// session, path and owner never change and can be read without Session.mu. A conversion replaces info.
 	session *Session
 	path    string
@@ -22,196 +22,197 @@ type held struct {
 	info    GrantInfo
 	// handles are this process's unreleased acquisitions.
 	handles []*Grant
-	// capped is set if the grant has a hold limit. In that case, hold is the period until the limit, and
-	// holdKnown is false until the server has reported the remaining time.
-	capped, holdKnown bool
-	hold              validity.Span
+	// If hasHoldLimit is set, holdValidity is the period until the limit, and isHoldKnown is false
+	// until the server has reported the remaining time.
+	hasHoldLimit, isHoldKnown bool
+	holdValidity              validity.Span
 	// endCause is set once the grant is permanently invalid.
 	endCause error
 	// endsOnJeopardy is set if the grant is permanently lost as soon as it becomes invalid. Otherwise it
 	// enters jeopardy and may recover.
 	endsOnJeopardy bool
-	// margin is the stop margin timer. It starts when the grant is lost, and again when it is revoked.
-	margin clockwork.Timer
-	// extensions counts pending Extend requests.
-	extensions int
-	// reentries counts the running Acquire calls that will share the grant.
-	reentries int
+	// stopMarginTimer starts when the grant is lost, and again when it is revoked.
+	stopMarginTimer clockwork.Timer
+	pendingExtends  int
+	// pendingReentries counts the running Acquire calls that will share the grant.
+	pendingReentries int
 	// revoked is set once a revocation has invalidated the grant.
 	revoked bool
-	// revocation identifies the pending revocation, or is 0 if there is none.
-	revocation uint64
+	// revocationID identifies the pending revocation, or is 0 if there is none.
+	revocationID uint64
 	// revoker is the operator who revoked the grant, nil if unknown.
-	revoker *Revoker
-	// converting is set while a conversion is pending.
-	converting bool
-	ctx        context.Context
-	cancel     context.CancelCauseFunc
+	revoker      *Revoker
+	isConverting bool
+	ctx          context.Context
+	cancel       context.CancelCauseFunc
 }
 
-// remainingLocked returns how much longer the grant is valid.
-func (h *held) remainingLocked(now validity.Reading) time.Duration {
+// validForLocked returns how much longer the grant is valid.
+func (h *grantRecord) validForLocked(now validity.Reading) time.Duration {
 	s := h.session
-	if s.cause != nil || s.ending || h.endCause != nil || !h.holdKnown {
+	if s.endCause != nil || s.isEnding || h.endCause != nil || !h.isHoldKnown {
 		return 0
 	}
-	left := s.lifetime.grantSpan.Remaining(now)
-	if !h.capped {
+	left := s.validity.grantSpan.Remaining(now)
+	if !h.hasHoldLimit {
 		return left
 	}
-	return min(left, h.hold.Remaining(now))
+	return min(left, h.holdValidity.Remaining(now))
 }
 
-// setHold records that the hold limit is reached at from plus remaining. from must not be later than
+// setHoldLimit records that the hold limit is reached at from plus remaining. from must not be later than
 // the time at which the server measured remaining.
-func (h *held) setHold(from validity.Reading, remaining time.Duration) {
-	h.hold, h.holdKnown = h.holdSpan(from, remaining), true
+func (h *grantRecord) setHoldLimit(from validity.Reading, remaining time.Duration) {
+	h.holdValidity, h.isHoldKnown = h.usableHoldSpan(from, remaining), true
 }
 
 // holdQuery fetches the time left until the hold limit for a lock that was granted after a wait. The
 // grant event is not enough, because its delivery delay is unknown.
 type holdQuery struct {
-	call
-	held *held
+	rpcCall
+	record *grantRecord
 }
 
-func (h *held) askForHoldLocked() {
+func (h *grantRecord) queryHoldLocked() {
 	testprobe.Reached(testprobe.ClientAskedWhatRemains)
-	s, q := h.session, &holdQuery{held: h}
+	s, q := h.session, &holdQuery{record: h}
 	q.handler = q
 	q.session = s
-	q.timed = true
+	q.tracksSendTime = true
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHoldTime: true,
 	}}
-	s.link.submit(&q.call)
+	s.link.submit(&q.rpcCall)
 }
 
-// responded implements handler. A grant that has already ended is reported by a separate event.
-func (q *holdQuery) responded(_ *call, f *lockstepv1.NodeFrame, _ error) {
-	s, h := q.session, q.held
+// onResponse implements responseHandler. A grant that has already ended is reported by a separate event.
+func (q *holdQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, _ error) {
+	s, h := q.session, q.record
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v := f.GetValidated(); v.GetHeld() && !h.holdKnown {
-		h.setHold(q.first, time.Duration(v.GetHoldRemainingNs()))
-		s.wakeLocked()
+	if v := f.GetValidated(); v.GetHeld() && !h.isHoldKnown {
+		h.setHoldLimit(q.firstSentAt, time.Duration(v.GetHoldRemainingNs()))
+		s.signalChangeLocked()
 	}
 }
 
-// overdue implements handler. The query never times out, because the grant cannot become valid without it.
-func (q *holdQuery) overdue(*call) bool { return false }
+// onTimeout implements responseHandler. The query never times out, because the grant cannot become valid without it.
+func (q *holdQuery) onTimeout(*rpcCall) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
-func (h *held) contextLocked(now validity.Reading) context.Context {
-	valid := h.remainingLocked(now) > 0
+func (h *grantRecord) contextLocked(now validity.Reading) context.Context {
+	valid := h.validForLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
-		h.session.grants.watched[h] = struct{}{}
+		h.session.grants.monitored[h] = struct{}{}
 	}
 	if valid {
-		h.session.armLocked(now)
+		h.session.armValidityTimerLocked(now)
 	} else {
-		h.invalidateLocked(h.checkLocked(now))
+		h.cancelContextLocked(h.checkValidLocked(now))
 	}
 	return h.ctx
 }
 
-// invalidateLocked cancels the grant's context.
-func (h *held) invalidateLocked(why error) {
-	delete(h.session.grants.watched, h)
+func (h *grantRecord) cancelContextLocked(cause error) {
+	delete(h.session.grants.monitored, h)
 	if h.cancel != nil {
-		h.cancel(why)
+		h.cancel(cause)
 	}
 }
 
-// loseLocked removes an ended grant from the session and permanently invalidates it.
-func (h *held) loseLocked(why error) {
+// removeAsLostLocked removes an ended grant from the session and permanently invalidates it.
+func (h *grantRecord) removeAsLostLocked(cause error) {
 	h.session.grants.remove(h)
-	h.endValidityLocked(why)
+	h.markLostLocked(cause)
 }
 
-// endedLocked handles a grant-ended event. by is non-nil only if an operator ended the grant immediately.
-func (h *held) endedLocked(reason EndReason, by *Revoker) {
+// onEndedLocked handles a grant-ended event. by is non-nil only if an operator ended the grant immediately.
+func (h *grantRecord) onEndedLocked(reason EndReason, by *Revoker) {
 	h.revoker = cmp.Or(by, h.revoker)
-	why := h.lost(reason.String() + h.by())
+	cause := h.newLostError(reason.String() + h.revokerSuffix())
 	if reason == EndRevoked || reason == EndBroken || reason == EndWounded {
-		why.Reason = ReasonRevoked
+		cause.Reason = ReasonRevoked
 	}
-	h.loseLocked(why)
+	h.removeAsLostLocked(cause)
 }
 
-// unknown returns the error for a grant that ended without the client seeing the event.
-func (h *held) unknown() *Error { return h.lost("the grant no longer exists on the server") }
+// newGoneError returns the error for a grant that ended without the client seeing the event.
+func (h *grantRecord) newGoneError() *Error {
+	return h.newLostError("the grant no longer exists on the server")
+}
 
-// by returns a " by OPERATOR" suffix for error messages, or "" if the revoker is unknown.
-func (h *held) by() string {
+// revokerSuffix returns a " by OPERATOR" suffix for error messages, or "" if the revoker is unknown.
+func (h *grantRecord) revokerSuffix() string {
 	if h.revoker == nil {
 		return ""
 	}
 	return " by " + h.revoker.String()
 }
 
-func (h *held) lost(detail string) *Error {
+func (h *grantRecord) newLostError(detail string) *Error {
 	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: detail}
 }
 
 // grantSet holds a session's grants as of the last applied event. Guarded by Session.mu.
 type grantSet struct {
-	byLock map[ownedLock]*held
-	// watched holds the grants whose expiry must be monitored because a context or nested request depends on them.
-	watched map[*held]struct{}
-	// users counts each owner's running Acquire calls and attached handles.
-	users ownerCounts
-	// inFlight counts each owner's pending acquires and releases.
-	inFlight ownerCounts
+	byLock map[grantKey]*grantRecord
+	// monitored holds the grants whose expiry must be monitored because a context or nested request depends on them.
+	monitored map[*grantRecord]struct{}
+	// usesByOwner counts each owner's running Acquire calls and attached handles.
+	usesByOwner ownerCounts
+	// inFlightByOwner counts each owner's pending acquires and releases.
+	inFlightByOwner ownerCounts
 }
 
-// ownedLock identifies a grant. An owner has at most one grant per lock at a time.
-type ownedLock struct {
+// grantKey identifies a grant. An owner has at most one grant per lock at a time.
+type grantKey struct {
 	owner OwnerID
 	path  string
 }
 
 func newGrantSet() grantSet {
-	return grantSet{byLock: make(map[ownedLock]*held), watched: make(map[*held]struct{}), users: ownerCounts{}, inFlight: ownerCounts{}}
+	return grantSet{byLock: make(map[grantKey]*grantRecord), monitored: make(map[*grantRecord]struct{}), usesByOwner: ownerCounts{}, inFlightByOwner: ownerCounts{}}
 }
 
-// at returns an owner's grant on a lock, or nil.
-func (g *grantSet) at(owner OwnerID, path string) *held { return g.byLock[ownedLock{owner, path}] }
+// get returns an owner's grant on a lock, or nil.
+func (g *grantSet) get(owner OwnerID, path string) *grantRecord {
+	return g.byLock[grantKey{owner, path}]
+}
 
-// find returns the grant with the given current or former token, or nil if it has ended.
-func (g *grantSet) find(owner OwnerID, path string, token Token) *held {
-	if h := g.at(owner, path); h != nil && h.info.holding() <= token && token <= h.info.Token {
+// findByToken returns the grant with the given current or former token, or nil if it has ended.
+func (g *grantSet) findByToken(owner OwnerID, path string, token Token) *grantRecord {
+	if h := g.get(owner, path); h != nil && h.info.firstToken() <= token && token <= h.info.Token {
 		return h
 	}
 	return nil
 }
 
 // has reports whether h is still in the set and has not been replaced.
-func (g *grantSet) has(h *held) bool { return g.at(h.owner, h.path) == h }
+func (g *grantSet) has(h *grantRecord) bool { return g.get(h.owner, h.path) == h }
 
-func (g *grantSet) remove(h *held) {
+func (g *grantSet) remove(h *grantRecord) {
 	if g.has(h) {
-		delete(g.byLock, ownedLock{h.owner, h.path})
+		delete(g.byLock, grantKey{h.owner, h.path})
 	}
 }
 
-// adopt adds a grant to the set, or updates the existing entry after a conversion.
-func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
-	h := g.at(info.Owner, info.Path)
-	if h != nil && h.info.holding() == info.holding() {
+// addOrUpdate adds a grant to the set, or updates the existing entry after a conversion.
+func (g *grantSet) addOrUpdate(s *Session, info GrantInfo) *grantRecord {
+	h := g.get(info.Owner, info.Path)
+	if h != nil && h.info.firstToken() == info.firstToken() {
 		if info.Token > h.info.Token { // otherwise keep the mode, which a pending conversion may have downgraded
 			h.info = info
 		}
 		return h
 	}
 	if h != nil {
-		h.loseLocked(h.unknown())
+		h.removeAsLostLocked(h.newGoneError())
 	}
-	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.ExpiresAt != 0, holdKnown: info.ExpiresAt == 0}
+	h = &grantRecord{session: s, path: info.Path, owner: info.Owner, info: info, hasHoldLimit: info.ExpiresAt != 0, isHoldKnown: info.ExpiresAt == 0}
 	h.endsOnJeopardy = s.isDefault
-	g.byLock[ownedLock{h.owner, h.path}] = h
+	g.byLock[grantKey{h.owner, h.path}] = h
 	return h
 }
 
@@ -223,6 +224,6 @@ func (g *grantSet) acquisitions() []*Grant {
 			all = append(all, h.handles...)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.held.info.Token, b.held.info.Token) })
+	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.record.info.Token, b.record.info.Token) })
 	return all
 }

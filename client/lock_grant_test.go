@@ -15,48 +15,48 @@ import (
 )
 
 func TestImmediateGrantHoldStartsAtFirstSend(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		clientapi.Of(session).UseFullHolds()
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		clientapi.Of(session).DisableHoldMargin()
 		s.net.SetLatency("c", "n1", 200*time.Millisecond)
 		s.net.SetLatency("n1", "c", 200*time.Millisecond)
-		sent := mono.Now()
-		g := acquired(t, session.Lock("/a", WithHold(2*time.Second)))
+		sent := testClock.Now()
+		g := mustAcquireLock(t, session.Lock("/a", WithHold(2*time.Second)))
 		assert.Equal(t, sent.Add(1960*time.Millisecond), g.HeldUntil())
 		ctx := g.Context()
 		<-ctx.Done()
-		assert.Equal(t, 1960*time.Millisecond, mono.Since(sent))
+		assert.Equal(t, 1960*time.Millisecond, testClock.Since(sent))
 		assert.ErrorContains(t, context.Cause(ctx), "the hold has expired")
 		assert.Equal(t, StateAlive, session.State())
-		pass(time.Second)
-		assert.Zero(t, s.holders("/a"))
+		sleep(time.Second)
+		assert.Zero(t, s.holderCount("/a"))
 	})
 }
 
 func TestHoldExpiryCancelsCtxBetweenHeartbeats(t *testing.T) {
-	run(t, func(t *testing.T) {
-		session := newService(t, "n1").connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a", WithHold(100*time.Millisecond)))
+	runInVirtualTime(t, func(t *testing.T) {
+		session := newFakeService(t, "n1").connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a", WithHold(100*time.Millisecond)))
 		until := g.HeldUntil()
 		<-g.Context().Done()
-		assert.Equal(t, until, mono.Now())
+		assert.Equal(t, until, testClock.Now())
 	})
 }
 
-func TestHoldIsNotMovedByRetries(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		clientapi.Of(session).UseFullHolds()
-		sent := mono.Now()
+func TestRetriesDoNotExtendHold(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		clientapi.Of(session).DisableHoldMargin()
+		sent := testClock.Now()
 		drop := true
-		s.with(func() {
-			s.swallow = func(f *lockstepv1.NodeFrame) bool { return drop && f.GetGranted() != nil }
+		s.withMutex(func() {
+			s.dropResponse = func(f *lockstepv1.NodeFrame) bool { return drop && f.GetGranted() != nil }
 		})
-		waiting := inBackground(t.Context(), session.Lock("/a", WithHold(5*time.Second)))
-		pass(time.Second)
-		s.with(func() { drop = false })
+		waiting := acquireInBackground(t.Context(), session.Lock("/a", WithHold(5*time.Second)))
+		sleep(time.Second)
+		s.withMutex(func() { drop = false })
 		s.net.CutConnections("c", "n1")
 		got := <-waiting
 		require.NoError(t, got.err)
@@ -65,32 +65,32 @@ func TestHoldIsNotMovedByRetries(t *testing.T) {
 }
 
 func TestHoldIsFetchedAfterWait(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		g := acquired(t, c.session(t).Lock("/a"))
-		waiting := inBackground(t.Context(), c.session(t).Lock("/a", WithHold(5*time.Second)))
-		pass(8 * time.Second)
+		g := mustAcquireLock(t, c.openSession(t).Lock("/a"))
+		waiting := acquireInBackground(t.Context(), c.openSession(t).Lock("/a", WithHold(5*time.Second)))
+		sleep(8 * time.Second)
 		s.net.SetLatency("n1", "c", 300*time.Millisecond)
 		require.NoError(t, g.Release(t.Context()))
 		got := <-waiting
 		require.NoError(t, got.err)
 		// The lock was granted at 8s. The client received the event at 8.3s and queried the remaining hold
 		// time, which was 4.7s.
-		asked := mono.Now().Add(-300 * time.Millisecond)
-		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100-4700*time.Millisecond/holdsPerMargin), got.grant.HeldUntil())
+		asked := testClock.Now().Add(-300 * time.Millisecond)
+		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100-4700*time.Millisecond/holdMarginDivisor), got.grant.HeldUntil())
 	})
 }
 
 func TestReentryKeepsTheHold(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		lock := session.Lock("/a", WithHold(5*time.Second))
-		first := acquired(t, lock)
+		first := mustAcquireLock(t, lock)
 		until := first.HeldUntil()
-		pass(2 * time.Second)
-		assert.Equal(t, until, acquired(t, lock, Within(first), Reentrant()).HeldUntil())
+		sleep(2 * time.Second)
+		assert.Equal(t, until, mustAcquireLock(t, lock, Within(first), Reentrant()).HeldUntil())
 	})
 }
 
@@ -103,10 +103,10 @@ func (w lineWriter) Write(p []byte) (int, error) {
 
 func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 	warnings := make(lineWriter, 1) // cleanups run outside the synctest bubble
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c", func(cfg *Config) { cfg.TTL = 5 * time.Second })
-		c.home.deps.droppedLog = slog.New(slog.NewTextHandler(warnings, nil))
+		c.home.deps.leakLogger = slog.New(slog.NewTextHandler(warnings, nil))
 		g, err := c.Acquire(t.Context(), "/a")
 		require.NoError(t, err)
 		assert.Equal(t, 5*time.Second, g.Session().TTL())
@@ -114,12 +114,12 @@ func TestDroppedGrantWarnsAndStaysHeld(t *testing.T) {
 			runtime.GC()
 		}
 		assert.Contains(t, <-warnings, "path=/a acquired_at=")
-		acquired(t, c.session(t).Lock("/b"))
+		mustAcquireLock(t, c.openSession(t).Lock("/b"))
 		for len(warnings) == 0 {
 			runtime.GC()
 		}
 		assert.Contains(t, <-warnings, "path=/b acquired_at=")
-		pass(time.Minute)
-		assert.Equal(t, 1, s.holders("/a"))
+		sleep(time.Minute)
+		assert.Equal(t, 1, s.holderCount("/a"))
 	})
 }

@@ -31,8 +31,8 @@ type Locks struct {
 	session *Session
 	// locks is ordered by path.
 	locks []*Lock
-	// rejection is the error from CheckRequests, if any.
-	rejection error
+	// requestErr is the error from CheckRequests, if any.
+	requestErr error
 }
 
 // Locks returns a handle for up to [MaxLocksAtOnce] locks, given in any order. The options apply to
@@ -40,8 +40,8 @@ type Locks struct {
 // arguments are reported by Acquire.
 func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	l := &Locks{session: s}
-	l.rejection = CheckRequests(requested)
-	if l.rejection != nil {
+	l.requestErr = CheckRequests(requested)
+	if l.requestErr != nil {
 		return l
 	}
 	requested = slices.SortedFunc(slices.Values(requested), func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
@@ -50,9 +50,9 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 		lock := &Lock{session: s, path: w.Path, options: first.options, owner: first.owner}
 		switch {
 		case w.Permits != 0 || w.TotalPermits != 0:
-			lock.options.mode, lock.options.permits, lock.options.of = ModePermit, w.Permits, w.TotalPermits
+			lock.options.mode, lock.options.permits, lock.options.totalPermits = ModePermit, w.Permits, w.TotalPermits
 		case w.Mode != 0:
-			lock.options.mode, lock.options.permits, lock.options.of = w.Mode, 0, 0
+			lock.options.mode, lock.options.permits, lock.options.totalPermits = w.Mode, 0, 0
 		}
 		l.locks = append(l.locks, lock)
 	}
@@ -78,7 +78,7 @@ func CheckRequests(requested []LockRequest) error {
 		}
 		seen[w.Path] = true
 		if w.Mode != 0 && w.Mode != ModePermit && (w.Permits != 0 || w.TotalPermits != 0) {
-			return reject("%s: %s", w.Path, modeWithPermits)
+			return reject("%s: %s", w.Path, modeWithPermitsDetail)
 		}
 	}
 	return nil
@@ -100,7 +100,7 @@ func (l *Locks) Session() *Session { return l.session }
 
 // Owner returns the owner of the next request; see Lock.Owner.
 func (l *Locks) Owner() OwnerID {
-	if l.rejection != nil {
+	if l.requestErr != nil {
 		return 0
 	}
 	return l.locks[0].owner
@@ -109,10 +109,10 @@ func (l *Locks) Owner() OwnerID {
 // Acquire is like [Lock.Acquire], but blocks until all of the locks are granted. If it fails, none of
 // them are held. It is never reentrant.
 func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error) {
-	if l.rejection != nil {
-		return nil, l.rejection
+	if l.requestErr != nil {
+		return nil, l.requestErr
 	}
-	grants, err := l.session.acquire(ctx, l.locks[0].options.forRequest(opts), l.locks...)
+	grants, err := l.session.acquire(ctx, l.locks[0].options.withRequestOptions(opts), l.locks...)
 	if err != nil {
 		return nil, err
 	}
@@ -124,8 +124,7 @@ func (l *Locks) TryAcquire(ctx context.Context) (*Grants, error) {
 	return l.Acquire(ctx, WithWait(0))
 }
 
-// together formats a list of lock paths for error messages.
-func together(parts []part) string {
+func formatLockPaths(parts []requestedLock) string {
 	const maxNames = 3
 	var b strings.Builder
 	for i := range parts {
@@ -161,9 +160,9 @@ func (g *Grants) All() []*Grant { return slices.Clone(g.grants) }
 
 // At returns the grant for path, or nil if path was not part of the request.
 func (g *Grants) At(path string) *Grant {
-	for _, one := range g.grants {
-		if one.Path() == path {
-			return one
+	for _, grant := range g.grants {
+		if grant.Path() == path {
+			return grant
 		}
 	}
 	return nil
@@ -172,8 +171,8 @@ func (g *Grants) At(path string) *Grant {
 // Token returns the fencing token for path, or 0 if path was not part of the request. Send the token
 // with every write to the resource that the lock protects.
 func (g *Grants) Token(path string) Token {
-	if one := g.At(path); one != nil {
-		return one.Token()
+	if grant := g.At(path); grant != nil {
+		return grant.Token()
 	}
 	return 0
 }
@@ -187,8 +186,8 @@ func (g *Grants) Held() bool { return !g.HeldUntil().IsZero() }
 // HeldUntil returns the earliest [Grant.HeldUntil] among the grants, or the zero time if any grant is invalid.
 func (g *Grants) HeldUntil() time.Time {
 	var first time.Time
-	for _, one := range g.grants {
-		until := one.HeldUntil()
+	for _, grant := range g.grants {
+		until := grant.HeldUntil()
 		if until.IsZero() {
 			return until
 		}
@@ -206,8 +205,8 @@ func (g *Grants) Context() context.Context {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	each := make([]context.Context, len(g.grants))
-	for i, one := range g.grants {
-		each[i] = one.Context()
+	for i, grant := range g.grants {
+		each[i] = grant.Context()
 		if each[i].Err() != nil {
 			return each[i]
 		}
@@ -216,9 +215,9 @@ func (g *Grants) Context() context.Context {
 		return g.ctx
 	}
 	g.ctx, g.cancel = context.WithCancelCause(context.Background())
-	for _, one := range each {
+	for _, grant := range each {
 		cancel := g.cancel
-		context.AfterFunc(one, func() { cancel(context.Cause(one)) })
+		context.AfterFunc(grant, func() { cancel(context.Cause(grant)) })
 	}
 	return g.ctx
 }
@@ -227,7 +226,7 @@ func (g *Grants) Context() context.Context {
 // simultaneously at some point during the call.
 func (g *Grants) Validate(ctx context.Context) error {
 	// Grants never reappear, so if every check passes, all grants existed at the time of the earliest check.
-	return g.each(func(one *Grant) error { return one.Validate(ctx) })
+	return g.forEachInParallel(func(grant *Grant) error { return grant.Validate(ctx) })
 }
 
 // Release releases all of the grants and joins the errors from [Grant.Release]. The release is not
@@ -235,22 +234,21 @@ func (g *Grants) Validate(ctx context.Context) error {
 // already lost or released is reported with [ReasonNotHeld].
 func (g *Grants) Release(ctx context.Context) error {
 	done := make([]chan error, len(g.grants))
-	for i, one := range g.grants {
-		done[i] = one.beginRelease()
+	for i, grant := range g.grants {
+		done[i] = grant.beginRelease()
 	}
 	var all error
-	for i, one := range g.grants {
-		all = errors.Join(all, one.awaitRelease(ctx, done[i]))
+	for i, grant := range g.grants {
+		all = errors.Join(all, grant.awaitRelease(ctx, done[i]))
 	}
 	return all
 }
 
-// each calls f for all grants concurrently and joins the errors.
-func (g *Grants) each(f func(*Grant) error) error {
+func (g *Grants) forEachInParallel(f func(*Grant) error) error {
 	errs := make([]error, len(g.grants))
 	var all sync.WaitGroup
-	for i, one := range g.grants {
-		all.Go(func() { errs[i] = f(one) })
+	for i, grant := range g.grants {
+		all.Go(func() { errs[i] = f(grant) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
@@ -259,8 +257,8 @@ func (g *Grants) each(f func(*Grant) error) error {
 // String describes the grants for logs.
 func (g *Grants) String() string {
 	names := make([]string, len(g.grants))
-	for i, one := range g.grants {
-		names[i] = one.String()
+	for i, grant := range g.grants {
+		names[i] = grant.String()
 	}
 	return strings.Join(names, ", ")
 }

@@ -16,15 +16,15 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// cutOff disconnects a client's host from all nodes until the network is healed.
-func (c *cluster) cutOff(host string) {
+// partitionHost disconnects a client's host from all nodes until the network is healed.
+func (c *testCluster) partitionHost(host string) {
 	for _, n := range c.Names() {
 		c.Net().Partition(host, n)
 		c.Net().CutConnections(host, n) // nothing may remain in flight
 	}
 }
 
-func several(paths ...string) []client.LockRequest {
+func lockRequestsFor(paths ...string) []client.LockRequest {
 	requested := make([]client.LockRequest, len(paths))
 	for i, path := range paths {
 		requested[i].Path = path
@@ -38,7 +38,7 @@ type acquireAllResult struct {
 	err error
 }
 
-func acquireAll(ctx context.Context, l *client.Locks) <-chan acquireAllResult {
+func acquireAllInBackground(ctx context.Context, l *client.Locks) <-chan acquireAllResult {
 	done := make(chan acquireAllResult, 1)
 	go func() {
 		g, err := l.Acquire(ctx)
@@ -49,19 +49,19 @@ func acquireAll(ctx context.Context, l *client.Locks) <-chan acquireAllResult {
 
 func TestMultiLockIsAllOrNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		mine, _ := c.connect(t)
 		others, _ := c.connect(t)
-		holder, waiting := session(t, others), session(t, mine)
-		blockers, err := holder.Lock("/b").Acquire(t.Context())
+		holder, waiting := mustOpenSession(t, others), mustOpenSession(t, mine)
+		blocker, err := holder.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 
 		requested := []client.LockRequest{{Path: "/c", Permits: 2, TotalPermits: 5}, {Path: "/a"}, {Path: "/b", Mode: client.ModeShared}}
 		_, err = waiting.Locks(requested).TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)
 		require.ErrorContains(t, err, "/a, /b and /c")
-		done := acquireAll(t.Context(), waiting.Locks(requested, client.WithHold(time.Minute)))
-		<-mono.After(time.Second)
+		done := acquireAllInBackground(t.Context(), waiting.Locks(requested, client.WithHold(time.Minute)))
+		<-testClock.After(time.Second)
 		free, err := holder.Lock("/c", client.WithPermits(5, 5)).Acquire(t.Context(), client.WithWait(time.Second))
 		require.ErrorIs(t, err, client.ErrTimeout, "it stands in the queue of each: %v", free)
 		waiters, err := others.ListWaiters(t.Context(), "/b").Collect()
@@ -73,15 +73,15 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 				{Path: "/a", Mode: client.ModeExclusive}, {Path: "/c", Mode: client.ModePermit, Permits: 2, TotalPermits: 5},
 			}, waiters[0].AdditionalLocks)
 
-		require.NoError(t, blockers.Release(t.Context()))
+		require.NoError(t, blocker.Release(t.Context()))
 		g := <-done
 		require.NoError(t, g.err)
 		require.Len(t, g.All(), 3)
 		assert.Equal(t, g.Token("/a")+2, g.Token("/c"))
 		assert.Zero(t, g.Token("/d"))
-		assert.Greater(t, g.At("/b").Floor(), blockers.Floor())
+		assert.Greater(t, g.At("/b").Floor(), blocker.Floor())
 		assert.True(t, g.Held())
-		assert.LessOrEqual(t, mono.Until(g.HeldUntil()), time.Minute)
+		assert.LessOrEqual(t, testClock.Until(g.HeldUntil()), time.Minute)
 		require.NoError(t, g.Validate(t.Context()))
 		_, err = holder.Lock("/b", client.WithMode(client.ModeShared)).TryAcquire(t.Context())
 		require.NoError(t, err, "a reader beside a reader")
@@ -97,27 +97,27 @@ func TestMultiLockIsAllOrNothing(t *testing.T) {
 
 func TestInvalidMultiLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
+		s := mustOpenSession(t, cl)
 		many := make([]client.LockRequest, client.MaxLocksAtOnce+1)
 		for i := range many {
 			many[i].Path = fmt.Sprintf("/%d", i)
 		}
 		for name, r := range map[string]struct {
 			requested []client.LockRequest
-			says      string
+			wantErr   string
 		}{
 			"none":                     {nil, "specify at least one"},
-			"one twice":                {several("/a", "/b", "/a"), "/a is listed twice"},
+			"one twice":                {lockRequestsFor("/a", "/b", "/a"), "/a is listed twice"},
 			"too many":                 {many, "maximum 64"},
-			"no path":                  {several("/a", "b"), "must start with a slash"},
+			"no path":                  {lockRequestsFor("/a", "b"), "must start with a slash"},
 			"permits of nothing":       {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Permits: 3}}, "invalid permits 3/0"},
 			"a mode that there is not": {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Mode: 99}}, "unknown mode 99"},
 		} {
 			_, err := s.Locks(r.requested).Acquire(t.Context())
 			require.ErrorIs(t, err, client.ErrInvalid, name)
-			assert.ErrorContains(t, err, r.says, name)
+			assert.ErrorContains(t, err, r.wantErr, name)
 		}
 		locks := s.Locks(many[1:], client.WithOwner(7))
 		g, err := locks.Acquire(t.Context())
@@ -135,25 +135,25 @@ func TestInvalidMultiLock(t *testing.T) {
 // An abandoned request must not leak locks that were granted while the client was partitioned.
 func TestMultiLockCanceledTooLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		mine, host := c.connect(t)
 		others, _ := c.connect(t)
-		holder, waiting := session(t, others), session(t, mine, client.WithTTL(time.Minute))
-		blockers, err := holder.Lock("/b").Acquire(t.Context())
+		holder, waiting := mustOpenSession(t, others), mustOpenSession(t, mine, client.WithTTL(time.Minute))
+		blocker, err := holder.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 		ctx, giveUp := context.WithCancel(t.Context())
-		done := acquireAll(ctx, waiting.Locks(several("/a", "/b", "/c")))
-		<-mono.After(time.Second)
-		c.cutOff(host)
-		require.NoError(t, blockers.Release(t.Context()))
-		<-mono.After(time.Second)
+		done := acquireAllInBackground(ctx, waiting.Locks(lockRequestsFor("/a", "/b", "/c")))
+		<-testClock.After(time.Second)
+		c.partitionHost(host)
+		require.NoError(t, blocker.Release(t.Context()))
+		<-testClock.After(time.Second)
 		giveUp()
 		g := <-done
 		require.ErrorIs(t, g.err, client.ErrOutcomeUnknown)
-		_, err = holder.Locks(several("/a", "/b", "/c")).TryAcquire(t.Context())
+		_, err = holder.Locks(lockRequestsFor("/a", "/b", "/c")).TryAcquire(t.Context())
 		require.ErrorIs(t, err, client.ErrHeld)
 		c.Net().HealAll()
-		_, err = holder.Locks(several("/a", "/b", "/c")).Acquire(t.Context(), client.WithWait(20*time.Second))
+		_, err = holder.Locks(lockRequestsFor("/a", "/b", "/c")).Acquire(t.Context(), client.WithWait(20*time.Second))
 		require.NoError(t, err, "all three were released")
 		require.NoError(t, waiting.End(t.Context()))
 	})
@@ -161,21 +161,21 @@ func TestMultiLockCanceledTooLate(t *testing.T) {
 
 // A caller that cancels must be told that the lock was granted even if the grant has since expired,
 // because a lock delay may be in effect.
-func TestAbandonedAfterHoldExpiry(t *testing.T) {
+func TestCanceledAcquireReportsExpiredGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		mine, host := c.connect(t)
 		others, _ := c.connect(t)
-		holder, waiting := session(t, others), session(t, mine, client.WithTTL(time.Minute))
+		holder, waiting := mustOpenSession(t, others), mustOpenSession(t, mine, client.WithTTL(time.Minute))
 		for _, paths := range [][]string{{"/b"}, {"/a", "/b"}} {
-			blockers, err := holder.Lock("/b").Acquire(t.Context())
+			blocker, err := holder.Lock("/b").Acquire(t.Context())
 			require.NoError(t, err)
 			ctx, giveUp := context.WithCancel(t.Context())
-			done := acquireAll(ctx, waiting.Locks(several(paths...), client.WithHold(100*time.Millisecond)))
-			<-mono.After(time.Second)
-			c.cutOff(host)
-			require.NoError(t, blockers.Release(t.Context()))
-			<-mono.After(time.Second)
+			done := acquireAllInBackground(ctx, waiting.Locks(lockRequestsFor(paths...), client.WithHold(100*time.Millisecond)))
+			<-testClock.After(time.Second)
+			c.partitionHost(host)
+			require.NoError(t, blocker.Release(t.Context()))
+			<-testClock.After(time.Second)
 			giveUp()
 			c.Net().HealAll()
 			require.ErrorIs(t, (<-done).err, client.ErrLost)
@@ -185,24 +185,24 @@ func TestAbandonedAfterHoldExpiry(t *testing.T) {
 
 // One lock is revoked before the client receives the grants.
 func TestMultiLockMissedLossEvent(t *testing.T) {
-	require.NoError(t, afterOneIsLostUnheard(t), "the others are released before the caller is notified")
+	require.NoError(t, acquireAfterMissedLoss(t), "the others are released before the caller is notified")
 }
 
-// afterOneIsLostUnheard revokes one lock in a multi-lock request before the client receives the
+// acquireAfterMissedLoss revokes one lock in a multi-lock request before the client receives the
 // grants. It returns the result of another client's subsequent attempt to acquire the locks.
-func afterOneIsLostUnheard(t *testing.T) (err error) {
+func acquireAfterMissedLoss(t *testing.T) (err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		mine, host := c.connect(t)
 		others, _ := c.connect(t)
-		holder, waiting := session(t, others), session(t, mine, client.WithTTL(time.Minute))
-		blockers, rejection := holder.Lock("/a").Acquire(t.Context())
+		holder, waiting := mustOpenSession(t, others), mustOpenSession(t, mine, client.WithTTL(time.Minute))
+		blocker, rejection := holder.Lock("/a").Acquire(t.Context())
 		require.NoError(t, rejection)
-		done := acquireAll(t.Context(), waiting.Locks(several("/a", "/b", "/c")))
-		<-mono.After(time.Second)
-		c.cutOff(host)
-		require.NoError(t, blockers.Release(t.Context()))
+		done := acquireAllInBackground(t.Context(), waiting.Locks(lockRequestsFor("/a", "/b", "/c")))
+		<-testClock.After(time.Second)
+		c.partitionHost(host)
+		require.NoError(t, blocker.Release(t.Context()))
 		for l, err := range others.ListLocks(t.Context(), "/b").All() {
 			require.NoError(t, err)
 			require.Len(t, l.Holders, 1)
@@ -211,7 +211,7 @@ func afterOneIsLostUnheard(t *testing.T) (err error) {
 		c.Net().HealAll()
 		g := <-done
 		require.ErrorIs(t, g.err, client.ErrLost)
-		_, err = holder.Locks(several("/a", "/b", "/c")).TryAcquire(t.Context())
+		_, err = holder.Locks(lockRequestsFor("/a", "/b", "/c")).TryAcquire(t.Context())
 		require.NoError(t, waiting.End(t.Context()))
 	})
 	return err
@@ -219,11 +219,11 @@ func afterOneIsLostUnheard(t *testing.T) (err error) {
 
 func TestMultiLockPartlyRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		cl, _ := c.connect(t)
-		operator, holder := session(t, cl), session(t, cl)
+		operator, holder := mustOpenSession(t, cl), mustOpenSession(t, cl)
 		asked := make(chan string, 3)
-		locks := holder.Locks(several("/a", "/b"), client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) { asked <- g.Path() }))
+		locks := holder.Locks(lockRequestsFor("/a", "/b"), client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) { asked <- g.Path() }))
 		err := locks.Do(t.Context(), func(ctx context.Context, g *client.Grants) error {
 			_, err := admin.InSession(operator).Revoke(t.Context(), "/b", g.Token("/b")) // the revocation cancels ctx
 			assert.NoError(t, err)
@@ -238,23 +238,23 @@ func TestMultiLockPartlyRevoked(t *testing.T) {
 		var lost *client.Error
 		require.True(t, errors.As(err, &lost))
 		assert.Equal(t, "/b", lost.Path)
-		_, err = operator.Locks(several("/a", "/b")).TryAcquire(t.Context())
+		_, err = operator.Locks(lockRequestsFor("/a", "/b")).TryAcquire(t.Context())
 		require.NoError(t, err)
 	})
 }
 
 func TestMultiLockAcrossLeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		mine, _ := c.connect(t)
 		others, _ := c.connect(t)
-		holder, waiting := session(t, others), session(t, mine)
-		blockers, err := holder.Lock("/b").Acquire(t.Context())
+		holder, waiting := mustOpenSession(t, others), mustOpenSession(t, mine)
+		blocker, err := holder.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
-		done := acquireAll(t.Context(), waiting.Locks(several("/a", "/b")))
-		<-mono.After(time.Second)
+		done := acquireAllInBackground(t.Context(), waiting.Locks(lockRequestsFor("/a", "/b")))
+		<-testClock.After(time.Second)
 		c.Crash(c.AwaitLeader())
-		require.NoError(t, blockers.Release(t.Context()))
+		require.NoError(t, blocker.Release(t.Context()))
 		g := <-done
 		require.NoError(t, g.err)
 		require.NoError(t, g.Validate(t.Context()))

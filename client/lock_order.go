@@ -14,65 +14,66 @@ import (
 // Consecutive shared requests do not wait for each other.
 type sendOrder struct {
 	// mu may be acquired while Session.mu is held.
-	mu    sync.Mutex
-	last  uint64
-	lines map[string]*line
+	mu           sync.Mutex
+	lastTicket   uint64
+	queuesByPath map[string]*pathQueue
 }
 
-// line holds the calls for one path that have not yet reached the server's queue.
-type line struct {
-	// turns holds the calls in arrival order. It is never empty.
-	turns turnList
-	// writers holds those of the calls that are not shared.
-	writers turnList
-	// responses is the number of responses received for this path. It is used to detect a stall.
-	responses uint64
-	// contended is set if the server queued the most recent request for this path.
-	contended bool
-	// moving is the error from the most recent request if it failed with ReasonMoving, and nil otherwise.
-	moving error
+// pathQueue holds the calls for one path that have not yet reached the server's queue.
+type pathQueue struct {
+	// tickets holds the calls in arrival order. It is never empty.
+	tickets          ticketList
+	nonSharedTickets ticketList
+	// responseCount is the number of responses received for this path. It is used to detect a stall.
+	responseCount uint64
+	// isContended is set if the server queued the most recent request for this path.
+	isContended bool
+	// movingErr is the error from the most recent request if it failed with ReasonMoving, and nil otherwise.
+	movingErr error
 }
 
-// turn represents one call in a sendOrder. The call waits in a separate line for each of its paths.
-type turn struct {
+// sendTicket represents one call in a sendOrder. The call waits in a separate queue for each of its
+// paths.
+type sendTicket struct {
 	order  *sendOrder
 	number uint64
 	paths  []string
 	// isShared is set if the call requests all of its locks in shared mode.
 	isShared bool
-	// nested is set if the call's owner may hold other locks.
-	nested bool
-	// wake is signaled when the turn is no longer blocked in a line. It is nil until the call has to wait.
-	wake chan struct{}
+	// isNested is set if the call's owner may hold other locks.
+	isNested bool
+	// wakeCh is signaled when the ticket is no longer blocked in a queue. It is nil until the call has
+	// to wait.
+	wakeCh chan struct{}
 }
 
-func (o *sendOrder) join(paths []string, isShared bool) *turn {
+func (o *sendOrder) enqueue(paths []string, isShared bool) *sendTicket {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.lines == nil {
-		o.lines = make(map[string]*line)
+	if o.queuesByPath == nil {
+		o.queuesByPath = make(map[string]*pathQueue)
 	}
-	o.last++
-	t := &turn{order: o, number: o.last, paths: paths, isShared: isShared}
+	o.lastTicket++
+	t := &sendTicket{order: o, number: o.lastTicket, paths: paths, isShared: isShared}
 	t.insertLocked()
 	return t
 }
 
-// turnList is a list of calls in arrival order.
-type turnList []*turn
+// ticketList is a list of calls in arrival order.
+type ticketList []*sendTicket
 
-func (l turnList) search(t *turn) (index int, found bool) {
-	return slices.BinarySearchFunc(l, t, func(a, b *turn) int { return cmp.Compare(a.number, b.number) })
+func (l ticketList) search(t *sendTicket) (index int, found bool) {
+	return slices.BinarySearchFunc(l, t, func(a, b *sendTicket) int { return cmp.Compare(a.number, b.number) })
 }
 
-func (l turnList) withTurn(t *turn) turnList {
+func (l ticketList) withTicket(t *sendTicket) ticketList {
 	if i, found := l.search(t); !found {
 		return slices.Insert(l, i, t)
 	}
 	return l
 }
 
-func (l turnList) withoutTurn(t *turn) turnList {
+func (l ticketList) withoutTicket(t *sendTicket) ticketList {
 	if i, found := l.search(t); found {
 		return slices.Delete(l, i, i+1)
 	}
@@ -80,40 +81,40 @@ func (l turnList) withoutTurn(t *turn) turnList {
 }
 
 // isBlocking reports whether t must wait for an earlier call.
-func (l *line) isBlocking(t *turn) bool {
-	conflicting := l.turns
+func (l *pathQueue) isBlocking(t *sendTicket) bool {
+	conflicting := l.tickets
 	if t.isShared {
-		conflicting = l.writers
+		conflicting = l.nonSharedTickets
 	}
 	return len(conflicting) > 0 && conflicting[0].number < t.number
 }
 
-func (t *turn) insertLocked() {
+func (t *sendTicket) insertLocked() {
 	for _, path := range t.paths {
-		l := t.order.lines[path]
+		l := t.order.queuesByPath[path]
 		if l == nil {
-			l = new(line)
-			t.order.lines[path] = l
+			l = new(pathQueue)
+			t.order.queuesByPath[path] = l
 		}
-		l.turns = l.turns.withTurn(t)
+		l.tickets = l.tickets.withTicket(t)
 		if !t.isShared {
-			l.writers = l.writers.withTurn(t)
+			l.nonSharedTickets = l.nonSharedTickets.withTicket(t)
 		}
 	}
 }
 
-// responded records a response to the call. err is nil if the request was queued or granted. After an
-// error, the call keeps its place in line because it may be retried.
-func (t *turn) responded(queued bool, err error) {
+// recordResponse records a response to the call. err is nil if the request was queued or granted. After an
+// error, the call keeps its place in the queue because it may be retried.
+func (t *sendTicket) recordResponse(queued bool, err error) {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	t.insertLocked()
 	for _, path := range t.paths {
-		l := t.order.lines[path]
-		l.responses++
-		l.contended, l.moving = queued, nil
+		l := t.order.queuesByPath[path]
+		l.responseCount++
+		l.isContended, l.movingErr = queued, nil
 		if errors.Is(err, ReasonMoving) {
-			l.moving = err
+			l.movingErr = err
 		}
 	}
 	if err == nil {
@@ -121,99 +122,99 @@ func (t *turn) responded(queued bool, err error) {
 	}
 }
 
-func (t *turn) leave() {
+func (t *sendTicket) dequeue() {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	t.removeLocked()
 }
 
-func (t *turn) removeLocked() {
+func (t *sendTicket) removeLocked() {
 	for _, path := range t.paths {
-		l := t.order.lines[path]
+		l := t.order.queuesByPath[path]
 		if l == nil {
 			continue
 		}
-		l.turns, l.writers = l.turns.withoutTurn(t), l.writers.withoutTurn(t)
-		if len(l.turns) == 0 {
-			delete(t.order.lines, path)
+		l.tickets, l.nonSharedTickets = l.tickets.withoutTicket(t), l.nonSharedTickets.withoutTicket(t)
+		if len(l.tickets) == 0 {
+			delete(t.order.queuesByPath, path)
 		}
-		for _, next := range l.turns {
+		for _, next := range l.tickets {
 			if l.isBlocking(next) {
 				break
 			}
 			select {
-			case next.wake <- struct{}{}:
+			case next.wakeCh <- struct{}{}:
 			default:
 			}
-			if t.isShared { // it only blocked writers, which must be first in line
+			if t.isShared { // it only blocked writers, which must be first in the queue
 				break
 			}
 		}
 	}
 }
 
-// blockedBy reports whether an earlier call is ahead of this one for any of its paths. If so, it
-// returns a copy of that path's line.
-func (t *turn) blockedBy() (_ line, blocked bool) {
+// findBlockingQueue reports whether an earlier call is ahead of this one for any of its paths. If so, it
+// returns a copy of that path's queue.
+func (t *sendTicket) findBlockingQueue() (_ pathQueue, blocked bool) {
 	t.order.mu.Lock()
 	defer t.order.mu.Unlock()
 	for _, path := range t.paths {
-		if l := t.order.lines[path]; l != nil && l.isBlocking(t) {
-			if t.wake == nil {
-				t.wake = make(chan struct{}, 1)
+		if l := t.order.queuesByPath[path]; l != nil && l.isBlocking(t) {
+			if t.wakeCh == nil {
+				t.wakeCh = make(chan struct{}, 1)
 			}
 			return *l, true
 		}
 	}
-	return line{}, false
+	return pathQueue{}, false
 }
 
-// await blocks until the call may send its request, and returns the remaining wait time. A call with
+// awaitTurn blocks until the call may send its request, and returns the remaining wait time. A call with
 // no time left will not be queued, so it does not block later calls.
-func (t *turn) await(ctx context.Context, c *Cluster, wait time.Duration) (time.Duration, error) {
-	if l, blocked := t.blockedBy(); blocked {
-		began := c.mono().Now()
-		if err := t.awaitFront(ctx, c, l, wait); err != nil {
+func (t *sendTicket) awaitTurn(ctx context.Context, c *Cluster, wait time.Duration) (time.Duration, error) {
+	if l, blocked := t.findBlockingQueue(); blocked {
+		began := c.clock().Now()
+		if err := t.awaitQueueFront(ctx, c, l, wait); err != nil {
 			return 0, err
 		}
-		wait = remainingWait(wait, c.mono().Since(began))
+		wait = remainingWait(wait, c.clock().Since(began))
 	}
-	if wait != noLimit && wait <= minWait {
-		t.leave()
+	if wait != noWaitLimit && wait <= minRetryWait {
+		t.dequeue()
 	}
 	return wait, nil
 }
 
-// awaitFront blocks until no earlier call is ahead of this one. l is the line returned by blockedBy.
-// If the earlier calls are blocked by a move or an outage, awaitFront returns the error that this
+// awaitQueueFront blocks until no earlier call is ahead of this one. l is the queue returned by findBlockingQueue.
+// If the earlier calls are blocked by a move or an outage, awaitQueueFront returns the error that this
 // request would have received.
-func (t *turn) awaitFront(ctx context.Context, c *Cluster, l line, wait time.Duration) error {
-	ticker := c.mono().NewTicker(sweepInterval)
+func (t *sendTicket) awaitQueueFront(ctx context.Context, c *Cluster, l pathQueue, wait time.Duration) error {
+	ticker := c.clock().NewTicker(sweepInterval)
 	defer ticker.Stop()
 	path := t.paths[0]
-	began := c.mono().Now()
-	responses, progressAt := l.responses, began
-	for blocked := true; blocked; l, blocked = t.blockedBy() {
-		if l.moving != nil && t.nested {
+	began := c.clock().Now()
+	responses, progressAt := l.responseCount, began
+	for blocked := true; blocked; l, blocked = t.findBlockingQueue() {
+		if l.movingErr != nil && t.isNested {
 			return nil // earlier calls are blocked by a move, which may be waiting for this call
 		}
-		if err := cmp.Or(l.moving, c.rejectInOutage(ctx, path, wait)); err != nil {
+		if err := cmp.Or(l.movingErr, c.checkBreakers(ctx, path, wait)); err != nil {
 			return err
 		}
-		if l.contended && wait != noLimit && c.mono().Since(began) >= wait {
+		if l.isContended && wait != noWaitLimit && c.clock().Since(began) >= wait {
 			return nil // no time is left to queue, so the server can reject the request now
 		}
-		if l.responses != responses {
-			responses, progressAt = l.responses, c.mono().Now()
+		if l.responseCount != responses {
+			responses, progressAt = l.responseCount, c.clock().Now()
 		}
-		if timeout := c.cfg.RequestTimeout; timeout > 0 && c.mono().Since(progressAt) >= timeout {
+		if timeout := c.cfg.RequestTimeout; timeout > 0 && c.clock().Since(progressAt) >= timeout {
 			return &Error{Op: "acquire", Path: path, Err: ErrUnavailable, Detail: "no response to an earlier request for this lock"}
 		}
 		select {
-		case <-t.wake:
+		case <-t.wakeCh:
 		case <-ticker.Chan():
 		case <-ctx.Done():
-			return notSent(ctx, "acquire", path, ErrTimeout)
+			return newNotSentError(ctx, "acquire", path, ErrTimeout)
 		}
 	}
 	return nil

@@ -11,10 +11,10 @@ import (
 )
 
 func TestRetriedRequestKeepsItsPlaceInCallOrder(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		s.with(func() { s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetAcquire() != nil } })
+		s.withMutex(func() { s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetAcquire() != nil } })
 		served := make(chan int, 10)
 		for i := range cap(served) {
 			go func() {
@@ -23,31 +23,31 @@ func TestRetriedRequestKeepsItsPlaceInCallOrder(t *testing.T) {
 					return nil
 				}))
 			}()
-			pass(10 * time.Millisecond)
-			s.with(func() { s.intercept = nil }) // only the first request is dropped
+			sleep(10 * time.Millisecond)
+			s.withMutex(func() { s.dropRequest = nil }) // only the first request is dropped
 		}
 		s.net.CutConnections("c", "n1")
 		for i := range cap(served) {
 			assert.Equal(t, i, <-served)
 		}
-		pass(time.Second)
-		assert.Empty(t, c.home.defaultSession.order.lines)
+		sleep(time.Second)
+		assert.Empty(t, c.home.defaultSession.sendOrder.queuesByPath)
 	})
 }
 
 func TestOnlyConsecutiveSharedCallsAreSentTogether(t *testing.T) {
 	var order sendOrder
-	var turns []*turn
+	var turns []*sendTicket
 	for _, mode := range "SSXSSX" {
-		turns = append(turns, order.join([]string{"/a"}, mode == 'S'))
+		turns = append(turns, order.enqueue([]string{"/a"}, mode == 'S'))
 	}
 	unblocked := func() (indexes []int) {
 		for i, call := range turns {
 			if call == nil {
 				continue
 			}
-			wasWoken := call.wake == nil || len(call.wake) > 0
-			if _, blocked := call.blockedBy(); !blocked && wasWoken {
+			wasWoken := call.wakeCh == nil || len(call.wakeCh) > 0
+			if _, blocked := call.findBlockingQueue(); !blocked && wasWoken {
 				indexes = append(indexes, i)
 			}
 		}
@@ -58,9 +58,9 @@ func TestOnlyConsecutiveSharedCallsAreSentTogether(t *testing.T) {
 		queued int
 		want   []int
 	}{{1, []int{0}}, {0, []int{2}}, {2, []int{3, 4}}, {3, []int{4}}, {4, []int{5}}, {5, nil}} {
-		turns[step.queued].responded(true /* queued */, nil)
+		turns[step.queued].recordResponse(true /* queued */, nil)
 		turns[step.queued] = nil
 		assert.Equal(t, step.want, unblocked(), "after call %d", step.queued)
 	}
-	assert.Empty(t, order.lines)
+	assert.Empty(t, order.queuesByPath)
 }

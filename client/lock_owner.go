@@ -11,16 +11,16 @@ import (
 )
 
 // Parent is a [*Grant] or [*Grants] in which a request can nest. See [Within].
-type Parent interface{ all() []*Grant }
+type Parent interface{ grantList() []*Grant }
 
-func (g *Grant) all() []*Grant {
+func (g *Grant) grantList() []*Grant {
 	if g == nil {
 		return nil
 	}
 	return []*Grant{g}
 }
 
-func (g *Grants) all() []*Grant {
+func (g *Grants) grantList() []*Grant {
 	if g == nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (g *Grants) all() []*Grant {
 func Within(outer Parent) LockOption {
 	return func(o *lockOptions) {
 		if outer != nil {
-			o.within = outer.all()
+			o.outerGrants = outer.grantList()
 		}
 	}
 }
@@ -54,8 +54,8 @@ func Within(outer Parent) LockOption {
 // grant, and has no effect unless Within is also used.
 func Reentrant() LockOption { return func(o *lockOptions) { o.reentrant = true } }
 
-// stack is a chain of nested calls, the outermost first. It may span clusters.
-type stack struct {
+// callChain is a chain of nested calls, the outermost first. It may span clusters.
+type callChain struct {
 	// mu is acquired before Session.mu.
 	mu    sync.Mutex
 	calls []*lockCall
@@ -63,51 +63,51 @@ type stack struct {
 
 // lockCall tracks one Acquire call across retries, sessions and clusters.
 type lockCall struct {
-	stack *stack
-	// enclosing holds the grants that the outer calls held when this call started. It is cleared when
+	chain *callChain
+	// enclosingGrants holds the grants that the outer calls held when this call started. It is cleared when
 	// the call returns.
-	enclosing []*Grant
-	turn      *turn
+	enclosingGrants []*Grant
+	ticket          *sendTicket
 
-	// Guarded by stack.mu.
-	returned bool
-	grants   []*Grant
+	// Guarded by chain.mu.
+	hasReturned bool
+	grants      []*Grant
 }
 
-// beginCall starts an Acquire call. It registers the call as the child of its outer grant, if any, and
+// beginLockCall starts an Acquire call. It registers the call as the child of its outer grant, if any, and
 // adds it to order. The caller must then call run.
-func beginCall(c *Cluster, order *sendOrder, o *lockOptions, isShared bool, paths ...string) (*lockCall, error) {
+func beginLockCall(c *Cluster, order *sendOrder, o *lockOptions, isShared bool, paths ...string) (*lockCall, error) {
 	call := new(lockCall)
-	if len(o.within) == 0 {
-		call.stack = &stack{calls: []*lockCall{call}}
-	} else if err := call.nest(c, o.within); err != nil {
+	if len(o.outerGrants) == 0 {
+		call.chain = &callChain{calls: []*lockCall{call}}
+	} else if err := call.nestWithin(c, o.outerGrants); err != nil {
 		err.Op, err.Path = "acquire", paths[0]
 		return nil, err
 	}
-	if call.reenters(paths[0]) {
+	if call.isReentry(paths[0]) {
 		paths = nil // reentry does not queue
 	}
-	call.turn = order.join(paths, isShared)
-	call.turn.nested = len(o.within) > 0 || o.owner != 0
+	call.ticket = order.enqueue(paths, isShared)
+	call.ticket.isNested = len(o.outerGrants) > 0 || o.owner != 0
 	return call, nil
 }
 
-// nest pushes the call onto the outer grants' stack. The outer grants all come from the same request.
-func (call *lockCall) nest(c *Cluster, outer []*Grant) *Error {
-	if other := outer[0].session.cluster; other != c && (c.standalone || !c.sameClient(other)) {
+// nestWithin pushes the call onto the outer grants' call chain. The outer grants all come from the same request.
+func (call *lockCall) nestWithin(c *Cluster, outer []*Grant) *Error {
+	if other := outer[0].session.cluster; other != c && (c.isStandalone || !c.isSameClient(other)) {
 		return &Error{Err: ErrInvalid, Detail: "the outer grant belongs to another client"}
 	}
 	for _, g := range outer {
-		if err := g.loss(); err != nil {
-			return outerLost(g, err)
+		if err := g.lossError(); err != nil {
+			return newOuterLostError(g, err)
 		}
 	}
-	parent := outer[0].call
-	st := parent.stack
+	parent := outer[0].lockCall
+	st := parent.chain
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.calls = slices.DeleteFunc(st.calls, func(c *lockCall) bool { return c.returned && !slices.ContainsFunc(c.grants, (*Grant).inUse) })
-	if !slices.ContainsFunc(outer, (*Grant).inUse) {
+	st.calls = slices.DeleteFunc(st.calls, func(c *lockCall) bool { return c.hasReturned && !slices.ContainsFunc(c.grants, (*Grant).isInUse) })
+	if !slices.ContainsFunc(outer, (*Grant).isInUse) {
 		return &Error{Err: ErrInvalid, Detail: fmt.Sprintf("the outer grant of %s was released", outer[0].Path())}
 	}
 	if st.calls[len(st.calls)-1] != parent {
@@ -116,45 +116,45 @@ func (call *lockCall) nest(c *Cluster, outer []*Grant) *Error {
 				"acquire the locks in one request (Session.Locks), or make independent calls without Within", outer[0].Path())}
 	}
 	for _, earlier := range st.calls {
-		call.enclosing = append(call.enclosing, earlier.grants...)
+		call.enclosingGrants = append(call.enclosingGrants, earlier.grants...)
 	}
-	call.stack, st.calls = st, append(st.calls, call)
+	call.chain, st.calls = st, append(st.calls, call)
 	return nil
 }
 
-func outerLost(g *Grant, why error) *Error {
-	return &Error{Op: "acquire", Path: g.Path(), Err: ErrLost, Detail: "the outer grant is no longer held", Cause: why}
+func newOuterLostError(g *Grant, cause error) *Error {
+	return &Error{Op: "acquire", Path: g.Path(), Err: ErrLost, Detail: "the outer grant is no longer held", Cause: cause}
 }
 
 // run calls acquire, records the grants, and returns handles for the application.
 func (call *lockCall) run(ctx context.Context, acquire func(context.Context) ([]*Grant, error)) ([]*Grant, error) {
 	var grants []*Grant
-	lost, err := unlessLost(ctx, call.enclosing, func(ctx context.Context) (err error) {
+	lost, err := waitUnlessLost(ctx, call.enclosingGrants, func(ctx context.Context) (err error) {
 		grants, err = acquire(ctx)
 		return err
 	})
 	if lost != nil {
-		err = outerLost(lost, err)
+		err = newOuterLostError(lost, err)
 	}
-	call.turn.leave()
-	call.stack.mu.Lock()
-	defer call.stack.mu.Unlock()
-	call.returned, call.grants = true, slices.Clone(grants)
-	call.enclosing = nil
+	call.ticket.dequeue()
+	call.chain.mu.Lock()
+	defer call.chain.mu.Unlock()
+	call.hasReturned, call.grants = true, slices.Clone(grants)
+	call.enclosingGrants = nil
 	for i, g := range grants {
-		grants[i] = g.warnIfDropped()
+		grants[i] = g.withLeakWarning()
 	}
 	return grants, err
 }
 
-// reenters reports whether an enclosing grant already holds path, in which case the call never waits.
-func (call *lockCall) reenters(path string) bool {
-	return slices.ContainsFunc(call.enclosing, func(g *Grant) bool { return g.Path() == path && g.inUse() })
+// isReentry reports whether an enclosing grant already holds path, in which case the call never waits.
+func (call *lockCall) isReentry(path string) bool {
+	return slices.ContainsFunc(call.enclosingGrants, func(g *Grant) bool { return g.Path() == path && g.isInUse() })
 }
 
 // outerGrants returns the grants of the calls that enclose this one.
 func (call *lockCall) outerGrants() (grants []*Grant) {
-	st := call.stack
+	st := call.chain
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	for _, earlier := range st.calls[:max(slices.Index(st.calls, call), 0)] {
@@ -163,21 +163,21 @@ func (call *lockCall) outerGrants() (grants []*Grant) {
 	return grants
 }
 
-// outerIn returns an enclosing grant in a cluster, or nil.
-func (call *lockCall) outerIn(c *Cluster) *Grant {
-	for _, g := range call.enclosing {
-		if g.session.cluster == c && g.inUse() {
+// outerGrantIn returns an enclosing grant in a cluster, or nil.
+func (call *lockCall) outerGrantIn(c *Cluster) *Grant {
+	for _, g := range call.enclosingGrants {
+		if g.session.cluster == c && g.isInUse() {
 			return g
 		}
 	}
 	return nil
 }
 
-// inUse reports whether the application may still be working under the grant.
-func (g *Grant) inUse() bool {
+// isInUse reports whether the application may still be working under the grant.
+func (g *Grant) isInUse() bool {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return !g.detached
+	return !g.isDetached
 }
 
 // ownerCounts is a per-owner counter. Entries are deleted when they reach zero.
@@ -191,14 +191,14 @@ func (c ownerCounts) decrement(owner OwnerID) {
 }
 
 // chooseOwnerLocked sets the request's owner. Only nested requests may share an owner that is in use.
-func (a *acquire) chooseOwnerLocked(o *lockOptions) error {
+func (a *acquireRequest) chooseOwnerLocked(o *lockOptions) error {
 	s := a.session
-	for _, g := range a.caller.enclosing {
-		if g.session != s || g.detached {
+	for _, g := range a.lockCall.enclosingGrants {
+		if g.session != s || g.isDetached {
 			continue
 		}
 		a.msg.Owner = uint64(g.Owner())
-		if slices.ContainsFunc(a.parts, func(p part) bool { return p.lock.path == g.Path() }) {
+		if slices.ContainsFunc(a.locks, func(p requestedLock) bool { return p.lock.path == g.Path() }) {
 			return a.reenterLocked(g, o)
 		}
 	}
@@ -206,30 +206,30 @@ func (a *acquire) chooseOwnerLocked(o *lockOptions) error {
 		return nil
 	}
 	// Reuse the handle's owner if possible, because deadlock schemes favor older owners.
-	a.msg.Owner = uint64(a.parts[0].lock.owner)
-	switch inUse := s.grants.users[a.owner()] > 0; {
+	a.msg.Owner = uint64(a.locks[0].lock.owner)
+	switch inUse := s.grants.usesByOwner[a.owner()] > 0; {
 	case o.owner != 0 && inUse:
 		return &Error{Op: a.op, Path: a.path, Err: ErrInvalid, Detail: fmt.Sprintf(
 			"owner %d is already waiting for or holding a lock: to nest this call, pass Within with the outer grant", o.owner)}
-	case o.owner == 0 && (inUse || !a.ownerIdleLocked()):
+	case o.owner == 0 && (inUse || !a.isOwnerIdleLocked()):
 		a.msg.Owner = uint64(s.cluster.newOwner())
 	}
 	return nil
 }
 
 // reenterLocked makes the request reuse an enclosing grant for the same path, if the options allow it.
-func (a *acquire) reenterLocked(g *Grant, o *lockOptions) error {
-	if why := g.held.endCause; why != nil {
-		return outerLost(g, why)
+func (a *acquireRequest) reenterLocked(g *Grant, o *lockOptions) error {
+	if cause := g.record.endCause; cause != nil {
+		return newOuterLostError(g, cause)
 	}
-	info := g.held.info
+	info := g.record.info
 	covers := info.Mode.Covers(o.mode)
 	if info.Mode == ModePermit || o.mode == ModePermit {
-		covers = o.of == g.lock.options.of && o.permits <= info.Permits
+		covers = o.totalPermits == g.lock.options.totalPermits && o.permits <= info.Permits
 	}
 	var advice string
 	switch {
-	case len(a.parts) > 1:
+	case len(a.locks) > 1:
 		advice = "remove it from this request"
 	case !covers:
 		advice = "acquire it there with the mode or permits that both calls need"
@@ -237,7 +237,7 @@ func (a *acquire) reenterLocked(g *Grant, o *lockOptions) error {
 		advice = "pass Reentrant to share its grant"
 	default:
 		a.msg.Mode, a.msg.Permits = lockstepv1.Mode(info.Mode), info.Permits
-		a.reenters = g.held
+		a.reenteredGrant = g.record
 		return nil
 	}
 	return &Error{
@@ -245,34 +245,34 @@ func (a *acquire) reenterLocked(g *Grant, o *lockOptions) error {
 	}
 }
 
-// ownerIdleLocked reports whether the owner can be reused. It must have no requests in flight and no
+// isOwnerIdleLocked reports whether the owner can be reused. It must have no requests in flight and no
 // abandoned grant that this request would reenter.
-func (a *acquire) ownerIdleLocked() bool {
+func (a *acquireRequest) isOwnerIdleLocked() bool {
 	grants := &a.session.grants
-	return grants.inFlight[a.owner()] == 0 && !slices.ContainsFunc(a.parts, func(p part) bool {
-		h := grants.at(a.owner(), p.lock.path)
+	return grants.inFlightByOwner[a.owner()] == 0 && !slices.ContainsFunc(a.locks, func(p requestedLock) bool {
+		h := grants.get(a.owner(), p.lock.path)
 		return h != nil && len(h.handles) == 0
 	})
 }
 
 // awaitIdleOwnerLocked waits for the owner's background releases and withdrawals to finish.
-func (a *acquire) awaitIdleOwnerLocked(ctx context.Context) error {
+func (a *acquireRequest) awaitIdleOwnerLocked(ctx context.Context) error {
 	s, limited := a.session, ctx
-	if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 && !a.ownerIdleLocked() {
+	if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 && !a.isOwnerIdleLocked() {
 		var cancel context.CancelFunc
 		limited, cancel = s.cluster.withTimeout(ctx, timeout)
 		defer cancel()
 	}
 	for {
-		if err := s.closedLocked(a.op, a.path); err != nil || a.ownerIdleLocked() {
+		if err := s.checkOpenLocked(a.op, a.path); err != nil || a.isOwnerIdleLocked() {
 			return err
 		}
 		testprobe.Reached(testprobe.ClientAwaitedItsOwner)
-		if s.waitLocked(limited) {
+		if s.awaitChangeLocked(limited) {
 			continue
 		}
 		if ctx.Err() != nil {
-			return notSent(ctx, a.op, a.path, ErrTimeout)
+			return newNotSentError(ctx, a.op, a.path, ErrTimeout)
 		}
 		return &Error{Op: a.op, Path: a.path, Err: ErrUnavailable, Detail: "the owner's previous release or withdrawal is still unconfirmed"}
 	}

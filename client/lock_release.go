@@ -10,21 +10,20 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// release is a request to release one acquisition. It is retried until it completes or the session
+// releaseRequest is a request to release one acquisition. It is retried until it completes or the session
 // ends, even if the caller stops waiting.
-type release struct {
-	request
-	body  lockstepv1.ClientFrame_Release
-	msg   lockstepv1.Release
-	grant *Grant
-	// disposes is set when releasing a lock that was granted to an abandoned acquire.
-	disposes *acquire
+type releaseRequest struct {
+	sessionRequest
+	frameBody lockstepv1.ClientFrame_Release
+	msg       lockstepv1.Release
+	grant     *Grant
+	// abandonedAcquire is set when releasing a lock that was granted to an abandoned acquire.
+	abandonedAcquire *acquireRequest
 
 	// Guarded by Session.mu.
 
-	waiters []chan error
-	// reported is set once a caller has received the result.
-	reported bool
+	resultChs        []chan error
+	isResultReported bool
 }
 
 // Release releases the lock. The grant becomes invalid before the request is sent. Each grant should
@@ -45,40 +44,40 @@ func (g *Grant) beginRelease() chan error {
 	s, done := g.session, make(chan error, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := g.release
+	r := g.releaseRequest
 	switch {
-	case r == nil && s.cause != nil:
+	case r == nil && s.endCause != nil:
 		g.detachLocked()
-		done <- g.expiryAsLoss(sessionError("release", g.Path(), s.cause))
+		done <- g.mapExpiryToLost(newSessionEndedError("release", g.Path(), s.endCause))
 		return done
-	case r == nil && !g.held.releasableLocked():
+	case r == nil && !g.record.needsReleaseLocked():
 		g.detachLocked()
-		endCause := g.held.endCause
-		if g.held.revoked { // even after an earlier loss: the server ends the grant only after the acknowledgment
-			endCause = g.held.revokedError()
+		endCause := g.record.endCause
+		if g.record.revoked { // even after an earlier loss: the server ends the grant only after the acknowledgment
+			endCause = g.record.revokedError()
 		}
 		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: endCause}
 		return done
 	case r == nil:
 		r = g.releaseLocked(nil)
-	case r.reported:
+	case r.isResultReported:
 		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
 		return done
 	default:
 		r.restartTimeout()
 	}
-	if r.decided {
-		r.reported = true
+	if r.completed {
+		r.isResultReported = true
 		done <- r.err
 		return done
 	}
-	r.waiters = append(r.waiters, done)
+	r.resultChs = append(r.resultChs, done)
 	return done
 }
 
-// expiryAsLoss converts expiry of the default session to ErrLost, because callers do not manage that
+// mapExpiryToLost converts expiry of the default session to ErrLost, because callers do not manage that
 // session directly.
-func (g *Grant) expiryAsLoss(err error) error {
+func (g *Grant) mapExpiryToLost(err error) error {
 	if !g.session.isDefault || !errors.Is(err, ErrSessionExpired) {
 		return err
 	}
@@ -102,94 +101,94 @@ func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 			return err
 		default:
 		}
-		g.release.waiters = slices.DeleteFunc(g.release.waiters, func(w chan error) bool { return w == waiter })
+		g.releaseRequest.resultChs = slices.DeleteFunc(g.releaseRequest.resultChs, func(w chan error) bool { return w == waiter })
 		return &Error{
 			Op: "release", Path: g.Path(), Err: ErrOutcomeUnknown,
-			Detail: "the request continues in the background", Cause: cause(ctx),
+			Detail: "the request continues in the background", Cause: contextCause(ctx),
 		}
 	}
 }
 
-// releasableLocked reports whether the grant needs a release request. A revoked grant is released by
+// needsReleaseLocked reports whether the grant needs a release request. A revoked grant is released by
 // confirming the revocation instead.
-func (h *held) releasableLocked() bool {
-	return h.session.cause == nil && h.session.grants.has(h) && !h.revoked
+func (h *grantRecord) needsReleaseLocked() bool {
+	return h.session.endCause == nil && h.session.grants.has(h) && !h.revoked
 }
 
 // detachLocked records that the application is no longer using the acquisition.
 func (g *Grant) detachLocked() {
-	if g.detached {
+	if g.isDetached {
 		return
 	}
-	s, h := g.session, g.held
-	g.detached, g.lost = true, h.endCause
-	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other.detached })
-	s.grants.users.decrement(h.owner)
-	s.wakeLocked()
-	if len(h.handles) == 0 && h.margin != nil {
-		h.margin.Stop()
+	s, h := g.session, g.record
+	g.isDetached, g.lossErr = true, h.endCause
+	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other.isDetached })
+	s.grants.usesByOwner.decrement(h.owner)
+	s.signalChangeLocked()
+	if len(h.handles) == 0 && h.stopMarginTimer != nil {
+		h.stopMarginTimer.Stop()
 	}
 	h.confirmRevocationLocked()
 }
 
 // releaseLocked sends the release, first invalidating the grant if this is its last acquisition.
-// disposes is the abandoned acquire being cleaned up, or nil.
-func (g *Grant) releaseLocked(disposes *acquire) *release {
-	g.release = newRelease(g, disposes)
+// abandoned is the acquire being cleaned up, or nil.
+func (g *Grant) releaseLocked(abandoned *acquireRequest) *releaseRequest {
+	g.releaseRequest = newReleaseRequest(g, abandoned)
 	g.detachLocked()
-	if h := g.held; len(h.handles) == 0 {
-		h.endValidityLocked(errReleased)
+	if h := g.record; len(h.handles) == 0 {
+		h.markLostLocked(errReleased)
 	}
-	g.session.grants.inFlight[g.Owner()]++
-	g.release.issueLocked()
-	return g.release
+	g.session.grants.inFlightByOwner[g.Owner()]++
+	g.releaseRequest.submitLocked()
+	return g.releaseRequest
 }
 
-func newRelease(g *Grant, disposes *acquire) *release {
-	h := g.held
-	r := &release{grant: g, disposes: disposes}
+func newReleaseRequest(g *Grant, abandoned *acquireRequest) *releaseRequest {
+	h := g.record
+	r := &releaseRequest{grant: g, abandonedAcquire: abandoned}
 	r.init(h.session, "release", h.path, r)
 	r.handler = r
 	r.msg.Header = &r.header
 	r.msg.Owner = uint64(h.owner)
 	r.msg.Path = h.path
 	r.msg.Token = uint64(h.info.Token)
-	r.body.Release = &r.msg
-	r.frame.Body = &r.body
+	r.frameBody.Release = &r.msg
+	r.frame.Body = &r.frameBody
 	return r
 }
 
-// decidedLocked implements decider.
-func (r *release) decidedLocked(d decision) {
-	r.session.grants.inFlight.decrement(r.grant.Owner())
-	r.session.wakeLocked()
+// onOutcomeLocked implements outcomeHandler.
+func (r *releaseRequest) onOutcomeLocked(d requestOutcome) {
+	r.session.grants.inFlightByOwner.decrement(r.grant.Owner())
+	r.session.signalChangeLocked()
 	released := d.response.GetReleased()
 	if released != nil && released.GetRemainingHolds() == 0 || errors.Is(d.err, ReasonNotHeld) {
-		r.grant.held.loseLocked(errReleased)
+		r.grant.record.removeAsLostLocked(errReleased)
 	}
 	if d.err == nil && released == nil {
-		d.err = unexpected(r.op, r.path, d.response)
+		d.err = newUnexpectedError(r.op, r.path, d.response)
 	}
-	r.err, r.reported = cmp.Or(r.grant.expiryAsLoss(d.err), r.grant.lost), len(r.waiters) > 0
-	r.reportLocked(r.err)
-	if r.disposes != nil {
-		r.disposes.disposedLocked(d.err)
+	r.err, r.isResultReported = cmp.Or(r.grant.mapExpiryToLost(d.err), r.grant.lossErr), len(r.resultChs) > 0
+	r.reportResultLocked(r.err)
+	if r.abandonedAcquire != nil {
+		r.abandonedAcquire.onReleasedLocked(d.err)
 	}
 }
 
-func (r *release) reportLocked(err error) {
-	for _, w := range r.waiters {
+func (r *releaseRequest) reportResultLocked(err error) {
+	for _, w := range r.resultChs {
 		w <- err
 	}
-	r.waiters = nil
+	r.resultChs = nil
 }
 
-// overdue implements handler. It returns an error to waiting callers while the release continues in
+// onTimeout implements responseHandler. It returns an error to waiting callers while the release continues in
 // the background.
-func (r *release) overdue(*call) bool {
+func (r *releaseRequest) onTimeout(*rpcCall) bool {
 	testprobe.Reached(testprobe.ClientReleaseGoesOn)
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
-	r.reportLocked(r.pendingError())
+	r.reportResultLocked(r.newStillPendingError())
 	return false
 }

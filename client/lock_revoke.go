@@ -12,8 +12,8 @@ import (
 
 // yieldConfig holds the arguments to WithYield.
 type yieldConfig struct {
-	within time.Duration
-	do     func(context.Context, *Grant)
+	timeout  time.Duration
+	callback func(context.Context, *Grant)
 }
 
 // WithYield gives the holder time to finish its work when the lock is revoked. On revocation, the client calls
@@ -30,43 +30,43 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 	})
 }
 
-// revokingLocked handles a revocation notice.
-func (h *held) revokingLocked(number uint64) {
+// onRevokingLocked handles a revocation notice.
+func (h *grantRecord) onRevokingLocked(number uint64) {
 	s := h.session
-	if s.cause != nil {
+	if s.endCause != nil {
 		return
 	}
-	h.revocation = number
-	if h.converting {
+	h.revocationID = number
+	if h.isConverting {
 		testprobe.Reached(testprobe.ClientRevokedWhileItConverts)
 	}
-	var asked []*Grant
+	var yielding []*Grant
 	for _, g := range h.handles {
-		if h.endCause == nil && !s.ending && g.lock.options.yield.do != nil {
-			asked = append(asked, g)
+		if h.endCause == nil && !s.isEnding && g.lock.options.yield.callback != nil {
+			yielding = append(yielding, g)
 		}
 	}
-	if len(asked) == 0 {
-		h.revokeLocked()
+	if len(yielding) == 0 {
+		h.markRevokedLocked()
 		return
 	}
 	testprobe.Reached(testprobe.ClientYielded)
-	go h.yield(asked)
+	go h.runYieldCallbacks(yielding)
 }
 
-// yield runs the WithYield callbacks and then invalidates the grant.
-func (h *held) yield(asked []*Grant) {
+// runYieldCallbacks runs the WithYield callbacks and then invalidates the grant.
+func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
 	s := h.session
 	var all sync.WaitGroup
-	for _, g := range asked {
+	for _, g := range yielding {
 		y := g.lock.options.yield
 		all.Go(func() {
-			ctx, cancel := s.cluster.withTimeout(s.ctx, y.within)
+			ctx, cancel := s.cluster.withTimeout(s.ctx, y.timeout)
 			defer cancel()
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				y.do(ctx, g)
+				y.callback(ctx, g)
 			}()
 			select {
 			case <-done:
@@ -78,37 +78,37 @@ func (h *held) yield(asked []*Grant) {
 	all.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h.revokeLocked()
+	h.markRevokedLocked()
 }
 
-// revokeLocked invalidates a grant that is being revoked.
-func (h *held) revokeLocked() {
-	if !h.revoked && h.margin != nil { // a Do function outlasts the margin of an earlier loss
-		h.margin.Stop()
-		h.margin = nil
+// markRevokedLocked invalidates a grant that is being revoked.
+func (h *grantRecord) markRevokedLocked() {
+	if !h.revoked && h.stopMarginTimer != nil { // a Do function outlasts the margin of an earlier loss
+		h.stopMarginTimer.Stop()
+		h.stopMarginTimer = nil
 	}
 	h.revoked = true
-	h.endValidityLocked(h.revokedError())
+	h.markLostLocked(h.revokedError())
 	h.confirmRevocationLocked()
 }
 
-func (h *held) revokedError() error {
-	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
+func (h *grantRecord) revokedError() error {
+	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.revokerSuffix(), Reason: ReasonRevoked}
 }
 
 // confirmRevocationLocked notifies the server that it can release a revoked lock. It does nothing if
 // the application is still using the grant.
-func (h *held) confirmRevocationLocked() {
+func (h *grantRecord) confirmRevocationLocked() {
 	s := h.session
 	if !h.revoked || len(h.handles) > 0 {
 		return
 	}
-	if !s.grants.has(h) || s.cause != nil {
+	if !s.grants.has(h) || s.endCause != nil {
 		return // it has already ended
 	}
-	r := s.newRequest("confirm revocation", h.path, func(d decision) {
+	r := s.newRequest("confirm revocation", h.path, func(d requestOutcome) {
 		if d.err != nil { // otherwise an event reports the end of the grant
-			s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, func() {
+			s.cluster.clock().AfterFunc(s.cluster.cfg.BackoffMax, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				h.confirmRevocationLocked()
@@ -116,9 +116,9 @@ func (h *held) confirmRevocationLocked() {
 		}
 	})
 	r.frame.Body = &lockstepv1.ClientFrame_AckRevocation{
-		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: h.revocation},
+		AckRevocation: &lockstepv1.AckRevocation{Header: &r.header, RevocationNumber: h.revocationID},
 	}
-	r.issueLocked()
+	r.submitLocked()
 }
 
 // Revoker is the operator who revoked a grant.
@@ -150,5 +150,5 @@ func (r Revoker) String() string {
 func (g *Grant) Revoker() *Revoker {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.held.revoker
+	return g.record.revoker
 }

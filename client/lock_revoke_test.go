@@ -12,12 +12,12 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// seen counts revocation acknowledgments. It fails the test if one is sent while g is still valid.
-func (s *service) seen(t *testing.T, g *Grant) *int {
+// countRevocationAcks counts revocation acknowledgments. It fails the test if one is sent while g is still valid.
+func (s *fakeService) countRevocationAcks(t *testing.T, g *Grant) *int {
 	t.Helper()
 	n := new(int)
-	s.with(func() {
-		s.intercept = func(f *lockstepv1.ClientFrame) bool {
+	s.withMutex(func() {
+		s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
 			if f.GetAckRevocation() != nil {
 				*n++
 				assert.False(t, g.Held(), "validity ends first")
@@ -29,15 +29,15 @@ func (s *service) seen(t *testing.T, g *Grant) *int {
 }
 
 func TestRevokedGrantIsValidUntilReleased(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		holder := s.connect(t, "a").session(t)
-		g := acquired(t, holder.Lock("/a"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		holder := s.connect(t, "a").openSession(t)
+		g := mustAcquireLock(t, holder.Lock("/a"))
 		ctx := g.Context()
-		waiting := inBackground(t.Context(), s.connect(t, "bb").session(t).Lock("/a"))
-		responses := s.seen(t, g)
+		waiting := acquireInBackground(t.Context(), s.connect(t, "bb").openSession(t).Lock("/a"))
+		responses := s.countRevocationAcks(t, g)
 
-		s.revocation("/a", g.Token())
+		s.revokeGrant("/a", g.Token())
 		synctest.Wait()
 		require.NoError(t, (<-waiting).err)
 		require.ErrorIs(t, context.Cause(ctx), ReasonRevoked)
@@ -48,23 +48,23 @@ func TestRevokedGrantIsValidUntilReleased(t *testing.T) {
 	})
 }
 
-func TestRevocationIsFoundInTheState(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		g := acquired(t, s.connect(t, "a").session(t).Lock("/a"))
-		s.with(func() { s.mute = true })
-		responses := s.seen(t, g)
-		s.revocation("/a", g.Token())
-		pass(3 * time.Second)
+func TestStateFetchRevealsRevocation(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		g := mustAcquireLock(t, s.connect(t, "a").openSession(t).Lock("/a"))
+		s.withMutex(func() { s.dropEvents = true })
+		responses := s.countRevocationAcks(t, g)
+		s.revokeGrant("/a", g.Token())
+		sleep(3 * time.Second)
 		assert.False(t, g.Held())
-		pass(g.Session().Grace())
-		assert.Equal(t, 0, s.holders("/a"))
-		pass(10 * time.Second)
+		sleep(g.Session().Grace())
+		assert.Equal(t, 0, s.holderCount("/a"))
+		sleep(10 * time.Second)
 		assert.Equal(t, 1, *responses, "exactly one response")
 	})
 }
 
-func TestHolderYields(t *testing.T) {
+func TestYieldCallbackDelaysRevocation(t *testing.T) {
 	const margin = 4 * time.Second
 	for name, c := range map[string]struct {
 		takes    time.Duration
@@ -76,25 +76,25 @@ func TestHolderYields(t *testing.T) {
 		"longer than it may": {time.Hour, false, 7*time.Second + margin},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1")
-				session := s.connect(t, "a").session(t)
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1")
+				session := s.connect(t, "a").openSession(t)
 				yielded := make(chan struct{})
-				g := acquired(t, session.Lock("/a", WithYield(7*time.Second, func(ctx context.Context, g *Grant) {
+				g := mustAcquireLock(t, session.Lock("/a", WithYield(7*time.Second, func(ctx context.Context, g *Grant) {
 					defer close(yielded)
 					assert.True(t, g.Held(), "as ever")
 					select {
-					case <-mono.After(c.takes):
+					case <-testClock.After(c.takes):
 					case <-ctx.Done():
 					}
 					if c.releases {
 						assert.NoError(t, g.Release(t.Context()))
 					}
 				})))
-				s.revocation("/a", g.Token())
-				began := mono.Now()
-				waited := acquired(t, s.connect(t, "bb").session(t).Lock("/a"))
-				assert.InDelta(t, c.want.Seconds(), mono.Since(began).Seconds(), 0.1)
+				s.revokeGrant("/a", g.Token())
+				began := testClock.Now()
+				waited := mustAcquireLock(t, s.connect(t, "bb").openSession(t).Lock("/a"))
+				assert.InDelta(t, c.want.Seconds(), testClock.Since(began).Seconds(), 0.1)
 				assert.Greater(t, waited.Token(), g.Token())
 				assert.False(t, g.Held())
 				<-yielded // the end of the test would interrupt its release
@@ -104,42 +104,42 @@ func TestHolderYields(t *testing.T) {
 }
 
 func TestReacquireAfterRevocation(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		lock := s.connect(t, "a").session(t).Lock("/a", WithOwner(7))
-		g := acquired(t, lock)
-		s.with(func() {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		lock := s.connect(t, "a").openSession(t).Lock("/a", WithOwner(7))
+		g := mustAcquireLock(t, lock)
+		s.withMutex(func() {
 			// Delay the acknowledgment of the revocation.
-			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetAckRevocation() != nil }
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetAckRevocation() != nil }
 		})
-		s.revocation("/a", g.Token())
+		s.revokeGrant("/a", g.Token())
 		synctest.Wait()
 		require.False(t, g.Held())
 		require.ErrorIs(t, g.Release(t.Context()), ErrLost)
-		again := inBackground(t.Context(), lock)
-		pass(time.Second)
-		s.with(func() {
+		again := acquireInBackground(t.Context(), lock)
+		sleep(time.Second)
+		s.withMutex(func() {
 			assert.Empty(t, again)
-			s.intercept = nil
+			s.dropRequest = nil
 		})
 		s.net.CutConnections("a", "n1") // the client resends the dropped request
 		r := <-again
 		require.NoError(t, r.err)
 		assert.Greater(t, r.grant.Token(), g.Token())
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 func TestRevokedLockRejectsReentry(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		yielding, yielded := make(chan struct{}), make(chan struct{})
-		lock := s.connect(t, "a").session(t).Lock("/a", WithYield(5*time.Second, func(context.Context, *Grant) {
+		lock := s.connect(t, "a").openSession(t).Lock("/a", WithYield(5*time.Second, func(context.Context, *Grant) {
 			close(yielding)
 			<-yielded
 		}))
-		g := acquired(t, lock)
-		s.revocation("/a", g.Token())
+		g := mustAcquireLock(t, lock)
+		s.revokeGrant("/a", g.Token())
 		<-yielding
 		_, err := lock.Acquire(t.Context(), Within(g), Reentrant())
 		require.ErrorIs(t, err, ReasonRevoked)
@@ -151,11 +151,11 @@ func TestRevokedLockRejectsReentry(t *testing.T) {
 // The server holds a revoked grant until this release acknowledges the revocation, so the error must
 // not claim only that the grant has ended.
 func TestReleaseReportsRevocationAfterEarlierLoss(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		g := acquired(t, s.connect(t, "a").session(t).Lock("/a", WithHold(time.Second)))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		g := mustAcquireLock(t, s.connect(t, "a").openSession(t).Lock("/a", WithHold(time.Second)))
 		<-g.Context().Done() // the client's deadline is earlier than the server's
-		s.revocation("/a", g.Token())
+		s.revokeGrant("/a", g.Token())
 		synctest.Wait()
 		require.ErrorIs(t, g.Release(t.Context()), ReasonRevoked)
 	})

@@ -16,39 +16,39 @@ func TestWaitIncludesTheTimeBehindEarlierCalls(t *testing.T) {
 	for wait, want := range map[time.Duration]error{0: client.ErrHeld, 3 * time.Second: client.ErrTimeout} {
 		withTimedHolder(t, func(t *testing.T, h timedHolder) {
 			require.NoError(t, h.grant.Extend(t.Context(), time.Hour))
-			h.delay(50*time.Millisecond, 50*time.Millisecond)
-			for _, holder := range []client.Holder{h.client, session(t, h.client)} {
-				began := mono.Now()
+			h.setLatency(50*time.Millisecond, 50*time.Millisecond)
+			for _, holder := range []client.Holder{h.client, mustOpenSession(t, h.client)} {
+				began := testClock.Now()
 				var calls sync.WaitGroup
 				for range 100 {
-					calls.Go(func() { assert.ErrorIs(t, holder.Do(t.Context(), "/a", nothing, client.WithWait(wait)), want) })
+					calls.Go(func() { assert.ErrorIs(t, holder.Do(t.Context(), "/a", noopWork, client.WithWait(wait)), want) })
 				}
 				calls.Wait()
-				assert.Less(t, mono.Since(began), wait+2*time.Second)
+				assert.Less(t, testClock.Since(began), wait+2*time.Second)
 			}
 		})
 	}
 }
 
-func TestCallsBehindABacklog(t *testing.T) {
+func TestWaitLimitAndOrderHoldBehindBacklog(t *testing.T) {
 	const backlog = 50
 	withBacklog := func(name string, test func(*testing.T, *client.Client)) {
 		t.Run(name, func(t *testing.T) {
 			withTimedHolder(t, func(t *testing.T, h timedHolder) {
-				acquire(t, h.grant.Session(), "/b")
-				h.delay(50*time.Millisecond, 50*time.Millisecond)
+				mustAcquire(t, h.grant.Session(), "/b")
+				h.setLatency(50*time.Millisecond, 50*time.Millisecond)
 				for range backlog {
-					go func() { _ = h.client.Do(t.Context(), "/b", nothing) }()
+					go func() { _ = h.client.Do(t.Context(), "/b", noopWork) }()
 				}
-				mono.Sleep(time.Millisecond)
+				testClock.Sleep(time.Millisecond)
 				test(t, h.client)
 			})
 		})
 	}
 	withBacklog("a limited wait ends on time", func(t *testing.T, c *client.Client) {
-		began := mono.Now()
-		require.ErrorIs(t, c.Do(t.Context(), "/b", nothing, client.WithWait(time.Second)), client.ErrTimeout)
-		assert.Less(t, mono.Since(began), 2*time.Second)
+		began := testClock.Now()
+		require.ErrorIs(t, c.Do(t.Context(), "/b", noopWork, client.WithWait(time.Second)), client.ErrTimeout)
+		assert.Less(t, testClock.Since(began), 2*time.Second)
 	})
 	withBacklog("a lease keeps its place", func(t *testing.T, c *client.Client) {
 		queued, signal := context.WithCancel(t.Context())

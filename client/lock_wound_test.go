@@ -15,8 +15,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// acquiring acquires a lock in the background.
-func acquiring(t *testing.T, l *client.Lock) <-chan error {
+// startAcquire acquires a lock in the background.
+func startAcquire(t *testing.T, l *client.Lock) <-chan error {
 	t.Helper()
 	got := make(chan error, 1)
 	go func() {
@@ -28,25 +28,25 @@ func acquiring(t *testing.T, l *client.Lock) <-chan error {
 
 func TestOlderOwnerWoundsYoungerHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
-		a, b := session(t, one), session(t, two)
+		a, b := mustOpenSession(t, one), mustOpenSession(t, two)
 		require.NoError(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
 		x, err := a.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		const work = 2 * time.Second
 		y, err := b.Lock("/y", client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) {
 			assert.NoError(t, g.Context().Err(), "it is held while its holder brings its work to an end")
-			mono.Sleep(work)
+			testClock.Sleep(work)
 		})).Acquire(t.Context())
 		require.NoError(t, err)
-		waits := acquiring(t, b.Lock("/x", client.Within(y)))
-		mono.Sleep(time.Second)
+		waits := startAcquire(t, b.Lock("/x", client.Within(y)))
+		testClock.Sleep(time.Second)
 
-		asked := mono.Now()
-		require.NoError(t, <-acquiring(t, a.Lock("/y", client.Within(x))))
-		assert.GreaterOrEqual(t, mono.Since(asked), work)
+		asked := testClock.Now()
+		require.NoError(t, <-startAcquire(t, a.Lock("/y", client.Within(x))))
+		assert.GreaterOrEqual(t, testClock.Since(asked), work)
 		assert.ErrorIs(t, context.Cause(y.Context()), client.ReasonRevoked)
 		require.NoError(t, x.Release(t.Context()))
 		ended := <-waits
@@ -55,18 +55,18 @@ func TestOlderOwnerWoundsYoungerHolder(t *testing.T) {
 	})
 }
 
-func TestYoungerOwnerLosesItsPlace(t *testing.T) {
+func TestWoundWaitRejectsYoungerWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
-		s := session(t, one)
+		s := mustOpenSession(t, one)
 		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
 		x, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
-		elder := client.Within(acquire(t, s, "/y"))
-		younger := acquiring(t, s.Lock("/x"))
-		mono.Sleep(time.Second)
-		got := acquiring(t, s.Lock("/x", elder))
+		elder := client.Within(mustAcquire(t, s, "/y"))
+		younger := startAcquire(t, s.Lock("/x"))
+		testClock.Sleep(time.Second)
+		got := startAcquire(t, s.Lock("/x", elder))
 		require.ErrorIs(t, <-younger, client.ReasonDeadlock)
 		require.NoError(t, x.Release(t.Context()))
 		require.NoError(t, <-got)
@@ -78,14 +78,14 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 	const rounds = 5
 	t.Run("wait-die", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := soleSession(t, client.DeadlocksWaitDie)
+			s := sessionWithDeadlockScheme(t, client.DeadlocksWaitDie)
 			patient := s.Lock("/x")
 			rejections := 0
 			for range rounds {
 				newcomer, err := s.Lock("/x").Acquire(t.Context())
 				require.NoError(t, err)
-				got := acquiring(t, patient)
-				mono.Sleep(time.Second)
+				got := startAcquire(t, patient)
+				testClock.Sleep(time.Second)
 				require.NoError(t, newcomer.Release(t.Context()))
 				err = <-got
 				if err == nil {
@@ -99,16 +99,16 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 	})
 	t.Run("wound-wait", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := soleSession(t, client.DeadlocksWoundWait)
+			s := sessionWithDeadlockScheme(t, client.DeadlocksWoundWait)
 			patient := s.Lock("/x")
 			losses := 0
 			for i := range rounds {
-				newcomer := client.Within(acquire(t, s, fmt.Sprintf("/begun/%d", i)))
+				newcomer := client.Within(mustAcquire(t, s, fmt.Sprintf("/begun/%d", i)))
 				g, err := patient.Acquire(t.Context())
 				require.NoError(t, err)
 				x := s.Lock("/x", newcomer)
-				got := acquiring(t, x)
-				mono.Sleep(time.Second)
+				got := startAcquire(t, x)
+				testClock.Sleep(time.Second)
 				kept := g.Held()
 				if kept {
 					require.NoError(t, g.Release(t.Context()))
@@ -129,13 +129,13 @@ func TestWoundedOwnerIsNotStarved(t *testing.T) {
 	})
 }
 
-// soleSession opens a session on a new cluster with the given default deadlock scheme.
-func soleSession(t *testing.T, scheme client.Deadlocks) *client.Session {
+// sessionWithDeadlockScheme opens a session on a new cluster with the given default deadlock scheme.
+func sessionWithDeadlockScheme(t *testing.T, scheme client.Deadlocks) *client.Session {
 	t.Helper()
-	c := start(t, nodestest.Config{})
+	c := startCluster(t, nodestest.Config{})
 	one, _ := c.connect(t)
-	s := session(t, one)
+	s := mustOpenSession(t, one)
 	require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(scheme)))
-	mono.Sleep(10 * time.Second) // let the cluster settle
+	testClock.Sleep(10 * time.Second) // let the cluster settle
 	return s
 }

@@ -27,9 +27,9 @@ import (
 	"lockstep/transport/quictcp"
 )
 
-// processDials limits concurrent dials across all clients in the process, since their handshakes
+// processDialLimiter limits concurrent dials across all clients in the process, since their handshakes
 // compete for the same CPU.
-var processDials = dialLimiter{queues: map[string]*dialQueue{}}
+var processDialLimiter = dialLimiter{queuesByAddr: map[string]*dialQueue{}}
 
 // Open connects to a cluster over TCP or QUIC using mutual TLS. It fails if no node responds before
 // ctx is done or the request timeout (10s by default) expires.
@@ -66,7 +66,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 			opt(o)
 		}
 	}
-	found, err := o.find()
+	found, err := o.findSettings()
 	if err != nil {
 		return nil, err
 	}
@@ -74,15 +74,15 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := New(ctx, o.config(found), Deps{
+	c, err := New(ctx, o.buildConfig(found), Deps{
 		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger,
-		droppedLog: cmp.Or(o.logger, slog.Default()), Closed: release, dials: &processDials,
-		Endpoints: func() []string { return o.findAgain(found) },
+		leakLogger: cmp.Or(o.logger, slog.Default()), Closed: release, dialLimiter: &processDialLimiter,
+		Endpoints: func() []string { return o.reloadEndpoints(found) },
 		Clusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
 	if err != nil {
 		release()
-		return nil, located(err, found)
+		return nil, withConfigSource(err, found)
 	}
 	return c, nil
 }
@@ -98,16 +98,16 @@ func (o *openOptions) openNetwork(found *clientconfig.Found) (_ transport.Networ
 	if err != nil {
 		return nil, nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "failed to set up the network", Cause: err}
 	}
-	stop := credentials.follow(network)
+	stop := credentials.watchCertificates(network)
 	return network, func() {
 		stop()
 		_ = network.Close() // the client has closed all connections
 	}, nil
 }
 
-func (o *openOptions) config(found *clientconfig.Found) Config {
+func (o *openOptions) buildConfig(found *clientconfig.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
-	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
+	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, defaultAgent()), o.connections
 	cfg.Host = hostname()
 	cfg.TTL = o.ttl
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
@@ -125,8 +125,8 @@ func (o *openOptions) config(found *clientconfig.Found) Config {
 	return cfg
 }
 
-// self returns a readable name for this process, such as "app@web3[4711] worker".
-func self() string {
+// defaultAgent returns a readable name for this process, such as "app@web3[4711] worker".
+func defaultAgent() string {
 	name, host := "unknown", cmp.Or(hostname(), "unknown")
 	if u, err := user.Current(); err == nil {
 		name = u.Username
@@ -139,23 +139,23 @@ func self() string {
 // hostname returns the name of this machine as a valid Config.Host, or "" if it is unknown.
 func hostname() string {
 	name, _ := os.Hostname()
-	return strings.ToValidUTF8(name[:min(len(name), maxHost)], "")
+	return strings.ToValidUTF8(name[:min(len(name), maxHostBytes)], "")
 }
 
-// find returns endpoints and certificates from the options, the environment, the configuration files
+// findSettings returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *openOptions) find() (*clientconfig.Found, error) {
+func (o *openOptions) findSettings() (*clientconfig.Found, error) {
 	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
-		return nil, unusable(nil, "WithTLS and WithTLSFiles are mutually exclusive")
+		return nil, newConfigError(nil, "WithTLS and WithTLSFiles are mutually exclusive")
 	}
-	found, err := clientconfig.Find(o.request())
+	found, err := clientconfig.Find(o.configRequest())
 	if err != nil {
-		return nil, unusable(err, "")
+		return nil, newConfigError(err, "")
 	}
 	return found, nil
 }
 
-func (o *openOptions) request() clientconfig.Request {
+func (o *openOptions) configRequest() clientconfig.Request {
 	return clientconfig.Request{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
@@ -163,23 +163,23 @@ func (o *openOptions) request() clientconfig.Request {
 	}
 }
 
-// findAgain rereads the configuration and returns the cluster's current endpoints, or nil.
-func (o *openOptions) findAgain(before *clientconfig.Found) []string {
-	now, err := clientconfig.Find(o.request())
+// reloadEndpoints rereads the configuration and returns the cluster's current endpoints, or nil.
+func (o *openOptions) reloadEndpoints(before *clientconfig.Found) []string {
+	now, err := clientconfig.Find(o.configRequest())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
 	}
 	return now.Endpoints
 }
 
-// unusable returns an error for invalid options, environment variables or files.
-func unusable(cause error, format string, args ...any) error {
+// newConfigError returns an error for invalid options, environment variables or files.
+func newConfigError(cause error, format string, args ...any) error {
 	return &Error{Op: opOpen, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...), Cause: cause}
 }
 
-// located annotates a connection error with the source of the endpoints and certificates, unless they
+// withConfigSource annotates a connection error with the source of the endpoints and certificates, unless they
 // were passed as options.
-func located(err error, found *clientconfig.Found) error {
+func withConfigSource(err error, found *clientconfig.Found) error {
 	var failed *Error
 	from := found.Origins()
 	if !errors.As(err, &failed) || from == "" || errors.Is(err, ErrInvalid) && failed.Reason == "" {
@@ -200,7 +200,7 @@ func located(err error, found *clientconfig.Found) error {
 // otherClusters returns the configured clusters that share our CA and so may be in the same
 // federation. It returns nil if the configuration cannot be read.
 func (o *openOptions) otherClusters(found *clientconfig.Found) (others []ConfiguredCluster) {
-	all, err := clientconfig.LoadClusters(o.request())
+	all, err := clientconfig.LoadClusters(o.configRequest())
 	if err != nil {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (o *openOptions) otherClusters(found *clientconfig.Found) (others []Configu
 		own = &read
 	}
 	for _, c := range all.All {
-		if ca, _ := configfile.Read(c.CA); !shareCertificate(own.CA, ca) {
+		if ca, _ := configfile.Read(c.CA); !haveCommonCertificate(own.CA, ca) {
 			continue
 		}
 		other := ConfiguredCluster{Name: c.Name, Endpoints: c.Endpoints, OnlyEndpoints: c.OnlyEndpoints == "true"}
@@ -218,16 +218,16 @@ func (o *openOptions) otherClusters(found *clientconfig.Found) (others []Configu
 		settings.ServerName.Value = c.ServerName
 		settings.Transport.Value = cmp.Or(o.transport, c.Transport, found.Transport.Value)
 		if settings.ServerName != found.ServerName || settings.Transport != found.Transport {
-			other.network = func() (transport.Network, func(), error) { return o.openNetwork(&settings) }
+			other.openNetwork = func() (transport.Network, func(), error) { return o.openNetwork(&settings) }
 		}
 		others = append(others, other)
 	}
 	return others
 }
 
-// shareCertificate reports whether two PEM files have a block in common. A file contains two blocks
+// haveCommonCertificate reports whether two PEM files have a block in common. A file contains two blocks
 // during CA rotation.
-func shareCertificate(a, b []byte) bool {
+func haveCommonCertificate(a, b []byte) bool {
 	for x, restOfA := pem.Decode(a); x != nil; x, restOfA = pem.Decode(restOfA) {
 		for y, restOfB := pem.Decode(b); y != nil; y, restOfB = pem.Decode(restOfB) {
 			if bytes.Equal(x.Bytes, y.Bytes) {
@@ -238,20 +238,20 @@ func shareCertificate(a, b []byte) bool {
 	return false
 }
 
-// certificateInterval is how often a client looks for changed certificate files while it is connected.
-const certificateInterval = time.Minute
+// certReloadInterval is how often a client looks for changed certificate files while it is connected.
+const certReloadInterval = time.Minute
 
-// credentials holds the client's certificates. Files are reloaded for each new connection, so that a
+// clientCredentials holds the client's certificates. Files are reloaded for each new connection, so that a
 // long-running client picks up renewed certificates.
-type credentials struct {
-	keeper *certreload.Reloader
-	// fixed is set if the certificates came from WithTLS and cannot be reloaded.
-	fixed bool
+type clientCredentials struct {
+	reloader *certreload.Reloader
+	// isStatic is set if the certificates came from WithTLS and cannot be reloaded.
+	isStatic bool
 }
 
 // newCredentials loads the given certificates, or the configured files if given is nil. It returns
 // ErrInvalid on failure.
-func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks clocks.Clocks, logger *slog.Logger) (*credentials, error) {
+func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks clocks.Clocks, logger *slog.Logger) (*clientCredentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
@@ -260,7 +260,7 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 	if given == nil {
 		files = *found
 		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {
-			*name = absolute(*name)
+			*name = absolutePath(*name)
 		}
 		names, from = certs.Pair{File: files.Cert.Value, KeyFile: files.Key.Value, CAFile: files.CA.Value}, files.Cert.Value
 	}
@@ -273,31 +273,31 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 	}
 	first, err := read()
 	if err != nil {
-		return nil, unusable(err, "")
+		return nil, newConfigError(err, "")
 	}
 	keeper, err := certreload.New(first, certreload.Deps{
 		Read: read,
 		Load: func(f certreload.Files) (*certs.Credentials, error) {
-			return load(f, names, found.ServerName.Value, clocks.Wall)
+			return loadClientCertificate(f, names, found.ServerName.Value, clocks.Wall)
 		},
 		Clock:  clocks.Mono,
 		Logger: logger,
 	})
 	if err != nil {
-		return nil, unusable(err, "certificates from %s", from)
+		return nil, newConfigError(err, "certificates from %s", from)
 	}
-	return &credentials{keeper: keeper, fixed: given != nil}, nil
+	return &clientCredentials{reloader: keeper, isStatic: given != nil}, nil
 }
 
-// absolute resolves a file name so that it is unaffected by later changes to the working directory.
-func absolute(name string) string {
+// absolutePath resolves a file name so that it is unaffected by later changes to the working directory.
+func absolutePath(name string) string {
 	if full, err := filepath.Abs(name); err == nil && name != clientconfig.AsText {
 		return full
 	}
 	return name
 }
 
-func load(f certreload.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
+func loadClientCertificate(f certreload.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
 	if err != nil {
@@ -311,17 +311,17 @@ func load(f certreload.Files, names certs.Pair, serverName string, wall func() t
 }
 
 // current returns the credentials for a new connection.
-func (c *credentials) current() *certs.Credentials {
-	if !c.fixed {
-		c.keeper.Refresh()
+func (c *clientCredentials) current() *certs.Credentials {
+	if !c.isStatic {
+		c.reloader.Refresh()
 	}
-	return c.keeper.Current()
+	return c.reloader.Current()
 }
 
-// follow monitors the certificates until stop is called. It closes connections to nodes that are no
+// watchCertificates monitors the certificates until stop is called. It closes connections to nodes that are no
 // longer trusted and warns about upcoming expiry.
-func (c *credentials) follow(network certreload.Connections) (stop func()) {
+func (c *clientCredentials) watchCertificates(network certreload.Connections) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	go c.keeper.Follow(ctx, certificateInterval, network)
+	go c.reloader.Follow(ctx, certReloadInterval, network)
 	return cancel
 }

@@ -6,4 +6,4 @@ import "testing"
 
 // Concurrent handshakes must not starve each other of CPU. The race detector makes them too slow to
 // run this many on one core.
-func TestOpenManyAtOnce(t *testing.T) { openConcurrently(t, 500) }
+func TestOpenManyClientsConcurrently(t *testing.T) { openConcurrently(t, 500) }

@@ -28,14 +28,14 @@ import (
 	"lockstep/transport/quic"
 )
 
-// node starts a single-node cluster over QUIC on loopback and writes a data directory like `lockstepd dev`.
-func node(t *testing.T) (dataDir string) {
+// startDevNode starts a single-node cluster over QUIC on loopback and writes a data directory like `lockstepd dev`.
+func startDevNode(t *testing.T) (dataDir string) {
 	t.Helper()
-	dataDir, _ = nodeAndCA(t)
+	dataDir, _ = startDevNodeWithCA(t)
 	return dataDir
 }
 
-func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
+func startDevNodeWithCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	t.Helper()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -89,8 +89,8 @@ func nodeAndCA(t *testing.T) (dataDir string, ca *certs.CA) {
 	return dataDir, ca
 }
 
-// isolated keeps a test from finding the developer's own cluster.
-func isolated(t *testing.T) {
+// isolateClientConfig keeps a test from finding the developer's own cluster.
+func isolateClientConfig(t *testing.T) {
 	t.Helper()
 	for _, name := range []string{
 		clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey,
@@ -103,8 +103,8 @@ func isolated(t *testing.T) {
 }
 
 func TestOpenFindsItsCluster(t *testing.T) {
-	isolated(t)
-	dir := node(t)
+	isolateClientConfig(t)
+	dir := startDevNode(t)
 	read := func(name string) []byte {
 		b, err := os.ReadFile(filepath.Join(dir, "client", name))
 		require.NoError(t, err)
@@ -177,43 +177,43 @@ func TestOpenFindsItsCluster(t *testing.T) {
 }
 
 func TestOpenMissingConfig(t *testing.T) {
-	isolated(t)
-	dir := node(t)
+	isolateClientConfig(t)
+	dir := startDevNode(t)
 	for name, c := range map[string]struct {
 		opts      []client.Option
 		endpoints []string
 		prepare   func(t *testing.T)
-		says      string
+		wantErr   string
 	}{
-		"nothing is known": {says: "lockstepd dev"},
-		"no certificates":  {endpoints: []string{"localhost:1"}, says: "ca.pem"},
+		"nothing is known": {wantErr: "lockstepd dev"},
+		"no certificates":  {endpoints: []string{"localhost:1"}, wantErr: "ca.pem"},
 		"only a CA": {
-			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("ca.pem", "", "")}, says: "all three files",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("ca.pem", "", "")}, wantErr: "all three files",
 		},
 		"no such files": {
-			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("no-ca", "no-cert", "no-key")}, says: "no-ca",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("no-ca", "no-cert", "no-key")}, wantErr: "no-ca",
 		},
 		"no certificates at all": {
 			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLS([]byte("x"), []byte("y"), []byte("z"))},
-			says: "certificates from the given bytes",
+			wantErr: "certificates from the given bytes",
 		},
 		"certificates twice": {
-			endpoints: []string{"localhost:1"}, says: "WithTLS and WithTLSFiles",
+			endpoints: []string{"localhost:1"}, wantErr: "WithTLS and WithTLSFiles",
 			opts: []client.Option{client.WithTLSFiles("a", "b", "c"), client.WithTLS([]byte("x"), []byte("y"), []byte("z"))},
 		},
 		"no connections": {
-			endpoints: []string{"localhost:1"}, says: "invalid Connections 0", opts: []client.Option{client.WithConnections(0)},
+			endpoints: []string{"localhost:1"}, wantErr: "invalid Connections 0", opts: []client.Option{client.WithConnections(0)},
 			prepare: func(t *testing.T) { require.NoError(t, os.CopyFS("data", os.DirFS(dir))) },
 		},
 		"no such configuration file": {
-			opts: []client.Option{client.WithConfigFile("no-config")}, says: "no-config",
+			opts: []client.Option{client.WithConfigFile("no-config")}, wantErr: "no-config",
 		},
 		"a list without endpoints": {
 			prepare: func(t *testing.T) {
 				require.NoError(t, os.MkdirAll("data/client", 0o700))
 				require.NoError(t, os.WriteFile("data/client/endpoints", []byte("\n,\n"), 0o600))
 			},
-			says: "lists no endpoints",
+			wantErr: "lists no endpoints",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -223,7 +223,7 @@ func TestOpenMissingConfig(t *testing.T) {
 			}
 			_, err := client.Open(t.Context(), append(c.opts, client.WithEndpoints(c.endpoints...))...)
 			require.ErrorIs(t, err, client.ErrInvalid)
-			assert.ErrorContains(t, err, c.says)
+			assert.ErrorContains(t, err, c.wantErr)
 			var details *client.Error
 			require.ErrorAs(t, err, &details)
 			assert.Equal(t, "open", details.Op)
@@ -232,44 +232,44 @@ func TestOpenMissingConfig(t *testing.T) {
 }
 
 func TestOpenUnreachableCluster(t *testing.T) {
-	isolated(t)
-	dir := node(t)
+	isolateClientConfig(t)
+	dir := startDevNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	_, err := client.Open(ctx, client.WithEndpoints("127.0.0.1:9"), client.WithDataDir(dir))
 	require.ErrorIs(t, err, client.ErrUnavailable)
 }
 
-// writer is an io.Writer that calls a function for each log line.
-type writer func()
+// callbackWriter is an io.Writer that calls a function for each log line.
+type callbackWriter func()
 
-func (w writer) Write(line []byte) (int, error) {
+func (w callbackWriter) Write(line []byte) (int, error) {
 	w()
 	return len(line), nil
 }
 
 // Clients must find a cluster that was restored at new addresses without being restarted.
 func TestOpenReloadsConfig(t *testing.T) {
-	isolated(t)
-	dir := node(t)
+	isolateClientConfig(t)
+	dir := startDevNode(t)
 	file := filepath.Join(dir, "client", "endpoints")
 	right, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(file, []byte("127.0.0.1:9\n"), 0o600))
-	correct := writer(func() { assert.NoError(t, os.WriteFile(file, right, 0o600)) }) // runs when the client logs a dial failure
+	correct := callbackWriter(func() { assert.NoError(t, os.WriteFile(file, right, 0o600)) }) // runs when the client logs a dial failure
 	c, err := client.Open(t.Context(), client.WithDataDir(dir), client.WithLogger(slog.New(slog.NewTextHandler(correct, nil))))
 	require.NoError(t, err)
 	require.NoError(t, c.Close())
 }
 
-// This is a smaller version of TestOpenManyAtOnce that also runs under the race detector.
+// This is a smaller version of TestOpenManyClientsConcurrently that also runs under the race detector.
 func TestOpenConcurrently(t *testing.T) { openConcurrently(t, 32) }
 
 // openConcurrently opens the given number of clients concurrently.
 func openConcurrently(t *testing.T, clients int) {
 	t.Helper()
-	isolated(t)
-	dir := node(t)
+	isolateClientConfig(t)
+	dir := startDevNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // generous, for slow machines
 	defer cancel()
 	failed := make(chan error, clients)
@@ -301,9 +301,9 @@ func TestNodeCertificateIsRejected(t *testing.T) {
 	require.ErrorContains(t, err, "node n1")
 }
 
-func TestRenewedCertificates(t *testing.T) {
-	isolated(t)
-	dir, ca := nodeAndCA(t)
+func TestRenewedCertificatesAreReloaded(t *testing.T) {
+	isolateClientConfig(t)
+	dir, ca := startDevNodeWithCA(t)
 	c, err := client.Open(t.Context(), client.WithDataDir(dir))
 	require.NoError(t, err)
 	defer c.Close()
@@ -330,10 +330,10 @@ func TestRenewedCertificates(t *testing.T) {
 	replace(expired, "client.pem", "client-key.pem")
 	err = connect()
 	require.ErrorIs(t, err, certs.ErrExpired)
-	for _, said := range []string{
+	for _, want := range []string{
 		filepath.Join(dir, "client", "client.pem"), `"operator"`, `"test authority"`, now.Add(-time.Hour).UTC().Format(time.RFC3339),
 	} {
-		require.ErrorContains(t, err, said)
+		require.ErrorContains(t, err, want)
 	}
 	replace(certs.Validity{Now: now, For: time.Hour}, "client.pem", "client-key.pem")
 	require.NoError(t, connect())
@@ -343,11 +343,11 @@ func TestRenewedCertificates(t *testing.T) {
 }
 
 func TestOpenInBackgroundDoesNotBlock(t *testing.T) {
-	isolated(t)
+	isolateClientConfig(t)
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()
-	dir := node(t)
+	dir := startDevNode(t)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "client", "endpoints"), []byte(silent.LocalAddr().String()), 0o600))
 	c, err := client.Open(t.Context(), client.WithDataDir(dir), client.WithBackgroundConnect())
 	require.NoError(t, err)
@@ -355,8 +355,8 @@ func TestOpenInBackgroundDoesNotBlock(t *testing.T) {
 }
 
 func TestOpenUsesConfiguredClusters(t *testing.T) {
-	isolated(t)
-	dir := filepath.Join(node(t), "client")
+	isolateClientConfig(t)
+	dir := filepath.Join(startDevNode(t), "client")
 	endpoint, err := os.ReadFile(filepath.Join(dir, "endpoints"))
 	require.NoError(t, err)
 	// The address and transport are only available from the cluster's configuration entry.
@@ -377,6 +377,6 @@ func TestOpenUsesConfiguredClusters(t *testing.T) {
 	}
 	other, err := dial("ca.pem")
 	require.NoError(t, err)
-	require.NoError(t, errOf(other.ListLocks(t.Context(), "/a").Collect()))
-	require.ErrorContains(t, errOf(dial("client.pem")), "Endpoints is empty", "it has another CA")
+	require.NoError(t, errorOnly(other.ListLocks(t.Context(), "/a").Collect()))
+	require.ErrorContains(t, errorOnly(dial("client.pem")), "Endpoints is empty", "it has another CA")
 }

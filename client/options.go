@@ -15,12 +15,12 @@ type SessionOption func(*sessionOptions)
 type sessionOptions struct {
 	ttl, grace time.Duration
 	// graceSet is set by WithGrace. Otherwise the grace period is derived from the TTL.
-	graceSet  bool
-	label     string
-	host      string
-	kind      string
-	outers    []EnclosingOwner
-	isDefault bool
+	graceSet    bool
+	label       string
+	host        string
+	clientKind  string
+	outerOwners []EnclosingOwner
+	isDefault   bool
 }
 
 // WithTTL sets how long the cluster keeps the session's locks after its last heartbeat. The TTL must
@@ -46,7 +46,9 @@ func WithHost(host string) SessionOption { return func(o *sessionOptions) { o.ho
 
 // WithClientKind sets SessionInfo.ClientKind, a tag of up to 32 bytes that lets cooperating clients recognize
 // each other's sessions. The tag is not authenticated, so check SessionInfo.Principal as well.
-func WithClientKind(kind string) SessionOption { return func(o *sessionOptions) { o.kind = kind } }
+func WithClientKind(kind string) SessionOption {
+	return func(o *sessionOptions) { o.clientKind = kind }
+}
 
 // EnclosingOwner identifies an owner in another session that holds its locks until this process finishes.
 type EnclosingOwner struct {
@@ -58,7 +60,7 @@ type EnclosingOwner struct {
 // outermost to innermost. The deadlock detector treats them as blocked whenever this session is
 // waiting, provided they belong to the same principal. Only the last [MaxOuters] are used.
 func WithOuters(outers ...EnclosingOwner) SessionOption {
-	return func(o *sessionOptions) { o.outers = outers[max(0, len(outers)-MaxOuters):] }
+	return func(o *sessionOptions) { o.outerOwners = outers[max(0, len(outers)-MaxOuters):] }
 }
 
 // LockOption configures a lock or an individual request. [Lock.Acquire] accepts only the per-request options
@@ -68,37 +70,36 @@ type LockOption func(*lockOptions)
 type lockOptions struct {
 	mode Mode
 	// modeSet and permitsSet record whether WithMode and WithPermits were used.
-	modeSet, permitsSet bool
-	hold, delay         time.Duration
-	owner               OwnerID
-	permits, of         uint32
-	persistent          bool
-	yield               yieldConfig
-	wait                time.Duration // noLimit or non-negative
-	priority            uint32
-	link                string
-	within              []*Grant
-	reentrant           bool
-	// scoped is set by Do.
-	scoped bool
+	modeSet, permitsSet   bool
+	holdLimit, lockDelay  time.Duration
+	owner                 OwnerID
+	permits, totalPermits uint32
+	persistent            bool
+	yield                 yieldConfig
+	waitLimit             time.Duration // noWaitLimit or non-negative
+	priority              uint32
+	linkURL               string
+	outerGrants           []*Grant
+	reentrant             bool
+	releasedByDo          bool
 	// failIfMoving disables retries after ReasonMoving.
 	failIfMoving bool
-	// request is set while per-request options are being applied.
-	request bool
+	// isPerRequest is set while per-request options are being applied.
+	isPerRequest bool
 	// err describes an invalid option, if any.
 	err error
 }
 
-// noLimit makes a request wait until its context is done.
-const noLimit time.Duration = -1
+// noWaitLimit makes a request wait until its context is done.
+const noWaitLimit time.Duration = -1
 
-func lockOptionsOf(opts []LockOption) lockOptions {
-	o := lockOptions{mode: ModeExclusive, wait: noLimit}
-	return o.with(opts)
+func newLockOptions(opts []LockOption) lockOptions {
+	o := lockOptions{mode: ModeExclusive, waitLimit: noWaitLimit}
+	return o.withOptions(opts)
 }
 
-// with returns a copy of o with opts applied. It does not allocate if opts is empty.
-func (o lockOptions) with(opts []LockOption) lockOptions {
+// withOptions returns a copy of o with opts applied. It does not allocate if opts is empty.
+func (o lockOptions) withOptions(opts []LockOption) lockOptions {
 	if len(opts) == 0 {
 		return o
 	}
@@ -109,22 +110,21 @@ func (o lockOptions) with(opts []LockOption) lockOptions {
 	return changed
 }
 
-// forRequest returns a copy of o with per-request options applied.
-func (o lockOptions) forRequest(opts []LockOption) lockOptions {
-	o.request = true
-	return o.with(opts)
+// withRequestOptions returns a copy of o with per-request options applied.
+func (o lockOptions) withRequestOptions(opts []LockOption) lockOptions {
+	o.isPerRequest = true
+	return o.withOptions(opts)
 }
 
-// waiting returns a copy of o with a different wait limit.
-func (o lockOptions) waiting(wait time.Duration) lockOptions {
-	o.wait = wait
+func (o lockOptions) withWaitLimit(wait time.Duration) lockOptions {
+	o.waitLimit = wait
 	return o
 }
 
 // lockOnlyOption returns an option that cannot be set per request.
 func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
 	return func(o *lockOptions) {
-		if o.request {
+		if o.isPerRequest {
 			o.err = errors.New(name + " cannot be set per request: pass it to Session.Lock or Client.Acquire")
 			return
 		}
@@ -147,7 +147,7 @@ func WithPermits(n, total uint32) LockOption {
 	return lockOnlyOption("WithPermits", func(o *lockOptions) {
 		o.mode = ModePermit
 		o.permits = n
-		o.of = total
+		o.totalPermits = total
 		o.permitsSet = true
 		o.rejectModeWithPermits()
 	})
@@ -155,18 +155,18 @@ func WithPermits(n, total uint32) LockOption {
 
 func (o *lockOptions) rejectModeWithPermits() {
 	if o.modeSet && o.permitsSet {
-		o.err = errors.New(modeWithPermits)
+		o.err = errors.New(modeWithPermitsDetail)
 	}
 }
 
-const modeWithPermits = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
+const modeWithPermitsDetail = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long the lock can be held. The server releases it after d. To leave time for
 // work to stop, the client treats the grant as lost earlier, by d/6 or the grace period, whichever is
 // shorter. Use [Grant.Extend] to extend the hold. Reentering the grant does not extend it.
 func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
-		o.hold = d
+		o.holdLimit = d
 		if d <= 0 {
 			o.err = fmt.Errorf("the hold must be positive, got %v: omit WithHold to hold the lock indefinitely", d)
 		}
@@ -177,7 +177,7 @@ func WithHold(d time.Duration) LockOption {
 // time to finish. The delay applies when the session or hold expires and when an operator breaks the
 // lock. It also extends the stop margin of a grant from Acquire that is lost or closed.
 func WithLockDelay(d time.Duration) LockOption {
-	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.delay = d })
+	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.lockDelay = d })
 }
 
 // WithPersistence keeps the lock held after its session ends. The lock then has no owner, and remains held until
@@ -214,7 +214,7 @@ func WithPriority(n uint32) LockOption { return func(o *lockOptions) { o.priorit
 // Reentering a grant does not change its link.
 func WithLink(url string) LockOption {
 	return func(o *lockOptions) {
-		o.link = url
+		o.linkURL = url
 		o.err = cmp.Or(o.err, checkString("the link", url))
 	}
 }
@@ -224,7 +224,7 @@ func WithLink(url string) LockOption {
 // [ErrHeld] instead of waiting. By default, a request waits until its context is done.
 func WithWait(d time.Duration) LockOption {
 	return func(o *lockOptions) {
-		o.wait = d
+		o.waitLimit = d
 		if d < 0 {
 			o.err = fmt.Errorf("the wait must not be negative, got %v: omit WithWait to wait indefinitely", d)
 		}
@@ -235,10 +235,10 @@ func WithWait(d time.Duration) LockOption {
 type ReadOption func(*readOptions)
 
 type readOptions struct {
-	stale    *time.Duration
-	page     uint32
-	noLeases bool
-	timeout  time.Duration
+	maxStaleness  *time.Duration
+	pageSize      uint32
+	withoutLeases bool
+	pageTimeout   time.Duration
 	// err describes an invalid option, if any.
 	err error
 }
@@ -251,7 +251,7 @@ const AnyAge time.Duration = -1
 // the other nodes. Reads are linearizable by default.
 func ReadStale(bound time.Duration) ReadOption {
 	return func(o *readOptions) {
-		o.stale = &bound
+		o.maxStaleness = &bound
 		if bound < 0 && bound != AnyAge {
 			o.err = fmt.Errorf("the age must not be negative, got %v: use AnyAge for no limit", bound)
 		}
@@ -261,7 +261,7 @@ func ReadStale(bound time.Duration) ReadOption {
 // ReadPageSize sets the number of items fetched per page, from 1 to [MaxPageSize]. Each page is a separate read.
 func ReadPageSize(n int) ReadOption {
 	return func(o *readOptions) {
-		o.page = uint32(n)
+		o.pageSize = uint32(n)
 		if n < 1 || n > MaxPageSize {
 			o.err = fmt.Errorf("invalid page size %d: must be between 1 and %d", n, MaxPageSize)
 		}
@@ -270,24 +270,24 @@ func ReadPageSize(n int) ReadOption {
 
 // ReadPageTimeout sets a timeout for each page, so that a long listing does not need an overall
 // deadline. By default, or if d is not positive, there is no per-page timeout.
-func ReadPageTimeout(d time.Duration) ReadOption { return func(o *readOptions) { o.timeout = d } }
+func ReadPageTimeout(d time.Duration) ReadOption { return func(o *readOptions) { o.pageTimeout = d } }
 
 // ReadWithoutLeases excludes leases from ListSessions.
-func ReadWithoutLeases() ReadOption { return func(o *readOptions) { o.noLeases = true } }
+func ReadWithoutLeases() ReadOption { return func(o *readOptions) { o.withoutLeases = true } }
 
 // WatchOption configures a watch.
 type WatchOption func(*watchOptions)
 
 type watchOptions struct {
-	exact   bool
-	after   *Position
-	listing bool
-	confirm time.Duration
-	// The router sets the following fields. expects and changed are copied to the watch fields with the
-	// same names. If failure is not nil, the watch immediately fails with that error.
-	expects func(*routes.Table) bool
-	changed chan struct{}
-	failure error
+	isExactPath     bool
+	startAfter      *Position
+	withListing     bool
+	confirmInterval time.Duration
+	// The router sets the following fields. matchesRoutes and changedCh are copied to the watch fields
+	// with the same names. If startErr is not nil, the watch immediately fails with that error.
+	matchesRoutes func(*routes.Table) bool
+	changedCh     chan struct{}
+	startErr      error
 	// err describes an invalid option, if any.
 	err error
 }
@@ -298,7 +298,7 @@ type watchOptions struct {
 // [EventUnconfirmed] for each interval without a successful check. Each check costs one request.
 func WatchConfirm(interval time.Duration) WatchOption {
 	return func(o *watchOptions) {
-		o.confirm = interval
+		o.confirmInterval = interval
 		if interval <= 0 {
 			o.err = fmt.Errorf("the WatchConfirm interval must be positive, got %v", interval)
 		}
@@ -306,13 +306,13 @@ func WatchConfirm(interval time.Duration) WatchOption {
 }
 
 // WatchExact restricts the watch to the path itself, without the locks below it.
-func WatchExact() WatchOption { return func(o *watchOptions) { o.exact = true } }
+func WatchExact() WatchOption { return func(o *watchOptions) { o.isExactPath = true } }
 
 // WatchAfter starts the watch with the events after p. By default a watch starts with the next event.
 // If the cluster has been restored since p, the watch starts with a [*CompactedError].
-func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.after = &p } }
+func WatchAfter(p Position) WatchOption { return func(o *watchOptions) { o.startAfter = &p } }
 
 // WatchListing starts the watch with an [EventListing], which holds a snapshot of the current locks.
 // All later events follow. The snapshot comes from the connected node, which may lag behind the
 // leader. If [WatchAfter] is also used, the snapshot is at least as recent as the given position.
-func WatchListing() WatchOption { return func(o *watchOptions) { o.listing = true } }
+func WatchListing() WatchOption { return func(o *watchOptions) { o.withListing = true } }

@@ -13,12 +13,12 @@ import (
 
 // Invalid options are rejected, not adjusted or ignored, regardless of their order.
 func TestInapplicableOptionsAreRejected(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "a")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/held"))
-		s.intercept = func(f *lockstepv1.ClientFrame) bool {
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/held"))
+		s.dropRequest = func(f *lockstepv1.ClientFrame) bool {
 			t.Errorf("the service was asked: %v", f)
 			return false
 		}
@@ -55,15 +55,15 @@ func TestInapplicableOptionsAreRejected(t *testing.T) {
 				assert.NotEmpty(t, e.Detail, name)
 			}
 		}
-		s.intercept = nil
+		s.dropRequest = nil
 	})
 }
 
 func TestWithOwnerRequiresSameClient(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "a")
-		session := c.session(t)
+		session := c.openSession(t)
 		first := session.Lock("/a")
 		for _, owner := range []OwnerID{1, firstAutomaticOwner - 1, first.Owner(), c.NewOwner()} {
 			g, err := session.Lock("/a", WithOwner(owner), WithWait(time.Second)).Acquire(t.Context())

@@ -16,42 +16,41 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// mono is the virtual time of the test.
-var mono = clockwork.NewRealClock()
+// testClock is the virtual time of the test.
+var testClock = clockwork.NewRealClock()
 
-// bentClocks simulates system suspend and wall clock jumps. The monotonic clock follows the test's virtual time.
-type bentClocks struct{ suspended, wallSet atomic.Int64 }
+// skewedClocks simulates system suspend and wall clock jumps. The monotonic clock follows the test's virtual time.
+type skewedClocks struct{ suspendedNanos, wallOffsetNanos atomic.Int64 }
 
-func (b *bentClocks) clocks() clocks.Clocks {
-	start := mono.Now()
+func (b *skewedClocks) clocks() clocks.Clocks {
+	start := testClock.Now()
 	return clocks.Clocks{
-		Mono: mono,
-		Boot: func() time.Duration { return mono.Since(start) + time.Duration(b.suspended.Load()) },
+		Mono: testClock,
+		Boot: func() time.Duration { return testClock.Since(start) + time.Duration(b.suspendedNanos.Load()) },
 		Wall: func() time.Time {
-			return mono.Now().Add(time.Duration(b.suspended.Load() + b.wallSet.Load())).Round(0)
+			return testClock.Now().Add(time.Duration(b.suspendedNanos.Load() + b.wallOffsetNanos.Load())).Round(0)
 		},
 	}
 }
 
-func realClocks() clocks.Clocks { return new(bentClocks).clocks() }
+func unskewedClocks() clocks.Clocks { return new(skewedClocks).clocks() }
 
-// process is a simulated client process.
-type process struct {
+// clientProcess is a simulated client process.
+type clientProcess struct {
 	*Client
-	bent *bentClocks
+	skew *skewedClocks
 	host string
 }
 
-// run runs a test in virtual time.
-func run(t *testing.T, test func(t *testing.T)) {
+func runInVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, test)
 }
 
 // connect starts a client process on the given host.
-func (s *service) connect(t *testing.T, host string, change ...func(*Config)) *process {
+func (s *fakeService) connect(t *testing.T, host string, change ...func(*Config)) *clientProcess {
 	t.Helper()
-	p := &process{bent: new(bentClocks), host: host}
+	p := &clientProcess{skew: new(skewedClocks), host: host}
 	cfg := DefaultConfig()
 	for _, n := range s.nodes {
 		cfg.Endpoints = append(cfg.Endpoints, n.GetAddress())
@@ -60,50 +59,50 @@ func (s *service) connect(t *testing.T, host string, change ...func(*Config)) *p
 		f(&cfg)
 	}
 	c, err := New(t.Context(), cfg, Deps{
-		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: p.bent.clocks(),
+		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: p.skew.clocks(),
 		Rand: rand.New(rand.NewPCG(1, uint64(len(host)))), Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		c.Close()
-		pass(2 * time.Second) // until all nodes have noticed
+		sleep(2 * time.Second) // until all nodes have noticed
 	})
 	p.Client = c
 	return p
 }
 
-func (p *process) session(t *testing.T, opts ...SessionOption) *Session {
+func (p *clientProcess) openSession(t *testing.T, opts ...SessionOption) *Session {
 	t.Helper()
 	s, err := p.NewSession(t.Context(), opts...)
 	require.NoError(t, err)
 	return s
 }
 
-func acquired(t *testing.T, l *Lock, opts ...LockOption) *Grant {
+func mustAcquireLock(t *testing.T, l *Lock, opts ...LockOption) *Grant {
 	t.Helper()
 	g, err := l.Acquire(t.Context(), opts...)
 	require.NoError(t, err)
 	return g
 }
 
-// inBackground starts an acquire and returns when it is blocked.
-func inBackground(ctx context.Context, l *Lock, opts ...LockOption) <-chan outcome {
-	done := make(chan outcome, 1)
+// acquireInBackground starts an acquire and returns when it is blocked.
+func acquireInBackground(ctx context.Context, l *Lock, opts ...LockOption) <-chan acquireResult {
+	done := make(chan acquireResult, 1)
 	go func() {
 		g, err := l.Acquire(ctx, opts...)
-		done <- outcome{g, err}
+		done <- acquireResult{g, err}
 	}()
 	synctest.Wait()
 	return done
 }
 
-type outcome struct {
+type acquireResult struct {
 	grant *Grant
 	err   error
 }
 
-// pass advances virtual time.
-func pass(d time.Duration) {
-	<-mono.After(d)
+// sleep advances virtual time.
+func sleep(d time.Duration) {
+	<-testClock.After(d)
 	synctest.Wait()
 }

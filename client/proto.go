@@ -8,15 +8,15 @@ import (
 	"lockstep/internal/logpos"
 )
 
-func position(p *lockstepv1.Position) Position {
+func positionFromProto(p *lockstepv1.Position) Position {
 	return Position(logpos.At(p.GetIndex(), p.GetOrdinal()))
 }
 
-func wirePosition(p Position) *lockstepv1.Position {
+func positionToProto(p Position) *lockstepv1.Position {
 	return &lockstepv1.Position{Index: logpos.Position(p).Index(), Ordinal: logpos.Position(p).Ordinal()}
 }
 
-func later(a, b Position) Position {
+func maxPosition(a, b Position) Position {
 	if a.Compare(b) < 0 {
 		return b
 	}
@@ -51,15 +51,15 @@ func timeOfDay(ns int64) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// origin identifies the cluster and epoch that a response came from. Its methods tag responses with
+// logOrigin identifies the cluster and epoch that a response came from. Its methods tag responses with
 // them, because positions, log times and session IDs are only meaningful within one log.
-type origin logpos.Log
+type logOrigin logpos.Log
 
-func (c *Cluster) origin() origin { return c.originIn(c.Epoch()) }
+func (c *Cluster) origin() logOrigin { return c.originInEpoch(c.Epoch()) }
 
-func (c *Cluster) originIn(epoch uint64) origin {
-	var o origin
-	if c.federated.Load() {
+func (c *Cluster) originInEpoch(epoch uint64) logOrigin {
+	var o logOrigin
+	if c.isFederated.Load() {
 		o.Cluster = c.Name()
 	}
 	if epoch > 1 {
@@ -68,67 +68,67 @@ func (c *Cluster) originIn(epoch uint64) origin {
 	return o
 }
 
-func (o origin) position(p *Position) {
+func (o logOrigin) tagPosition(p *Position) {
 	if *p != (Position{}) {
 		*p = Position(logpos.Position(*p).In(logpos.Log(o)))
 	}
 }
 
-func (o origin) grant(g *GrantInfo) { o.position(&g.GrantedPosition) }
+func (o logOrigin) tagGrant(g *GrantInfo) { o.tagPosition(&g.GrantedPosition) }
 
-func (o origin) rejection(err error) {
-	if e, is := errors.AsType[*Error](err); is && e.Holder != nil {
-		o.grant(e.Holder)
+func (o logOrigin) tagRejection(err error) {
+	if e, ok := errors.AsType[*Error](err); ok && e.Holder != nil {
+		o.tagGrant(e.Holder)
 	}
 }
 
-func (o origin) lock(l *LockInfo) {
+func (o logOrigin) tagLock(l *LockInfo) {
 	l.Cluster = o.Cluster
-	forEach(l.Holders, o.grant)
+	forEach(l.Holders, o.tagGrant)
 }
 
-func (o origin) waiter(w *WaiterInfo) {
+func (o logOrigin) tagWaiter(w *WaiterInfo) {
 	w.Cluster = o.Cluster
-	o.position(&w.QueuedPosition)
+	o.tagPosition(&w.QueuedPosition)
 }
 
-func (o origin) session(s *SessionInfo) {
+func (o logOrigin) tagSession(s *SessionInfo) {
 	s.Cluster = o.Cluster
-	o.position(&s.OpenedPosition)
+	o.tagPosition(&s.OpenedPosition)
 }
 
-func (o origin) read(r *ReadInfo) {
+func (o logOrigin) tagRead(r *ReadInfo) {
 	r.Cluster = o.Cluster
-	o.position(&r.Position)
+	o.tagPosition(&r.Position)
 }
 
-func (o origin) event(e *Event) {
+func (o logOrigin) tagEvent(e *Event) {
 	e.Cluster = o.Cluster
-	o.position(&e.Position)
-	forEach(e.Locks, o.lock)
+	o.tagPosition(&e.Position)
+	forEach(e.Locks, o.tagLock)
 }
 
-func (o origin) readInfo(m *lockstepv1.ReadInfo) ReadInfo {
+func (o logOrigin) toReadInfo(m *lockstepv1.ReadInfo) ReadInfo {
 	r := readInfo(m)
-	o.read(&r)
+	o.tagRead(&r)
 	return r
 }
 
-func (o origin) lockInfo(m *lockstepv1.Lock) LockInfo {
+func (o logOrigin) toLockInfo(m *lockstepv1.Lock) LockInfo {
 	l := lockInfo(m)
-	o.lock(&l)
+	o.tagLock(&l)
 	return l
 }
 
-func (o origin) waiterInfo(m *lockstepv1.Waiter) WaiterInfo {
+func (o logOrigin) toWaiterInfo(m *lockstepv1.Waiter) WaiterInfo {
 	w := waiterInfo(m)
-	o.waiter(&w)
+	o.tagWaiter(&w)
 	return w
 }
 
-func (o origin) sessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
+func (o logOrigin) toSessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
 	s := sessionInfo(m)
-	o.session(&s)
+	o.tagSession(&s)
 	return s
 }
 

@@ -11,36 +11,36 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// ask submits q, waits for the response, and extracts its body with get.
-func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+// invoke submits q, waits for the response, and extracts its body with get.
+func invoke[A any](ctx context.Context, l *clusterLink, q *unaryCall, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return nil, notSent(ctx, q.op, q.path, ErrUnavailable)
+		return nil, newNotSentError(ctx, q.op, q.path, ErrUnavailable)
 	}
-	q.propagate(ctx)
-	l.submit(&q.call)
-	var r result
+	q.setTraceContext(ctx)
+	l.submit(&q.rpcCall)
+	var r callResult
 	select {
-	case r = <-q.done:
+	case r = <-q.resultCh:
 	case <-ctx.Done():
-		r.err = q.unanswered(cause(ctx))
-		l.discard(&q.call)
+		r.err = q.noResponseError(contextCause(ctx))
+		l.discardCall(&q.rpcCall)
 	}
 	response, err := decodeResult(q, r, get)
 	if r.frame.GetRejection() != nil {
-		l.cluster.origin().rejection(err)
+		l.cluster.origin().tagRejection(err)
 	}
 	return response, err
 }
 
 // decodeResult extracts a response body with get, or converts the response to an error.
-func decodeResult[A any](q *query, r result, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+func decodeResult[A any](q *unaryCall, r callResult, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	switch response := get(r.frame); {
 	case r.err != nil:
 		return nil, withOp(q.op, q.path, r.err)
 	case r.frame.GetRejection() != nil:
-		return nil, rejected(q.op, q.path, r.frame.GetRejection())
+		return nil, newRejectionError(q.op, q.path, r.frame.GetRejection())
 	case response == nil:
-		return nil, unexpected(q.op, q.path, r.frame)
+		return nil, newUnexpectedError(q.op, q.path, r.frame)
 	default:
 		return response, nil
 	}
@@ -52,86 +52,86 @@ func decodeResult[A any](q *query, r result, get func(*lockstepv1.NodeFrame) *A)
 func (g *Grant) Validate(ctx context.Context) error {
 	s := g.session
 	s.mu.Lock()
-	cause, released := s.cause, g.release != nil
+	cause, released := s.endCause, g.releaseRequest != nil
 	s.mu.Unlock()
 	switch {
 	case cause != nil:
-		return sessionError("validate", g.Path(), cause)
+		return newSessionEndedError("validate", g.Path(), cause)
 	case released:
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
 	}
-	q := newQuery("validate", g.Path())
+	q := newUnaryCall("validate", g.Path())
 	q.session = s
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(g.Owner()), Path: g.Path(), Token: uint64(g.Token()),
 	}}
-	response, err := ask(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
+	response, err := invoke(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !response.GetHeld() {
-		g.held.endValidityLocked(g.held.unknown())
+		g.record.markLostLocked(g.record.newGoneError())
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
-	return g.held.endCause // a loss is final, even while the server still has the grant
+	return g.record.endCause // a loss is final, even while the server still has the grant
 }
 
 // consistency returns the requested consistency as a message.
 func (o readOptions) consistency() *lockstepv1.Consistency {
-	if o.stale == nil {
+	if o.maxStaleness == nil {
 		return nil
 	}
-	bound := int64(*o.stale)
+	bound := int64(*o.maxStaleness)
 	return &lockstepv1.Consistency{MaxStalenessNs: &bound}
 }
 
-func readOptionsOf(opts []ReadOption) readOptions {
-	options := readOptions{page: DefaultPageSize}
+func newReadOptions(opts []ReadOption) readOptions {
+	options := readOptions{pageSize: DefaultPageSize}
 	for _, o := range opts {
 		o(&options)
 	}
 	return options
 }
 
-// limit returns a context that enforces the ReadPageTimeout option, if it is set.
-func (o readOptions) limit(ctx context.Context, c *Cluster) (context.Context, context.CancelFunc) {
-	if o.timeout <= 0 {
+// withPageTimeout returns a context that enforces the ReadPageTimeout option, if it is set.
+func (o readOptions) withPageTimeout(ctx context.Context, c *Cluster) (context.Context, context.CancelFunc) {
+	if o.pageTimeout <= 0 {
 		return ctx, func() {}
 	}
-	return c.withTimeout(ctx, o.timeout)
+	return c.withTimeout(ctx, o.pageTimeout)
 }
 
-// read sends a read to the cluster that owns path, or to the home cluster if path is empty. It
+// routeRead sends a read to the cluster that owns path, or to the home cluster if path is empty. It
 // extracts the response body with get.
-func read[A any](
+func routeRead[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
 	response, _, err := readAtOwner(ctx, t, op, path, o, frame, get)
 	return response, err
 }
 
-// readAtOwner is like read, but also returns the cluster that served the request.
+// readAtOwner is like routeRead, but also returns the cluster that served the request.
 func readAtOwner[A any](
 	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (response *A, from *Cluster, err error) {
 	from = t.homeCluster()
-	ctx, cancel := o.limit(ctx, from)
+	ctx, cancel := o.withPageTimeout(ctx, from)
 	defer cancel()
 	if path == "" {
 		t = from
 	}
-	err = route(ctx, t, routed{op: op, path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) (err error) {
+	err = routeRequest(ctx, t, routedRequest{op: op, path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) (err error) {
 		from = cluster
-		response, err = readOwn(ctx, cluster, op, path, o, frame, get)
+		response, err = readFromCluster(ctx, cluster, op, path, o, frame, get)
 		return err
 	})
 	return response, from, err
 }
 
-// readOwn sends a read to one cluster. It does not retry if the path is moving to another cluster.
-func readOwn[A any](
+// readFromCluster sends a read to one cluster. It does not retry if the path is moving to another cluster.
+func readFromCluster[A any](
 	ctx context.Context, c *Cluster, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
 	if o.err == nil {
@@ -143,73 +143,73 @@ func readOwn[A any](
 	if o.err != nil {
 		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.err.Error()}
 	}
-	var q *query
-	send := func(l *link) (*A, error) {
-		q = newQuery(op, path)
-		q.frame.Body, q.stale = frame.GetBody(), o.stale != nil
-		if err := l.breaker.reject(ctx, op, path, noLimit); err != nil && q.needsLeader() {
+	var q *unaryCall
+	send := func(l *clusterLink) (*A, error) {
+		q = newUnaryCall(op, path)
+		q.frame.Body, q.isStaleRead = frame.GetBody(), o.maxStaleness != nil
+		if err := l.breaker.check(ctx, op, path, noWaitLimit); err != nil && q.needsLeader() {
 			return nil, err
 		}
-		return ask(ctx, l, q, get)
+		return invoke(ctx, l, q, get)
 	}
-	if o.stale != nil && c.reader.nearest {
-		if response, err := send(c.reader); !errors.Is(err, ReasonTooStale) {
+	if o.maxStaleness != nil && c.readLink.prefersNearest {
+		if response, err := send(c.readLink); !errors.Is(err, ReasonTooStale) {
 			return response, err
 		}
 	}
 	response, err := send(c.links[0])
 	if errors.Is(err, ReasonTooStale) {
-		if f := c.links[0].readElsewhere(ctx, q.via, frame); f != nil {
-			return decodeResult(q, result{frame: f}, get)
+		if f := c.links[0].readFromOtherNodes(ctx, q.responseConn, frame); f != nil {
+			return decodeResult(q, callResult{frame: f}, get)
 		}
 	}
 	return response, err
 }
 
-// readElsewhere sends a stale read to all nodes except the one that was too stale, and returns the
+// readFromOtherNodes sends a stale read to all nodes except the one that was too stale, and returns the
 // first response, or nil. It uses temporary connections, so a link runs one such read at a time.
-func (l *link) readElsewhere(ctx context.Context, stale *conn, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+func (l *clusterLink) readFromOtherNodes(ctx context.Context, stale *conn, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	c := l.cluster
 	ctx, cancel := c.withTimeout(ctx, cmp.Or(c.cfg.RequestTimeout, statusTimeout))
 	defer cancel()
 	defer context.AfterFunc(l.cluster.ctx, cancel)()
 	select {
-	case l.readingElsewhere <- struct{}{}:
-		defer func() { <-l.readingElsewhere }()
+	case l.fallbackReadSem <- struct{}{}:
+		defer func() { <-l.fallbackReadSem }()
 	case <-ctx.Done():
 		return nil
 	}
-	addresses := c.candidates(stale.address)
+	addresses := c.dialCandidates(stale.address)
 	responses := make(chan *lockstepv1.NodeFrame, len(addresses))
 	for _, address := range addresses {
-		go func() { responses <- l.readAt(ctx, address, frame) }()
+		go func() { responses <- l.readFromNode(ctx, address, frame) }()
 	}
 	var first *lockstepv1.NodeFrame
 	for range addresses {
 		if f := <-responses; f != nil && first == nil {
 			first = f
 			cancel()
-			l.seek(stale, searchGoal{informed: true}) // so that later reads need no extra connections
+			l.startNodeSearch(stale, nodeSearch{wantOtherLeader: true}) // so that later reads need no extra connections
 		}
 	}
 	return first
 }
 
-// readAt sends a read over a temporary connection. It returns nil if the node cannot serve it.
-func (l *link) readAt(ctx context.Context, address string, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+// readFromNode sends a read over a temporary connection. It returns nil if the node cannot serve it.
+func (l *clusterLink) readFromNode(ctx context.Context, address string, frame *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	n, err := l.openConn(ctx, address)
 	if err != nil {
 		return nil
 	}
 	defer n.close(errors.New("stale read finished"))
-	c := new(call)
+	c := new(rpcCall)
 	c.frame.Id, c.frame.Body = 1, frame.GetBody()
-	c.propagate(ctx)
+	c.setTraceContext(ctx)
 	l.mu.Lock()
 	l.observeRequestLocked(c, n)
-	c.attempts++
+	c.sendCount++
 	l.mu.Unlock()
-	f, err := n.exchange(ctx, &c.frame)
+	f, err := n.sendAndReceive(ctx, &c.frame)
 	if err != nil {
 		return nil
 	}
@@ -234,7 +234,7 @@ func (c *Cluster) GetLock(ctx context.Context, path string, opts ...ReadOption) 
 }
 
 func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (LockInfo, ReadInfo, error) {
-	options := readOptionsOf(opts)
+	options := newReadOptions(opts)
 	m := &lockstepv1.GetLock{Path: path, Consistency: options.consistency()}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetLock{GetLock: m}}
 	response, from, err := readAtOwner(ctx, t, "read", path, options, frame, (*lockstepv1.NodeFrame).GetLockInfo)
@@ -243,15 +243,15 @@ func getLock(ctx context.Context, t Target, path string, opts []ReadOption) (Loc
 	}
 	lock := LockInfo{Path: path, State: LockFree}
 	if response.GetLock() != nil {
-		lock = from.origin().lockInfo(response.GetLock())
+		lock = from.origin().toLockInfo(response.GetLock())
 	}
-	return lock, from.origin().readInfo(response.GetReadInfo()), nil
+	return lock, from.origin().toReadInfo(response.GetReadInfo()), nil
 }
 
 // List is a paginated result whose pages are fetched on demand. It is not safe for concurrent use.
 type List[T any] struct {
-	items func(yield func(T, error) bool)
-	read  ReadInfo
+	items    func(yield func(T, error) bool)
+	readInfo ReadInfo
 }
 
 // All returns an iterator over the items. Iteration stops after the first error. Each use of the
@@ -271,18 +271,18 @@ func (l *List[T]) Collect() ([]T, error) {
 }
 
 // Read returns the source and freshness of the page containing the most recent item.
-func (l *List[T]) Read() ReadInfo { return l.read }
+func (l *List[T]) Read() ReadInfo { return l.readInfo }
 
-type page[T any] struct {
-	items  []T
-	read   *lockstepv1.ReadInfo
-	more   bool
-	origin origin
+type listPage[T any] struct {
+	items    []T
+	readInfo *lockstepv1.ReadInfo
+	hasMore  bool
+	origin   logOrigin
 }
 
-// paged returns a List backed by fetch, which is called with the last item of the previous page, or
+// newPagedList returns a List backed by fetch, which is called with the last item of the previous page, or
 // nil for the first page.
-func paged[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *List[U] {
+func newPagedList[T, U any](convert func(T) U, fetch func(last T) (listPage[T], error)) *List[U] {
 	l := new(List[U])
 	l.items = func(yield func(U, error) bool) {
 		var last T
@@ -293,14 +293,14 @@ func paged[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *Li
 				yield(none, err)
 				return
 			}
-			l.read = p.origin.readInfo(p.read)
-			l.read.More = p.more
+			l.readInfo = p.origin.toReadInfo(p.readInfo)
+			l.readInfo.More = p.hasMore
 			for _, last = range p.items {
 				if !yield(convert(last), nil) {
 					return
 				}
 			}
-			if !p.more || len(p.items) == 0 {
+			if !p.hasMore || len(p.items) == 0 {
 				return
 			}
 		}
@@ -325,28 +325,28 @@ func (c *Cluster) ListLocks(ctx context.Context, prefix string, opts ...ReadOpti
 }
 
 func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[LockInfo] {
-	options := readOptionsOf(opts)
-	source := prefixRead[page[*lockstepv1.Lock]]{target: t, op: "list locks", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
-		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath()}
+	options := newReadOptions(opts)
+	source := prefixRead[listPage[*lockstepv1.Lock]]{target: t, op: "list locks", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Lock) (listPage[*lockstepv1.Lock], error) {
+		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.pageSize, AfterPath: last.GetPath()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-		return page[*lockstepv1.Lock]{items: l.GetLocks(), read: l.GetReadInfo(), more: l.GetMore()}, err
+		l, err := readFromCluster(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		return listPage[*lockstepv1.Lock]{items: l.GetLocks(), readInfo: l.GetReadInfo(), hasMore: l.GetMore()}, err
 	}
-	return listByPath(ctx, source, origin.lockInfo, fetch)
+	return listByPath(ctx, source, logOrigin.toLockInfo, fetch)
 }
 
 // ListSessions lists the cluster's sessions, sorted by ID. See [Client.ListLocks] for consistency and errors.
 func (c *Cluster) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
-	options := readOptionsOf(opts)
-	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().sessionInfo(m) }
-	return paged(convert, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
+	options := newReadOptions(opts)
+	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().toSessionInfo(m) }
+	return newPagedList(convert, func(last *lockstepv1.SessionInfo) (listPage[*lockstepv1.SessionInfo], error) {
 		m := &lockstepv1.ListSessions{
-			Consistency: options.consistency(), Limit: options.page, AfterSession: last.GetSession(), WithoutLeases: options.noLeases,
+			Consistency: options.consistency(), Limit: options.pageSize, AfterSession: last.GetSession(), WithoutLeases: options.withoutLeases,
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
-		l, err := read(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
-		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.origin()}, err
+		l, err := routeRead(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
+		return listPage[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetReadInfo(), l.GetMore(), c.origin()}, err
 	})
 }
 
@@ -362,15 +362,15 @@ func (c *Cluster) ListWaiters(ctx context.Context, prefix string, opts ...ReadOp
 }
 
 func listWaiters(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[WaiterInfo] {
-	options := readOptionsOf(opts)
-	source := prefixRead[page[*lockstepv1.Waiter]]{target: t, op: "list waiters", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
+	options := newReadOptions(opts)
+	source := prefixRead[listPage[*lockstepv1.Waiter]]{target: t, op: "list waiters", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Waiter) (listPage[*lockstepv1.Waiter], error) {
 		m := &lockstepv1.ListWaiters{
-			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
+			Prefix: prefix, Consistency: options.consistency(), Limit: options.pageSize, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: m}}
-		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
-		return page[*lockstepv1.Waiter]{items: l.GetWaiters(), read: l.GetReadInfo(), more: l.GetMore()}, err
+		l, err := readFromCluster(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
+		return listPage[*lockstepv1.Waiter]{items: l.GetWaiters(), readInfo: l.GetReadInfo(), hasMore: l.GetMore()}, err
 	}
-	return listByPath(ctx, source, origin.waiterInfo, fetch)
+	return listByPath(ctx, source, logOrigin.toWaiterInfo, fetch)
 }

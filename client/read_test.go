@@ -36,18 +36,18 @@ func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 
 func TestStaleReadIsTriedOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		leader, isolated, other := c.AwaitLeader(), c.Followers()[0], c.Followers()[1]
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(isolated)}, true })
 		stale := client.ReadStale(time.Second)
-		require.Equal(t, isolated, answeredBy(t, cl, stale))
+		require.Equal(t, isolated, readServingNode(t, cl, stale))
 		c.Net().Partition(isolated, leader)
 		c.Net().Partition(isolated, other)
-		mono.Sleep(2 * time.Second)
-		require.NotEqual(t, isolated, answeredBy(t, cl, stale))
+		testClock.Sleep(2 * time.Second)
+		require.NotEqual(t, isolated, readServingNode(t, cl, stale))
 
 		c.Net().Partition(leader, other)
-		mono.Sleep(5 * time.Second)
-		require.ErrorIs(t, errOf(cl.Value(t.Context(), "/a", stale)), client.ReasonTooStale)
+		testClock.Sleep(5 * time.Second)
+		require.ErrorIs(t, errorOnly(cl.Value(t.Context(), "/a", stale)), client.ReasonTooStale)
 	})
 }

@@ -14,19 +14,19 @@ import (
 	"lockstep/client/inspect"
 )
 
-func (f *federated) list(c clientOrCluster, prefix string) []string {
+func (f *federationFixture) listLockLocations(c clientOrCluster, prefix string) []string {
 	f.t.Helper()
 	locks, err := c.ListLocks(f.t.Context(), prefix).Collect()
 	require.NoError(f.t, err)
-	return placesOf(locks)
+	return formatLockLocations(locks)
 }
 
 func TestRouting_ListingHasEachLockOnceWhileRangesMove(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("c")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("c")
 		paths := []string{"/a/1", "/a/2", "/orders/1", "/orders/2", "/orders/3", "/z/1", "/z/2"}
 		for _, path := range paths {
-			f.set(c, path, "v")
+			f.setValue(c, path, "v")
 		}
 		for _, move := range [][3]string{{"/orders", "b", "a"}, {"/orders", "b", "c"}, {"/z", "a", "b"}} {
 			for _, after := range []string{"/a/1", "/orders/1", "/orders/3", "/z/1"} {
@@ -47,29 +47,29 @@ func TestRouting_ListingHasEachLockOnceWhileRangesMove(t *testing.T) {
 		all, err := c.Clusters(t.Context())
 		require.NoError(t, err)
 		require.Len(t, all, 3)
-		require.Equal(t, []string{"/orders/1@b", "/orders/2@b", "/orders/3@b"}, f.list(all[1], "/"))
+		require.Equal(t, []string{"/orders/1@b", "/orders/2@b", "/orders/3@b"}, f.listLockLocations(all[1], "/"))
 	})
 }
 
 func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("c")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("c")
 		for _, path := range []string{"/orders/2", "/z/1", "/orders/1", "/a/1"} {
-			require.NoError(t, errOf(c.Acquire(t.Context(), path)))
-			inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, path, nothing) })
+			require.NoError(t, errorOnly(c.Acquire(t.Context(), path)))
+			runInBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, path, noopWork) })
 			f.sleep(time.Second)
 		}
 		for _, order := range []inspect.LockOrder{inspect.LocksByAge, inspect.LocksByWait, inspect.LocksByWaiters} {
 			found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{Order: order, Skip: 1, Limit: 2})
 			require.NoError(t, err)
-			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, placesOf(found.Locks))
+			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, formatLockLocations(found.Locks))
 			require.EqualValues(t, 4, found.Total)
 			require.True(t, found.ReadInfo.More)
 			require.Equal(t, "b1", found.ReadInfo.Of("b").Node)
 		}
 		found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{AfterPath: "/orders/1"})
 		require.NoError(t, err)
-		require.Equal(t, []string{"/orders/2@b", "/z/1@a"}, placesOf(found.Locks))
+		require.Equal(t, []string{"/orders/2@b", "/z/1@a"}, formatLockLocations(found.Locks))
 		require.False(t, found.ReadInfo.More)
 
 		graph, err := inspect.New(c).WaitGraph(t.Context(), "/", 2)
@@ -84,18 +84,18 @@ func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
 }
 
 func TestRouting_MoveEndsOnlyAffectedWatches(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, outdated := f.open("a"), f.open("a")
-		b, err := f.open("a").In("b")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, outdated := f.openClient("a"), f.openClient("a")
+		b, err := f.openClient("a").In("b")
 		require.NoError(t, err)
-		all, users := f.watch(c, "/", client.WatchListing()), f.watch(c, "/users")
-		one, bound := f.watch(f.open("c"), "/orders/1", client.WatchExact()), f.watch(b, "/orders")
-		f.set(c, "/orders/1", "v")
-		f.set(c, "/users/1", "v")
+		all, users := f.startWatch(c, "/", client.WatchListing()), f.startWatch(c, "/users")
+		one, bound := f.startWatch(f.openClient("c"), "/orders/1", client.WatchExact()), f.startWatch(b, "/orders")
+		f.setValue(c, "/orders/1", "v")
+		f.setValue(c, "/users/1", "v")
 		f.Move(t, "/orders", "a")
 		require.Equal(t, []string{"listing []", "/orders/1@b", "/users/1@a", "gap [/orders/1@a /users/1@a]"}, all())
-		late := f.watch(outdated, "/orders")
-		f.set(c, "/orders/1", "w")
+		late := f.startWatch(outdated, "/orders")
+		f.setValue(c, "/orders/1", "w")
 		require.Equal(t, []string{"/orders/1@a"}, all())
 		require.Equal(t, []string{"/orders/1@a"}, late())
 		require.Equal(t, []string{"/orders/1@b", "gap [/orders/1@a]", "/orders/1@a"}, one())
@@ -105,64 +105,66 @@ func TestRouting_MoveEndsOnlyAffectedWatches(t *testing.T) {
 }
 
 func TestRouting_WatchCoversAllSlots(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, outdated := f.open("c"), f.open("c")
-		atA, atB := f.spread()
-		all, staying := f.watch(outdated, "/orders"), f.watch(c, atB)
-		f.set(c, atA, "v")
-		f.set(c, atB, "v")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, outdated := f.openClient("c"), f.openClient("c")
+		atA, atB := f.spreadOrders()
+		all, staying := f.startWatch(outdated, "/orders"), f.startWatch(c, atB)
+		f.setValue(c, atA, "v")
+		f.setValue(c, atB, "v")
 		require.Equal(t, []string{atA + "@a", atB + "@b"}, all())
 		f.moveSlots("b")
 		require.Len(t, all(), 1)
 		require.Equal(t, []string{atB + "@b"}, staying())
-		require.ElementsMatch(t, []string{atA + "@b", atB + "@b"}, f.list(c, "/orders"))
+		require.ElementsMatch(t, []string{atA + "@b", atB + "@b"}, f.listLockLocations(c, "/orders"))
 	})
 }
 
-func TestRouting_PositionsNameTheirCluster(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
+func TestRouting_PositionsIncludeClusterName(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
 		x, err := inspect.New(c).Explain(t.Context(), "/orders/1", 1)
 		require.NoError(t, err)
 		at, err := client.ParsePosition(x.ReadInfo.Position.String())
 		require.NoError(t, err)
 		require.Equal(t, "b", at.Cluster())
-		resume := func(c *client.Client, prefix string) []string { return f.watch(c, prefix, client.WatchAfter(at))() }
+		resume := func(c *client.Client, prefix string) []string {
+			return f.startWatch(c, prefix, client.WatchAfter(at))()
+		}
 
-		f.set(c, "/orders/1", "v")
+		f.setValue(c, "/orders/1", "v")
 		require.Equal(t, []string{"/orders/1@b"}, resume(c, "/orders"))
 		require.Contains(t, resume(c, "/")[0], "the watch covers several clusters")
 		f.Move(t, "/orders", "c")
-		f.set(c, "/orders/2", "v")
+		f.setValue(c, "/orders/2", "v")
 		require.Equal(t, []string{"gap [/orders/1@c /orders/2@c]"}, resume(c, "/orders"))
 		f.Move(t, "/orders", "b")
 		want := []string{"/orders/1@b", "gap [/orders/1@b /orders/2@b]"}
-		require.Equal(t, want, resume(f.open("a"), "/orders"), "alone on its stream")
+		require.Equal(t, want, resume(f.openClient("a"), "/orders"), "alone on its stream")
 		require.Equal(t, want, resume(c, "/orders"), "behind other watches")
 	})
 }
 
-func TestRouting_WatchNamesASilentCluster(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		watch := f.watch(c, "/", client.WatchConfirm(400*time.Millisecond))
+func TestRouting_WatchReportsUnresponsiveCluster(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		watch := f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond))
 		require.Equal(t, []string{"confirmed@"}, slices.Compact(watch()))
-		f.freeze("a")
-		f.set(c, "/orders/1", "v")
+		f.pauseCluster("a")
+		f.setValue(c, "/orders/1", "v")
 		require.Equal(t, []string{"/orders/1@b", "unconfirmed@a"}, slices.Compact(watch()))
-		listing := f.watch(c, "/", client.WatchConfirm(400*time.Millisecond), client.WatchListing())
+		listing := f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond), client.WatchListing())
 		require.Equal(t, []string{"unconfirmed@a"}, slices.Compact(listing()))
 	})
 }
 
 func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		operator := f.open("a")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		operator := f.openClient("a")
 		list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Permissions: admin.PermissionAdmin}}}
 		allow := func(path string) {
 			list.Rules = append(list.Rules, admin.AccessRule{Principal: "team", Path: path, Permissions: admin.PermissionRead})
 			for name := range f.Clusters {
-				cluster := admin.New(f.open(name))
+				cluster := admin.New(f.openClient(name))
 				access, err := cluster.Access(t.Context())
 				require.NoError(t, err)
 				require.NoError(t, cluster.SetACL(t.Context(), list, access.Version, false /* force */))
@@ -170,26 +172,26 @@ func TestRouting_WatchFollowsPermissionChanges(t *testing.T) {
 		}
 		allow("/users")
 		team, _ := f.Clusters["a"].ConnectAs(t, "team")
-		watch := f.watch(team, "/")
-		f.set(operator, "/orders/1", "v")
+		watch := f.startWatch(team, "/")
+		f.setValue(operator, "/orders/1", "v")
 		f.Move(t, "/users", "c")
 		require.Equal(t, []string{"gap []"}, watch())
-		require.Empty(t, f.list(team, "/"))
-		require.ErrorIs(t, errOf(team.Value(t.Context(), "/orders/1")), client.ReasonForbidden)
+		require.Empty(t, f.listLockLocations(team, "/"))
+		require.ErrorIs(t, errorOnly(team.Value(t.Context(), "/orders/1")), client.ReasonForbidden)
 
 		allow("/orders")
-		require.Equal(t, []string{"/orders/1@b"}, f.list(team, "/"))
-		later := f.watch(team, "/")
-		f.set(operator, "/orders/2", "v")
+		require.Equal(t, []string{"/orders/1@b"}, f.listLockLocations(team, "/"))
+		later := f.startWatch(team, "/")
+		f.setValue(operator, "/orders/2", "v")
 		require.Equal(t, []string{"/orders/2@b"}, watch())
 		require.Equal(t, []string{"/orders/2@b"}, later())
 	})
 }
 
 func TestRouting_RootWatchSurvivesClusterChanges(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		watch := f.watch(c, "/", client.WatchConfirm(time.Second))
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		watch := f.startWatch(c, "/", client.WatchConfirm(time.Second))
 		for _, step := range []struct{ removed, then string }{{"c", "confirmed@"}, {"a", "confirmed@b"}} {
 			name := step.removed
 			require.NoError(t, f.NewOperator(t, "b").Remove(t.Context(), name, "b", federation.MoveOptions{}))
@@ -205,17 +207,17 @@ func TestRouting_RootWatchSurvivesClusterChanges(t *testing.T) {
 func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 	for name, ownsPaths := range map[string]bool{"owner": true, "empty cluster": false} {
 		t.Run(name, func(t *testing.T) {
-			inFederation(t, func(t *testing.T, f *federated) {
+			withFederation(t, func(t *testing.T, f *federationFixture) {
 				if ownsPaths {
 					f.Move(t, "/z", "c")
 				}
-				c := f.open("a")
-				watch, confirming := f.watch(c, "/"), f.watch(c, "/", client.WatchConfirm(400*time.Millisecond))
+				c := f.openClient("a")
+				watch, confirming := f.startWatch(c, "/"), f.startWatch(c, "/", client.WatchConfirm(400*time.Millisecond))
 				f.Clusters["c"].Crash("c1")
 				f.Move(t, "/users", "b")
 				f.sleep(5 * time.Second)
-				f.set(c, "/a/1", "v")
-				f.set(c, "/users/1", "v")
+				f.setValue(c, "/a/1", "v")
+				f.setValue(c, "/users/1", "v")
 				require.Equal(t, []string{"gap [] without [c]", "/a/1@a", "/users/1@b"}, slices.Compact(watch()))
 				confirming()
 				require.Equal(t, []string{"unconfirmed@c"}, slices.Compact(confirming()))
@@ -223,7 +225,7 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 				f.Clusters["c"].StartNode("c1")
 				f.sleep(15 * time.Second)
 				require.Equal(t, []string{"gap [/a/1@a /users/1@b]"}, watch())
-				f.set(c, "/z/1", "v")
+				f.setValue(c, "/z/1", "v")
 				require.Len(t, watch(), 1)
 			})
 		})
@@ -233,8 +235,8 @@ func TestRouting_WatchFollowsAMoveWhileAClusterIsDown(t *testing.T) {
 func TestWatchWithABacklogHonorsItsContextAndConfirms(t *testing.T) {
 	for name, prefix := range map[string]string{"one cluster": "/orders", "merged": "/"} {
 		t.Run(name, func(t *testing.T) {
-			inFederation(t, func(t *testing.T, f *federated) {
-				c := f.open("a")
+			withFederation(t, func(t *testing.T, f *federationFixture) {
+				c := f.openClient("a")
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				defer cancel()
 				reports := 0
@@ -245,7 +247,7 @@ func TestWatchWithABacklogHonorsItsContextAndConfirms(t *testing.T) {
 						reports++
 					}
 					if e.Kind == client.EventValueSet || reports == 1 && e.Kind == client.EventConfirmed {
-						f.set(c, "/orders/1", "v") // the buffer is never empty
+						f.setValue(c, "/orders/1", "v") // the buffer is never empty
 					}
 					f.sleep(100 * time.Millisecond)
 				}

@@ -26,20 +26,20 @@ import (
 	"lockstep/client/semaphore"
 )
 
-func (f *federated) moveAndRevoke(to string) {
+func (f *federationFixture) moveAndRevoke(to string) {
 	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders"}, to, federation.MoveOptions{Revoke: true}))
 }
 
 func TestRouting_RecipesFollowMoves(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
 		gate := barrier.NewGate("/orders/gate")
 		require.NoError(t, gate.Close(ctx, c))
-		opened := inBackground(ctx, func(ctx context.Context) error { return gate.Wait(ctx, c) })
-		inBackground(ctx, func(ctx context.Context) error {
+		opened := runInBackground(ctx, func(ctx context.Context) error { return gate.Wait(ctx, c) })
+		runInBackground(ctx, func(ctx context.Context) error {
 			return election.Run(ctx, c, "/orders/leader", func(ctx context.Context, _ *client.Grant) error { <-ctx.Done(); return nil })
 		})
-		require.NoError(t, errOf(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
+		require.NoError(t, errorOnly(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
 		meet := func(ctx context.Context) error {
 			in, err := barrier.NewDouble("/orders/meeting", 2).Enter(ctx, c, nil)
 			if err != nil {
@@ -48,8 +48,8 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 			return in.Leave(ctx)
 		}
 		f.sleep(time.Second)
-		f.drain(time.Minute)
-		early := inBackground(ctx, meet)
+		f.drainOrders(time.Minute)
+		early := runInBackground(ctx, meet)
 		f.sleep(time.Second)
 		var last client.Token
 		for i, to := range []string{"c", "a", "b"} {
@@ -57,13 +57,13 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 			if i == 0 {
 				require.NoError(t, errors.Join(meet(ctx), <-early))
 			}
-			require.NoError(t, rwlock.New(c, "/orders/rw").Write(ctx, nothing))
-			require.NoError(t, semaphore.New(c, "/orders/pool", 2).Do(ctx, 1, nothing))
+			require.NoError(t, rwlock.New(c, "/orders/rw").Write(ctx, noopWork))
+			require.NoError(t, semaphore.New(c, "/orders/pool", 2).Do(ctx, 1, noopWork))
 			require.NoError(t, ratelimit.New(c, "/orders/rate", 1, time.Second).Wait(ctx, 1))
 			allowed, err := ratelimit.New(c, "/orders/daily", 1, 24*time.Hour).Allow(ctx, 1)
 			require.NoError(t, err)
 			require.Equal(t, i == 0, allowed)
-			ran, err := once.Do(ctx, c, "/orders/job", "v1", nothing)
+			ran, err := once.Do(ctx, c, "/orders/job", "v1", noopWork)
 			require.NoError(t, err)
 			require.Equal(t, i == 0, ran)
 			f.sleep(time.Second)
@@ -83,18 +83,18 @@ func TestRouting_RecipesFollowMoves(t *testing.T) {
 }
 
 func TestRouting_CacheFollowsMoves(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		writer, ctx := f.open("a"), t.Context()
-		path, other := f.spread()
-		f.set(writer, other, "v")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		writer, ctx := f.openClient("a"), t.Context()
+		path, other := f.spreadOrders()
+		f.setValue(writer, other, "v")
 		for _, prefix := range []string{"/", "/orders", path} {
-			k := cache.New(f.open("c"), prefix)
+			k := cache.New(f.openClient("c"), prefix)
 			for i, to := range []string{"a", "a", "c", "c", "b", "b", "a", "a"} {
 				f.moveSlots(to)
-				f.set(writer, path, strconv.Itoa(i))
+				f.setValue(writer, path, strconv.Itoa(i))
 				require.NoError(t, k.Sync(ctx))
 				for range 2 {
-					require.NoError(t, errOf(k.List(ctx, prefix)))
+					require.NoError(t, errorOnly(k.List(ctx, prefix)))
 					value, err := k.Value(ctx, path)
 					require.NoError(t, err)
 					require.Equal(t, strconv.Itoa(i), string(value.Data), prefix)
@@ -107,9 +107,9 @@ func TestRouting_CacheFollowsMoves(t *testing.T) {
 }
 
 func TestRouting_GuardFollowsMoves(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("c"), t.Context()
-		_, path := f.spread()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("c"), t.Context()
+		_, path := f.spreadOrders()
 		loads := 0
 		guard := cache.Guard(c, path, cache.Lease(time.Minute), func(context.Context, *client.GrantInfo) (int, error) {
 			loads++
@@ -128,7 +128,7 @@ func TestRouting_GuardFollowsMoves(t *testing.T) {
 		slot := routes.Range{Prefix: "/orders", FirstSlot: routes.Slot(path), SlotCount: 1}
 		require.NoError(t, f.Operator.Move(ctx, slot, "c", federation.MoveOptions{Revoke: true}))
 		expect(2)
-		require.NoError(t, c.Do(ctx, path, nothing, client.WithWait(time.Second)))
+		require.NoError(t, c.Do(ctx, path, noopWork, client.WithWait(time.Second)))
 		expect(3)
 	})
 }
@@ -136,18 +136,18 @@ func TestRouting_GuardFollowsMoves(t *testing.T) {
 // Writers increment a counter while its range moves and leaders crash. They also read it through a
 // cache and a listing.
 func TestRouting_NoErrorsOrRegressionsDuringMove(t *testing.T) {
-	inFederationOf(t, 3 /* nodes */, func(t *testing.T, f *federated) {
+	withFederationOfSize(t, 3 /* nodes */, func(t *testing.T, f *federationFixture) {
 		const path, rounds = "/orders/n", 40
 		names := []string{"a", "c", "b"}
 		var writers []<-chan error
 		for _, home := range names {
-			c := f.open(home, func(cfg *client.Config, _ *client.Deps) { cfg.NearestReads = true })
+			c := f.openClient(home, func(cfg *client.Config, _ *client.Deps) { cfg.NearestReads = true })
 			k := cache.New(c, "/")
 			defer k.Close()
-			writers = append(writers, inBackground(t.Context(), func(ctx context.Context) error {
+			writers = append(writers, runInBackground(t.Context(), func(ctx context.Context) error {
 				for range rounds {
 					written, err := c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, '+'), nil })
-					err = errors.Join(err, c.Do(ctx, path, nothing), k.Sync(ctx))
+					err = errors.Join(err, c.Do(ctx, path, noopWork), k.Sync(ctx))
 					locks, unread := k.List(ctx, "/")
 					if err != nil || len(locks) != 1 || locks[0].Value.Version < written.Version {
 						return errors.Join(err, unread, fmt.Errorf("read %v after %v", locks, written))
@@ -172,17 +172,17 @@ func TestRouting_NoErrorsOrRegressionsDuringMove(t *testing.T) {
 		for _, done := range writers {
 			require.NoError(t, <-done)
 		}
-		value, err := f.open("a").Value(t.Context(), path)
+		value, err := f.openClient("a").Value(t.Context(), path)
 		require.NoError(t, err)
 		require.Len(t, value.Data, len(names)*rounds)
 	})
 }
 
 func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
-	inFederationOf(t, 3 /* nodes */, func(t *testing.T, f *federated) {
-		b, writer, ctx := f.Clusters["b"], f.open("a"), t.Context()
+	withFederationOfSize(t, 3 /* nodes */, func(t *testing.T, f *federationFixture) {
+		b, writer, ctx := f.Clusters["b"], f.openClient("a"), t.Context()
 		near := b.Followers()[0]
-		k := cache.New(f.open("b", func(cfg *client.Config, deps *client.Deps) {
+		k := cache.New(f.openClient("b", func(cfg *client.Config, deps *client.Deps) {
 			network, host := b.NewClientHost("operator")
 			cfg.NearestReads, deps.Network = true, network
 			for _, far := range slices.DeleteFunc(b.Names(), func(name string) bool { return name == near }) {
@@ -196,7 +196,7 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 			return string(v.Data)
 		}
 		for range 50 { // advance b's log past c's
-			f.set(writer, "/orders/1/x", "old")
+			f.setValue(writer, "/orders/1/x", "old")
 		}
 		f.sleep(time.Second)
 		require.Equal(t, "old", value("/orders/1/x"))
@@ -204,10 +204,10 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 
 		b.Isolate(near)
 		f.Move(t, "/orders", "c")
-		f.set(writer, "/orders/1/x", "new")
-		f.set(writer, "/orders/2", "new")
+		f.setValue(writer, "/orders/1/x", "new")
+		f.setValue(writer, "/orders/2", "new")
 		require.Equal(t, "old", value("/orders/1/x"), "the watch has missed the move")
-		require.NoError(t, errOf(k.List(ctx, "/orders/1")))
+		require.NoError(t, errorOnly(k.List(ctx, "/orders/1")))
 		require.Equal(t, "new", value("/orders/1/x"), "reads are monotonic")
 		f.sleep(cache.DefaultBound)
 		require.Equal(t, "new", value("/orders/2"))
@@ -215,30 +215,30 @@ func TestRouting_CacheIsCorrectIfNodeMissesMove(t *testing.T) {
 	})
 }
 
-func TestRouting_GroupNeedsOneCluster(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		member, _ := f.spread()
-		_, err := members.Join(t.Context(), f.open("a"), "/orders", strings.TrimPrefix(member, "/orders/"), []byte("v"))
+func TestRouting_GroupCannotSpanClusters(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		member, _ := f.spreadOrders()
+		_, err := members.Join(t.Context(), f.openClient("a"), "/orders", strings.TrimPrefix(member, "/orders/"), []byte("v"))
 		require.ErrorIs(t, err, client.ReasonCrossShard)
 	})
 }
 
 func TestRouting_MembersDuringADrain(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
 		me, err := members.Join(ctx, c, "/orders/group", "a", []byte("v"))
 		require.NoError(t, err)
 		freeze, err := c.Acquire(ctx, "/orders/group/.gate")
 		require.NoError(t, err)
-		f.drain(time.Minute)
-		left := inBackground(ctx, me.Leave)
+		f.drainOrders(time.Minute)
+		left := runInBackground(ctx, me.Leave)
 
 		_, err = members.Join(ctx, c, "/orders/group", "unused", []byte("v"))
 		require.ErrorIs(t, err, client.ReasonMoving)
 		assert.NotErrorIs(t, err, members.ErrNameInUse)
 
 		require.Empty(t, left, "the group is frozen")
-		passed := inBackground(ctx, func(ctx context.Context) error {
+		passed := runInBackground(ctx, func(ctx context.Context) error {
 			for e, err := range c.Watch(ctx, freeze.Path()) {
 				if err != nil || e.Kind == client.EventGranted {
 					return err
@@ -256,13 +256,13 @@ func TestRouting_MembersDuringADrain(t *testing.T) {
 }
 
 func TestRouting_JoinOfAFrozenGroupFollowsARevokingMove(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
 		freeze, err := c.Acquire(ctx, "/orders/group/.gate")
 		require.NoError(t, err)
 		context.AfterFunc(freeze.Context(), func() { _ = freeze.Release(ctx) })
 		var me *members.Membership
-		joined := inBackground(ctx, func(ctx context.Context) (err error) {
+		joined := runInBackground(ctx, func(ctx context.Context) (err error) {
 			me, err = members.Join(ctx, c, "/orders/group", "a", []byte("v"))
 			return err
 		})

@@ -22,29 +22,29 @@ import (
 type router struct {
 	// home is the cluster that the client was configured to connect to.
 	home *Cluster
-	// table is nil until the first table arrives, at which point learned is closed. Writes require mu.
-	table   atomic.Pointer[routes.Table]
-	learned chan struct{}
+	// table is nil until the first table arrives, at which point firstTableCh is closed. Writes require mu.
+	table        atomic.Pointer[routes.Table]
+	firstTableCh chan struct{}
 
-	mu     sync.Mutex
-	others map[string]*Cluster
-	// pending holds a *pendingRequest for each active request and watch.
-	pending list.List
-	closed  bool
+	mu            sync.Mutex
+	otherClusters map[string]*Cluster
+	// pendingRequests holds a *pendingRequest for each active request and watch.
+	pendingRequests list.List
+	closed          bool
 }
 
-// attach connects a cluster to the router. It must be called before the cluster is started.
-func (r *router) attach(c *Cluster) {
-	c.standalone = false
-	c.reportHealth = func(unresponsive bool) { r.sweep(c, unresponsive) }
-	c.sameClient = r.uses
+// attachCluster connects a cluster to the router. It must be called before the cluster is started.
+func (r *router) attachCluster(c *Cluster) {
+	c.isStandalone = false
+	c.reportHealth = func(unresponsive bool) { r.updateHealth(c, unresponsive) }
+	c.isSameClient = r.hasCluster
 }
 
-// uses reports whether c is one of the router's open clusters.
-func (r *router) uses(c *Cluster) bool {
+// hasCluster reports whether c is one of the router's open clusters.
+func (r *router) hasCluster(c *Cluster) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.inUseLocked(c.Name()) == c
+	return r.findOpenLocked(c.Name()) == c
 }
 
 // routes returns the current routes, or nil if there is no table.
@@ -63,26 +63,26 @@ func (r *router) clusters() routes.Clusters {
 	return nil
 }
 
-// active reports whether requests need to be routed across clusters. Until the first connection is
+// isActive reports whether requests need to be routed across clusters. Until the first connection is
 // established, it returns true if the configuration may list other clusters.
-func (r *router) active() bool {
+func (r *router) isActive() bool {
 	select {
-	case <-r.home.links[0].ready:
-		return r.home.federated.Load()
+	case <-r.home.links[0].connectedCh:
+		return r.home.isFederated.Load()
 	default:
 		return r.home.deps.Clusters != nil && r.home.cfg.Cluster != ""
 	}
 }
 
-// routesTo reports whether any path at or below prefix is routed to cluster.
-func (r *router) routesTo(cluster *Cluster, prefix string) bool {
+// hasRouteTo reports whether any path at or below prefix is routed to cluster.
+func (r *router) hasRouteTo(cluster *Cluster, prefix string) bool {
 	all := r.routes()
 	return len(all) == 0 || len(all.Below(prefix).OwnedBy(cluster.Name())) > 0
 }
 
-// cluster returns the named cluster, connecting in the background on first use. An empty name selects
+// getOrDialCluster returns the named cluster, connecting in the background on first use. An empty name selects
 // the home cluster.
-func (r *router) cluster(name string) (*Cluster, error) {
+func (r *router) getOrDialCluster(name string) (*Cluster, error) {
 	if name == "" || name == r.home.Name() {
 		return r.home, nil
 	}
@@ -92,39 +92,39 @@ func (r *router) cluster(name string) (*Cluster, error) {
 	switch {
 	case r.closed:
 		return nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed}
-	case r.others[name] != nil:
-		return r.others[name], nil
+	case r.otherClusters[name] != nil:
+		return r.otherClusters[name], nil
 	case !known:
-		return nil, errUnknownCluster(name)
+		return nil, newUnknownClusterError(name)
 	}
-	c, err := r.home.newSibling(name, entry.Addresses)
+	c, err := r.home.newSiblingCluster(name, entry.Addresses)
 	if err != nil {
-		return nil, &Error{Cluster: name, Err: ErrUnavailable, Detail: "failed to dial: " + unprefixed(err)}
+		return nil, &Error{Cluster: name, Err: ErrUnavailable, Detail: "failed to dial: " + messageWithoutPrefix(err)}
 	}
-	r.attach(c)
-	c.lastOwner = r.home.lastOwner
-	c.federation = r.table.Load().Federation
-	c.federated.Store(true)
+	r.attachCluster(c)
+	c.lastOwnerID = r.home.lastOwnerID
+	c.expectedFederation = r.table.Load().Federation
+	c.isFederated.Store(true)
 	c.health.epoch = entry.Epoch
 	c.start()
-	if r.others == nil {
-		r.others = map[string]*Cluster{}
+	if r.otherClusters == nil {
+		r.otherClusters = map[string]*Cluster{}
 	}
-	r.others[name] = c
+	r.otherClusters[name] = c
 	return c, nil
 }
 
-func errUnknownCluster(name string) error {
+func newUnknownClusterError(name string) error {
 	return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf("unknown cluster %q", name)}
 }
 
-// clustersNamed returns the named clusters, or the home cluster if there are no names.
-func (r *router) clustersNamed(names []string) (all []*Cluster, err error) {
+// getOrDialClusters returns the named clusters, or the home cluster if there are no names.
+func (r *router) getOrDialClusters(names []string) (all []*Cluster, err error) {
 	if len(names) == 0 {
 		return []*Cluster{r.home}, nil
 	}
 	for _, name := range names {
-		cluster, err := r.cluster(name)
+		cluster, err := r.getOrDialCluster(name)
 		if err != nil {
 			return nil, err
 		}
@@ -133,18 +133,18 @@ func (r *router) clustersNamed(names []string) (all []*Cluster, err error) {
 	return all, nil
 }
 
-// inUseLocked returns the named cluster if it is already open, and nil otherwise.
-func (r *router) inUseLocked(name string) *Cluster {
+// findOpenLocked returns the named cluster if it is already open, and nil otherwise.
+func (r *router) findOpenLocked(name string) *Cluster {
 	if name == r.home.Name() {
 		return r.home
 	}
-	return r.others[name]
+	return r.otherClusters[name]
 }
 
-// learn merges a table's cluster list. It also replaces the current routes if prefer is set or they
+// mergeTable merges a table's cluster list. It also replaces the current routes if prefer is set or they
 // came from an inactive cluster. Routes from different times cannot be merged, because each table is
 // filtered by the ACL in effect when it was read.
-func (r *router) learn(table *routes.Table, prefer bool) {
+func (r *router) mergeTable(table *routes.Table, prefer bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, next := r.table.Load(), *table
@@ -152,7 +152,7 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 	case old == nil && !listsHome, old != nil && old.Federation != table.Federation:
 		return // the configuration can include unrelated clusters
 	case old == nil:
-		defer close(r.learned)
+		defer close(r.firstTableCh)
 	case old.Active && !table.Active:
 		return // don't trust a restored cluster's epoch until the others confirm it
 	case !table.Active, old.Active && !prefer:
@@ -160,24 +160,24 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 	}
 	next.Clusters = r.clusters().Merge(table.Clusters...)
 	r.table.Store(&next)
-	r.home.federated.Store(true)
+	r.home.isFederated.Store(true)
 	for _, entry := range next.Clusters {
-		if cluster := r.inUseLocked(entry.Name); cluster != nil {
+		if cluster := r.findOpenLocked(entry.Name); cluster != nil {
 			cluster.mu.Lock()
-			cluster.listed = entry.Addresses
+			cluster.tableAddresses = entry.Addresses
 			cluster.mu.Unlock()
 		}
 	}
 }
 
-// reloadTable fetches a new table from a cluster. Calls are serialized and recheck needed, so all
+// reloadTable fetches a new table from a cluster. Calls are serialized and call needed again, so all
 // requests redirected by one move share a single read.
 func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() bool) {
 	ctx, cancel := from.withTimeout(ctx, from.cfg.DialTimeout)
 	defer cancel()
 	select {
-	case from.reloading <- struct{}{}:
-		defer func() { <-from.reloading }()
+	case from.tableReloadSem <- struct{}{}:
+		defer func() { <-from.tableReloadSem }()
 	case <-ctx.Done():
 		return
 	}
@@ -185,8 +185,8 @@ func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() b
 		return
 	}
 	if table, _ := from.readTable(ctx); table != nil { // on failure, the next rejection triggers another reload
-		r.learn(table, true /* prefer */)
-		r.noteEpoch(from, table)
+		r.mergeTable(table, true /* prefer */)
+		r.recordEpoch(from, table)
 	}
 }
 
@@ -194,13 +194,13 @@ func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() b
 // from an inactive cluster is not enough, because it may omit other clusters.
 func (r *router) needsTable() bool {
 	table := r.table.Load()
-	return r.home.federated.Load() && (table == nil || !table.Active)
+	return r.home.isFederated.Load() && (table == nil || !table.Active)
 }
 
-// goLocked runs work in the background, unless the client is closed.
-func (r *router) goLocked(work func()) {
+// spawnLocked runs work in the background, unless the client is closed.
+func (r *router) spawnLocked(work func()) {
 	if !r.closed {
-		r.home.running.Go(work)
+		r.home.goroutines.Go(work)
 	}
 }
 
@@ -209,14 +209,14 @@ func (r *router) close(isAwaited func(*Grant) bool) {
 	clusters := []*Cluster{r.home}
 	r.mu.Lock()
 	r.closed = true
-	for _, name := range slices.Sorted(maps.Keys(r.others)) {
-		clusters = append(clusters, r.others[name])
+	for _, name := range slices.Sorted(maps.Keys(r.otherClusters)) {
+		clusters = append(clusters, r.otherClusters[name])
 	}
 	r.mu.Unlock()
 	draining := make([][]*Session, len(clusters))
-	inParallel(clusters, func(i int, c *Cluster) { draining[i] = c.beginClose(isAwaited) })
+	forEachCluster(clusters, func(i int, c *Cluster) { draining[i] = c.beginClose(isAwaited) })
 	finish := func() {
-		inParallel(clusters, func(i int, c *Cluster) { c.finishClose(draining[i]) })
+		forEachCluster(clusters, func(i int, c *Cluster) { c.finishClose(draining[i]) })
 		for _, c := range slices.Backward(clusters) { // the others share the home cluster's dependencies
 			c.releaseDeps()
 		}
@@ -230,11 +230,11 @@ func (r *router) close(isAwaited func(*Grant) bool) {
 
 // readTable returns the cluster's routing table, or nil if it has none. It does not require a quorum.
 func (c *Cluster) readTable(ctx context.Context) (*routes.Table, error) {
-	q := newQuery("get routes", "")
-	q.stale = true
-	m := &lockstepv1.GetRoutes{Consistency: readOptions{stale: new(AnyAge)}.consistency()}
+	q := newUnaryCall("get routes", "")
+	q.isStaleRead = true
+	m := &lockstepv1.GetRoutes{Consistency: readOptions{maxStaleness: new(AnyAge)}.consistency()}
 	q.frame.Body = &lockstepv1.ClientFrame_GetRoutes{GetRoutes: m}
-	response, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
+	response, err := invoke(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
 	if err != nil {
 		return nil, err
 	}
@@ -250,14 +250,14 @@ func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 	if err := table.Validate(); err != nil {
 		return nil, &Error{Op: "get routes", Err: ErrInvalid, Reason: ReasonIncompatibleVersion, Cause: err}
 	}
-	c.federated.Store(true)
+	c.isFederated.Store(true)
 	return table, nil
 }
 
-// agrees reports whether the paths that a cluster serves under prefix match the given routes. The
+// tableMatchesRoutes reports whether the paths that a cluster serves under prefix match the given routes. The
 // table comes from the cluster's response, and is nil if it serves the whole prefix. If every cluster
 // agrees with the same routes, their responses have no gaps or overlaps.
-func agrees(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
+func tableMatchesRoutes(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
 	expected := &routes.Table{Cluster: cluster, Active: true, Routes: slices.Clone(all)}
 	for i := range expected.Routes {
 		expected.Routes[i].SourceCluster = "" // otherwise all clusters would agree to leave out a pending range

@@ -20,8 +20,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// routedCalls returns one call for each kind of routed request.
-func routedCalls(ctx context.Context, path string) map[string]func(*client.Client) error {
+// routedCallsByName returns one call for each kind of routed request.
+func routedCallsByName(ctx context.Context, path string) map[string]func(*client.Client) error {
 	lease := func(c *client.Client, secret string) error {
 		l, err := c.AcquireLease(ctx, client.LeaseRequest{Path: path, Secret: secret})
 		if err != nil {
@@ -31,21 +31,21 @@ func routedCalls(ctx context.Context, path string) map[string]func(*client.Clien
 	}
 	secret := "a secret of the caller"
 	return map[string]func(*client.Client) error{
-		"do":      func(c *client.Client) error { return c.Do(ctx, path, nothing) },
-		"try":     func(c *client.Client) error { return c.Do(ctx, path, nothing, client.WithWait(0)) },
+		"do":      func(c *client.Client) error { return c.Do(ctx, path, noopWork) },
+		"try":     func(c *client.Client) error { return c.Do(ctx, path, noopWork, client.WithWait(0)) },
 		"lease":   func(c *client.Client) error { return lease(c, "") },
-		"set":     func(c *client.Client) error { return errOf(c.SetValue(ctx, path, []byte("v"))) },
-		"value":   func(c *client.Client) error { return errOf(c.Value(ctx, path)) },
-		"explain": func(c *client.Client) error { return errOf(inspect.New(c).Explain(ctx, path, 1)) },
-		"locks":   func(c *client.Client) error { return errOf(c.ListLocks(ctx, path).Collect()) },
-		"waiters": func(c *client.Client) error { return errOf(c.ListWaiters(ctx, path).Collect()) },
+		"set":     func(c *client.Client) error { return errorOnly(c.SetValue(ctx, path, []byte("v"))) },
+		"value":   func(c *client.Client) error { return errorOnly(c.Value(ctx, path)) },
+		"explain": func(c *client.Client) error { return errorOnly(inspect.New(c).Explain(ctx, path, 1)) },
+		"locks":   func(c *client.Client) error { return errorOnly(c.ListLocks(ctx, path).Collect()) },
+		"waiters": func(c *client.Client) error { return errorOnly(c.ListWaiters(ctx, path).Collect()) },
 		"search": func(c *client.Client) error {
-			return errOf(inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: path}))
+			return errorOnly(inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: path}))
 		},
-		"graph": func(c *client.Client) error { return errOf(inspect.New(c).WaitGraph(ctx, path, 0)) },
-		"for":   func(c *client.Client) error { return errOf(c.For(ctx, path)) },
+		"graph": func(c *client.Client) error { return errorOnly(inspect.New(c).WaitGraph(ctx, path, 0)) },
+		"for":   func(c *client.Client) error { return errorOnly(c.For(ctx, path)) },
 		"update": func(c *client.Client) error {
-			return errOf(c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, 'v'), nil }))
+			return errorOnly(c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, 'v'), nil }))
 		},
 		"secret": func(c *client.Client) error {
 			secret += "+"
@@ -59,53 +59,53 @@ func routedCalls(ctx context.Context, path string) map[string]func(*client.Clien
 }
 
 func TestRouting_EachCallIsRedirectedOnceAtMost(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
 		var count routeCounter
-		c, owner, next := f.open("a", count.attach), "b", "c"
-		for name, call := range routedCalls(t.Context(), "/orders/1") {
+		c, owner, next := f.openClient("a", count.attach), "b", "c"
+		for name, call := range routedCallsByName(t.Context(), "/orders/1") {
 			require.NoError(t, call(c), name)
-			require.Zero(t, count.redirects.Load(), name)
+			require.Zero(t, count.redirectCount.Load(), name)
 			owner, next = next, owner
 			f.Move(t, "/orders", owner)
 			require.NoError(t, call(c), name)
 			require.NoError(t, call(c), name)
-			require.LessOrEqual(t, count.redirects.Swap(0), int32(1), name)
+			require.LessOrEqual(t, count.redirectCount.Swap(0), int32(1), name)
 		}
-		require.EqualValues(t, 2, count.dials.Load())
+		require.EqualValues(t, 2, count.dialCount.Load())
 	})
 }
 
 func TestRouting_NoOverheadWithoutSharding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := clienttest.Start(t, nodestest.Config{Name: "a", Nodes: 1})
-		f := &federated{t: t, Federation: &clienttest.Federation{Clusters: map[string]*clienttest.Cluster{"a": a}}}
+		f := &federationFixture{t: t, Federation: &clienttest.Federation{Clusters: map[string]*clienttest.Cluster{"a": a}}}
 		var count routeCounter
-		c, lister, heir := f.open("a", count.attach), f.open("a"), f.open("a")
-		for name, call := range routedCalls(t.Context(), "/orders/1") {
+		c, lister, receiver := f.openClient("a", count.attach), f.openClient("a"), f.openClient("a")
+		for name, call := range routedCallsByName(t.Context(), "/orders/1") {
 			require.NoError(t, call(c), name)
 		}
-		watch := f.watch(f.open("a", count.attach), "/", client.WatchListing())
+		watch := f.startWatch(f.openClient("a", count.attach), "/", client.WatchListing())
 		require.Equal(t, []string{"listing [/orders/1@]"}, watch())
-		require.Zero(t, count.tables.Load()+count.dials.Load())
+		require.Zero(t, count.tableReadCount.Load()+count.dialCount.Load())
 
-		require.NoError(t, admin.New(f.open("a")).InitRoutes(t.Context(), nodestest.DefaultClusterName))
-		f.divide()
+		require.NoError(t, admin.New(f.openClient("a")).InitRoutes(t.Context(), nodestest.DefaultClusterName))
+		f.splitOrdersToNewCluster()
 		lease, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})
 		require.NoError(t, err)
-		require.NoError(t, heir.Lease(lease.Secret()).Extend(t.Context(), 0))
-		require.Equal(t, []string{"/orders/1@b"}, f.list(lister, "/"))
+		require.NoError(t, receiver.Lease(lease.Secret()).Extend(t.Context(), 0))
+		require.Equal(t, []string{"/orders/1@b"}, f.listLockLocations(lister, "/"))
 		require.Equal(t, []string{"gap [/orders/1@b]"}, watch())
 	})
 }
 
-// divide adds cluster b and assigns /orders to it directly. A normal move would require restarting a,
+// splitOrdersToNewCluster adds cluster b and assigns /orders to it directly. A normal move would require restarting a,
 // which would reveal the federation to its clients.
-func (f *federated) divide() {
+func (f *federationFixture) splitOrdersToNewCluster() {
 	t, ctx := f.t, f.t.Context()
 	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{
 		Name: "b", Nodes: 1, Seed: 1, ShareNetworkWith: f.Clusters["a"].Cluster, Configure: func(c *nodes.Config) { c.Federation = nodestest.DefaultClusterName },
 	})
-	a, b := admin.New(f.open("a")), admin.New(f.open("b"))
+	a, b := admin.New(f.openClient("a")), admin.New(f.openClient("b"))
 	tableOf := func(cluster *admin.Client) *routes.Table {
 		table, _, err := cluster.Routes(ctx)
 		require.NoError(t, err)
@@ -131,44 +131,44 @@ func (f *federated) divide() {
 	require.NoError(t, b.AcceptRange(ctx, tableOf(b).Routes.Find("/orders"), state, false /* allowLoss */))
 }
 
-func TestRouting_MovingCountsAsWaiting(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
-		s := session(t, f.open("b"))
-		f.drain(14 * time.Second)
-		unlimited := inBackground(ctx, func(ctx context.Context) error { return c.Do(ctx, "/orders/2", nothing) })
-		explicit := inBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/3", nothing) })
-		fails := func(wait time.Duration, family error) float64 {
-			return f.took(func() {
-				err := c.Do(ctx, "/orders/1", nothing, client.WithWait(wait))
-				require.ErrorIs(t, err, family)
+func TestRouting_MoveTimeCountsTowardWaitLimit(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
+		s := mustOpenSession(t, f.openClient("b"))
+		f.drainOrders(14 * time.Second)
+		unlimited := runInBackground(ctx, func(ctx context.Context) error { return c.Do(ctx, "/orders/2", noopWork) })
+		explicit := runInBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/3", noopWork) })
+		fails := func(wait time.Duration, category error) float64 {
+			return f.timeCall(func() {
+				err := c.Do(ctx, "/orders/1", noopWork, client.WithWait(wait))
+				require.ErrorIs(t, err, category)
 				require.ErrorIs(t, err, client.ReasonMoving)
 			}).Seconds()
 		}
 		require.InDelta(t, 2, fails(2*time.Second, client.ErrTimeout), 0.1)
 		require.InDelta(t, 10, fails(0, client.ErrUnavailable), 0.1)
-		require.NoError(t, errOf(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1"}, client.WithWait(0))))
+		require.NoError(t, errorOnly(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1"}, client.WithWait(0))))
 		require.NoError(t, errors.Join(<-unlimited, <-explicit))
 	})
 }
 
 func TestRouting_WaitersFollowWithTheirRemainingWait(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
 		holder, err := c.Acquire(ctx, "/orders/1")
 		require.NoError(t, err)
-		s := session(t, f.open("b"))
-		explicit := inBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/1", nothing) })
+		s := mustOpenSession(t, f.openClient("b"))
+		explicit := runInBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/1", noopWork) })
 		results, wait := make(chan error, 4), client.WithWait(time.Minute)
 		for range 2 {
-			go func() { results <- errOf(c.Acquire(ctx, "/orders/1", wait)) }()
+			go func() { results <- errorOnly(c.Acquire(ctx, "/orders/1", wait)) }()
 			go func() {
-				results <- errOf(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1", TTL: time.Hour}, wait))
+				results <- errorOnly(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1", TTL: time.Hour}, wait))
 			}()
 		}
-		elapsed := f.took(func() {
+		elapsed := f.timeCall(func() {
 			f.sleep(30 * time.Second)
-			f.drain(time.Minute)
+			f.drainOrders(time.Minute)
 			require.NoError(t, holder.Release(ctx))
 			f.Move(t, "/orders", "c")
 			require.ErrorIs(t, <-explicit, client.ReasonMoved)
@@ -182,9 +182,9 @@ func TestRouting_WaitersFollowWithTheirRemainingWait(t *testing.T) {
 }
 
 func TestRouting_LeaseFailsIfMoving(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		f.drain(4 * time.Second)
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		f.drainOrders(4 * time.Second)
 		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1", FailIfMoving: true})
 		require.ErrorIs(t, err, client.ReasonMoving)
 		require.ErrorIs(t, err, client.ErrUnavailable)
@@ -192,42 +192,42 @@ func TestRouting_LeaseFailsIfMoving(t *testing.T) {
 }
 
 func TestRouting_UnownedRangeSuggestsSync(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		f.set(c, "/orders/1", "v")
-		watch := f.watch(c, "/")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		f.setValue(c, "/orders/1", "v")
+		watch := f.startWatch(c, "/")
 		f.abandonMove()
-		waiter := inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/orders/1", nothing) })
-		require.ErrorContains(t, errOf(c.Value(t.Context(), "/orders/1", client.ReadPageTimeout(time.Second))), "lockstep routes sync")
-		require.ErrorContains(t, errOf(c.ListLocks(t.Context(), "/").Collect()), "lockstep routes sync")
+		waiter := runInBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/orders/1", noopWork) })
+		require.ErrorContains(t, errorOnly(c.Value(t.Context(), "/orders/1", client.ReadPageTimeout(time.Second))), "lockstep routes sync")
+		require.ErrorContains(t, errorOnly(c.ListLocks(t.Context(), "/").Collect()), "lockstep routes sync")
 		require.Empty(t, watch())
-		f.sync("a")
+		f.syncRoutes("a")
 		require.NoError(t, <-waiter)
 		require.Equal(t, []string{"gap [/orders/1@c]"}, watch())
 	})
 }
 
-func TestRouting_FrozenClusterDelaysNoOtherPath(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		f.freeze("a")
-		stuck := inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/users/1", nothing) })
-		for name, call := range routedCalls(t.Context(), "/orders/1") {
-			require.Less(t, f.took(func() { require.NoError(t, call(c), name) }), 100*time.Millisecond, name)
+func TestRouting_PausedClusterDelaysNoOtherPath(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		f.pauseCluster("a")
+		stuck := runInBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/users/1", noopWork) })
+		for name, call := range routedCallsByName(t.Context(), "/orders/1") {
+			require.Less(t, f.timeCall(func() { require.NoError(t, call(c), name) }), 100*time.Millisecond, name)
 			f.sleep(time.Second / 2)
 		}
 		require.ErrorContains(t, <-stuck, "cluster a: ")
-		require.ErrorContains(t, errOf(c.ListLocks(t.Context(), "/").Collect()), "list locks /: cluster a: ")
+		require.ErrorContains(t, errorOnly(c.ListLocks(t.Context(), "/").Collect()), "list locks /: cluster a: ")
 		require.NotErrorIs(t, c.Lease("a secret that a may know").Extend(t.Context(), 0), client.ErrLost)
 	})
 }
 
-func TestRouting_ConfiguredClustersSupplyTheTableAndComeFirst(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
+func TestRouting_ConfiguredClustersProvideRoutesAndAddresses(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
 		f.Move(t, "/users", "c")
-		f.freeze("a")
+		f.pauseCluster("a")
 		for _, background := range []bool{false, true} {
-			c := f.open("a", func(cfg *client.Config, deps *client.Deps) {
+			c := f.openClient("a", func(cfg *client.Config, deps *client.Deps) {
 				cfg.Cluster, cfg.InBackground = "a", background
 				deps.Clusters = func() []client.ConfiguredCluster {
 					return []client.ConfiguredCluster{
@@ -235,51 +235,51 @@ func TestRouting_ConfiguredClustersSupplyTheTableAndComeFirst(t *testing.T) {
 					}
 				}
 			})
-			require.Less(t, f.took(func() { f.set(c, "/orders/1", "v") }), time.Second)
-			require.ErrorContains(t, errOf(c.Value(t.Context(), "/users/1")), "proxy:1")
+			require.Less(t, f.timeCall(func() { f.setValue(c, "/orders/1", "v") }), time.Second)
+			require.ErrorContains(t, errorOnly(c.Value(t.Context(), "/users/1")), "proxy:1")
 		}
 	})
 }
 
-func TestRouting_OldTableHeals(t *testing.T) {
-	for name, meanwhile := range map[string]func(*testing.T, *federated){
-		"removed": func(t *testing.T, f *federated) {
+func TestRouting_StaleTableIsRefreshed(t *testing.T) {
+	for name, meanwhile := range map[string]func(*testing.T, *federationFixture){
+		"removed": func(t *testing.T, f *federationFixture) {
 			require.NoError(t, f.Operator.Remove(t.Context(), "b", "c", federation.MoveOptions{}))
 			f.Clusters["b"].Crash("b1")
 		},
-		"moved, then frozen": func(t *testing.T, f *federated) {
+		"moved, then frozen": func(t *testing.T, f *federationFixture) {
 			f.Move(t, "/orders", "c")
-			f.freeze("b")
+			f.pauseCluster("b")
 		},
-		"moved, then restored": func(t *testing.T, f *federated) {
+		"moved, then restored": func(t *testing.T, f *federationFixture) {
 			backup := f.Clusters["b"].CloneLeaderDisk()
 			f.Move(t, "/orders", "c")
 			f.Clusters["b"].RestoreFromDisk(backup)
 		},
-		"restored": func(t *testing.T, f *federated) {
+		"restored": func(t *testing.T, f *federationFixture) {
 			f.Clusters["b"].RestoreFromDisk(f.Clusters["b"].CloneLeaderDisk())
 			f.Activate(t, "a", "b")
 		},
-		"wiped": func(t *testing.T, f *federated) {
+		"wiped": func(t *testing.T, f *federationFixture) {
 			f.Clusters["b"].RestoreFromDisk(nil)
 			f.Activate(t, "a", "b")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inFederation(t, func(t *testing.T, f *federated) {
-				unused, used, local, late := f.open("a"), f.open("a"), f.open("b"), f.open("a")
-				f.set(used, "/orders/1", "v")
-				f.set(local, "/orders/1", "v")
-				early := f.watch(f.open("a"), "/orders")
+			withFederation(t, func(t *testing.T, f *federationFixture) {
+				unused, used, local, late := f.openClient("a"), f.openClient("a"), f.openClient("b"), f.openClient("a")
+				f.setValue(used, "/orders/1", "v")
+				f.setValue(local, "/orders/1", "v")
+				early := f.startWatch(f.openClient("a"), "/orders")
 				meanwhile(t, f)
-				watch := f.watch(late, "/orders")
-				f.set(unused, "/orders/1", "v")
-				require.NoError(t, used.Do(t.Context(), "/orders/1", nothing))
-				require.NoError(t, errOf(local.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})))
+				watch := f.startWatch(late, "/orders")
+				f.setValue(unused, "/orders/1", "v")
+				require.NoError(t, used.Do(t.Context(), "/orders/1", noopWork))
+				require.NoError(t, errorOnly(local.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})))
 				f.sleep(10 * time.Second)
 				require.Contains(t, strings.Join(early(), ""), "gap [")
 				watch()
-				f.set(local, "/orders/2", "v")
+				f.setValue(local, "/orders/2", "v")
 				require.Len(t, append(early(), watch()...), 2)
 			})
 		})
@@ -287,103 +287,103 @@ func TestRouting_OldTableHeals(t *testing.T) {
 }
 
 func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
 		announce := func(revision uint32, addresses ...string) {
 			news := routes.Clusters{{Name: "b", Addresses: addresses, AddressRevision: revision}}
-			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: news}))
+			require.NoError(t, admin.New(f.openClient("a")).SetClusters(t.Context(), admin.ClusterUpdate{Federation: nodestest.DefaultClusterName, Clusters: news}))
 		}
 		announce(10, "gone:1")
-		c := f.open("a")
+		c := f.openClient("a")
 		announce(11, f.Clusters["b"].Addresses()...)
-		f.set(c, "/orders/1", "v")
+		f.setValue(c, "/orders/1", "v")
 	})
 }
 
 func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, ctx := f.open("a"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, ctx := f.openClient("a"), t.Context()
 		owner, err := c.For(ctx, "/orders/1")
 		require.NoError(t, err)
-		s := session(t, owner)
+		s := mustOpenSession(t, owner)
 		require.Equal(t, "b", s.Cluster().Name())
 
 		f.Move(t, "/orders", "c")
-		err = s.Do(ctx, "/orders/1", nothing)
+		err = s.Do(ctx, "/orders/1", noopWork)
 		require.ErrorIs(t, err, client.ReasonMoved)
 		require.ErrorContains(t, err, "cluster c owns it, but this session belongs to b: open a session on the cluster that Client.For returns")
 		owner, err = c.For(ctx, "/orders/1")
 		require.NoError(t, err)
-		g := acquire(t, session(t, owner), "/orders/1")
+		g := mustAcquire(t, mustOpenSession(t, owner), "/orders/1")
 		require.NoError(t, admin.New(c).Break(ctx, g.Path(), g.Token()))
 		<-g.Context().Done()
 
 		require.NoError(t, c.Close())
-		require.ErrorIs(t, c.Do(ctx, "/orders/1", nothing), client.ReasonClosed)
+		require.ErrorIs(t, c.Do(ctx, "/orders/1", noopWork), client.ReasonClosed)
 	})
 }
 
 func TestRouting_NestedWaitInAnotherClusterNeedsALimit(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("c")
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("c")
 		require.NoError(t, c.Do(t.Context(), "/users/1", func(ctx context.Context, g *client.Grant) error {
-			err := c.Do(ctx, "/orders/1", nothing)
+			err := c.Do(ctx, "/orders/1", noopWork)
 			require.ErrorIs(t, err, client.ReasonCrossShard)
 			require.ErrorContains(t, err, "holds /users/1 in cluster a and would wait in cluster b")
-			require.NoError(t, c.Do(ctx, "/orders/1", nothing, client.WithWait(time.Second), client.Within(g)))
-			require.NoError(t, c.Do(context.WithoutCancel(ctx), "/orders/1", nothing))
+			require.NoError(t, c.Do(ctx, "/orders/1", noopWork, client.WithWait(time.Second), client.Within(g)))
+			require.NoError(t, c.Do(context.WithoutCancel(ctx), "/orders/1", noopWork))
 			limited, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			require.NoError(t, c.Do(limited, "/orders/1", nothing))
-			requireSelfDeadlock(t, c.Do(ctx, "/users/1", nothing), "/users/1")
+			require.NoError(t, c.Do(limited, "/orders/1", noopWork))
+			requireSelfDeadlock(t, c.Do(ctx, "/users/1", noopWork), "/users/1")
 			f.Move(t, "/orders", "a")
-			return c.Do(ctx, "/orders/1", nothing)
+			return c.Do(ctx, "/orders/1", noopWork)
 		}))
 	})
 }
 
 func TestRouting_LeaseIsFoundByItsSecret(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c, heir, ctx := f.open("a"), f.open("c"), t.Context()
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c, receiver, ctx := f.openClient("a"), f.openClient("c"), t.Context()
 		apart := client.LeaseRequest{Path: "/users/1", AdditionalLocks: []client.LockRequest{{Path: "/orders/1"}}}
-		require.ErrorIs(t, errOf(c.AcquireLease(ctx, apart)), client.ReasonCrossShard)
+		require.ErrorIs(t, errorOnly(c.AcquireLease(ctx, apart)), client.ReasonCrossShard)
 
-		require.NoError(t, errOf(f.Operator.Add(ctx, f.StartCluster(t, "d").Addresses(), federation.SyncOptions{})))
+		require.NoError(t, errorOnly(f.Operator.Add(ctx, f.StartCluster(t, "d").Addresses(), federation.SyncOptions{})))
 		f.Move(t, "/orders", "d")
 		lease, err := c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1"})
 		require.NoError(t, err)
-		handle := heir.Lease(lease.Secret())
+		handle := receiver.Lease(lease.Secret())
 		require.NoError(t, handle.Extend(ctx, 0))
 		require.Equal(t, "d", handle.Cluster())
 		require.Equal(t, lease.Token(), handle.Token())
 		require.NoError(t, handle.Release(ctx))
-		require.ErrorIs(t, heir.Lease(lease.Secret()).Extend(ctx, 0), client.ErrLost)
+		require.ErrorIs(t, receiver.Lease(lease.Secret()).Extend(ctx, 0), client.ErrLost)
 	})
 }
 
-func TestBreakerOfAWipedClusterClosesByItself(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
-		c := f.open("a")
-		f.set(c, "/orders/1", "lost")
+func TestBreakerClosesAfterClusterIsRecreated(t *testing.T) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
+		c := f.openClient("a")
+		f.setValue(c, "/orders/1", "lost")
 		f.Clusters["b"].Crash("b1")
-		require.ErrorIs(t, errOf(c.Value(t.Context(), "/orders/1")), client.ErrUnavailable)
+		require.ErrorIs(t, errorOnly(c.Value(t.Context(), "/orders/1")), client.ErrUnavailable)
 		f.sleep(time.Minute)
 		f.Clusters["b"].RestoreFromDisk(nil)
 		f.Activate(t, "a", "b")
 		f.sleep(time.Minute)
-		require.NoError(t, errOf(c.Acquire(t.Context(), "/orders/1", client.WithWait(0))))
+		require.NoError(t, errorOnly(c.Acquire(t.Context(), "/orders/1", client.WithWait(0))))
 	})
 }
 
 // A wiped cluster has no routes to other clusters until it is activated.
 func TestClientOfAnInactiveClusterLoadsTheRoutesLater(t *testing.T) {
-	inFederation(t, func(t *testing.T, f *federated) {
+	withFederation(t, func(t *testing.T, f *federationFixture) {
 		f.Clusters["b"].RestoreFromDisk(nil)
-		c := f.open("b")
+		c := f.openClient("b")
 		f.sleep(5 * time.Second)
 		f.Activate(t, "a", "b")
 		f.sleep(5 * time.Second)
 		f.Clusters["b"].RestoreFromDisk(nil)
 		f.Activate(t, "a", "b")
-		f.set(c, "/orders/1", "reached")
+		f.setValue(c, "/orders/1", "reached")
 	})
 }

@@ -18,11 +18,11 @@ import (
 // watchSource is a watch on one or more clusters. It ends with ReasonMoved if a watched path moves.
 type watchSource interface {
 	watchStream
-	// confirm asks the server to confirm that the watch is up to date, and returns the request's
+	// requestConfirm asks the server to confirm that the watch is up to date, and returns the request's
 	// sequence number. Unlike the other methods, it is safe for concurrent use.
-	confirm() uint64
-	// gap returns the error to report when this watch is replaced, or nil if it never started.
-	gap() *CompactedError
+	requestConfirm() uint64
+	// gapError returns the error to report when this watch is replaced, or nil if it never started.
+	gapError() *CompactedError
 }
 
 var (
@@ -30,46 +30,46 @@ var (
 	_ watchSource = (*mergedWatch)(nil)
 )
 
-// watched returns the clusters to watch for a prefix. A watch on "/" needs every cluster, because each
+// clustersToWatch returns the clusters to watch for a prefix. A watch on "/" needs every cluster, because each
 // has session events and may own paths that become readable later.
-func (c *Client) watched(prefix string, all routes.Routes) ([]*Cluster, error) {
+func (c *Client) clustersToWatch(prefix string, all routes.Routes) ([]*Cluster, error) {
 	names := all.Below(prefix).Owners()
 	if prefix == routes.Root {
 		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
 	}
-	return c.router.clustersNamed(names)
+	return c.router.getOrDialClusters(names)
 }
 
-// startWatch starts a watch on the clusters that own prefix. at is the result of locate, or zero.
-func (c *Client) startWatch(prefix string, o watchOptions, at location) watchSource {
+// startWatch starts a watch on the clusters that own prefix. targets is the result of locateWatchTargets, or zero.
+func (c *Client) startWatch(prefix string, o watchOptions, targets watchTargets) watchSource {
 	all := c.router.routes()
-	clusters, err := c.watched(prefix, all)
-	if err == nil && o.after != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.after, all.Find(prefix))) {
+	clusters, err := c.clustersToWatch(prefix, all)
+	if err == nil && o.startAfter != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.startAfter, all.Find(prefix))) {
 		err = errForeignPosition
 	}
 	if err != nil {
-		return c.home.reader.watches.add(prefix, watchOptions{err: o.err, failure: err})
+		return c.home.readLink.watchHub.addWatch(prefix, watchOptions{err: o.err, startErr: err})
 	}
 	start := func(cluster *Cluster, o watchOptions) *watch {
-		if o.listing && at.positions[cluster] != nil {
-			o.after = at.positions[cluster]
+		if o.withListing && targets.positionsByCluster[cluster] != nil {
+			o.startAfter = targets.positionsByCluster[cluster]
 		}
-		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, cluster.Name(), table) }
-		w := cluster.reader.watches.add(prefix, o)
-		w.untrack = c.router.track(&pendingRequest{at: cluster, interrupt: w.interrupt, needed: func() bool {
-			if at.partial && len(clusters) > 1 && w.awaitsListing() {
-				return false // the cluster failed after locate and is holding up other clusters' events
+		o.matchesRoutes = func(table *routes.Table) bool { return tableMatchesRoutes(all, prefix, cluster.Name(), table) }
+		w := cluster.readLink.watchHub.addWatch(prefix, o)
+		w.unregister = c.router.trackRequest(&pendingRequest{cluster: cluster, interrupt: w.interrupt, isStillRouted: func() bool {
+			if targets.allowPartial && len(clusters) > 1 && w.awaitsListing() {
+				return false // the cluster failed after it was located and is holding up other clusters' events
 			}
-			return c.router.routesTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
+			return c.router.hasRouteTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
 		}})
 		return w
 	}
-	if len(clusters) == 1 && len(at.unavailable) == 0 {
+	if len(clusters) == 1 && len(targets.unavailableClusters) == 0 {
 		return start(clusters[0], o)
 	}
-	available := slices.DeleteFunc(slices.Clone(clusters), at.isUnavailable)
-	if len(available) == 0 { // the routes changed after locate
-		return c.home.reader.watches.add(prefix, watchOptions{failure: errRerouted})
+	available := slices.DeleteFunc(slices.Clone(clusters), targets.isUnavailable)
+	if len(available) == 0 { // the routes changed after locateWatchTargets
+		return c.home.readLink.watchHub.addWatch(prefix, watchOptions{startErr: errRerouted})
 	}
 	return mergeWatches(available, o, start)
 }
@@ -91,15 +91,15 @@ type routedWatch struct {
 	// source is the current underlying watch. It is nil while the client is locating the clusters that
 	// own the prefix.
 	source watchSource
-	// gone is set if the watch has missed events. The next snapshot is then delivered in this error
+	// gapErr is set if the watch has missed events. The next snapshot is then delivered in this error
 	// instead of as an event.
-	gone *CompactedError
-	// tries counts consecutive restarts that yielded nothing.
-	tries int
-	// unavailable lists the clusters that source skips because they are down. stopPolling, if not nil,
+	gapErr *CompactedError
+	// restartCount counts consecutive restarts that yielded nothing.
+	restartCount int
+	// unavailableClusters lists the clusters that source skips because they are down. stopRecoveryPoll, if not nil,
 	// stops the goroutine that waits for them to recover.
-	unavailable []string
-	stopPolling context.CancelFunc
+	unavailableClusters []string
+	stopRecoveryPoll    context.CancelFunc
 }
 
 // next waits for the next item. It returns false if the watch ended without one.
@@ -111,80 +111,79 @@ func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
 				return watchItem{}, false
 			case err == nil:
 			case !Retryable(err):
-				return watchItem{err: err, last: true}, true
-			case w.options.confirm > 0:
-				return unconfirmedItem(err), true
+				return watchItem{err: err, isLast: true}, true
+			case w.options.confirmInterval > 0:
+				return newUnconfirmedItem(err), true
 			}
 			continue
 		}
 		item, ok := w.source.next(ctx)
-		if !item.last || !errors.Is(item.err, ReasonMoved) {
-			return w.deliver(item), ok
+		if !item.isLast || !errors.Is(item.err, ReasonMoved) {
+			return w.prepareItem(item), ok
 		}
-		if !w.options.listing { // otherwise a snapshot is already pending
-			w.noteGap(w.source.gap())
+		if !w.options.withListing { // otherwise a snapshot is already pending
+			w.recordGap(w.source.gapError())
 		}
 		w.stop()
 	}
 }
 
-func unconfirmedItem(why error) watchItem {
+func newUnconfirmedItem(cause error) watchItem {
 	event := Event{Kind: EventUnconfirmed}
-	if e, is := errors.AsType[*Error](why); is {
+	if e, ok := errors.AsType[*Error](cause); ok {
 		event.Cluster = e.Cluster
 	}
 	return watchItem{event: event}
 }
 
-// noteGap records that events were missed, so that the watch restarts with a fresh snapshot. It does
-// nothing if gone is nil.
-func (w *routedWatch) noteGap(gone *CompactedError) {
-	if gone != nil {
-		w.gone = gone
-		w.options.listing, w.options.after = true, nil
+// recordGap records that events were missed, so that the watch restarts with a fresh snapshot. It does
+// nothing if gapErr is nil.
+func (w *routedWatch) recordGap(gapErr *CompactedError) {
+	if gapErr != nil {
+		w.gapErr = gapErr
+		w.options.withListing, w.options.startAfter = true, nil
 	}
 }
 
-// deliver prepares an item for the application.
-func (w *routedWatch) deliver(item watchItem) watchItem {
+func (w *routedWatch) prepareItem(item watchItem) watchItem {
 	if item.event.Kind == EventUnconfirmed {
 		return item
 	}
-	if item.event.Kind == EventConfirmed && len(w.unavailable) > 0 {
-		return watchItem{event: Event{Kind: EventUnconfirmed, Cluster: w.unavailable[0]}}
+	if item.event.Kind == EventConfirmed && len(w.unavailableClusters) > 0 {
+		return watchItem{event: Event{Kind: EventUnconfirmed, Cluster: w.unavailableClusters[0]}}
 	}
-	if item.event.Kind == EventListing && w.gone != nil {
-		w.gone.Unavailable = slices.Clone(w.unavailable)
-		item = watchItem{err: w.gone.with(item.event)}
+	if item.event.Kind == EventListing && w.gapErr != nil {
+		w.gapErr.Unavailable = slices.Clone(w.unavailableClusters)
+		item = watchItem{err: w.gapErr.withListing(item.event)}
 	}
-	w.options.listing, w.options.after = false, nil
-	w.gone, w.tries = nil, 0
+	w.options.withListing, w.options.startAfter = false, nil
+	w.gapErr, w.restartCount = nil, 0
 	return item
 }
 
 // restart locates the current owners and starts a new source.
 func (w *routedWatch) restart(ctx context.Context) error {
 	c := w.client
-	if w.tries > 0 {
-		c.home.pause(ctx, min(w.tries, maxProbeTries))
+	if w.restartCount > 0 {
+		c.home.backOff(ctx, min(w.restartCount, maxProbeBackoffStep))
 	}
-	w.tries++
-	options := readOptions{timeout: max(w.options.confirm, c.home.cfg.DialTimeout)}
-	at, err := c.locate(ctx, w.prefix, options, w.gone != nil /* partial */)
+	w.restartCount++
+	options := readOptions{pageTimeout: max(w.options.confirmInterval, c.home.cfg.DialTimeout)}
+	targets, err := c.locateWatchTargets(ctx, w.prefix, options, w.gapErr != nil /* partial */)
 	if err != nil {
 		return err
 	}
 	if err := w.checkPosition(); err != nil {
 		return err
 	}
-	w.source = c.startWatch(w.prefix, w.options, at)
-	w.unavailable = at.unavailable
-	if merged, is := w.source.(*mergedWatch); is && len(at.unavailable) > 0 {
+	w.source = c.startWatch(w.prefix, w.options, targets)
+	w.unavailableClusters = targets.unavailableClusters
+	if merged, ok := w.source.(*mergedWatch); ok && len(targets.unavailableClusters) > 0 {
 		polling, stop := context.WithCancel(c.home.ctx)
-		w.stopPolling = stop
+		w.stopRecoveryPoll = stop
 		go func() {
-			c.awaitRecovery(polling, w.prefix, options, at.unavailable)
-			merged.parts[0].interrupt()
+			c.awaitRecovery(polling, w.prefix, options, targets.unavailableClusters)
+			merged.clusterWatches[0].interrupt()
 		}()
 	}
 	return nil
@@ -193,23 +192,23 @@ func (w *routedWatch) restart(ctx context.Context) error {
 // checkPosition validates the WatchAfter position against the refreshed routing table.
 func (w *routedWatch) checkPosition() error {
 	all := w.client.router.routes()
-	clusters, _ := w.client.watched(w.prefix, all) // startWatch returns the same error
+	clusters, _ := w.client.clustersToWatch(w.prefix, all) // startWatch returns the same error
 	switch {
-	case w.options.after == nil || len(clusters) == 0:
-	case w.options.listing:
-		w.options.after = nil // the new snapshot will be at least as recent
+	case w.options.startAfter == nil || len(clusters) == 0:
+	case w.options.withListing:
+		w.options.startAfter = nil // the new snapshot will be at least as recent
 	case len(clusters) > 1:
 		return &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: "the watch covers several clusters, " +
 			"but a position is only valid in one: start with a listing, or watch a narrower prefix"}
-	case !clusters[0].hasPosition(*w.options.after, all.Find(w.prefix)):
-		w.noteGap(&CompactedError{Moved: true})
+	case !clusters[0].hasPosition(*w.options.startAfter, all.Find(w.prefix)):
+		w.recordGap(&CompactedError{Moved: true})
 	}
 	return nil
 }
 
 func (w *routedWatch) stop() {
-	if w.stopPolling != nil {
-		w.stopPolling()
+	if w.stopRecoveryPoll != nil {
+		w.stopRecoveryPoll()
 	}
 	if w.source != nil {
 		w.source.stop()
@@ -217,25 +216,25 @@ func (w *routedWatch) stop() {
 	}
 }
 
-func (w *watch) confirm() uint64 {
+func (w *watch) requestConfirm() uint64 {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	return w.confirmLocked()
+	return w.requestConfirmLocked()
 }
 
-func (w *watch) gap() *CompactedError {
+func (w *watch) gapError() *CompactedError {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if !w.admitted && w.after == nil && w.gone == nil {
+	if !w.hasSubscribed && w.resumeAfter == nil && w.gapErr == nil {
 		return nil
 	}
-	return new(*cmp.Or(w.gone, &CompactedError{Moved: true}))
+	return new(*cmp.Or(w.gapErr, &CompactedError{Moved: true}))
 }
 
 func (w *watch) awaitsListing() bool {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	return w.listing
+	return w.needsListing
 }
 
 // interrupt ends the watch as if its paths had moved.
@@ -245,84 +244,81 @@ func (w *watch) interrupt() {
 	w.failLocked(errRerouted)
 }
 
-// acceptsLocked reports whether the watch can use a subscription that was started with the given
+// acceptsTableLocked reports whether the watch can use a subscription that was started with the given
 // routing table. The cluster must be serving the paths that the watch expects. A resumed watch skips
 // this check, because the node ends the subscription when it replays a move.
-func (w *watch) acceptsLocked(table *routes.Table) bool {
-	resumes := w.admitted && !w.listing
-	return resumes || w.expects == nil || w.expects(table)
+func (w *watch) acceptsTableLocked(table *routes.Table) bool {
+	resumes := w.hasSubscribed && !w.needsListing
+	return resumes || w.matchesRoutes == nil || w.matchesRoutes(table)
 }
 
-// startedLocked handles the first frame of a subscription.
-func (h *watchHub) startedLocked(s *subscription, m *lockstepv1.WatchStarted) {
+// onStartedLocked handles the first frame of a subscription.
+func (h *watchHub) onStartedLocked(s *subscription, m *lockstepv1.WatchStarted) {
 	table, err := h.link.cluster.parseTable(m.GetRoutes())
 	s.table = table
 	for w := range s.watches {
-		if err != nil || !w.acceptsLocked(table) {
+		if err != nil || !w.acceptsTableLocked(table) {
 			w.failLocked(cmp.Or[error](err, errRerouted))
 			delete(s.watches, w)
 			w.subscription = nil
 			continue
 		}
-		w.admitted = true
+		w.hasSubscribed = true
 	}
 	if s.state == subscriptionStarting {
-		h.runLocked(s, position(m.GetPosition()))
+		h.markRunningLocked(s, positionFromProto(m.GetPosition()))
 	}
 }
 
 // mergedWatch merges watches on the same prefix across clusters. Each lock belongs to one cluster, so
 // per-lock order is preserved.
 type mergedWatch struct {
-	cluster *Cluster
-	parts   []*watchPart
-	// changed is signaled when any of the per-cluster watches has a new item. turn is the index in parts
-	// of the next watch to poll.
-	changed chan struct{}
-	turn    int
-	// listing accumulates the initial snapshots from all clusters. It is nil if no snapshot is pending.
-	listing *Event
-	// ready holds the items to yield next.
-	ready []watchItem
-	// gone is set if any cluster's watch has missed events.
-	gone *CompactedError
+	cluster        *Cluster
+	clusterWatches []*clusterWatch
+	// changedCh is signaled when any of the per-cluster watches has a new item.
+	changedCh     chan struct{}
+	nextPollIndex int
+	// pendingListing accumulates the initial snapshots from all clusters. It is nil if no snapshot is pending.
+	pendingListing *Event
+	// readyItems holds the items to yield next.
+	readyItems []watchItem
+	// gapErr is set if any cluster's watch has missed events.
+	gapErr *CompactedError
 	// confirmTimer is nil unless WatchConfirm is used.
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
 
 	mu sync.Mutex
-	// rounds holds at most two pending rounds of confirmations, the oldest and the newest. asked is the
-	// number of rounds started so far.
-	rounds []confirmRound
-	asked  uint64
+	// confirmRounds holds at most two pending rounds of confirmations, the oldest and the newest.
+	confirmRounds   []confirmRound
+	lastRoundNumber uint64
 }
 
-// watchPart is the watch on a single cluster within a mergedWatch.
-type watchPart struct {
+// clusterWatch is the watch on a single cluster within a mergedWatch.
+type clusterWatch struct {
 	*watch
-	listed bool
-	// proof is the last confirmation received from this cluster.
-	proof watchProof
+	hasListing       bool
+	lastConfirmation watchConfirmation
 }
 
 // confirmRound is a confirmation request that was sent to every watched cluster.
 type confirmRound struct {
-	proof watchProof
-	// numbers holds the request's sequence number on each cluster, in the same order as mergedWatch.parts.
-	numbers []uint64
+	confirmation watchConfirmation
+	// sequenceNumbers holds the request's sequence number on each cluster, in the same order as mergedWatch.clusterWatches.
+	sequenceNumbers []uint64
 }
 
 func mergeWatches(clusters []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
-	m := &mergedWatch{cluster: clusters[0], changed: make(chan struct{}, 1), confirmInterval: o.confirm}
-	if o.listing {
-		m.listing = &Event{Kind: EventListing}
+	m := &mergedWatch{cluster: clusters[0], changedCh: make(chan struct{}, 1), confirmInterval: o.confirmInterval}
+	if o.withListing {
+		m.pendingListing = &Event{Kind: EventListing}
 	}
-	if o.confirm > 0 {
-		m.confirmTimer = m.cluster.mono().NewTimer(0)
+	if o.confirmInterval > 0 {
+		m.confirmTimer = m.cluster.clock().NewTimer(0)
 	}
-	o.confirm, o.changed = 0, m.changed
+	o.confirmInterval, o.changedCh = 0, m.changedCh
 	for _, cluster := range clusters {
-		m.parts = append(m.parts, &watchPart{watch: start(cluster, o)})
+		m.clusterWatches = append(m.clusterWatches, &clusterWatch{watch: start(cluster, o)})
 	}
 	return m
 }
@@ -333,143 +329,145 @@ func (m *mergedWatch) next(ctx context.Context) (watchItem, bool) {
 		confirmDue = m.confirmTimer.Chan()
 	}
 	for ctx.Err() == nil {
-		if len(m.ready) > 0 {
-			item := m.ready[0]
-			m.ready = m.ready[1:]
-			if confirmDueAfter(item, confirmDue) {
-				m.confirmOrReport()
+		if len(m.readyItems) > 0 {
+			item := m.readyItems[0]
+			m.readyItems = m.readyItems[1:]
+			if isConfirmDue(item, confirmDue) {
+				m.onConfirmTimer()
 			}
 			return item, true
 		}
-		if m.advance() {
+		if m.processNextItem() {
 			continue
 		}
 		select {
-		case <-m.changed:
+		case <-m.changedCh:
 		case <-confirmDue:
-			m.confirmOrReport()
+			m.onConfirmTimer()
 		case <-ctx.Done():
 		}
 	}
 	return watchItem{}, false
 }
 
-// advance processes one buffered item from any cluster. It returns false if none is available.
-func (m *mergedWatch) advance() bool {
-	for range m.parts {
-		p := m.parts[m.turn]
-		m.turn = (m.turn + 1) % len(m.parts)
-		if m.heldBack(p) {
+// processNextItem processes one buffered item from any cluster. It returns false if none is available.
+func (m *mergedWatch) processNextItem() bool {
+	for range m.clusterWatches {
+		p := m.clusterWatches[m.nextPollIndex]
+		m.nextPollIndex = (m.nextPollIndex + 1) % len(m.clusterWatches)
+		if m.isAwaitingListings(p) {
 			continue
 		}
-		if item, found := p.take(); found {
-			m.handle(p, item)
+		if item, found := p.popItem(); found {
+			m.handleItem(p, item)
 			return true
 		}
 	}
 	return false
 }
 
-// heldBack reports whether p's events must be delayed until the other clusters have sent their initial
+// isAwaitingListings reports whether p's events must be delayed until the other clusters have sent their initial
 // snapshots.
-func (m *mergedWatch) heldBack(p *watchPart) bool { return m.listing != nil && p.listed }
+func (m *mergedWatch) isAwaitingListings(p *clusterWatch) bool {
+	return m.pendingListing != nil && p.hasListing
+}
 
-func (m *mergedWatch) handle(p *watchPart, item watchItem) {
-	switch gone, lost := errors.AsType[*CompactedError](item.err); {
+func (m *mergedWatch) handleItem(p *clusterWatch, item watchItem) {
+	switch gapErr, lost := errors.AsType[*CompactedError](item.err); {
 	case lost: // restart, because the caller needs a snapshot of the whole prefix
-		m.gone = gone
-		m.ready = append(m.ready, watchItem{err: errRerouted, last: true})
+		m.gapErr = gapErr
+		m.readyItems = append(m.readyItems, watchItem{err: errRerouted, isLast: true})
 	case item.event.Kind == EventListing:
 		m.addListing(p, item.event)
-	case item.proof != nil:
-		p.proof = *item.proof
-		m.finishRounds()
+	case item.confirmation != nil:
+		p.lastConfirmation = *item.confirmation
+		m.finishConfirmRounds()
 	default:
 		item.err = p.hub.link.cluster.annotateError(item.err)
-		m.ready = append(m.ready, item)
+		m.readyItems = append(m.readyItems, item)
 	}
 }
 
-func (m *mergedWatch) addListing(p *watchPart, listing Event) {
-	p.listed = true
-	m.listing.Locks = append(m.listing.Locks, listing.Locks...)
-	if listing.WallTime.After(m.listing.WallTime) {
-		m.listing.WallTime = listing.WallTime
+func (m *mergedWatch) addListing(p *clusterWatch, listing Event) {
+	p.hasListing = true
+	m.pendingListing.Locks = append(m.pendingListing.Locks, listing.Locks...)
+	if listing.WallTime.After(m.pendingListing.WallTime) {
+		m.pendingListing.WallTime = listing.WallTime
 	}
-	if slices.ContainsFunc(m.parts, func(p *watchPart) bool { return !p.listed }) {
+	if slices.ContainsFunc(m.clusterWatches, func(p *clusterWatch) bool { return !p.hasListing }) {
 		return
 	}
-	slices.SortFunc(m.listing.Locks, func(a, b LockInfo) int { return strings.Compare(a.Path, b.Path) })
-	m.ready = append(m.ready, watchItem{event: *m.listing})
-	m.listing = nil
+	slices.SortFunc(m.pendingListing.Locks, func(a, b LockInfo) int { return strings.Compare(a.Path, b.Path) })
+	m.readyItems = append(m.readyItems, watchItem{event: *m.pendingListing})
+	m.pendingListing = nil
 }
 
-func (m *mergedWatch) confirm() uint64 {
+func (m *mergedWatch) requestConfirm() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.confirmLocked()
+	return m.startConfirmRoundLocked()
 }
 
-// confirmLocked starts a round of confirmations and returns its sequence number. It never discards the
+// startConfirmRoundLocked starts a round of confirmations and returns its sequence number. It never discards the
 // oldest pending round, so that rounds still complete when requests are frequent.
-func (m *mergedWatch) confirmLocked() uint64 {
-	m.asked++
-	round := confirmRound{proof: watchProof{Number: m.asked, Sent: m.cluster.now()}}
-	for _, p := range m.parts {
-		round.numbers = append(round.numbers, p.confirm())
+func (m *mergedWatch) startConfirmRoundLocked() uint64 {
+	m.lastRoundNumber++
+	round := confirmRound{confirmation: watchConfirmation{Sequence: m.lastRoundNumber, SentAt: m.cluster.readClocks()}}
+	for _, p := range m.clusterWatches {
+		round.sequenceNumbers = append(round.sequenceNumbers, p.requestConfirm())
 	}
-	m.rounds = append(m.rounds[:min(len(m.rounds), 1)], round)
-	return m.asked
+	m.confirmRounds = append(m.confirmRounds[:min(len(m.confirmRounds), 1)], round)
+	return m.lastRoundNumber
 }
 
-// confirmOrReport starts a round of confirmations. If one is still pending, it instead emits
+// onConfirmTimer starts a round of confirmations. If one is still pending, it instead emits
 // EventUnconfirmed for each cluster that has not responded.
-func (m *mergedWatch) confirmOrReport() {
+func (m *mergedWatch) onConfirmTimer() {
 	m.confirmTimer.Reset(m.confirmInterval)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.rounds) == 0 {
-		m.confirmLocked()
+	if len(m.confirmRounds) == 0 {
+		m.startConfirmRoundLocked()
 		return
 	}
-	for i, p := range m.parts {
-		if p.proof.Number < m.rounds[0].numbers[i] && !m.heldBack(p) {
-			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.cluster.Name()}})
+	for i, p := range m.clusterWatches {
+		if p.lastConfirmation.Sequence < m.confirmRounds[0].sequenceNumbers[i] && !m.isAwaitingListings(p) {
+			m.readyItems = append(m.readyItems, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.cluster.Name()}})
 		}
 	}
 }
 
-// finishRounds emits EventConfirmed for each round of confirmations that all clusters have completed.
-func (m *mergedWatch) finishRounds() {
+// finishConfirmRounds emits EventConfirmed for each round of confirmations that all clusters have completed.
+func (m *mergedWatch) finishConfirmRounds() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for ; len(m.rounds) > 0; m.rounds = m.rounds[1:] {
-		proof := m.rounds[0].proof
-		for i, p := range m.parts {
-			if p.proof.Number < m.rounds[0].numbers[i] {
+	for ; len(m.confirmRounds) > 0; m.confirmRounds = m.confirmRounds[1:] {
+		confirmation := m.confirmRounds[0].confirmation
+		for i, p := range m.clusterWatches {
+			if p.lastConfirmation.Sequence < m.confirmRounds[0].sequenceNumbers[i] {
 				return
 			}
-			proof.ACLVersion += p.proof.ACLVersion // versions only increase, so any change alters the sum
+			confirmation.ACLVersion += p.lastConfirmation.ACLVersion // versions only increase, so any change alters the sum
 		}
-		m.ready = append(m.ready, watchItem{event: Event{Kind: EventConfirmed}, proof: &proof})
+		m.readyItems = append(m.readyItems, watchItem{event: Event{Kind: EventConfirmed}, confirmation: &confirmation})
 	}
 }
 
-func (m *mergedWatch) gap() *CompactedError {
-	gone := m.gone
-	for _, p := range m.parts {
-		if other := p.gap(); gone == nil || other != nil && other.Restored {
-			gone = other
+func (m *mergedWatch) gapError() *CompactedError {
+	gapErr := m.gapErr
+	for _, p := range m.clusterWatches {
+		if other := p.gapError(); gapErr == nil || other != nil && other.Restored {
+			gapErr = other
 		}
 	}
-	return gone
+	return gapErr
 }
 
 func (m *mergedWatch) stop() {
 	if m.confirmTimer != nil {
 		m.confirmTimer.Stop()
 	}
-	for _, p := range m.parts {
+	for _, p := range m.clusterWatches {
 		p.stop()
 	}
 }

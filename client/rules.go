@@ -32,14 +32,14 @@ var policyNames = []string{
 }
 
 // String returns the policy's name.
-func (p Policy) String() string { return nameOf(policyNames, "unknown", uint8(p)) }
+func (p Policy) String() string { return enumName(policyNames, "unknown", uint8(p)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (p Policy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // ParsePolicy parses a policy's name. It returns ErrInvalid for an unknown name.
 func ParsePolicy(s string) (Policy, error) {
-	n, err := numberOf(policyNames, "policy", s)
+	n, err := parseEnumName(policyNames, "policy", s)
 	return Policy(n), err
 }
 
@@ -67,31 +67,31 @@ var deadlocksNames = []string{
 }
 
 // String returns the scheme's name.
-func (d Deadlocks) String() string { return nameOf(deadlocksNames, "unknown", uint8(d)) }
+func (d Deadlocks) String() string { return enumName(deadlocksNames, "unknown", uint8(d)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (d Deadlocks) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
 // ParseDeadlocks parses a scheme's name. It returns ErrInvalid for an unknown name.
 func ParseDeadlocks(s string) (Deadlocks, error) {
-	n, err := numberOf(deadlocksNames, "deadlock scheme", s)
+	n, err := parseEnumName(deadlocksNames, "deadlock scheme", s)
 	return Deadlocks(n), err
 }
 
-// nameOf returns names[n], or a placeholder of the form "other(n)" if n has no name.
-func nameOf(names []string, other string, n uint8) string {
+// enumName returns names[n], or a placeholder of the form "other(n)" if n has no name.
+func enumName(names []string, other string, n uint8) string {
 	if int(n) < len(names) && names[n] != "" {
 		return names[n]
 	}
 	return fmt.Sprintf("%s(%d)", other, n)
 }
 
-func numberOf(names []string, what, s string) (uint8, error) {
+func parseEnumName(names []string, kind, s string) (uint8, error) {
 	if i := slices.Index(names, s); i > 0 && s != "" {
 		return uint8(i), nil
 	}
 	known := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == "" })
-	return 0, invalid("", "unknown %s %q: must be one of %q", what, s, known)
+	return 0, newInvalidError("", "unknown %s %q: must be one of %q", kind, s, known)
 }
 
 // Rules holds the settings for a namespace. A namespace consists of all locks that share the first path segment.
@@ -118,11 +118,11 @@ func (c *Cluster) ListRules(ctx context.Context, path string, opts ...ReadOption
 }
 
 func listRules(ctx context.Context, t Target, path string, opts []ReadOption) *List[Rules] {
-	options := readOptionsOf(opts)
-	return paged(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {
+	options := newReadOptions(opts)
+	return newPagedList(rulesInfo, func(*lockstepv1.Rules) (listPage[*lockstepv1.Rules], error) {
 		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
 		l, from, err := readAtOwner(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
-		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetReadInfo(), origin: from.origin()}, err
+		return listPage[*lockstepv1.Rules]{items: l.GetRules(), readInfo: l.GetReadInfo(), origin: from.origin()}, err
 	})
 }

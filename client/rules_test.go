@@ -16,9 +16,9 @@ import (
 
 func TestPermitsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
-		s := session(t, one)
+		s := mustOpenSession(t, one)
 		two, err := s.Lock("/pool", client.WithPermits(2, 3)).TryAcquire(t.Context())
 		require.NoError(t, err)
 		_, err = s.Lock("/pool", client.WithPermits(2, 3)).TryAcquire(t.Context())
@@ -36,10 +36,10 @@ func TestPermitsAreShared(t *testing.T) {
 
 func TestDeadlockAbortsYoungest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
-		a, b := session(t, one), session(t, two)
+		a, b := mustOpenSession(t, one), mustOpenSession(t, two)
 		require.NoError(t,
 			admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksDetect), admin.RulePolicy(client.PolicyPriority)))
 		x, err := a.Lock("/x").Acquire(t.Context())
@@ -81,9 +81,9 @@ func TestDeadlockAbortsYoungest(t *testing.T) {
 
 func TestParentLockBlocksDescendants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
-		s := session(t, one)
+		s := mustOpenSession(t, one)
 		whole, err := s.Lock("/db", client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err)
 		_, err = s.Lock("/db/users/7").TryAcquire(t.Context())
@@ -97,14 +97,14 @@ func TestParentLockBlocksDescendants(t *testing.T) {
 }
 
 // Two processes each hold one lock and wait for the other's in a nested session.
-func TestDeadlockOfInnerSessionsIsFound(t *testing.T) {
+func TestDeadlockAcrossNestedSessionsIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		<-c.Clocks().Mono.After(time.Minute) // let the cluster settle
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cl, _ := c.connect(t)
-		outer := map[string]*client.Session{"/x": session(t, cl), "/y": session(t, cl)}
+		outer := map[string]*client.Session{"/x": mustOpenSession(t, cl), "/y": mustOpenSession(t, cl)}
 		for path, s := range outer {
 			_, err := s.Lock(path, client.WithOwner(1)).Acquire(t.Context())
 			require.NoError(t, err)

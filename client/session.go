@@ -16,52 +16,51 @@ type Session struct {
 	apiHandle[sessionAPI]
 
 	cluster *Cluster
-	link    *link
+	link    *clusterLink
 	id      SessionID
 	epoch   uint64
 	secret  []byte
 	// isDefault is set for the session used by Client.Acquire and Client.Do.
 	isDefault bool
-	order     sendOrder
+	sendOrder sendOrder
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	// Guarded by link.mu.
+	// Guarded by clusterLink.mu.
 
-	// bound is the session's current connection, and binding is the connection with a bind in progress.
-	bound, binding *conn
-	nextBeat       time.Time
-	interval       time.Duration
-	beatTries      int
-	// quiet is set once heartbeats have stopped.
-	quiet bool
+	// boundConn is the session's current connection, and bindingConn is the connection with a bind in progress.
+	boundConn, bindingConn *conn
+	nextHeartbeatAt        time.Time
+	heartbeatInterval      time.Duration
+	heartbeatRetries       int
+	heartbeatsStopped      bool
 
 	mu    sync.Mutex
 	state State
-	// cause is set once the session has ended.
-	cause error
-	// ending is set once End has been called. The session and its grants are invalid from then on.
-	ending bool
+	// endCause is set once the session has ended.
+	endCause error
+	// isEnding is set once End has been called. The session and its grants are invalid from then on.
+	isEnding bool
 	// isClientClosed is set once Client.Close has reached the session.
 	isClientClosed bool
-	// stopBy is the time at which a closing session stops waiting for the application to release its grants.
-	stopBy time.Time
+	// stopDeadline is the time at which a closing session stops waiting for the application to release its grants.
+	stopDeadline time.Time
 
-	// fullHolds keeps grants valid until their hold limit, with no stop margin. It is set by
-	// sessionAPI.UseFullHolds.
-	fullHolds bool
+	// noHoldMargin keeps grants valid until their hold limit, with no stop margin. It is set by
+	// sessionAPI.DisableHoldMargin.
+	noHoldMargin bool
 
-	lifetime lifetime
-	feed     feed
-	window   window
+	validity sessionValidity
+	applier  eventApplier
+	window   sequenceWindow
 	grants   grantSet
 
-	alarm     clockwork.Timer
-	alarmAt   time.Time
-	listeners listeners
-	// changed is closed by wakeLocked. It is nil if there are no waiters.
-	changed chan struct{}
+	validityTimer   clockwork.Timer
+	validityTimerAt time.Time
+	listeners       sessionListeners
+	// changedCh is closed by signalChangeLocked. It is nil if there are no waiters.
+	changedCh chan struct{}
 }
 
 // SessionEvent reports a change in a session's state.
@@ -77,19 +76,19 @@ type SessionEvent struct {
 func (s *Session) ID() SessionID { return s.id }
 
 // TTL returns how long the cluster keeps the session's locks after its last heartbeat.
-func (s *Session) TTL() time.Duration { return s.lifetime.ttl }
+func (s *Session) TTL() time.Duration { return s.validity.ttl }
 
 // Grace returns the grace period, the final part of the TTL during which the session is invalid but
 // can still recover. It also serves as the stop margin, which is how long the client waits for work to
 // stop before it acknowledges a revocation or releases a lost grant from Acquire.
-func (s *Session) Grace() time.Duration { return s.lifetime.grace }
+func (s *Session) Grace() time.Duration { return s.validity.grace }
 
 // State returns [StateAlive] if the session is valid, [StateJeopardy] if it is invalid but may
 // recover, or [StateExpired] if it has ended.
 func (s *Session) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refreshLocked(s.cluster.now())
+	s.refreshValidityLocked(s.cluster.readClocks())
 	return s.state
 }
 
@@ -99,14 +98,14 @@ func (s *Session) State() State {
 func (s *Session) ValidUntil() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.cluster.now()
-	if s.cause != nil || s.ending {
+	now := s.cluster.readClocks()
+	if s.endCause != nil || s.isEnding {
 		return time.Time{}
 	}
-	return until(now, s.lifetime.span.Remaining(now))
+	return validUntil(now, s.validity.sessionSpan.Remaining(now))
 }
 
-func until(now validity.Reading, left time.Duration) time.Time {
+func validUntil(now validity.Reading, left time.Duration) time.Time {
 	if left <= 0 {
 		return time.Time{}
 	}
@@ -123,7 +122,7 @@ func (s *Session) Events() <-chan SessionEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	events := make(chan SessionEvent, MaxSessionEvents)
-	events <- SessionEvent{State: s.state, At: s.cluster.mono().Now(), Cause: s.cause}
+	events <- SessionEvent{State: s.state, At: s.cluster.clock().Now(), Cause: s.endCause}
 	if s.state == StateExpired {
 		close(events)
 		return events
@@ -139,20 +138,20 @@ func (s *Session) Grants() []*Grant {
 	return s.grants.acquisitions()
 }
 
-// enterLocked changes the state and notifies the listeners.
-func (s *Session) enterLocked(state State, at time.Time) {
+// setStateLocked changes the state and notifies the listeners.
+func (s *Session) setStateLocked(state State, at time.Time) {
 	if s.state == state {
 		return
 	}
 	s.state = state
-	s.observeChangeLocked()
-	s.listeners.notify(SessionEvent{State: state, At: at, Cause: s.cause})
+	s.observeStateLocked()
+	s.listeners.notify(SessionEvent{State: state, At: at, Cause: s.endCause})
 }
 
-// listeners holds the channels that Session.Events has returned.
-type listeners []chan SessionEvent
+// sessionListeners holds the channels that Session.Events has returned.
+type sessionListeners []chan SessionEvent
 
-func (all *listeners) notify(e SessionEvent) {
+func (all *sessionListeners) notify(e SessionEvent) {
 	for _, l := range *all {
 		if len(l) == cap(l) {
 			select {
@@ -170,31 +169,31 @@ func (all *listeners) notify(e SessionEvent) {
 	}
 }
 
-// refreshLocked updates the session state, cancels the contexts of invalid grants, and wakes any waiters.
-func (s *Session) refreshLocked(now validity.Reading) {
-	if s.cause != nil {
+// refreshValidityLocked updates the session state, cancels the contexts of invalid grants, and wakes any waiters.
+func (s *Session) refreshValidityLocked(now validity.Reading) {
+	if s.endCause != nil {
 		return
 	}
-	if s.lifetime.span.Remaining(now) > 0 && !s.ending {
-		s.enterLocked(StateAlive, now.Mono)
+	if s.validity.sessionSpan.Remaining(now) > 0 && !s.isEnding {
+		s.setStateLocked(StateAlive, now.Mono)
 	} else {
-		s.enterLocked(StateJeopardy, now.Mono)
+		s.setStateLocked(StateJeopardy, now.Mono)
 	}
-	for h := range s.grants.watched {
-		if err := h.checkLocked(now); err != nil {
-			h.invalidateLocked(err)
+	for h := range s.grants.monitored {
+		if err := h.checkValidLocked(now); err != nil {
+			h.cancelContextLocked(err)
 		}
 	}
-	s.armLocked(now)
-	s.wakeLocked()
+	s.armValidityTimerLocked(now)
+	s.signalChangeLocked()
 }
 
-// waitLocked releases mu until wakeLocked is called. It returns false if ctx is done first.
-func (s *Session) waitLocked(ctx context.Context) bool {
-	if s.changed == nil {
-		s.changed = make(chan struct{})
+// awaitChangeLocked releases mu until signalChangeLocked is called. It returns false if ctx is done first.
+func (s *Session) awaitChangeLocked(ctx context.Context) bool {
+	if s.changedCh == nil {
+		s.changedCh = make(chan struct{})
 	}
-	changed := s.changed
+	changed := s.changedCh
 	s.mu.Unlock()
 	defer s.mu.Lock()
 	select {
@@ -205,131 +204,131 @@ func (s *Session) waitLocked(ctx context.Context) bool {
 	}
 }
 
-// wakeLocked wakes all goroutines blocked in waitLocked so that they recheck their conditions.
-func (s *Session) wakeLocked() {
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
+// signalChangeLocked wakes all goroutines blocked in awaitChangeLocked so that they recheck their conditions.
+func (s *Session) signalChangeLocked() {
+	if s.changedCh != nil {
+		close(s.changedCh)
+		s.changedCh = nil
 	}
 }
 
 // Rejection returns an error if the nodes are rejecting this client, for example because its
 // certificate was revoked. It returns nil if the client is accepted or no node has responded.
-func (s *Session) Rejection() error { return s.link.rejection() }
+func (s *Session) Rejection() error { return s.link.authError() }
 
-// armLocked sets a timer for the next time the session or a grant becomes invalid.
-func (s *Session) armLocked(now validity.Reading) {
-	next := s.lifetime.span.Remaining(now)
+// armValidityTimerLocked sets a timer for the next time the session or a grant becomes invalid.
+func (s *Session) armValidityTimerLocked(now validity.Reading) {
+	next := s.validity.sessionSpan.Remaining(now)
 	consider := func(left time.Duration) {
 		if left > 0 && (next <= 0 || left < next) {
 			next = left
 		}
 	}
-	consider(s.lifetime.grantSpan.Remaining(now))
-	for h := range s.grants.watched {
-		consider(h.remainingLocked(now))
+	consider(s.validity.grantSpan.Remaining(now))
+	for h := range s.grants.monitored {
+		consider(h.validForLocked(now))
 	}
 	if next <= 0 {
 		return
 	}
 	at := now.Mono.Add(next)
-	if s.alarm != nil && s.alarmAt.After(now.Mono) && !at.Before(s.alarmAt) {
-		return // the earlier alarm will set the next one
+	if s.validityTimer != nil && s.validityTimerAt.After(now.Mono) && !at.Before(s.validityTimerAt) {
+		return // the earlier timer will set the next one
 	}
-	if s.alarm != nil {
-		s.alarm.Stop()
+	if s.validityTimer != nil {
+		s.validityTimer.Stop()
 	}
-	s.alarmAt = at
-	s.alarm = s.cluster.mono().AfterFunc(next, func() {
+	s.validityTimerAt = at
+	s.validityTimer = s.cluster.clock().AfterFunc(next, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.refreshLocked(s.cluster.now())
+		s.refreshValidityLocked(s.cluster.readClocks())
 	})
 }
 
-// sweep performs periodic session maintenance. It returns how long the connection may be idle before the node
+// checkDeadlines performs periodic session maintenance. It returns how long the connection may be idle before the node
 // should be pinged, or 0 for no limit. rejected is non-nil if the cluster is rejecting this client.
-func (s *Session) sweep(now time.Time, rejected error) (maxSilence time.Duration) {
+func (s *Session) checkDeadlines(now time.Time, rejected error) (maxIdle time.Duration) {
 	s.mu.Lock()
-	if s.cause != nil {
+	if s.endCause != nil {
 		s.mu.Unlock()
 		return 0
 	}
-	s.refreshLocked(s.cluster.now())
+	s.refreshValidityLocked(s.cluster.readClocks())
 	switch {
-	case s.window.requestsLock():
-		maxSilence = waitingPingAfter
+	case s.window.hasLockRequest():
+		maxIdle = queuedPingInterval
 	case len(s.grants.byLock) > 0:
-		maxSilence = holdingPingAfter
+		maxIdle = holdingPingInterval
 	}
 	if rejected != nil {
 		// A rejected client will never be notified of a grant, so stop waiting.
-		for _, r := range s.window.all() {
-			if r.queued && !r.notified {
-				r.giveUpLocked()
+		for _, r := range s.window.allRequests() {
+			if r.isQueued && !r.callerNotified {
+				r.withdrawAndFailLocked()
 			}
 		}
 	}
-	late := s.window.overdue(now, rejected)
+	late := s.window.markTimedOutBacklog(now, rejected)
 	s.mu.Unlock()
 	for _, r := range late {
-		r.handler.overdue(&r.call)
+		r.handler.onTimeout(&r.rpcCall)
 	}
-	return maxSilence
+	return maxIdle
 }
 
-// closedLocked returns an error if the session accepts no more requests.
-func (s *Session) closedLocked(op, path string) error {
-	if s.cause != nil {
-		return sessionError(op, path, s.cause)
+// checkOpenLocked returns an error if the session accepts no more requests.
+func (s *Session) checkOpenLocked(op, path string) error {
+	if s.endCause != nil {
+		return newSessionEndedError(op, path, s.endCause)
 	}
 	if s.isClientClosed && !s.isDefault {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Reason: ReasonClosed}
 	}
-	if s.ending {
+	if s.isEnding {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Detail: "the session is closing"}
 	}
 	return nil
 }
 
-// over marks the session as ended locally.
-func (s *Session) over(why *Error) {
+// markEnded ends the session locally.
+func (s *Session) markEnded(cause *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.endLocked(why)
+	s.markEndedLocked(cause)
 }
 
-func (s *Session) endLocked(why *Error) {
-	if s.cause != nil {
+func (s *Session) markEndedLocked(cause *Error) {
+	if s.endCause != nil {
 		return
 	}
-	s.cause = why
+	s.endCause = cause
 	for _, h := range s.grants.byLock {
-		h.endValidityLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
+		h.markLostLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: cause})
 	}
-	if s.alarm != nil {
-		s.alarm.Stop()
+	if s.validityTimer != nil {
+		s.validityTimer.Stop()
 	}
-	s.enterLocked(StateExpired, s.cluster.mono().Now())
-	s.cancel(why)
-	s.wakeLocked()
-	for _, c := range s.link.forget(s) {
-		if q, waits := c.handler.(*query); waits {
-			q.responded(c, nil, why)
+	s.setStateLocked(StateExpired, s.cluster.clock().Now())
+	s.cancel(cause)
+	s.signalChangeLocked()
+	for _, c := range s.link.removeSession(s) {
+		if q, waits := c.handler.(*unaryCall); waits {
+			q.onResponse(c, nil, cause)
 		}
 	}
-	requests := s.window.all()
+	requests := s.window.allRequests()
 	s.window.backlog = nil
 	for _, r := range requests {
-		r.failLocked(why)
+		r.failLocked(cause)
 	}
 }
 
-// sessionError returns the error for an operation on a session that has ended.
-func sessionError(op, path string, why error) error {
+// newSessionEndedError returns the error for an operation on a session that has ended.
+func newSessionEndedError(op, path string, cause error) error {
 	var e *Error
-	if !errors.As(why, &e) {
-		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Cause: why}
+	if !errors.As(cause, &e) {
+		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Cause: cause}
 	}
 	return &Error{Op: op, Path: path, Err: e.Err, Reason: e.Reason, Detail: e.Detail, Cause: e.Cause}
 }

@@ -16,9 +16,9 @@ type defaultSession struct {
 	sem     chan struct{}
 	session *Session
 	closed  atomic.Bool
-	// order keeps Acquire calls for the same path in sequence. Only the home cluster's order is used, so
+	// sendOrder keeps Acquire calls for the same path in sequence. Only the home cluster's sendOrder is used, so
 	// that calls remain ordered when a path moves.
-	order sendOrder
+	sendOrder sendOrder
 }
 
 // Do acquires the lock at path, calls fn, and releases the lock, even if fn panics. The context passed
@@ -41,11 +41,11 @@ type defaultSession struct {
 // Otherwise it returns the error from fn, joined with any release error and with [ErrLost] if the lock
 // was lost while fn was running.
 func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
-	g, err := acquireAtOwner(ctx, c, path, scoped(opts))
+	g, err := acquireAtOwner(ctx, c, path, withReleasedByDo(opts))
 	if err != nil {
 		return err
 	}
-	return runHolding(ctx, g, fn)
+	return runAndRelease(ctx, g, fn)
 }
 
 // Acquire blocks until the lock at path is granted, ctx is done, or the [WithWait] limit is reached.
@@ -65,16 +65,16 @@ func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (
 
 // acquireAtOwner acquires a lock in the default session of the cluster that owns its path.
 func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
-	options := lockOptionsOf(opts)
+	options := newLockOptions(opts)
 	home := t.homeCluster()
-	call, err := beginCall(home, &home.defaultSession.order, &options, options.mode == ModeShared, path)
+	call, err := beginLockCall(home, &home.defaultSession.sendOrder, &options, options.mode == ModeShared, path)
 	if err != nil {
 		return nil, err
 	}
-	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
+	q := routedRequest{op: "acquire", path: path, waitLimit: options.waitLimit, noRerouteIfUnknown: options.persistent}
 	grants, err := call.run(ctx, func(ctx context.Context) (grants []*Grant, err error) {
-		err = route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
-			grants, err = cluster.acquireOwn(ctx, call, path, wait, opts)
+		err = routeRequest(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
+			grants, err = cluster.acquireInCluster(ctx, call, path, wait, opts)
 			return err
 		})
 		return grants, err
@@ -85,27 +85,27 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 	return grants[0], nil
 }
 
-// acquireOwn acquires a lock in the enclosing grant's session, if any, or in the cluster's default session.
-func (c *Cluster) acquireOwn(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant, error) {
-	for began, limit := c.mono().Now(), wait; ; limit = remainingWait(wait, c.mono().Since(began)) {
-		rest, err := call.turn.await(ctx, c, limit)
+// acquireInCluster acquires a lock in the enclosing grant's session, if any, or in the cluster's default session.
+func (c *Cluster) acquireInCluster(ctx context.Context, call *lockCall, path string, wait time.Duration, opts []LockOption) ([]*Grant, error) {
+	for began, limit := c.clock().Now(), wait; ; limit = remainingWait(wait, c.clock().Since(began)) {
+		rest, err := call.ticket.awaitTurn(ctx, c, limit)
 		if err != nil {
 			return nil, err
 		}
-		if outer := call.outerIn(c); outer != nil {
+		if outer := call.outerGrantIn(c); outer != nil {
 			lock := outer.session.Lock(path, opts...)
-			grants, err := outer.session.acquireOnce(ctx, call, lock.options.waiting(rest), lock)
+			grants, err := outer.session.acquireAttempt(ctx, call, lock.options.withWaitLimit(rest), lock)
 			if errors.Is(err, ErrSessionExpired) {
-				return nil, outerLost(outer, err)
+				return nil, newOuterLostError(outer, err)
 			}
 			return grants, err
 		}
-		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.rejectInOutage(ctx, path, wait) })
+		s, err := c.defaultSession.getOrOpenUnless(ctx, c, func() error { return c.checkBreakers(ctx, path, wait) })
 		if err != nil {
 			return nil, err
 		}
 		lock := s.Lock(path, opts...)
-		grants, err := s.acquireOnce(ctx, call, lock.options.waiting(rest), lock)
+		grants, err := s.acquireAttempt(ctx, call, lock.options.withWaitLimit(rest), lock)
 		if !errors.Is(err, ErrSessionExpired) || errors.Is(err, ReasonClosed) || lock.options.persistent {
 			return grants, err // a persistent grant may have outlived the session and would block a retry
 		}
@@ -114,8 +114,8 @@ func (c *Cluster) acquireOwn(ctx context.Context, call *lockCall, path string, w
 
 // writeAtOwner calls write with the default session of the cluster that owns a path.
 func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
-	return route(ctx, t, routed{op: op, path: path, stays: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
-		s, err := cluster.defaultSession.get(ctx, cluster)
+	return routeRequest(ctx, t, routedRequest{op: op, path: path, noRerouteIfUnknown: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		s, err := cluster.defaultSession.getOrOpen(ctx, cluster)
 		if err != nil {
 			return err
 		}
@@ -123,14 +123,13 @@ func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Se
 	})
 }
 
-// get returns the session, and opens a new one if necessary.
-func (o *defaultSession) get(ctx context.Context, c *Cluster) (*Session, error) {
-	return o.getUnless(ctx, c, func() error { return nil })
+func (o *defaultSession) getOrOpen(ctx context.Context, c *Cluster) (*Session, error) {
+	return o.getOrOpenUnless(ctx, c, func() error { return nil })
 }
 
-// getUnless is like get, but fails if reject returns an error. This lets callers fail fast instead of
+// getOrOpenUnless is like getOrOpen, but fails if reject returns an error. This lets callers fail fast instead of
 // queueing behind attempts that may each take RequestTimeout.
-func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
+func (o *defaultSession) getOrOpenUnless(ctx context.Context, c *Cluster, reject func() error) (*Session, error) {
 	if err := reject(); err != nil {
 		return nil, err
 	}
@@ -141,13 +140,13 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, reject func(
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	case <-ctx.Done():
 		return nil, &Error{
-			Op: "open session", Err: ErrTimeout, Detail: "another call was still opening the session", Cause: cause(ctx),
+			Op: "open session", Err: ErrTimeout, Detail: "another call was still opening the session", Cause: contextCause(ctx),
 		}
 	}
 	if o.closed.Load() {
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	}
-	if o.session != nil && o.session.accepts() {
+	if o.session != nil && o.session.isOpen() {
 		return o.session, nil
 	}
 	if err := reject(); err != nil {
@@ -173,11 +172,11 @@ func (o *defaultSession) close(c *Cluster) {
 	}
 }
 
-// accepts reports whether the session is accepting new requests.
-func (s *Session) accepts() bool {
+// isOpen reports whether the session is accepting new requests.
+func (s *Session) isOpen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.closedLocked("", "") == nil
+	return s.checkOpenLocked("", "") == nil
 }
 
 // Retryable reports whether err is transient, meaning that the cluster was unreachable or busy, or the
@@ -197,4 +196,4 @@ func Retryable(err error) bool {
 
 // Backoff sleeps before a retry, using exponential backoff with jitter based on the number of tries so
 // far. It returns false if ctx is done first.
-func (c *Client) Backoff(ctx context.Context, tries int) bool { return c.home.pause(ctx, tries) }
+func (c *Client) Backoff(ctx context.Context, tries int) bool { return c.home.backOff(ctx, tries) }

@@ -8,18 +8,17 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// errEnded means that the application ended the session.
-var errEnded = errors.New("the application ended the session")
+var errEndedByApplication = errors.New("the application ended the session")
 
 // endedErrorLocked returns the error for a session that the server reports as ended.
 func (s *Session) endedErrorLocked() *Error {
-	if s.ending {
-		return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed, Cause: errEnded}
+	if s.isEnding {
+		return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed, Cause: errEndedByApplication}
 	}
 	return &Error{Op: "session", Err: ErrSessionExpired, Detail: "the server ended it; open a new session"}
 }
 
-type endRequest struct{ request }
+type endRequest struct{ sessionRequest }
 
 // End closes the session and releases its locks, so that waiters can acquire them immediately. All
 // grants become invalid at once, but the session stays alive until every running Do call has returned.
@@ -30,15 +29,15 @@ type endRequest struct{ request }
 func (s *Session) End(ctx context.Context) error {
 	f := s.newEndRequest()
 	s.mu.Lock()
-	if s.cause != nil {
+	if s.endCause != nil {
 		defer s.mu.Unlock()
-		return f.ignoreEnded(s.cause)
+		return f.ignoreIfAlreadyEnded(s.endCause)
 	}
 	s.beginEndLocked()
-	if s.hasGrantLocked((*Grant).isScoped) && isInsideDo() {
-		f.notifyLocked(errWorkRunning)
+	if s.hasGrantLocked((*Grant).isReleasedByDo) && isInsideDo() {
+		f.notifyCallerLocked(errWorkRunning)
 	}
-	if s.hasWorkLocked() {
+	if s.hasBlockingGrantLocked() {
 		go f.sendAfterWork()
 	} else {
 		f.sendLocked()
@@ -52,7 +51,7 @@ var errWorkRunning = &Error{Op: "end session", Err: ErrOutcomeUnknown, Detail: "
 func (s *Session) newEndRequest() *endRequest {
 	f := new(endRequest)
 	f.init(s, "end session", "", f)
-	f.ready = make(chan struct{})
+	f.doneCh = make(chan struct{})
 	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
 	return f
 }
@@ -62,14 +61,14 @@ func (f *endRequest) sendAfterWork() {
 	s := f.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.awaitWorkLocked((*Grant).hasWork)
-	if s.cause == nil && s.hasGrantLocked((*Grant).outlastsMargin) {
-		f.notifyLocked(errWorkRunning)
+	s.awaitReleasesLocked((*Grant).blocksSessionEnd)
+	if s.endCause == nil && s.hasGrantLocked((*Grant).outlastsStopMargin) {
+		f.notifyCallerLocked(errWorkRunning)
 		for _, h := range s.grants.byLock {
-			h.startMarginLocked(0) // the session has already waited for the margin
+			h.startStopMarginLocked(0) // the session has already waited for the margin
 		}
-		for s.cause == nil && s.hasWorkLocked() {
-			s.waitLocked(s.ctx)
+		for s.endCause == nil && s.hasBlockingGrantLocked() {
+			s.awaitChangeLocked(s.ctx)
 		}
 	}
 	f.sendLocked()
@@ -77,17 +76,17 @@ func (f *endRequest) sendAfterWork() {
 
 // sendLocked sends the request and stops heartbeats.
 func (f *endRequest) sendLocked() {
-	f.issueLocked()
+	f.submitLocked()
 	f.link.mu.Lock()
 	defer f.link.mu.Unlock()
-	f.session.quiet = true
+	f.session.heartbeatsStopped = true
 }
 
 // beginEndLocked marks the session as closing, which invalidates its grants and fails its pending acquires.
 func (s *Session) beginEndLocked() {
-	s.ending, s.stopBy = true, s.cluster.mono().Now().Add(s.Grace())
-	s.refreshLocked(s.cluster.now())
-	s.dropAcquiresLocked()
+	s.isEnding, s.stopDeadline = true, s.cluster.clock().Now().Add(s.Grace())
+	s.refreshValidityLocked(s.cluster.readClocks())
+	s.failLockRequestsLocked()
 }
 
 // beginClose handles Client.Close. It reports whether the session stays connected to release its locks
@@ -96,11 +95,11 @@ func (s *Session) beginClose() (isDraining bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isClientClosed {
-		return s.cause == nil
+		return s.endCause == nil
 	}
 	s.isClientClosed = true
-	if s.cause != nil || !s.isDefault && !s.hasGrantLocked((*Grant).isScoped) {
-		s.endLocked(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+	if s.endCause != nil || !s.isDefault && !s.hasGrantLocked((*Grant).isReleasedByDo) {
+		s.markEndedLocked(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 		return false
 	}
 	s.beginEndLocked()
@@ -110,7 +109,7 @@ func (s *Session) beginClose() (isDraining bool) {
 		ctx, cancel := s.cluster.withTimeout(s.ctx, closeTimeout)
 		defer cancel()
 		<-ctx.Done() // without a response, the session expires after its TTL
-		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+		s.markEnded(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 	}()
 	return true
 }
@@ -119,9 +118,9 @@ func (s *Session) beginClose() (isDraining bool) {
 // nothing that keeps the session open, it also waits for the session to end.
 func (s *Session) awaitClose(isAwaited func(*Grant) bool) {
 	s.mu.Lock()
-	keepsOpen := (*Grant).hasWork
-	if !s.awaitWorkLocked(isAwaited) {
-		keepsOpen = (*Grant).outlastsMargin
+	keepsOpen := (*Grant).blocksSessionEnd
+	if !s.awaitReleasesLocked(isAwaited) {
+		keepsOpen = (*Grant).outlastsStopMargin
 	}
 	isEnding := !s.hasGrantLocked(keepsOpen)
 	s.mu.Unlock()
@@ -130,21 +129,25 @@ func (s *Session) awaitClose(isAwaited func(*Grant) bool) {
 	}
 }
 
-// isScoped reports whether the grant belongs to a Do call.
-func (g *Grant) isScoped() bool { return g.scoped }
+// isReleasedByDo reports whether the grant belongs to a Do call.
+func (g *Grant) isReleasedByDo() bool { return g.releasedByDo }
 
-// hasWork reports whether closing the session must wait for the grant. Ending an explicit session
+// blocksSessionEnd reports whether closing the session must wait for the grant. Ending an explicit session
 // implicitly releases all grants except those held by Do.
-func (g *Grant) hasWork() bool { return g.scoped || g.session.isDefault || g.session.isClientClosed }
+func (g *Grant) blocksSessionEnd() bool {
+	return g.releasedByDo || g.session.isDefault || g.session.isClientClosed
+}
 
-// hasSignaledWork reports whether the grant's work can be signaled to stop through its context.
-func (g *Grant) hasSignaledWork() bool { return g.scoped || g.held.ctx != nil }
+// hasCancelableWork reports whether the grant's work can be signaled to stop through its context.
+func (g *Grant) hasCancelableWork() bool { return g.releasedByDo || g.record.ctx != nil }
 
-// outlastsMargin reports whether the grant keeps a closing session alive beyond the stop margin. A lock
+// outlastsStopMargin reports whether the grant keeps a closing session alive beyond the stop margin. A lock
 // delay does, because the server skips it when a session is ended explicitly.
-func (g *Grant) outlastsMargin() bool { return g.scoped || g.hasWork() && g.lock.options.delay > 0 }
+func (g *Grant) outlastsStopMargin() bool {
+	return g.releasedByDo || g.blocksSessionEnd() && g.lock.options.lockDelay > 0
+}
 
-func (s *Session) hasWorkLocked() bool { return s.hasGrantLocked((*Grant).hasWork) }
+func (s *Session) hasBlockingGrantLocked() bool { return s.hasGrantLocked((*Grant).blocksSessionEnd) }
 
 // hasGrantLocked reports whether an unreleased grant matches.
 func (s *Session) hasGrantLocked(matches func(*Grant) bool) bool {
@@ -156,30 +159,30 @@ func (s *Session) hasGrantLocked(matches func(*Grant) bool) bool {
 	return false
 }
 
-// awaitWorkLocked waits until all matching grants are released. It returns false if the stop margin
+// awaitReleasesLocked waits until all matching grants are released. It returns false if the stop margin
 // elapses or the session ends first.
-func (s *Session) awaitWorkLocked(matches func(*Grant) bool) bool {
-	margin, cancel := s.cluster.withTimeout(s.ctx, s.cluster.mono().Until(s.stopBy))
+func (s *Session) awaitReleasesLocked(matches func(*Grant) bool) bool {
+	margin, cancel := s.cluster.withTimeout(s.ctx, s.cluster.clock().Until(s.stopDeadline))
 	defer cancel()
 	for s.hasGrantLocked(matches) {
-		if !s.waitLocked(margin) {
+		if !s.awaitChangeLocked(margin) {
 			return false
 		}
 	}
 	return true
 }
 
-// dropAcquiresLocked fails all pending acquires and conversions, and discards any that have not been sent.
-func (s *Session) dropAcquiresLocked() {
-	requests, staysOpen := s.window.all(), s.hasWorkLocked()
-	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*request).requestsLock)
+// failLockRequestsLocked fails all pending acquires and conversions, and discards any that have not been sent.
+func (s *Session) failLockRequestsLocked() {
+	requests, staysOpen := s.window.allRequests(), s.hasBlockingGrantLocked()
+	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*sessionRequest).isLockRequest)
 	for _, r := range requests {
-		switch ended := s.closedLocked(r.op, r.path); {
-		case !r.requestsLock():
-		case !r.abandoned && r.takeBackLocked():
-			r.decideLocked(decision{err: ended})
+		switch ended := s.checkOpenLocked(r.op, r.path); {
+		case !r.isLockRequest():
+		case !r.isAbandoned && r.dropIfUnexecutedLocked():
+			r.completeLocked(requestOutcome{err: ended})
 		default:
-			r.notifyLocked(ended)
+			r.notifyCallerLocked(ended)
 			if staysOpen { // otherwise ending the session withdraws the request
 				_ = r.withdrawLocked(nil)
 			}
@@ -187,23 +190,23 @@ func (s *Session) dropAcquiresLocked() {
 	}
 }
 
-// ignoreEnded returns nil if the error means that the session had already ended.
-func (f *endRequest) ignoreEnded(why error) error {
-	if errors.Is(why, errEnded) || errors.Is(why, ErrSessionExpired) && !errors.Is(why, ReasonClosed) {
+// ignoreIfAlreadyEnded returns nil if the error means that the session had already ended.
+func (f *endRequest) ignoreIfAlreadyEnded(cause error) error {
+	if errors.Is(cause, errEndedByApplication) || errors.Is(cause, ErrSessionExpired) && !errors.Is(cause, ReasonClosed) {
 		return nil
 	}
-	return sessionError(f.op, "", why)
+	return newSessionEndedError(f.op, "", cause)
 }
 
-// decidedLocked implements decider.
-func (f *endRequest) decidedLocked(d decision) {
+// onOutcomeLocked implements outcomeHandler.
+func (f *endRequest) onOutcomeLocked(d requestOutcome) {
 	switch {
 	case d.err != nil:
-		f.notifyLocked(f.ignoreEnded(d.err))
+		f.notifyCallerLocked(f.ignoreIfAlreadyEnded(d.err))
 	case d.response.GetDone() == nil:
-		f.notifyLocked(unexpected(f.op, "", d.response))
+		f.notifyCallerLocked(newUnexpectedError(f.op, "", d.response))
 	default:
-		f.session.endLocked(f.session.endedErrorLocked())
-		f.notifyLocked(nil)
+		f.session.markEndedLocked(f.session.endedErrorLocked())
+		f.notifyCallerLocked(nil)
 	}
 }

@@ -13,24 +13,23 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// without makes every request fail with the given code.
-func (s *service) without(code lockstepv1.Code) {
-	s.with(func() { s.problem = &lockstepv1.Problem{Code: code, Detail: "out of order"} })
+func (s *fakeService) failRequestsWith(code lockstepv1.Code) {
+	s.withMutex(func() { s.injectedProblem = &lockstepv1.Problem{Code: code, Detail: "out of order"} })
 }
 
 func TestCallsDoNotHang(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t, WithTTL(time.Hour))
-		g := acquired(t, session.Lock("/a"))
-		s.without(lockstepv1.Code_CODE_NO_QUORUM)
+		session := c.openSession(t, WithTTL(time.Hour))
+		g := mustAcquireLock(t, session.Lock("/a"))
+		s.failRequestsWith(lockstepv1.Code_CODE_NO_QUORUM)
 		timed := func(what string, do func() error) {
-			began := mono.Now()
+			began := testClock.Now()
 			err := do()
 			require.ErrorIs(t, err, ErrUnavailable, what)
 			assert.ErrorContains(t, err, "out of order", what)
-			assert.InDelta(t, 10, mono.Since(began).Seconds(), 1, what)
+			assert.InDelta(t, 10, testClock.Since(began).Seconds(), 1, what)
 		}
 		timed("read", func() error {
 			for _, err := range c.ListLocks(t.Context(), "/").All() {
@@ -42,20 +41,20 @@ func TestCallsDoNotHang(t *testing.T) {
 		timed("validate", func() error { return g.Validate(t.Context()) })
 		timed("release", func() error { return g.Release(t.Context()) })
 		timed("end", func() error { return session.End(t.Context()) })
-		s.with(func() { s.problem = nil })
-		pass(5 * time.Second)
-		assert.Zero(t, s.holders("/a"), "the release went on in the background")
+		s.withMutex(func() { s.injectedProblem = nil })
+		sleep(5 * time.Second)
+		assert.Zero(t, s.holderCount("/a"), "the release went on in the background")
 		assert.Empty(t, s.sessions, "and so did the end; the session that was given up is gone, too")
-		s.exactlyOnce(t)
+		s.requireAtMostOnce(t)
 	})
 }
 
 // The OpenSession response is lost, so the session may exist.
-func TestSessionOfUnknownOutcome(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestLostOpenResponseReportsUnknownOutcome(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		s.with(func() { s.swallow = func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil } })
+		s.withMutex(func() { s.dropResponse = func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil } })
 		_, err := c.NewSession(t.Context(), WithTTL(time.Hour))
 		require.ErrorIs(t, err, ErrUnavailable)
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
@@ -64,56 +63,56 @@ func TestSessionOfUnknownOutcome(t *testing.T) {
 }
 
 func TestBacklogWaitIsBounded(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t, WithTTL(time.Hour))
-		s.without(lockstepv1.Code_CODE_NO_LEADER)
-		var waiting []<-chan outcome
-		for range maxOutstanding + 5 {
-			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t, WithTTL(time.Hour))
+		s.failRequestsWith(lockstepv1.Code_CODE_NO_LEADER)
+		var waiting []<-chan acquireResult
+		for range maxInFlightWrites + 5 {
+			waiting = append(waiting, acquireInBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
 		}
-		pass(5 * time.Second)
-		late := inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared)))
+		sleep(5 * time.Second)
+		late := acquireInBackground(t.Context(), session.Lock("/a", WithMode(ModeShared)))
 		for _, w := range waiting {
 			require.ErrorIs(t, (<-w).err, ErrUnavailable)
 		}
 		require.ErrorIs(t, (<-late).err, ErrUnavailable)
-		s.with(func() { s.problem = nil })
-		pass(10 * time.Second)
-		assert.Zero(t, s.holders("/a"))
-		acquired(t, session.Lock("/a"))
-		s.exactlyOnce(t)
+		s.withMutex(func() { s.injectedProblem = nil })
+		sleep(10 * time.Second)
+		assert.Zero(t, s.holderCount("/a"))
+		mustAcquireLock(t, session.Lock("/a"))
+		s.requireAtMostOnce(t)
 	})
 }
 
 // The window is full of requests with unknown outcomes, so they cannot be canceled until their
 // responses free up sequence numbers.
-func TestFullWindowOfUnknownOutcomes(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t, WithTTL(time.Hour))
-		s.with(func() {
-			s.swallow = func(*lockstepv1.NodeFrame) bool { return true }
+func TestFullWindowOfUnknownOutcomesDrains(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t, WithTTL(time.Hour))
+		s.withMutex(func() {
+			s.dropResponse = func(*lockstepv1.NodeFrame) bool { return true }
 		})
-		var waiting []<-chan outcome
-		for i := range maxOutstanding {
-			waiting = append(waiting, inBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
+		var waiting []<-chan acquireResult
+		for i := range maxInFlightWrites {
+			waiting = append(waiting, acquireInBackground(t.Context(), session.Lock(fmt.Sprint("/", i))))
 		}
 		for _, w := range waiting {
 			require.ErrorIs(t, (<-w).err, ErrOutcomeUnknown)
 		}
-		for i := range maxOutstanding {
-			require.Equal(t, 1, s.holders(fmt.Sprint("/", i)))
+		for i := range maxInFlightWrites {
+			require.Equal(t, 1, s.holderCount(fmt.Sprint("/", i)))
 		}
-		s.with(func() { s.swallow = nil })
+		s.withMutex(func() { s.dropResponse = nil })
 		s.net.CutConnections("c", "n1")
-		acquired(t, session.Lock("/b"))
-		pass(5 * time.Second)
-		for i := range maxOutstanding {
-			assert.Zero(t, s.holders(fmt.Sprint("/", i)))
+		mustAcquireLock(t, session.Lock("/b"))
+		sleep(5 * time.Second)
+		for i := range maxInFlightWrites {
+			assert.Zero(t, s.holderCount(fmt.Sprint("/", i)))
 		}
-		assert.Equal(t, session.window.last, session.window.acked)
-		s.exactlyOnce(t)
+		assert.Equal(t, session.window.lastSequence, session.window.ackedThrough)
+		s.requireAtMostOnce(t)
 	})
 }
 
@@ -123,30 +122,30 @@ func TestRetryableErrorsAreRetried(t *testing.T) {
 		lockstepv1.Code_CODE_STOPPING, lockstepv1.Code_CODE_UNKNOWN_OUTCOME, lockstepv1.Code_CODE_NOT_BOUND,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1")
-				session := s.connect(t, "c").session(t)
-				s.without(code)
-				waiting := inBackground(t.Context(), session.Lock("/a"))
-				pass(3 * time.Second)
-				s.with(func() { s.problem = nil })
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1")
+				session := s.connect(t, "c").openSession(t)
+				s.failRequestsWith(code)
+				waiting := acquireInBackground(t.Context(), session.Lock("/a"))
+				sleep(3 * time.Second)
+				s.withMutex(func() { s.injectedProblem = nil })
 				got := <-waiting
 				require.NoError(t, got.err)
-				pass(10 * time.Second)
+				sleep(10 * time.Second)
 				assert.True(t, got.grant.Held())
-				s.exactlyOnce(t)
+				s.requireAtMostOnce(t)
 			})
 		})
 	}
 }
 
 func TestSessionSurvivesLostBinding(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		g := acquired(t, s.connect(t, "c").session(t).Lock("/a"))
-		s.with(func() { s.forgets = true })
-		pass(time.Minute)
-		assert.False(t, s.forgets)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		g := mustAcquireLock(t, s.connect(t, "c").openSession(t).Lock("/a"))
+		s.withMutex(func() { s.dropBindingsOnce = true })
+		sleep(time.Minute)
+		assert.False(t, s.dropBindingsOnce)
 		assert.True(t, g.Held(), "the session was bound again")
 	})
 }
@@ -161,61 +160,61 @@ func TestPermanentErrors(t *testing.T) {
 		lockstepv1.Code_CODE_WRONG_EPOCH:          ReasonNewEpoch,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1")
-				session := s.connect(t, "c").session(t)
-				s.without(code)
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1")
+				session := s.connect(t, "c").openSession(t)
+				s.failRequestsWith(code)
 				_, err := session.Lock("/a").Acquire(t.Context())
 				require.ErrorIs(t, err, want)
-				s.with(func() { s.problem = nil })
+				s.withMutex(func() { s.injectedProblem = nil })
 			})
 		})
 	}
 }
 
-func TestLostBindingsAreRenewed(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a"))
+func TestSessionRebindsAfterLostBinding(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		forget := func() {
-			s.with(func() {
+			s.withMutex(func() {
 				for _, x := range s.sessions {
-					clear(x.on.bound)
+					clear(x.eventStream.boundSessions)
 				}
 			})
 		}
 		forget()
-		acquired(t, session.Lock("/b"))
+		mustAcquireLock(t, session.Lock("/b"))
 		for range 5 {
 			forget()
-			pass(5 * time.Second)
+			sleep(5 * time.Second)
 			require.True(t, g.Held())
 		}
 	})
 }
 
-func TestUndecidedHeartbeatsAreRepeatedSoon(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+func TestFailedHeartbeatsAreRetriedEarly(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		beats := 0
-		s.with(func() {
-			s.beat = func(*lockstepv1.SendHeartbeats) bool { beats++; return true }
-			s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER}
+		s.withMutex(func() {
+			s.onHeartbeats = func(*lockstepv1.SendHeartbeats) bool { beats++; return true }
+			s.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER}
 		})
-		pass(4 * time.Second)
+		sleep(4 * time.Second)
 		assert.Greater(t, beats, 4, "sooner than every TTL/5")
-		s.with(func() { s.problem = nil })
-		pass(2 * time.Second)
-		assert.Greater(t, mono.Until(session.ValidUntil()), 3*time.Second)
+		s.withMutex(func() { s.injectedProblem = nil })
+		sleep(2 * time.Second)
+		assert.Greater(t, testClock.Until(session.ValidUntil()), 3*time.Second)
 	})
 }
 
 func TestStoppedWatchIsRestarted(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
 		serve := s.onWatch
 		reasons := []lockstepv1.WatchEnded_Reason{
 			lockstepv1.WatchEnded_REASON_STOPPED, lockstepv1.WatchEnded_REASON_TOO_SLOW, lockstepv1.WatchEnded_REASON_UNSPECIFIED, 99,
@@ -229,7 +228,7 @@ func TestStoppedWatchIsRestarted(t *testing.T) {
 			reasons = reasons[1:]
 			w.send(o, &lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
 		}
-		w.happen(3)
+		w.appendEvents(3)
 		c := s.connect(t, "c")
 		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position{})) {
 			require.NoError(t, err)
@@ -241,14 +240,14 @@ func TestStoppedWatchIsRestarted(t *testing.T) {
 }
 
 // The client tolerates responses that do not match their requests.
-func TestBadResponses(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestMismatchedResponsesReturnErrors(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
-		s.with(func() {
-			s.swallow = func(f *lockstepv1.NodeFrame) bool {
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
+		s.withMutex(func() {
+			s.dropResponse = func(f *lockstepv1.NodeFrame) bool {
 				f.Body = &lockstepv1.NodeFrame_WaiterList{WaiterList: &lockstepv1.WaiterList{}}
 				return false
 			}
@@ -268,29 +267,29 @@ func TestBadResponses(t *testing.T) {
 }
 
 func TestStrayResponsesAreIgnored(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		s.with(func() {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() {
 			for _, x := range s.sessions {
-				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1 << 40, Body: &lockstepv1.NodeFrame_Released{}})
-				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1, Body: &lockstepv1.NodeFrame_Released{}})
-				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{
+				_ = x.eventStream.writer.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1 << 40, Body: &lockstepv1.NodeFrame_Released{}})
+				_ = x.eventStream.writer.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1, Body: &lockstepv1.NodeFrame_Released{}})
+				_ = x.eventStream.writer.TryEnqueueMessage(&lockstepv1.NodeFrame{
 					Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{Session: 999}},
 				})
 			}
 		})
 		synctest.Wait()
-		assert.True(t, acquired(t, session.Lock("/a")).Held())
+		assert.True(t, mustAcquireLock(t, session.Lock("/a")).Held())
 	})
 }
 
 // The caller cancels just before the request times out.
 func TestWithdrawnWriteReportsOutageCause(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t, WithTTL(time.Hour))
-		s.without(lockstepv1.Code_CODE_UNKNOWN_OUTCOME)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t, WithTTL(time.Hour))
+		s.failRequestsWith(lockstepv1.Code_CODE_UNKNOWN_OUTCOME)
 		ctx, cancel := context.WithTimeout(t.Context(), DefaultConfig().RequestTimeout-50*time.Millisecond)
 		defer cancel()
 		_, err := session.SetValue(ctx, "/a", []byte("1"))

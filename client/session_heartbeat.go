@@ -13,37 +13,37 @@ const (
 	// minHeartbeatBackoff is the initial backoff limit after a failed heartbeat. The limit grows up to
 	// the heartbeat interval.
 	minHeartbeatBackoff = 50 * time.Millisecond
-	// bundleSlack controls batching. Heartbeats due within interval/bundleSlack are sent in the same frame.
-	bundleSlack = 8
+	// batchWindowDivisor controls batching. Heartbeats due within interval/batchWindowDivisor are sent in the same frame.
+	batchWindowDivisor = 8
 )
 
-// heartbeatStream is a connection's heartbeat stream. It is guarded by link.mu, but channel methods may be
+// heartbeatStream is a connection's heartbeat stream. It is guarded by clusterLink.mu, but stream methods may be
 // called without the lock.
 type heartbeatStream struct {
-	channel *channel
-	lastID  uint64
-	bundles map[uint64]bundle
+	stream      *frameStream
+	lastID      uint64
+	batchesByID map[uint64]heartbeatBatch
 }
 
-// bundle is a set of heartbeats that were sent together.
-type bundle struct {
-	// from is the clock reading taken before sending. Validity is measured from it.
-	from validity.Reading
-	// stamp is the send time on the observer's clock.
-	stamp    time.Duration
-	sessions []*Session
+type heartbeatBatch struct {
+	// sentAt is the clock reading taken before sending. Validity is measured from it.
+	sentAt         validity.Reading
+	observerSentAt time.Duration
+	sessions       []*Session
 }
 
-func newBeats() *heartbeatStream { return &heartbeatStream{bundles: make(map[uint64]bundle)} }
+func newHeartbeatStream() *heartbeatStream {
+	return &heartbeatStream{batchesByID: make(map[uint64]heartbeatBatch)}
+}
 
-// oldest returns when the oldest unacknowledged bundle was sent. owed is false if there is none.
-func (b *heartbeatStream) oldest() (sent time.Time, owed bool) {
-	for _, u := range b.bundles {
-		if at := u.from.Mono; !owed || at.Before(sent) {
-			sent, owed = at, true
+// oldestUnacked returns when the oldest unacknowledged batch was sent, if there is one.
+func (b *heartbeatStream) oldestUnacked() (sent time.Time, isAwaiting bool) {
+	for _, u := range b.batchesByID {
+		if at := u.sentAt.Mono; !isAwaiting || at.Before(sent) {
+			sent, isAwaiting = at, true
 		}
 	}
-	return sent, owed
+	return sent, isAwaiting
 }
 
 // maxHeartbeatsPerTTL caps the heartbeat rate when the grace period is close to the TTL.
@@ -55,24 +55,22 @@ func heartbeatInterval(ttl, grace time.Duration) time.Duration {
 	return max(min(ttl/heartbeatsPerTTL, (ttl-grace)/2), ttl/maxHeartbeatsPerTTL)
 }
 
-// kickLocked wakes the heartbeat loop early.
-func (c *conn) kickLocked() {
+func (c *conn) wakeHeartbeatsLocked() {
 	select {
-	case c.kick <- struct{}{}:
+	case c.heartbeatWakeCh <- struct{}{}:
 	default:
 	}
 }
 
-// beatLoop sends periodic heartbeats for the connection's sessions.
-func (c *conn) beatLoop() {
-	mono := c.link.cluster.mono()
+func (c *conn) heartbeatLoop() {
+	mono := c.link.cluster.clock()
 	timer := mono.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		due, next := c.due(mono.Now())
+		due, next := c.popDueHeartbeats(mono.Now())
 		for len(due) > 0 {
-			n := min(len(due), maxHeartbeatsPerBundle)
-			if err := c.beat(due[:n]); err != nil {
+			n := min(len(due), maxHeartbeatsPerBatch)
+			if err := c.sendHeartbeatBatch(due[:n]); err != nil {
 				c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
 				return
 			}
@@ -87,97 +85,97 @@ func (c *conn) beatLoop() {
 		}
 		select {
 		case <-timer.Chan():
-		case <-c.kick:
+		case <-c.heartbeatWakeCh:
 		case <-c.ctx.Done():
 			return
 		}
 	}
 }
 
-// due returns the sessions that need a heartbeat now and the time of the next heartbeat, if any.
-func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
+// popDueHeartbeats returns the sessions that need a heartbeat now and the time of the next heartbeat, if any.
+func (c *conn) popDueHeartbeats(now time.Time) (due []*Session, next time.Time) {
 	l := c.link
 	wall := l.cluster.deps.Clocks.Wall()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
-		if s.bound != c || s.quiet {
+		if s.boundConn != c || s.heartbeatsStopped {
 			continue
 		}
-		if !now.Before(s.nextBeat.Add(-s.interval / bundleSlack)) {
+		if !now.Before(s.nextHeartbeatAt.Add(-s.heartbeatInterval / batchWindowDivisor)) {
 			due = append(due, s)
-			s.nextBeat = now.Add(untilBeat(wall, s.interval))
+			s.nextHeartbeatAt = now.Add(nextHeartbeatDelay(wall, s.heartbeatInterval))
 		}
-		if next.IsZero() || s.nextBeat.Before(next) {
-			next = s.nextBeat
+		if next.IsZero() || s.nextHeartbeatAt.Before(next) {
+			next = s.nextHeartbeatAt
 		}
 	}
 	return due, next
 }
 
-// beat sends heartbeats for the given sessions in a single frame.
-func (c *conn) beat(sessions []*Session) error {
+// sendHeartbeatBatch sends heartbeats for the given sessions in a single frame.
+func (c *conn) sendHeartbeatBatch(sessions []*Session) error {
 	l := c.link
 	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
 	for i, s := range sessions {
 		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id)}
 	}
 	l.mu.Lock()
-	b := c.beats
+	b := c.heartbeats
 	b.lastID++
 	id := b.lastID
-	delete(b.bundles, b.lastID-maxBundlesInFlight)
-	b.bundles[b.lastID] = bundle{stamp: l.cluster.stamp(), from: l.cluster.now(), sessions: sessions}
+	delete(b.batchesByID, b.lastID-maxBatchesInFlight)
+	b.batchesByID[b.lastID] = heartbeatBatch{observerSentAt: l.cluster.observerNow(), sentAt: l.cluster.readClocks(), sessions: sessions}
 	l.mu.Unlock()
-	return c.sendBeats(id, heartbeats)
+	return c.sendHeartbeatFrame(id, heartbeats)
 }
 
-// sendBeats sends a request on the heartbeat stream, and first opens the stream if necessary.
-func (c *conn) sendBeats(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
-	if c.beats.channel == nil {
-		channel, err := c.open(transport.PurposeHeartbeat)
+// sendHeartbeatFrame sends a request on the heartbeat stream, and first opens the stream if necessary.
+func (c *conn) sendHeartbeatFrame(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
+	if c.heartbeats.stream == nil {
+		channel, err := c.openStream(transport.PurposeHeartbeat)
 		if err != nil {
 			return err
 		}
-		c.beats.channel = channel
-		c.link.cluster.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
+		c.heartbeats.stream = channel
+		c.link.cluster.goroutines.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readHeartbeatReplies(channel))) })
 	}
 	body := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: heartbeats}}
-	return c.beats.channel.out.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
+	return c.heartbeats.stream.writer.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
 }
 
-// readBeats processes heartbeat responses until the stream fails.
-func (c *conn) readBeats(ch *channel) error {
+// readHeartbeatReplies processes heartbeat responses until the stream fails.
+func (c *conn) readHeartbeatReplies(ch *frameStream) error {
 	w, err := ch.readWelcome()
 	if err != nil {
 		return err
 	}
-	if err := c.link.cluster.noteWelcome(w); err != nil {
+	if err := c.link.cluster.applyWelcome(w); err != nil {
 		c.link.mu.Lock()
 		defer c.link.mu.Unlock()
-		c.useful = false // back off before reconnecting
+		c.hasResponded = false // back off before reconnecting
 		return err
 	}
 	for {
 		reply := new(lockstepv1.NodeFrame)
-		if err := transport.ReadMessage(ch.frames, reply); err != nil {
+		if err := transport.ReadMessage(ch.reader, reply); err != nil {
 			return err
 		}
-		c.handleReply(reply)
+		c.handleHeartbeatReply(reply)
 	}
 }
 
-// handleReply handles the response to a ping or a batch of heartbeats.
-func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
-	if c.pong(reply.GetId()) {
+// handleHeartbeatReply handles the response to a ping or a batch of heartbeats.
+func (c *conn) handleHeartbeatReply(reply *lockstepv1.NodeFrame) {
+	if c.handlePong(reply.GetId()) {
 		return
 	}
 	l := c.link
 	l.mu.Lock()
-	b, known := c.beats.bundles[reply.GetId()]
-	delete(c.beats.bundles, reply.GetId())
+	b, known := c.heartbeats.batchesByID[reply.GetId()]
+	delete(c.heartbeats.batchesByID, reply.GetId())
 	c.markAliveLocked()
-	c.direct = c.direct || reply.GetHeartbeatReply().GetDirect()
+	c.isLeader = c.isLeader || reply.GetHeartbeatReply().GetDirect()
 	l.mu.Unlock()
 	if !known {
 		return
@@ -185,7 +183,7 @@ func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
 	if p := reply.GetProblem(); p != nil {
 		if p.GetCode() == lockstepv1.Code_CODE_NOT_BOUND {
 			for _, s := range b.sessions { // the response does not name the sessions
-				l.rebind(s, c)
+				l.rebindSession(s, c)
 			}
 		}
 		l.retryHeartbeats(c, p, b.sessions...)
@@ -197,27 +195,26 @@ func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
 	}
 	for _, r := range reply.GetHeartbeatReply().GetResults() {
 		if s := byID[SessionID(r.GetSession())]; s != nil {
-			c.handleResult(s, b, r)
+			c.handleHeartbeatResult(s, b, r)
 		}
 	}
 }
 
-// handleResult handles the result of one heartbeat.
-func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
+func (c *conn) handleHeartbeatResult(s *Session, b heartbeatBatch, r *lockstepv1.HeartbeatResult) {
 	l := c.link
 	switch r.GetState() {
 	case lockstepv1.HeartbeatResult_STATE_ALIVE:
-		s.acknowledged(b.from, b.stamp, r)
+		s.onHeartbeatAck(b.sentAt, b.observerSentAt, r)
 		l.mu.Lock()
-		s.beatTries = 0
+		s.heartbeatRetries = 0
 		l.mu.Unlock()
 	case lockstepv1.HeartbeatResult_STATE_GONE:
 		s.mu.Lock()
-		why := s.endedErrorLocked()
+		cause := s.endedErrorLocked()
 		s.mu.Unlock()
-		s.over(why)
+		s.markEnded(cause)
 	case lockstepv1.HeartbeatResult_STATE_NOT_BOUND:
-		l.rebind(s, c)
+		l.rebindSession(s, c)
 		l.retryHeartbeats(c, nil, s)
 	case lockstepv1.HeartbeatResult_STATE_UNDECIDED, lockstepv1.HeartbeatResult_STATE_UNSPECIFIED:
 		l.retryHeartbeats(c, nil, s)
@@ -228,40 +225,40 @@ func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult)
 }
 
 // retryHeartbeats schedules an early retry for sessions with unacknowledged heartbeats.
-func (l *link) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
+func (l *clusterLink) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
 	l.mu.Lock()
-	now := l.cluster.mono().Now()
+	now := l.cluster.clock().Now()
 	for _, s := range sessions {
-		soon := max(pause(s.beatTries, min(minHeartbeatBackoff, s.interval), s.interval, l.cluster.rng.draw), time.Duration(p.GetRetryAfterNs()))
-		s.beatTries++
-		if at := now.Add(soon); at.Before(s.nextBeat) {
-			s.nextBeat = at
+		soon := max(jitteredBackoff(s.heartbeatRetries, min(minHeartbeatBackoff, s.heartbeatInterval), s.heartbeatInterval, l.cluster.rng.int64N), time.Duration(p.GetRetryAfterNs()))
+		s.heartbeatRetries++
+		if at := now.Add(soon); at.Before(s.nextHeartbeatAt) {
+			s.nextHeartbeatAt = at
 		}
 	}
-	c.kickLocked()
+	c.wakeHeartbeatsLocked()
 	l.mu.Unlock()
 	l.handleProblem(c, p)
 }
 
-// maxGridInterval is the coarsest wall-clock boundary that heartbeats are aligned to. Waking up and
+// maxHeartbeatAlignment is the coarsest wall-clock boundary that heartbeats are aligned to. Waking up and
 // checking quorum cost the leader more than the heartbeat itself, and alignment lets clients share
 // those costs. Clock skew only reduces the benefit.
-const maxGridInterval = 250 * time.Millisecond
+const maxHeartbeatAlignment = 250 * time.Millisecond
 
-// untilBeat returns the time until the next heartbeat. It shortens interval by up to
-// interval/bundleSlack so that the heartbeat falls on a wall-clock multiple of maxGridInterval. For
+// nextHeartbeatDelay returns the time until the next heartbeat. It shortens interval by up to
+// interval/batchWindowDivisor so that the heartbeat falls on a wall-clock multiple of maxHeartbeatAlignment. For
 // short intervals, it halves that unit as often as needed, which keeps different clients aligned.
-func untilBeat(wall time.Time, interval time.Duration) time.Duration {
-	grid := maxGridInterval
-	for grid > interval/bundleSlack {
+func nextHeartbeatDelay(wall time.Time, interval time.Duration) time.Duration {
+	grid := maxHeartbeatAlignment
+	for grid > interval/batchWindowDivisor {
 		grid /= 2
 	}
 	return wall.Add(interval).Truncate(grid).Sub(wall)
 }
 
-// untilSweep returns the time until the next idle sweep, at most sweepInterval. Sweeps send pings, so they are
+// nextSweepDelay returns the time until the next idle sweep, at most sweepInterval. Sweeps send pings, so they are
 // aligned as well. They are offset from the heartbeats to give heartbeat responses time to arrive.
-func untilSweep(wall time.Time) time.Duration {
+func nextSweepDelay(wall time.Time) time.Duration {
 	const offset = sweepInterval / 2
 	return wall.Add(offset).Truncate(sweepInterval).Add(offset).Sub(wall)
 }

@@ -19,14 +19,14 @@ const (
 	defaultTTL  = 10 * time.Second
 )
 
-// openRequest is a request to open a session. If it succeeds after timing out, the session gets no
+// openSessionRequest is a request to open a session. If it succeeds after timing out, the session gets no
 // heartbeats and expires.
-type openRequest struct {
-	*query
-	// opens is the new session. init fills it in from the response.
-	opens *Session
-	// isDecided is set by the response or the timeout, whichever comes first.
-	isDecided atomic.Bool
+type openSessionRequest struct {
+	*unaryCall
+	// newSession is filled in from the response by initSession.
+	newSession *Session
+	// isCompleted is set by the response or the timeout, whichever comes first.
+	isCompleted atomic.Bool
 }
 
 // NewSession opens a session and keeps it alive until it is ended or the client is closed. In a
@@ -58,17 +58,17 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 		return nil, err
 	}
 	secret := make([]byte, secretBytes)
-	c.rng.fill(secret)
-	o := c.newOpening(secret)
-	o.opens.isDefault = options.isDefault
-	if err := o.opens.link.breaker.reject(ctx, o.op, "", noLimit); err != nil {
+	c.rng.fillBytes(secret)
+	o := c.newOpenSessionRequest(secret)
+	o.newSession.isDefault = options.isDefault
+	if err := o.newSession.link.breaker.check(ctx, o.op, "", noWaitLimit); err != nil {
 		return nil, err
 	}
 	opens := &lockstepv1.OpenSession{
 		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
-		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.kind,
+		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.clientKind,
 	}
-	for _, outer := range options.outers {
+	for _, outer := range options.outerOwners {
 		opens.EnclosingOwners = append(opens.EnclosingOwners, &lockstepv1.OpenSession_EnclosingOwner{
 			Session: uint64(outer.Session), Owner: uint64(outer.Owner),
 		})
@@ -78,7 +78,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 }
 
 func (o sessionOptions) check() error {
-	err := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.kind))
+	err := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.clientKind))
 	switch {
 	case err != nil:
 	case o.ttl <= 0:
@@ -93,59 +93,59 @@ func (o sessionOptions) check() error {
 	return &Error{Op: "open session", Err: ErrInvalid, Detail: err.Error()}
 }
 
-func (c *Cluster) newOpening(secret []byte) *openRequest {
+func (c *Cluster) newOpenSessionRequest(secret []byte) *openSessionRequest {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
-	s.feed.session = s
+	s.applier.session = s
 	s.apiHandle = clientapi.NewHandle(sessionAPI{internalAPI{target: c, cluster: c, session: s}})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	o := &openRequest{query: newQuery("open session", ""), opens: s}
+	o := &openSessionRequest{unaryCall: newUnaryCall("open session", ""), newSession: s}
 	o.handler = o
-	o.timed = true
-	o.changes = true
+	o.tracksSendTime = true
+	o.isWrite = true
 	return o
 }
 
-// init completes the session from the server's response.
-func (o *openRequest) init(f *lockstepv1.NodeFrame) error {
+// initSession completes the session from the server's response.
+func (o *openSessionRequest) initSession(f *lockstepv1.NodeFrame) error {
 	opened := f.GetSessionOpened()
 	if opened == nil {
-		return unexpected(o.op, "", f)
+		return newUnexpectedError(o.op, "", f)
 	}
-	s := o.opens
+	s := o.newSession
 	s.id = SessionID(opened.GetSession())
-	s.epoch = s.cluster.servingEpoch()
-	s.lifetime.ttl, s.lifetime.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
-	s.interval = heartbeatInterval(s.lifetime.ttl, s.lifetime.grace)
-	s.feed.seen = position(opened.GetPosition())
-	s.observeAcknowledged(clientapi.AcknowledgedOpening, o.stamp, false /* behind */)
+	s.epoch = s.cluster.confirmEpoch()
+	s.validity.ttl, s.validity.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
+	s.heartbeatInterval = heartbeatInterval(s.validity.ttl, s.validity.grace)
+	s.applier.appliedThrough = positionFromProto(opened.GetPosition())
+	s.observeAck(clientapi.KeepAliveOpenSession, o.observerSentAt, false /* behind */)
 	// The server starts the TTL at commit time, which is after our first send, so the response is
 	// equivalent to an acknowledged heartbeat.
-	s.lifetime.span = validity.Since(o.first, validity.SessionLength(s.lifetime.ttl, s.lifetime.grace))
-	s.lifetime.grantSpan = s.lifetime.span
-	s.nextBeat = o.first.Mono.Add(s.interval)
-	s.window = newWindow()
+	s.validity.sessionSpan = validity.Since(o.firstSentAt, validity.SessionLength(s.validity.ttl, s.validity.grace))
+	s.validity.grantSpan = s.validity.sessionSpan
+	s.nextHeartbeatAt = o.firstSentAt.Mono.Add(s.heartbeatInterval)
+	s.window = newSequenceWindow()
 	return nil
 }
 
-func (o *openRequest) await(ctx context.Context) (*Session, error) {
-	l := o.opens.link
+func (o *openSessionRequest) await(ctx context.Context) (*Session, error) {
+	l := o.newSession.link
 	l.mu.Lock()
-	l.opening++
+	l.openingSessions++
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		l.opening--
+		l.openingSessions--
 		l.mu.Unlock()
 	}()
-	l.submit(&o.call)
+	l.submit(&o.rpcCall)
 	select {
-	case r := <-o.done:
+	case r := <-o.resultCh:
 		if r.err != nil {
 			return nil, withOp(o.op, "", r.err)
 		}
-		return o.opens, nil
+		return o.newSession, nil
 	case <-ctx.Done():
-		err := withOp(o.op, "", o.unanswered(cause(ctx)))
+		err := withOp(o.op, "", o.noResponseError(contextCause(ctx)))
 		go o.abandon()
 		return nil, err
 	}
@@ -153,104 +153,106 @@ func (o *openRequest) await(ctx context.Context) (*Session, error) {
 
 // abandon cleans up after the caller stops waiting. It drops the request if it cannot have taken
 // effect, and otherwise ends the resulting session.
-func (o *openRequest) abandon() {
-	l := o.opens.link
-	if l.giveUp(&o.call) {
+func (o *openSessionRequest) abandon() {
+	l := o.newSession.link
+	if l.discardIfUnexecuted(&o.rpcCall) {
 		return
 	}
 	select {
-	case r := <-o.done:
+	case r := <-o.resultCh:
 		if r.err == nil {
-			_ = o.opens.End(l.ctx)
+			_ = o.newSession.End(l.ctx)
 		}
 	case <-l.ctx.Done():
 	}
 }
 
-// overdue implements handler.
-func (o *openRequest) overdue(c *call) bool { return o.isDecided.Swap(true) || o.query.overdue(c) }
+// onTimeout implements responseHandler.
+func (o *openSessionRequest) onTimeout(c *rpcCall) bool {
+	return o.isCompleted.Swap(true) || o.unaryCall.onTimeout(c)
+}
 
-// responded implements handler.
-func (o *openRequest) responded(c *call, f *lockstepv1.NodeFrame, err error) {
-	if o.isDecided.Swap(true) {
+// onResponse implements responseHandler.
+func (o *openSessionRequest) onResponse(c *rpcCall, f *lockstepv1.NodeFrame, err error) {
+	if o.isCompleted.Swap(true) {
 		return // the caller got a timeout, so nothing could ever end the session
 	}
 	if err == nil && f.GetRejection() != nil {
-		err = rejected("", "", f.GetRejection())
+		err = newRejectionError("", "", f.GetRejection())
 	}
 	if err == nil {
-		err = o.init(f)
+		err = o.initSession(f)
 	}
 	if err == nil {
-		o.opens.link.register(o.opens, c.via)
+		o.newSession.link.addSession(o.newSession, c.responseConn)
 	}
-	o.query.responded(c, f, err)
+	o.unaryCall.onResponse(c, f, err)
 }
 
-// register adds a session that is already bound to the connection via.
-func (l *link) register(s *Session, via *conn) {
+// addSession adds a session that is already bound to the connection via.
+func (l *clusterLink) addSession(s *Session, via *conn) {
 	l.mu.Lock()
 	closed := l.closed
 	if !closed {
-		l.sessions[s.id], s.bound = s, via
-		via.kickLocked()
+		l.sessions[s.id], s.boundConn = s, via
+		via.wakeHeartbeatsLocked()
 	}
 	l.mu.Unlock()
 	if closed {
-		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+		s.markEnded(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refreshLocked(s.cluster.now())
+	s.refreshValidityLocked(s.cluster.readClocks())
 }
 
-// binding is the request that binds a session to a connection.
-type binding struct {
-	call
-	of *Session
-	on *conn
+// bindRequest is the request that binds a session to a connection.
+type bindRequest struct {
+	rpcCall
+	targetSession *Session
+	targetConn    *conn
 }
 
-// bindLocked binds the session to the link's connection, unless that is already in progress.
-func (l *link) bindLocked(s *Session) {
+// bindSessionLocked binds the session to the link's connection, unless that is already in progress.
+func (l *clusterLink) bindSessionLocked(s *Session) {
 	n := l.conn
-	if n == nil || n.pending == nil || s.binding == n || s.bound == n {
+	if n == nil || n.pendingCalls == nil || s.bindingConn == n || s.boundConn == n {
 		return
 	}
-	s.binding = n
-	b := &binding{of: s, on: n}
+	s.bindingConn = n
+	b := &bindRequest{targetSession: s, targetConn: n}
 	b.handler = b
-	b.oneConn = true
+	b.isPinnedToConn = true
 	b.link = l
 	b.frame.Body = &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
 		Session: uint64(s.id), Secret: s.secret,
 	}}
-	if !l.sendLocked(&b.call) {
-		l.waiting = append(l.waiting, &b.call)
+	if !l.trySendLocked(&b.rpcCall) {
+		l.unsentCalls = append(l.unsentCalls, &b.rpcCall)
 	}
 }
 
-// rebind binds the session to n again after the node dropped the binding or interrupted the event stream.
-func (l *link) rebind(s *Session, n *conn) {
+// rebindSession binds the session to n again after the node dropped the binding or interrupted the event stream.
+func (l *clusterLink) rebindSession(s *Session, n *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.bound == n {
+	if s.boundConn == n {
 		testprobe.Reached(testprobe.ClientBoundAnew)
-		s.bound = nil
+		s.boundConn = nil
 	}
-	l.bindLocked(s)
+	l.bindSessionLocked(s)
 }
 
-func (b *binding) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
-	s, l := b.of, b.link
+func (b *bindRequest) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error) {
+	s, l := b.targetSession, b.link
 	bound := f.GetSessionBound()
 	l.mu.Lock()
-	current := s.binding == b.on
+	current := s.bindingConn == b.targetConn
 	if current {
-		s.binding = nil
-		if bound != nil && l.conn == b.on {
-			s.bound = b.on
+		s.bindingConn = nil
+		if bound != nil && l.conn == b.targetConn {
+			s.boundConn = b.targetConn
 		}
 	}
 	l.mu.Unlock()
@@ -259,20 +261,20 @@ func (b *binding) responded(_ *call, f *lockstepv1.NodeFrame, err error) {
 	}
 	switch {
 	case bound != nil:
-		s.feed.begin(position(bound.GetPosition()))
+		s.applier.onBound(positionFromProto(bound.GetPosition()))
 		l.mu.Lock()
-		l.flushLocked(l.cluster.mono().Now())
-		s.nextBeat = time.Time{}
-		b.on.kickLocked()
+		l.flushUnsentLocked(l.cluster.clock().Now())
+		s.nextHeartbeatAt = time.Time{}
+		b.targetConn.wakeHeartbeatsLocked()
 		l.mu.Unlock()
 	case f.GetRejection() != nil:
-		s.over(rejected("session", "", f.GetRejection()))
+		s.markEnded(newRejectionError("session", "", f.GetRejection()))
 	case err != nil:
-		l.cluster.log.Error("failed to bind session", "session", s.id, "node", b.on.node(), "reason", err)
-		b.on.close(err)
+		l.cluster.log.Error("failed to bind session", "session", s.id, "node", b.targetConn.nodeID(), "reason", err)
+		b.targetConn.close(err)
 	default:
-		b.on.close(unexpected("bind", "", f))
+		b.targetConn.close(newUnexpectedError("bind", "", f))
 	}
 }
 
-func (b *binding) overdue(*call) bool { return false }
+func (b *bindRequest) onTimeout(*rpcCall) bool { return false }

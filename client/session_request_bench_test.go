@@ -20,7 +20,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 	for _, sessions := range []int{1, 64} {
 		b.Run(map[int]string{1: "1 session", 64: "64 sessions"}[sessions], func(b *testing.B) {
 			c, err := New(b.Context(), DefaultConfig("bench"), Deps{
-				Network: echoNetwork{}, Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
+				Network: instantGrantNetwork{}, Clocks: unskewedClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if err != nil {
 				b.Fatal(err)
@@ -58,65 +58,65 @@ func BenchmarkAcquireRelease(b *testing.B) {
 	}
 }
 
-// echoNetwork has a single node that grants every request immediately.
-type echoNetwork struct{ transport.Network }
+// instantGrantNetwork has a single node that grants every request immediately.
+type instantGrantNetwork struct{ transport.Network }
 
-func (echoNetwork) Dial(context.Context, string) (transport.Conn, error) {
+func (instantGrantNetwork) Dial(context.Context, string) (transport.Conn, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &echoConn{ctx: ctx, cancel: cancel}, nil
+	return &instantGrantConn{ctx: ctx, cancel: cancel}, nil
 }
 
-type echoConn struct {
+type instantGrantConn struct {
 	transport.Conn
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func (*echoConn) Peer() transport.Peer { return transport.Peer{} }
+func (*instantGrantConn) Peer() transport.Peer { return transport.Peer{} }
 
-func (c *echoConn) Close(string) error { c.cancel(); return nil }
+func (c *instantGrantConn) Close(string) error { c.cancel(); return nil }
 
-func (c *echoConn) OpenStream(_ context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *instantGrantConn) OpenStream(_ context.Context, purpose transport.Purpose) (transport.Stream, error) {
 	in, out := io.Pipe()
-	s := &echoStream{conn: c, purpose: purpose, in: in, out: transport.NewFrameWriter(out, 1<<24)}
+	s := &instantGrantStream{conn: c, purpose: purpose, in: in, out: transport.NewFrameWriter(out, 1<<24)}
 	context.AfterFunc(c.ctx, func() { in.CloseWithError(transport.ErrClosed) })
 	return s, nil
 }
 
-type echoStream struct {
+type instantGrantStream struct {
 	transport.Stream
-	conn    *echoConn
-	purpose transport.Purpose
-	in      *io.PipeReader
-	out     *transport.FrameWriter
-	greeted bool
-	request lockstepv1.ClientFrame
-	index   uint64
+	conn        *instantGrantConn
+	purpose     transport.Purpose
+	in          *io.PipeReader
+	out         *transport.FrameWriter
+	sentWelcome bool
+	request     lockstepv1.ClientFrame
+	index       uint64
 }
 
-func (s *echoStream) Read(p []byte) (int, error) { return s.in.Read(p) }
-func (s *echoStream) Reset()                     { s.in.CloseWithError(transport.ErrReset) }
+func (s *instantGrantStream) Read(p []byte) (int, error) { return s.in.Read(p) }
+func (s *instantGrantStream) Reset()                     { s.in.CloseWithError(transport.ErrReset) }
 
 // Write expects whole frames, as the frame writer produces them.
-func (s *echoStream) Write(p []byte) (int, error) {
+func (s *instantGrantStream) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n := int(rest[0])<<24 | int(rest[1])<<16 | int(rest[2])<<8 | int(rest[3])
 		frame := rest[4 : 4+n]
 		rest = rest[4+n:]
-		if !s.greeted {
-			s.greeted = true
+		if !s.sentWelcome {
+			s.sentWelcome = true
 			_ = s.out.TryEnqueueMessage(&lockstepv1.Welcome{Version: ProtocolVersion, Cluster: "bench", Epoch: 1, Node: "n1"})
 			continue
 		}
 		if s.purpose == transport.PurposeOps {
-			must(proto.Unmarshal(frame, &s.request))
+			panicOnError(proto.Unmarshal(frame, &s.request))
 			_ = s.out.TryEnqueueMessage(s.respond())
 		}
 	}
 	return len(p), nil
 }
 
-func (s *echoStream) respond() *lockstepv1.NodeFrame {
+func (s *instantGrantStream) respond() *lockstepv1.NodeFrame {
 	s.index++
 	f := &lockstepv1.NodeFrame{Id: s.request.GetId()}
 	at := &lockstepv1.Position{Index: s.index, Ordinal: 1}

@@ -8,12 +8,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestProp_WindowAgreesWithSet checks the window's bitmap against a model that stores pending sequence
+// TestProp_SequenceWindowMatchesModel checks the window's bitmap against a model that stores pending sequence
 // numbers in a set.
-func TestProp_WindowAgreesWithSet(t *testing.T) {
+func TestProp_SequenceWindowMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		used := rapid.Uint64Range(0, 1<<40).Draw(t, "used")
-		w := window{acked: used, last: used}
+		w := sequenceWindow{ackedThrough: used, lastSequence: used}
 		last, open := used, map[uint64]bool{}
 		acked := func() uint64 {
 			oldest := last + 1
@@ -24,8 +24,8 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"take": func(t *rapid.T) {
-				got, ok := w.take()
-				require.Equal(t, last-acked() < maxOutstanding, ok, "room")
+				got, ok := w.allocate()
+				require.Equal(t, last-acked() < maxInFlightWrites, ok, "room")
 				if ok {
 					last++
 					require.Equal(t, last, got)
@@ -34,29 +34,29 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 			},
 			"answer": func(t *rapid.T) {
 				s := rapid.Uint64Range(used, last+2).Draw(t, "sequence")
-				w.respond(s)
+				w.markResponded(s)
 				delete(open, s)
 			},
-			"": func(t *rapid.T) { require.Equal(t, acked(), w.acked) },
+			"": func(t *rapid.T) { require.Equal(t, acked(), w.ackedThrough) },
 		})
 	})
 }
 
-func TestWindowFillsAndDrains(t *testing.T) {
-	w := newWindow()
-	for want := uint64(1); want <= maxOutstanding; want++ {
-		got, ok := w.take()
+func TestSequenceWindowFillsAndDrains(t *testing.T) {
+	w := newSequenceWindow()
+	for want := uint64(1); want <= maxInFlightWrites; want++ {
+		got, ok := w.allocate()
 		require.True(t, ok)
 		require.Equal(t, want, got)
 	}
-	_, ok := w.take()
+	_, ok := w.allocate()
 	assert.False(t, ok, "the window is full")
-	for s := uint64(2); s <= maxOutstanding; s++ {
-		w.respond(s)
+	for s := uint64(2); s <= maxInFlightWrites; s++ {
+		w.markResponded(s)
 	}
-	_, ok = w.take()
+	_, ok = w.allocate()
 	assert.False(t, ok, "the oldest is still unanswered")
-	w.respond(1)
-	assert.EqualValues(t, maxOutstanding, w.acked)
-	assert.Zero(t, w.responded)
+	w.markResponded(1)
+	assert.EqualValues(t, maxInFlightWrites, w.ackedThrough)
+	assert.Zero(t, w.respondedBits)
 }

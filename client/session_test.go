@@ -18,18 +18,18 @@ import (
 )
 
 func TestHeartbeatsKeepTheSessionAlive(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t, WithLabel("test"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t, WithLabel("test"))
 		assert.Equal(t, 10*time.Second, session.TTL())
 		assert.Equal(t, 4*time.Second, session.Grace())
-		g := acquired(t, session.Lock("/a"))
+		g := mustAcquireLock(t, session.Lock("/a"))
 		ctx := g.Context()
 		for range 20 {
-			pass(5 * time.Second)
+			sleep(5 * time.Second)
 			require.True(t, g.Held())
 			require.Equal(t, StateAlive, session.State())
-			left := mono.Until(session.ValidUntil())
+			left := testClock.Until(session.ValidUntil())
 			require.LessOrEqual(t, left, 6*time.Second)
 			require.Greater(t, left, 3*time.Second)
 		}
@@ -38,21 +38,21 @@ func TestHeartbeatsKeepTheSessionAlive(t *testing.T) {
 }
 
 func TestValidityLapsesBeforeExpiryAndCanRecover(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		events := session.Events()
 		require.Equal(t, StateAlive, (<-events).State)
-		g := acquired(t, session.Lock("/a"))
+		g := mustAcquireLock(t, session.Lock("/a"))
 		ctx := g.Context()
 		s.net.Partition("c", "n1")
-		cut := mono.Now()
+		cut := testClock.Now()
 		<-ctx.Done()
 		assert.ErrorIs(t, context.Cause(ctx), ReasonJeopardy)
 		assert.NotErrorIs(t, context.Cause(ctx), ErrLost)
-		assert.LessOrEqual(t, mono.Since(cut), 6*time.Second)
+		assert.LessOrEqual(t, testClock.Since(cut), 6*time.Second)
 		assert.False(t, g.Held())
-		assert.Equal(t, 1, s.holders("/a"), "the service still keeps the lock")
+		assert.Equal(t, 1, s.holderCount("/a"), "the service still keeps the lock")
 		assert.Equal(t, StateJeopardy, (<-events).State)
 
 		s.net.HealAll()
@@ -65,14 +65,14 @@ func TestValidityLapsesBeforeExpiryAndCanRecover(t *testing.T) {
 }
 
 func TestSessionExpires(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a"))
-		waiting := inBackground(t.Context(), session.Lock("/a"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
 		events := session.Events()
 		s.net.Partition("c", "n1")
-		pass(20 * time.Second)
+		sleep(20 * time.Second)
 		s.net.HealAll()
 		var last SessionEvent
 		for e := range events {
@@ -94,49 +94,49 @@ func TestSessionExpires(t *testing.T) {
 }
 
 func TestSuspendEndsValidity(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
-		c.bent.suspended.Add(int64(7 * time.Second))
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
+		c.skew.suspendedNanos.Add(int64(7 * time.Second))
 		assert.False(t, g.Held(), "asked before any timer has noticed")
 		assert.True(t, session.ValidUntil().IsZero())
-		pass(3 * time.Second)
+		sleep(3 * time.Second)
 		assert.True(t, g.Held(), "a heartbeat that was sent since is acknowledged")
 	})
 }
 
 func TestContextFollowsHeldUntilAfterSuspend(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		g := acquired(t, c.session(t).Lock("/a"))
+		g := mustAcquireLock(t, c.openSession(t).Lock("/a"))
 		held, now := g.Context(), clockwork.NewRealClock().Now()
-		c.bent.suspended.Add(int64(g.HeldUntil().Sub(now) - time.Millisecond))
+		c.skew.suspendedNanos.Add(int64(g.HeldUntil().Sub(now) - time.Millisecond))
 		require.Equal(t, time.Millisecond, g.HeldUntil().Sub(now))
-		pass(2 * time.Millisecond)
+		sleep(2 * time.Millisecond)
 		assert.Error(t, held.Err())
 	})
 }
 
-func TestWallClockOnlyShortens(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestWallClockJumpOnlyShortensValidity(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		until := g.HeldUntil()
 
-		c.bent.wallSet.Add(int64(2 * time.Second))
+		c.skew.wallOffsetNanos.Add(int64(2 * time.Second))
 		assert.Equal(t, 2*time.Second, until.Sub(g.HeldUntil()), "forward")
-		c.bent.wallSet.Add(-int64(2 * time.Hour))
+		c.skew.wallOffsetNanos.Add(-int64(2 * time.Hour))
 		assert.Equal(t, until, g.HeldUntil(), "backward extends nothing")
-		c.bent.wallSet.Add(int64(4 * time.Hour))
+		c.skew.wallOffsetNanos.Add(int64(4 * time.Hour))
 		assert.False(t, g.Held())
-		c.bent.wallSet.Add(-int64(2 * time.Hour))
+		c.skew.wallOffsetNanos.Add(-int64(2 * time.Hour))
 		assert.False(t, g.Held(), "what ended does not come back")
-		pass(3 * time.Second)
+		sleep(3 * time.Second)
 		assert.True(t, g.Held(), "but by a new heartbeat")
 	})
 }
@@ -144,117 +144,117 @@ func TestWallClockOnlyShortens(t *testing.T) {
 // Heartbeats are acknowledged, but the client has missed a grant event. It must fetch the session
 // state before extending its grants.
 func TestMissedEventsLimitGrantValidity(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a"))
-		s.with(func() {
-			s.mute = true
-			s.endGrant(s.find("/a", uint64(g.Token())), lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
+		s.withMutex(func() {
+			s.dropEvents = true
+			s.endGrant(s.findGrant("/a", uint64(g.Token())), lockstepv1.EndReason_END_REASON_HOLD_EXPIRED)
 			// The state cannot be fetched either.
-			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetGetSession() != nil }
+			s.dropRequest = func(f *lockstepv1.ClientFrame) bool { return f.GetGetSession() != nil }
 		})
-		pass(8 * time.Second)
+		sleep(8 * time.Second)
 		assert.Equal(t, StateAlive, session.State())
 		assert.False(t, g.Held(), "no heartbeat since covers the grant")
-		s.with(func() { s.intercept = nil })
+		s.withMutex(func() { s.dropRequest = nil })
 		s.net.CutConnections("c", "n1")
-		pass(3 * time.Second)
+		sleep(3 * time.Second)
 		assert.False(t, g.Held())
 		assert.ErrorIs(t, context.Cause(g.Context()), ErrLost)
 		assert.ErrorIs(t, g.Release(t.Context()), ReasonNotHeld)
-		acquired(t, session.Lock("/b"))
+		mustAcquireLock(t, session.Lock("/b"))
 	})
 }
 
 // The first response is lost, and the grant has ended when the response to the retry arrives.
 func TestStaleGrantsAreIgnored(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		other := acquired(t, session.Lock("/other"))
-		s.with(func() { s.swallow = func(f *lockstepv1.NodeFrame) bool { return f.GetGranted() != nil } })
-		waiting := inBackground(t.Context(), session.Lock("/a", WithHold(time.Second)))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		other := mustAcquireLock(t, session.Lock("/other"))
+		s.withMutex(func() { s.dropResponse = func(f *lockstepv1.NodeFrame) bool { return f.GetGranted() != nil } })
+		waiting := acquireInBackground(t.Context(), session.Lock("/a", WithHold(time.Second)))
 		s.net.Partition("c", "n1")
-		pass(2 * time.Second)
-		s.with(func() { s.swallow = nil })
-		require.Zero(t, s.holders("/a"))
+		sleep(2 * time.Second)
+		s.withMutex(func() { s.dropResponse = nil })
+		require.Zero(t, s.holderCount("/a"))
 		s.net.CutConnections("c", "n1")
 		s.net.HealAll()
 		require.ErrorIs(t, (<-waiting).err, ErrLost)
-		pass(3 * time.Second)
+		sleep(3 * time.Second)
 		assert.True(t, other.Held())
 	})
 }
 
-func TestAcquireReturnsOnlyWithValidity(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
-		pass(7 * time.Second)
+func TestAcquireReturnsOnlyValidGrants(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() { s.onHeartbeats = func(*lockstepv1.SendHeartbeats) bool { return false } })
+		sleep(7 * time.Second)
 		require.Equal(t, StateJeopardy, session.State())
-		waiting := inBackground(t.Context(), session.Lock("/a"))
-		require.Equal(t, 1, s.holders("/a"))
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
+		require.Equal(t, 1, s.holderCount("/a"))
 		select {
 		case <-waiting:
 			t.Fatal("a grant without validity was handed out")
 		default:
 		}
-		s.with(func() { s.beat = nil })
+		s.withMutex(func() { s.onHeartbeats = nil })
 		got := <-waiting
 		require.NoError(t, got.err)
 		assert.True(t, got.grant.Held())
 
 		// An abandoned grant is released.
-		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
-		pass(7 * time.Second)
+		s.withMutex(func() { s.onHeartbeats = func(*lockstepv1.SendHeartbeats) bool { return false } })
+		sleep(7 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		_, err := session.Lock("/b").Acquire(ctx)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		synctest.Wait()
-		assert.Zero(t, s.holders("/b"))
+		assert.Zero(t, s.holderCount("/b"))
 	})
 }
 
 func TestAcquireFailsFastIfGrantEndsBeforeValid(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
-		pass(7 * time.Second)
-		waiting := inBackground(t.Context(), session.Lock("/a"))
-		broken := mono.Now()
-		s.with(func() { s.endGrant(s.lock("/a").holders[0], lockstepv1.EndReason_END_REASON_BROKEN) })
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		s.withMutex(func() { s.onHeartbeats = func(*lockstepv1.SendHeartbeats) bool { return false } })
+		sleep(7 * time.Second)
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
+		broken := testClock.Now()
+		s.withMutex(func() { s.endGrant(s.getOrCreateLock("/a").holders[0], lockstepv1.EndReason_END_REASON_BROKEN) })
 		require.ErrorIs(t, (<-waiting).err, ErrLost)
-		assert.Zero(t, mono.Since(broken))
+		assert.Zero(t, testClock.Since(broken))
 	})
 }
 
 func TestEndEventClosesSession(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		synctest.Wait()
-		s.with(func() { s.expire(s.sessions[uint64(session.ID())], lockstepv1.EndReason_END_REASON_BROKEN) })
+		s.withMutex(func() { s.expireSession(s.sessions[uint64(session.ID())], lockstepv1.EndReason_END_REASON_BROKEN) })
 		synctest.Wait()
 		assert.ErrorIs(t, context.Cause(session.Context()), ErrSessionExpired, "before the next heartbeat")
 	})
 }
 
 func TestEndReleasesEverything(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		g := acquired(t, session.Lock("/a"))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		ctx := g.Context()
-		waiting := inBackground(t.Context(), session.Lock("/a"))
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
 		require.NoError(t, session.End(t.Context()))
 		assert.False(t, g.Held())
 		assert.ErrorIs(t, context.Cause(ctx), ErrLost)
 		require.ErrorIs(t, (<-waiting).err, ErrSessionExpired)
-		assert.Zero(t, s.holders("/a"))
+		assert.Zero(t, s.holderCount("/a"))
 		assert.Empty(t, s.sessions)
 		assert.Equal(t, StateExpired, session.State())
 		_, err := session.Lock("/b").Acquire(t.Context())
@@ -264,14 +264,14 @@ func TestEndReleasesEverything(t *testing.T) {
 }
 
 func TestNewEpochEndsEverySession(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		waiting := inBackground(t.Context(), session.Lock("/a"))
+		session := c.openSession(t)
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
 		require.NoError(t, (<-waiting).err)
-		waiting = inBackground(t.Context(), session.Lock("/a"))
-		s.with(func() {
+		waiting = acquireInBackground(t.Context(), session.Lock("/a"))
+		s.withMutex(func() {
 			s.epoch++
 			clear(s.sessions)
 			clear(s.locks)
@@ -281,13 +281,13 @@ func TestNewEpochEndsEverySession(t *testing.T) {
 		require.ErrorIs(t, err, ErrSessionExpired)
 		require.ErrorIs(t, err, ReasonNewEpoch)
 		assert.EqualValues(t, 8, c.Home().Epoch())
-		acquired(t, c.session(t).Lock("/a"))
+		mustAcquireLock(t, c.openSession(t).Lock("/a"))
 	})
 }
 
 func TestSessionOptionsAreChecked(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
 		for name, opts := range map[string][]SessionOption{
 			"negative TTL":          {WithTTL(-time.Second)},
@@ -303,63 +303,63 @@ func TestSessionOptionsAreChecked(t *testing.T) {
 	})
 }
 
-func TestOpeningIsExactlyOnce(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestRetriedOpenCreatesOneSession(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		s.with(func() {
-			s.swallow = func(*lockstepv1.NodeFrame) bool { s.swallow = nil; return true }
+		s.withMutex(func() {
+			s.dropResponse = func(*lockstepv1.NodeFrame) bool { s.dropResponse = nil; return true }
 		})
 		opened := make(chan error, 1)
 		go func() {
 			_, err := c.NewSession(t.Context())
 			opened <- err
 		}()
-		pass(time.Second)
+		sleep(time.Second)
 		s.net.CutConnections("c", "n1")
 		require.NoError(t, <-opened)
-		s.with(func() { assert.Len(t, s.sessions, 1) })
+		s.withMutex(func() { assert.Len(t, s.sessions, 1) })
 	})
 }
 
-func TestAbandonedOpeningIsEnded(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestAbandonedOpenEndsTheSession(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
 		s.net.SetLatency("n1", "c", time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		_, err := c.NewSession(ctx, WithTTL(24*time.Hour))
 		require.ErrorIs(t, err, ErrOutcomeUnknown)
-		s.with(func() { assert.Len(t, s.sessions, 1) })
-		pass(5 * time.Second)
-		s.with(func() { assert.Empty(t, s.sessions) })
+		s.withMutex(func() { assert.Len(t, s.sessions, 1) })
+		sleep(5 * time.Second)
+		s.withMutex(func() { assert.Empty(t, s.sessions) })
 	})
 }
 
 func TestResponseThatRacesWithATimeoutOpensNoSession(t *testing.T) {
-	run(t, func(t *testing.T) {
-		c := newService(t, "n1").connect(t, "c")
-		o := c.home.newOpening(nil)
-		l := o.opens.link
-		o.link, o.via = l, l.conn
-		o.handler.overdue(&o.call)
-		require.Error(t, (<-o.done).err)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := newFakeService(t, "n1").connect(t, "c")
+		o := c.home.newOpenSessionRequest(nil)
+		l := o.newSession.link
+		o.link, o.responseConn = l, l.conn
+		o.handler.onTimeout(&o.rpcCall)
+		require.Error(t, (<-o.resultCh).err)
 		opened := &lockstepv1.SessionOpened{Session: 7, TtlNs: int64(10 * time.Second), GraceNs: int64(time.Second)}
-		o.handler.responded(&o.call, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: opened}}, nil)
-		assert.Zero(t, l.load())
+		o.handler.onResponse(&o.rpcCall, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: opened}}, nil)
+		assert.Zero(t, l.sessionCount())
 	})
 }
 
-func TestEventsOfASlowReader(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
+func TestSlowEventReaderDropsOldestEvents(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "c").openSession(t)
 		events := session.Events()
 		for range MaxSessionEvents {
 			session.mu.Lock()
-			session.enterLocked(StateJeopardy, mono.Now())
-			session.enterLocked(StateAlive, mono.Now())
+			session.setStateLocked(StateJeopardy, testClock.Now())
+			session.setStateLocked(StateAlive, testClock.Now())
 			session.mu.Unlock()
 		}
 		require.NoError(t, session.End(t.Context()))
@@ -374,13 +374,13 @@ func TestEventsOfASlowReader(t *testing.T) {
 	})
 }
 
-func TestClosedClient(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+func TestClosedClientRejectsCalls(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
-		session := c.session(t)
-		g := acquired(t, session.Lock("/a"))
-		waiting := inBackground(t.Context(), session.Lock("/a"))
+		session := c.openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
+		waiting := acquireInBackground(t.Context(), session.Lock("/a"))
 		require.NoError(t, c.Close())
 		require.NoError(t, c.Close(), "again")
 		require.ErrorIs(t, (<-waiting).err, ReasonClosed)
@@ -394,7 +394,7 @@ func TestClosedClient(t *testing.T) {
 		for _, err := range c.Watch(t.Context(), "/") {
 			require.ErrorIs(t, err, ReasonClosed)
 		}
-		assert.Equal(t, 1, s.holders("/a"), "closing abandons, it does not release")
+		assert.Equal(t, 1, s.holderCount("/a"), "closing abandons, it does not release")
 	})
 }
 
@@ -406,38 +406,38 @@ func TestErrorDetails(t *testing.T) {
 	assert.EqualError(t, e, "lockstep: acquire /a: lock is held (held by session 3 with token 9) (try again in 1s): context canceled")
 	require.ErrorIs(t, e, ErrHeld)
 	require.ErrorIs(t, e, context.Canceled)
-	gone := &CompactedError{OldestPosition: Position(logpos.At(3, 1))}
-	require.ErrorIs(t, gone, ReasonCompacted)
-	assert.False(t, errors.Is(gone, ErrHeld))
+	gapErr := &CompactedError{OldestPosition: Position(logpos.At(3, 1))}
+	require.ErrorIs(t, gapErr, ReasonCompacted)
+	assert.False(t, errors.Is(gapErr, ErrHeld))
 }
 
 // A session that is alive but too slow to ever be valid must not block other clients.
 func TestSlowClientLockIsReleased(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "a").session(t, WithTTL(3*time.Second), WithGrace(2*time.Second))
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		session := s.connect(t, "a").openSession(t, WithTTL(3*time.Second), WithGrace(2*time.Second))
 		for _, way := range [][2]string{{"a", "n1"}, {"n1", "a"}} {
 			s.net.SetLatency(way[0], way[1], 700*time.Millisecond)
 		}
-		pass(5 * time.Second)
+		sleep(5 * time.Second)
 		_, err := session.Lock("/slow").Acquire(t.Context())
 		require.ErrorIs(t, err, ErrLost)
 		require.ErrorContains(t, err, "use a longer TTL")
-		pass(5 * time.Second)
-		assert.Zero(t, s.holders("/slow"))
+		sleep(5 * time.Second)
+		assert.Zero(t, s.holderCount("/slow"))
 		assert.NoError(t, session.Context().Err(), "the session goes on")
 	})
 }
 
 // If the grace period is most of the TTL, each heartbeat keeps the session valid only briefly.
 func TestLongGraceLeavesNoGapsBetweenHeartbeats(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		session, err := s.connect(t, "a").NewSession(t.Context(), WithTTL(10*time.Second), WithGrace(8*time.Second))
 		require.NoError(t, err)
 		events := session.Events()
 		require.Equal(t, StateAlive, (<-events).State)
-		pass(time.Minute)
+		sleep(time.Minute)
 		require.Empty(t, events, "the session was always valid")
 	})
 }
@@ -445,14 +445,14 @@ func TestLongGraceLeavesNoGapsBetweenHeartbeats(t *testing.T) {
 // Validity is measured from when OpenSession was first sent, so the first heartbeat must be scheduled
 // from that time too.
 func TestFirstHeartbeatIsTimedFromRequest(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		c := s.connect(t, "c")
 		first := make(chan time.Time, 100)
-		s.with(func() {
-			s.beat = func(r *lockstepv1.SendHeartbeats) bool {
+		s.withMutex(func() {
+			s.onHeartbeats = func(r *lockstepv1.SendHeartbeats) bool {
 				if len(r.GetHeartbeats()) > 0 {
-					first <- mono.Now()
+					first <- testClock.Now()
 				}
 				return true
 			}
@@ -460,9 +460,9 @@ func TestFirstHeartbeatIsTimedFromRequest(t *testing.T) {
 		slow := simnet.Quality{Latency: 700 * time.Millisecond}
 		s.net.SetLink("c", "n1", slow)
 		s.net.SetLink("n1", "c", slow)
-		asked := mono.Now()
-		session := c.session(t)
-		require.Greater(t, mono.Since(asked), time.Second)
+		asked := testClock.Now()
+		session := c.openSession(t)
+		require.Greater(t, testClock.Since(asked), time.Second)
 		s.net.SetLink("c", "n1", simnet.Quality{})
 		assert.Equal(t, session.TTL()/heartbeatsPerTTL, (<-first).Sub(asked))
 	})

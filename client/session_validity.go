@@ -9,70 +9,72 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// lifetime tracks how long a session and its grants are valid. Guarded by Session.mu.
-type lifetime struct {
+// sessionValidity tracks how long a session and its grants are valid. Guarded by Session.mu.
+type sessionValidity struct {
 	// ttl and grace do not change after the session is opened.
 	ttl, grace time.Duration
-	// span and grantSpan are the validity periods of the session and its grants.
-	span, grantSpan validity.Span
+	// sessionSpan and grantSpan are the validity periods of the session and its grants.
+	sessionSpan, grantSpan validity.Span
 	// Heartbeats use a separate stream, so an acknowledgment can overtake an event that ends a grant.
-	// The new validity period is therefore stored in next, and pending is set until the session has
-	// applied all events through the log position in changed. At that point, grantSpan is extended.
-	pending bool
-	next    validity.Span
-	changed Position
-	// tooSlowAt is the last time an acknowledgment arrived too late to make the session valid.
-	tooSlowAt time.Time
+	// The new validity period is therefore stored in pendingSpan until the session has
+	// applied all events through the position grantsChangedAt. Then grantSpan is extended.
+	hasPendingSpan  bool
+	pendingSpan     validity.Span
+	grantsChangedAt Position
+	// lastLateAckAt is the last time an acknowledgment arrived too late to make the session valid.
+	lastLateAckAt time.Time
 }
 
 // extend records an acknowledged heartbeat. from is the clock reading taken before it was sent.
-func (l *lifetime) extend(from validity.Reading, changed Position, now validity.Reading) {
+func (l *sessionValidity) extend(from validity.Reading, changed Position, now validity.Reading) {
 	span := validity.Since(from, validity.SessionLength(l.ttl, l.grace))
-	l.span = validity.Later(l.span, span, now)
-	l.pending = true
-	l.next = span
-	l.changed = changed
+	l.sessionSpan = validity.Later(l.sessionSpan, span, now)
+	l.hasPendingSpan = true
+	l.pendingSpan = span
+	l.grantsChangedAt = changed
 	if span.Remaining(now) <= 0 {
-		l.tooSlowAt = now.Mono
+		l.lastLateAckAt = now.Mono
 	}
 }
 
-// due reports whether a pending heartbeat can extend the grants' validity, given that the session has
-// applied all events through seen.
-func (l *lifetime) due(seen Position) bool { return l.pending && l.changed.Compare(seen) <= 0 }
+// canExtendGrants reports whether a pending heartbeat can extend the grants' validity, given that the session has
+// applied all events through applied.
+func (l *sessionValidity) canExtendGrants(applied Position) bool {
+	return l.hasPendingSpan && l.grantsChangedAt.Compare(applied) <= 0
+}
 
-// acknowledged extends the session's validity after a successful heartbeat.
-func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lockstepv1.HeartbeatResult) {
+// onHeartbeatAck extends the session's validity after a successful heartbeat.
+func (s *Session) onHeartbeatAck(from validity.Reading, observerSentAt time.Duration, r *lockstepv1.HeartbeatResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cause != nil || s.ending {
+	if s.endCause != nil || s.isEnding {
 		return
 	}
-	changed := position(r.GetLastGrantChange())
-	behind := changed.Compare(s.feed.seen) > 0
+	changed := positionFromProto(r.GetLastGrantChange())
+	behind := changed.Compare(s.applier.appliedThrough) > 0
 	if behind {
 		testprobe.Reached(testprobe.ClientBeatOvertookEvents)
 	}
-	s.observeAcknowledged(clientapi.AcknowledgedHeartbeat, stamp, behind)
-	now := s.cluster.now()
-	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
+	s.observeAck(clientapi.KeepAliveHeartbeat, observerSentAt, behind)
+	now := s.cluster.readClocks()
+	if s.state == StateJeopardy && s.validity.sessionSpan != (validity.Span{}) {
 		testprobe.Reached(testprobe.ClientHeardWhileInJeopardy)
 	}
-	s.lifetime.extend(from, changed, now)
-	if !s.catchUpLocked() {
-		s.refreshLocked(now)
+	s.validity.extend(from, changed, now)
+	if !s.tryExtendGrantsLocked() {
+		s.refreshValidityLocked(now)
 	}
 }
 
-// catchUpLocked applies the pending heartbeat to the grants if all preceding events have arrived, and
+// tryExtendGrantsLocked applies the pending heartbeat to the grants if all preceding events have arrived, and
 // reports whether it did.
-func (s *Session) catchUpLocked() bool {
-	l := &s.lifetime
-	if !l.due(s.feed.seen) {
+func (s *Session) tryExtendGrantsLocked() bool {
+	l := &s.validity
+	if !l.canExtendGrants(s.applier.appliedThrough) {
 		return false
 	}
-	now := s.cluster.now()
-	l.pending, l.grantSpan = false, validity.Later(l.grantSpan, l.next, now)
-	s.refreshLocked(now)
+	now := s.cluster.readClocks()
+	l.hasPendingSpan, l.grantSpan = false, validity.Later(l.grantSpan, l.pendingSpan, now)
+	s.refreshValidityLocked(now)
 	return true
 }

@@ -15,100 +15,102 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// TestSwarm runs a mix of clients under seeded random faults. It checks that every locally valid grant
+// TestSwarmOfClientsUnderRandomFaults runs a mix of clients under seeded random faults. It checks that every locally valid grant
 // exists on the server, that nothing leaks, and that no request takes effect twice.
-func TestSwarm(t *testing.T) {
+func TestSwarmOfClientsUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			run(t, func(t *testing.T) { newSwarm(t, seed).run(t) })
+			runInVirtualTime(t, func(t *testing.T) { newSwarmTest(t, seed).run(t) })
 		})
 	}
 }
 
-type swarm struct {
-	s       *service
-	rng     *rng
-	clients []*process
+type swarmTest struct {
+	service *fakeService
+	rng     *lockedRand
+	clients []*clientProcess
 
-	mu       sync.Mutex
-	sessions map[*Session]bool
-	grants   map[*Grant]bool
-	held     int
-	errs     map[error]int
+	mu          sync.Mutex
+	sessions    map[*Session]bool
+	grants      map[*Grant]bool
+	grantCount  int
+	errorCounts map[error]int
 }
 
-func newSwarm(t *testing.T, seed uint64) *swarm {
+func newSwarmTest(t *testing.T, seed uint64) *swarmTest {
 	t.Helper()
-	w := &swarm{
-		s: newService(t, "n1", "n2"), rng: &rng{rng: rand.New(rand.NewPCG(seed, 1))},
-		sessions: make(map[*Session]bool), grants: make(map[*Grant]bool), errs: make(map[error]int),
+	w := &swarmTest{
+		service: newFakeService(t, "n1", "n2"), rng: &lockedRand{source: rand.New(rand.NewPCG(seed, 1))},
+		sessions: make(map[*Session]bool), grants: make(map[*Grant]bool), errorCounts: make(map[error]int),
 	}
 	for i := range 3 {
 		host := fmt.Sprintf("client%s", "abc"[:i+1])
-		w.clients = append(w.clients, w.s.connect(t, host))
+		w.clients = append(w.clients, w.service.connect(t, host))
 		for _, n := range []string{"n1", "n2"} {
-			w.s.net.SetLatency(host, n, w.upTo(20*time.Millisecond))
-			w.s.net.SetLatency(n, host, w.upTo(20*time.Millisecond))
+			w.service.net.SetLatency(host, n, w.randomDuration(20*time.Millisecond))
+			w.service.net.SetLatency(n, host, w.randomDuration(20*time.Millisecond))
 		}
 	}
 	return w
 }
 
-func (w *swarm) upTo(d time.Duration) time.Duration { return time.Duration(w.rng.draw(int64(d))) }
-func (w *swarm) oneIn(n int64) bool                 { return w.rng.draw(n) == 0 }
+func (w *swarmTest) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(w.rng.int64N(int64(d)))
+}
+func (w *swarmTest) oneIn(n int64) bool { return w.rng.int64N(n) == 0 }
 
-func (w *swarm) run(t *testing.T) {
+func (w *swarmTest) run(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 80*time.Second)
 	defer stop()
 	var workers sync.WaitGroup
 	for _, c := range w.clients {
 		for range 5 {
-			workers.Go(func() { w.work(ctx, t, c) })
+			workers.Go(func() { w.runWorker(ctx, t, c) })
 		}
 	}
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
 		for ctx.Err() == nil {
-			w.check(t)
-			<-mono.After(7 * time.Millisecond)
+			w.checkGrantsExist(t)
+			<-testClock.After(7 * time.Millisecond)
 		}
 	}()
-	w.nemesis(ctx)
+	w.runNemesis(ctx)
 	workers.Wait()
 	<-watching
-	assert.NotZero(t, w.held, "nothing was ever held")
+	assert.NotZero(t, w.grantCount, "nothing was ever held")
 
 	// Let the faults clear and pending requests finish.
-	pass(30 * time.Second)
+	sleep(30 * time.Second)
 	for session := range w.sessions {
 		session.mu.Lock()
-		if session.cause == nil {
-			assert.EqualValues(t, session.window.last-uint64(len(session.window.spare)),
-				session.window.acked+uint64(answeredAbove(session.window)), "session %d", session.id)
-			assert.Empty(t, session.window.open)
+		if session.endCause == nil {
+			assert.EqualValues(t, session.window.lastSequence-uint64(len(session.window.freeSequences)),
+				session.window.ackedThrough+uint64(countOutOfOrderResponses(session.window)), "session %d", session.id)
+			assert.Empty(t, session.window.openRequests)
 			assert.Empty(t, session.window.backlog)
 			assert.Empty(t, session.grants.byLock, "session %d", session.id)
 		}
 		session.mu.Unlock()
 	}
 	for _, path := range []string{"/a", "/b", "/c"} {
-		assert.Zero(t, w.s.holders(path), path)
-		assert.Zero(t, w.s.waiters(path), path)
+		assert.Zero(t, w.service.holderCount(path), path)
+		assert.Zero(t, w.service.waiterCount(path), path)
 	}
-	w.s.exactlyOnce(t)
-	t.Log(w.held, "held;", w.errs)
+	w.service.requireAtMostOnce(t)
+	t.Log(w.grantCount, "held;", w.errorCounts)
 }
 
-func answeredAbove(w window) (n int) {
-	for b := w.responded; b != 0; b &= b - 1 {
+func countOutOfOrderResponses(w sequenceWindow) (n int) {
+	for b := w.respondedBits; b != 0; b &= b - 1 {
 		n++
 	}
 	return n
 }
 
-// check asserts that every locally valid grant exists on the server.
-func (w *swarm) check(t *testing.T) {
+// checkGrantsExist asserts that every locally valid grant exists on the server.
+func (w *swarmTest) checkGrantsExist(t *testing.T) {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,23 +118,23 @@ func (w *swarm) check(t *testing.T) {
 		if !g.Held() {
 			continue
 		}
-		w.s.mu.Lock()
-		assert.NotNil(t, w.s.find(g.Path(), uint64(g.Token())), "%v is valid in, and gone", g)
-		w.s.mu.Unlock()
+		w.service.mu.Lock()
+		assert.NotNil(t, w.service.findGrant(g.Path(), uint64(g.Token())), "%v is valid in, and gone", g)
+		w.service.mu.Unlock()
 	}
 }
 
-// work runs one owner after another, each with a new session.
-func (w *swarm) work(ctx context.Context, t *testing.T, c *process) {
+// runWorker runs one owner after another, each with a new session.
+func (w *swarmTest) runWorker(ctx context.Context, t *testing.T, c *clientProcess) {
 	var session *Session
 	for ctx.Err() == nil {
 		if session == nil || session.State() == StateExpired {
 			opening, cancel := context.WithTimeout(ctx, 5*time.Second)
-			s, err := c.NewSession(opening, WithTTL(3*time.Second+w.upTo(7*time.Second)))
+			s, err := c.NewSession(opening, WithTTL(3*time.Second+w.randomDuration(7*time.Second)))
 			cancel()
 			if err != nil {
-				w.note(err)
-				<-mono.After(50 * time.Millisecond) // the circuit breaker may be open
+				w.recordError(err)
+				<-testClock.After(50 * time.Millisecond) // the circuit breaker may be open
 				continue
 			}
 			session = s
@@ -140,126 +142,126 @@ func (w *swarm) work(ctx context.Context, t *testing.T, c *process) {
 			w.sessions[s] = true
 			w.mu.Unlock()
 		}
-		w.once(ctx, t, session)
-		<-mono.After(w.upTo(50 * time.Millisecond))
+		w.runLockCycle(ctx, t, session)
+		<-testClock.After(w.randomDuration(50 * time.Millisecond))
 	}
 }
 
-func (w *swarm) once(ctx context.Context, t *testing.T, session *Session) {
+func (w *swarmTest) runLockCycle(ctx context.Context, t *testing.T, session *Session) {
 	var lockOpts []LockOption
 	var opts []LockOption
 	if w.oneIn(3) {
 		lockOpts = append(lockOpts, WithMode(ModeShared))
 	}
 	if w.oneIn(3) {
-		lockOpts = append(lockOpts, WithHold(time.Second+w.upTo(2*time.Second)))
+		lockOpts = append(lockOpts, WithHold(time.Second+w.randomDuration(2*time.Second)))
 	}
 	if w.oneIn(3) {
-		opts = append(opts, WithWait(w.upTo(2*time.Second)))
+		opts = append(opts, WithWait(w.randomDuration(2*time.Second)))
 	}
 	timeout := 20 * time.Second
 	if w.oneIn(2) {
-		timeout = w.upTo(200 * time.Millisecond)
+		timeout = w.randomDuration(200 * time.Millisecond)
 	}
 	trying, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	lock := session.Lock([]string{"/a", "/b", "/c"}[w.rng.draw(3)], lockOpts...)
-	for range 1 + w.rng.draw(2) { // sometimes reenter the lock
+	lock := session.Lock([]string{"/a", "/b", "/c"}[w.rng.int64N(3)], lockOpts...)
+	for range 1 + w.rng.int64N(2) { // sometimes reenter the lock
 		g, err := lock.Acquire(trying, opts...)
 		if err != nil {
-			w.note(err)
+			w.recordError(err)
 			continue
 		}
 		w.mu.Lock()
 		w.grants[g] = true
-		w.held++
+		w.grantCount++
 		w.mu.Unlock()
 		defer w.release(t, g)
 	}
-	<-mono.After(w.upTo(100 * time.Millisecond))
+	<-testClock.After(w.randomDuration(100 * time.Millisecond))
 }
 
-func (w *swarm) release(t *testing.T, g *Grant) {
+func (w *swarmTest) release(t *testing.T, g *Grant) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), w.upTo(500*time.Millisecond))
+	ctx, cancel := context.WithTimeout(context.Background(), w.randomDuration(500*time.Millisecond))
 	defer cancel()
 	err := g.Release(ctx)
 	assert.False(t, g.Held(), "considered after valid its release")
-	w.note(err)
+	w.recordError(err)
 	w.mu.Lock()
 	delete(w.grants, g)
 	w.mu.Unlock()
 }
 
-func (w *swarm) note(err error) {
+func (w *swarmTest) recordError(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, known := range []error{
 		ErrOutcomeUnknown, ErrHeld, ErrTimeout, ErrLost, ReasonNotHeld, ErrSessionExpired, ErrUnavailable,
 	} {
 		if errors.Is(err, known) {
-			w.errs[known]++
+			w.errorCounts[known]++
 			return
 		}
 	}
-	w.errs[err]++
+	w.errorCounts[err]++
 }
 
-// nemesis injects faults until shortly before the end, and then heals them.
-func (w *swarm) nemesis(ctx context.Context) {
-	end := mono.Now().Add(60 * time.Second)
-	for mono.Now().Before(end) {
-		c := w.clients[w.rng.draw(3)]
-		node := []string{"n1", "n2"}[w.rng.draw(2)]
-		lasting := w.upTo(3 * time.Second)
-		switch w.rng.draw(9) {
+// runNemesis injects faults until shortly before the end, and then heals them.
+func (w *swarmTest) runNemesis(ctx context.Context) {
+	end := testClock.Now().Add(60 * time.Second)
+	for testClock.Now().Before(end) {
+		c := w.clients[w.rng.int64N(3)]
+		node := []string{"n1", "n2"}[w.rng.int64N(2)]
+		lasting := w.randomDuration(3 * time.Second)
+		switch w.rng.int64N(9) {
 		case 0:
-			w.s.net.Partition(c.host, node)
-			mono.AfterFunc(lasting*4, func() { w.s.net.Heal(c.host, node) })
+			w.service.net.Partition(c.host, node)
+			testClock.AfterFunc(lasting*4, func() { w.service.net.Heal(c.host, node) })
 		case 1:
-			w.s.net.PartitionOneWay(node, c.host)
-			mono.AfterFunc(lasting*2, func() { w.s.net.Heal(c.host, node) })
+			w.service.net.PartitionOneWay(node, c.host)
+			testClock.AfterFunc(lasting*2, func() { w.service.net.Heal(c.host, node) })
 		case 2, 3:
-			w.s.net.CutConnections(c.host, node)
+			w.service.net.CutConnections(c.host, node)
 		case 4:
-			w.s.with(func() { w.s.leader = node })
+			w.service.withMutex(func() { w.service.leader = node })
 		case 5:
-			w.runHolding(lasting, func() { w.s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { w.s.problem = nil })
+			w.injectFaultFor(lasting, func() { w.service.injectedProblem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { w.service.injectedProblem = nil })
 		case 6:
-			w.runHolding(lasting, func() { w.s.swallow = func(*lockstepv1.NodeFrame) bool { return w.oneIn(3) } }, func() { w.s.swallow = nil })
+			w.injectFaultFor(lasting, func() { w.service.dropResponse = func(*lockstepv1.NodeFrame) bool { return w.oneIn(3) } }, func() { w.service.dropResponse = nil })
 		case 7:
-			w.runHolding(lasting, func() { w.s.mute = true }, func() { w.s.mute = false })
+			w.injectFaultFor(lasting, func() { w.service.dropEvents = true }, func() { w.service.dropEvents = false })
 		case 8:
-			c.bent.suspended.Add(int64(lasting))
-			c.bent.wallSet.Add(int64(w.upTo(4*time.Second) - 2*time.Second))
+			c.skew.suspendedNanos.Add(int64(lasting))
+			c.skew.wallOffsetNanos.Add(int64(w.randomDuration(4*time.Second) - 2*time.Second))
 		}
-		<-mono.After(w.upTo(2 * time.Second))
+		<-testClock.After(w.randomDuration(2 * time.Second))
 	}
-	<-mono.After(13 * time.Second) // until the last fault has passed
-	w.s.net.HealAll()
+	<-testClock.After(13 * time.Second) // until the last fault has passed
+	w.service.net.HealAll()
 	for _, c := range w.clients {
 		// Dropped requests are only resent after a reconnect.
-		w.s.net.CutConnections(c.host, "n1")
-		w.s.net.CutConnections(c.host, "n2")
+		w.service.net.CutConnections(c.host, "n1")
+		w.service.net.CutConnections(c.host, "n2")
 	}
 	<-ctx.Done()
 }
 
-func (w *swarm) runHolding(d time.Duration, begin, end func()) {
-	w.s.with(begin)
-	mono.AfterFunc(d, func() { w.s.with(end) })
+func (w *swarmTest) injectFaultFor(d time.Duration, begin, end func()) {
+	w.service.withMutex(begin)
+	testClock.AfterFunc(d, func() { w.service.withMutex(end) })
 }
 
-func TestSwarmIsNotVacuous(t *testing.T) {
-	run(t, func(t *testing.T) {
-		w := newSwarm(t, 1)
-		session := w.clients[0].session(t)
-		g := acquired(t, session.Lock("/a"))
+func TestSwarmCheckerDetectsMissingGrant(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		w := newSwarmTest(t, 1)
+		session := w.clients[0].openSession(t)
+		g := mustAcquireLock(t, session.Lock("/a"))
 		w.grants[g] = true
-		w.s.with(func() { w.s.locks["/a"].holders = nil })
+		w.service.withMutex(func() { w.service.locks["/a"].holders = nil })
 		require.True(t, g.Held())
 		probe := new(testing.T)
-		w.check(probe)
+		w.checkGrantsExist(probe)
 		assert.True(t, probe.Failed(), "a grant that is considered and valid gone is noticed")
 	})
 }

@@ -122,7 +122,7 @@ func grantInfo(in *lockstepv1.Grant) (out GrantInfo) {
 	out.Token = Token(in.GetToken())
 	out.Floor = Token(in.GetFloor())
 	out.HoldCount = in.GetHoldCount()
-	out.GrantedPosition = position(in.GetGrantedPosition())
+	out.GrantedPosition = positionFromProto(in.GetGrantedPosition())
 	out.GrantedAt = LogTime(in.GetGrantedAtNs())
 	out.Waiter = WaiterID(in.GetWaiter())
 	out.ExpiresAt = LogTime(in.GetExpiresAtNs())
@@ -153,7 +153,7 @@ func waiterInfo(in *lockstepv1.Waiter) (out WaiterInfo) {
 	out.Owner = OwnerID(in.GetOwner())
 	out.Mode = Mode(in.GetMode())
 	out.Sequence = in.GetSequence()
-	out.QueuedPosition = position(in.GetQueuedPosition())
+	out.QueuedPosition = positionFromProto(in.GetQueuedPosition())
 	out.QueuedAt = LogTime(in.GetQueuedAtNs())
 	out.Deadline = LogTime(in.GetDeadlineNs())
 	out.WaitersAhead = in.GetWaitersAhead()
@@ -253,7 +253,7 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Unresponsive = time.Duration(in.GetUnresponsiveNs())
 	out.Grants = in.GetGrants()
 	out.Waiters = in.GetWaiters()
-	out.OpenedPosition = position(in.GetOpenedPosition())
+	out.OpenedPosition = positionFromProto(in.GetOpenedPosition())
 	out.OpenedAt = LogTime(in.GetOpenedAtNs())
 	out.HeartbeatAge = time.Duration(in.GetHeartbeatAgeNs())
 	out.RequestsPerSecond = in.GetRequestsPerSecond()
@@ -278,7 +278,7 @@ func revoker(in *lockstepv1.Revoker) (out *Revoker) {
 
 // event converts *lockstepv1.Event to Event.
 func event(in *lockstepv1.Event) (out Event) {
-	out.Position = position(in.GetPosition())
+	out.Position = positionFromProto(in.GetPosition())
 	out.Kind = EventKind(in.GetKind())
 	out.Time = LogTime(in.GetTimeNs())
 	out.WallTime = timeOfDay(in.GetWallTimeNs())
@@ -310,7 +310,7 @@ func event(in *lockstepv1.Event) (out Event) {
 // readInfo converts *lockstepv1.ReadInfo to ReadInfo.
 func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 	out.Node = in.GetNode()
-	out.Position = position(in.GetPosition())
+	out.Position = positionFromProto(in.GetPosition())
 	out.Linearizable = in.GetLinearizable()
 	out.Staleness = time.Duration(in.GetStalenessNs())
 	out.Now = LogTime(in.GetNowNs())

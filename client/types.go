@@ -35,7 +35,7 @@ func (t Token) MarshalText() ([]byte, error) { return strconv.AppendUint(nil, ui
 func (t *Token) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil {
-		return invalid("", "token %q is not a number", text)
+		return newInvalidError("", "token %q is not a number", text)
 	}
 	*t = Token(n)
 	return nil
@@ -59,7 +59,7 @@ func (p Position) Compare(q Position) int { return logpos.Position(p).Compare(lo
 // Cluster returns the name of the cluster that the position belongs to, or "" outside a federation.
 func (p Position) Cluster() string { return p.origin().Cluster }
 
-func (p Position) origin() origin { return origin(logpos.Position(p).Log()) }
+func (p Position) origin() logOrigin { return logOrigin(logpos.Position(p).Log()) }
 
 // String returns the position in the format accepted by [ParsePosition].
 func (p Position) String() string {
@@ -84,7 +84,7 @@ func ParsePosition(s string) (Position, error) {
 	rest, n, nErr := cutNumber(rest, ".", math.MaxUint32)
 	index, err := strconv.ParseUint(rest, 10, 64)
 	if cmp.Or(epochErr, nErr, err) != nil || n > math.MaxUint32 {
-		return Position{}, invalid("", "invalid position %q: expected a position from a watch or listing, such as 1042.1", s)
+		return Position{}, newInvalidError("", "invalid position %q: expected a position from a watch or listing, such as 1042.1", s)
 	}
 	return Position(logpos.At(index, uint32(n)).In(logpos.Log{Cluster: cluster, Epoch: epoch})), nil
 }
@@ -136,10 +136,10 @@ var modeNames = []string{
 }
 
 // String returns the mode's name.
-func (m Mode) String() string { return nameOf(modeNames, "mode", uint8(m)) }
+func (m Mode) String() string { return enumName(modeNames, "mode", uint8(m)) }
 
-// permissions returns the access that a mode grants, as a bit set. It returns 0 for an unknown mode.
-func permissions(m Mode) uint8 {
+// accessBits returns the access that a mode grants, as a bit set. It returns 0 for an unknown mode.
+func accessBits(m Mode) uint8 {
 	const readSome, readAll, changeSome, changeAll = 1, 2, 4, 8
 	switch m {
 	case ModeIntentShared:
@@ -159,10 +159,9 @@ func permissions(m Mode) uint8 {
 	}
 }
 
-// common returns the strongest mode covered by both a and b.
-func common(a, b Mode) Mode {
+func strongestCommonMode(a, b Mode) Mode {
 	for m := ModeIntentShared; m <= ModeExclusive; m++ {
-		if permissions(m) == permissions(a)&permissions(b) {
+		if accessBits(m) == accessBits(a)&accessBits(b) {
 			return m
 		}
 	}
@@ -171,7 +170,7 @@ func common(a, b Mode) Mode {
 
 // Covers reports whether m permits everything that o permits.
 func (m Mode) Covers(o Mode) bool {
-	return permissions(m)|permissions(o) == permissions(m) && permissions(o) != 0
+	return accessBits(m)|accessBits(o) == accessBits(m) && accessBits(o) != 0
 }
 
 // ParseMode parses a mode's name, or its usual abbreviation: IS, IX, S, SIX, X.
@@ -184,7 +183,7 @@ func ParseMode(s string) (Mode, error) {
 			return m, nil
 		}
 	}
-	return 0, invalid("", "unknown mode %q: must be IS, IX, S, SIX or X", s)
+	return 0, newInvalidError("", "unknown mode %q: must be IS, IX, S, SIX or X", s)
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -205,7 +204,7 @@ const (
 var stateNames = []string{StateAlive: "ALIVE", StateJeopardy: "JEOPARDY", StateExpired: "EXPIRED"}
 
 // String returns the state's name in uppercase.
-func (s State) String() string { return nameOf(stateNames, "STATE", uint8(s)) }
+func (s State) String() string { return enumName(stateNames, "STATE", uint8(s)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
@@ -228,7 +227,7 @@ const (
 var lockStateNames = []string{LockFree: "FREE", LockHeld: "HELD", LockQueued: "QUEUED", LockDelayed: "DELAYED"}
 
 // String returns the state's name in uppercase.
-func (s LockState) String() string { return nameOf(lockStateNames, "STATE", uint8(s)) }
+func (s LockState) String() string { return enumName(lockStateNames, "STATE", uint8(s)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s LockState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }

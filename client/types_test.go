@@ -62,17 +62,17 @@ func TestProp_PositionsPrintAndParse(t *testing.T) {
 // Every reason, code, kind and state of the protocol has a value and a name in this package.
 func TestEveryWireValueIsKnown(t *testing.T) {
 	for number, name := range lockstepv1.Reason_name {
-		e := rejected("op", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(number)})
+		e := newRejectionError("op", "/a", &lockstepv1.Rejection{Reason: lockstepv1.Reason(number)})
 		require.NotNil(t, e.Err, name)
 		assert.NotContains(t, e.Detail, "unknown reason", name)
 	}
-	assert.Contains(t, rejected("op", "/a", &lockstepv1.Rejection{Reason: 999}).Detail, "unknown reason")
+	assert.Contains(t, newRejectionError("op", "/a", &lockstepv1.Rejection{Reason: 999}).Detail, "unknown reason")
 	for number, name := range lockstepv1.Code_name {
-		what, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
+		what, err := classifyProblem(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
 		assert.NotZero(t, what, name)
 		require.Error(t, err, name)
 	}
-	what, _ := classify(&lockstepv1.Problem{Code: 999})
+	what, _ := classifyProblem(&lockstepv1.Problem{Code: 999})
 	assert.Equal(t, actionRetryUncertain, what, "nothing is known about a problem of a later version")
 	for number, name := range lockstepv1.EventKind_name {
 		if number != 0 {

@@ -30,7 +30,7 @@ func (v Version) MarshalText() ([]byte, error) { return strconv.AppendUint(nil, 
 func (v *Version) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil {
-		return invalid("", "version %q is not a number", text)
+		return newInvalidError("", "version %q is not a number", text)
 	}
 	*v = Version(n)
 	return nil
@@ -136,11 +136,11 @@ func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.Ephemera
 func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) (Version, error) {
 	s := g.session
 	s.mu.Lock()
-	token, over := g.held.info.Token, g.release != nil || g.held.endCause != nil
-	why := g.held.endCause
+	token, ended := g.record.info.Token, g.releaseRequest != nil || g.record.endCause != nil
+	cause := g.record.endCause
 	s.mu.Unlock()
-	if over {
-		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
+	if ended {
+		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: cause}
 	}
 	version, err := s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
 	if g.onWrite != nil && (err == nil || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrSessionExpired)) {
@@ -163,7 +163,7 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 //   - [ErrOutcomeUnknown], [ErrSessionExpired]: the write may have taken effect.
 func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
 	var version Version
-	err := s.route(ctx, routed{op: opWrite, path: path}, func(time.Duration) (err error) {
+	err := s.routeRequest(ctx, routedRequest{op: opWrite, path: path}, func(time.Duration) (err error) {
 		version, err = s.setValue(ctx, path, data, opts)
 		return err
 	})
@@ -201,31 +201,31 @@ func (s *Session) setValue(ctx context.Context, path string, data []byte, opts [
 		}
 	}
 	r := s.newRequest(opWrite, path, nil)
-	r.withdraws = true // otherwise it might take effect after the caller has written something else
+	r.withdrawOnCancel = true // otherwise it might take effect after the caller has written something else
 	msg.Header, r.frame.Body = &r.header, &lockstepv1.ClientFrame_SetValue{SetValue: msg}
-	set, err := change(ctx, r, (*lockstepv1.NodeFrame).GetValueSet)
+	set, err := invokeWrite(ctx, r, (*lockstepv1.NodeFrame).GetValueSet)
 	return Version(set.GetVersion()), err
 }
 
 const opWrite = "write value"
 
-// change sends r, waits for the outcome, and extracts the response body with get. It sets r's decider.
-func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
+// invokeWrite sends r, waits for the outcome, and extracts the response body with get. It sets r's outcomeHandler.
+func invokeWrite[A any](ctx context.Context, r *sessionRequest, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return nil, notSent(ctx, r.op, r.path, ErrUnavailable)
+		return nil, newNotSentError(ctx, r.op, r.path, ErrUnavailable)
 	}
 	if err := checkString("the path", r.path); err != nil {
 		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: err.Error()}
 	}
 	var response *A
-	r.decider = deciderFunc(func(d decision) {
+	r.outcomeHandler = outcomeHandlerFunc(func(d requestOutcome) {
 		response = get(d.response)
 		if d.err == nil && response == nil {
-			d.err = unexpected(r.op, r.path, d.response)
+			d.err = newUnexpectedError(r.op, r.path, d.response)
 		}
-		r.notifyLocked(d.err)
+		r.notifyCallerLocked(d.err)
 	})
-	if err := r.do(ctx); err != nil {
+	if err := r.sendAndWait(ctx); err != nil {
 		return nil, err
 	}
 	return response, nil
@@ -262,7 +262,7 @@ func (c *Client) UpdateValue(ctx context.Context, path string, update func(old [
 		case err == nil:
 			return Value{Data: data, Version: version}, nil
 		case errors.Is(err, ReasonValueChanged):
-			c.home.pause(ctx, tries) // the next read checks ctx
+			c.home.backOff(ctx, tries) // the next read checks ctx
 		case errors.Is(err, ErrHeld) && grant == nil:
 			grant, err = c.Acquire(ctx, path)
 			if err != nil {

@@ -20,10 +20,10 @@ import (
 
 func TestHolderWritesValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
-		mine, others := session(t, one), session(t, two)
+		mine, others := mustOpenSession(t, one), mustOpenSession(t, two)
 		read := func() string {
 			v, err := two.Value(t.Context(), "/a")
 			require.NoError(t, err)
@@ -36,7 +36,7 @@ func TestHolderWritesValue(t *testing.T) {
 		first, err := others.SetValue(t.Context(), "/a", []byte("free"))
 		require.NoError(t, err)
 
-		g := acquire(t, mine, "/a")
+		g := mustAcquire(t, mine, "/a")
 		_, err = others.SetValue(t.Context(), "/a", []byte("stranger"))
 		require.ErrorIs(t, err, client.ErrHeld)
 		second, err := g.SetValue(t.Context(), []byte("mine"), client.IfVersion(first))
@@ -64,9 +64,9 @@ func TestHolderWritesValue(t *testing.T) {
 
 func TestOversizedValueIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
+		s := mustOpenSession(t, cl)
 		most := bytes.Repeat([]byte{0xff}, client.MaxValue)
 		_, err := s.SetValue(t.Context(), "/a", most)
 		require.NoError(t, err)
@@ -82,9 +82,9 @@ func TestOversizedValueIsRejected(t *testing.T) {
 
 func TestWatchReportsValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		cl, _ := c.connect(t)
-		s := session(t, cl)
+		s := mustOpenSession(t, cl)
 		_, err := s.SetValue(t.Context(), "/a", []byte("one"))
 		require.NoError(t, err)
 		for l, err := range cl.ListLocks(t.Context(), "/").All() {
@@ -96,26 +96,26 @@ func TestWatchReportsValues(t *testing.T) {
 		require.NoError(t, err)
 		_, err = s.SetValue(t.Context(), "/a", nil)
 		require.NoError(t, err)
-		var told []string
+		var got []string
 		for e, err := range cl.Watch(t.Context(), "/a", client.WatchAfter(client.Position{})) {
 			require.NoError(t, err)
 			if e.Kind == client.EventValueCleared {
 				break
 			}
 			require.Equal(t, client.EventValueSet, e.Kind)
-			told = append(told, string(e.Value.Data))
+			got = append(got, string(e.Value.Data))
 		}
-		assert.Equal(t, []string{"one", "two"}, told)
+		assert.Equal(t, []string{"one", "two"}, got)
 	})
 }
 
 // An abandoned write does not take effect later and overwrite newer data.
 func TestAbandonedWriteIsWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		c := startCluster(t, nodestest.Config{Latency: time.Millisecond})
 		one, host := c.connect(t)
 		two, _ := c.connect(t)
-		s := session(t, one, client.WithTTL(time.Minute))
+		s := mustOpenSession(t, one, client.WithTTL(time.Minute))
 		for _, n := range c.Names() {
 			c.Net().Partition(host, n)
 		}
@@ -128,7 +128,7 @@ func TestAbandonedWriteIsWithdrawn(t *testing.T) {
 		c.Net().HealAll()
 		_, err = s.SetValue(t.Context(), "/a", []byte("newer"))
 		require.NoError(t, err)
-		<-mono.After(10 * time.Second)
+		<-testClock.After(10 * time.Second)
 		v, err := two.Value(t.Context(), "/a")
 		require.NoError(t, err)
 		assert.Equal(t, "newer", string(v.Data))

@@ -31,21 +31,21 @@ import (
 // responded. Use [WatchConfirm] to identify an unresponsive cluster. When paths move, Watch yields a
 // *CompactedError whose snapshot excludes any unavailable clusters.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
-	options := watchOptionsOf(prefix, opts)
+	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
-		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, location{})}
+		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, watchTargets{})}
 	})
 }
 
 // Watch is like [Client.Watch], but only yields events from this cluster. It fails with [ReasonMoved]
 // when a watched path moves.
 func (c *Cluster) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
-	options := watchOptionsOf(prefix, opts)
+	options := newWatchOptions(prefix, opts)
 	return watchEvents(ctx, func() watchStream {
-		if options.after != nil && !c.hasPosition(*options.after, routes.Route{}) {
-			return c.reader.watches.add(prefix, watchOptions{err: options.err, failure: errForeignPosition})
+		if options.startAfter != nil && !c.hasPosition(*options.startAfter, routes.Route{}) {
+			return c.readLink.watchHub.addWatch(prefix, watchOptions{err: options.err, startErr: errForeignPosition})
 		}
-		return c.reader.watches.add(prefix, options)
+		return c.readLink.watchHub.addWatch(prefix, options)
 	})
 }
 
@@ -53,7 +53,7 @@ var errForeignPosition = &Error{
 	Err: ErrInvalid, Reason: ReasonMoved, Detail: "the position belongs to another cluster: start with a listing instead",
 }
 
-func watchOptionsOf(prefix string, opts []WatchOption) watchOptions {
+func newWatchOptions(prefix string, opts []WatchOption) watchOptions {
 	options := watchOptions{err: checkString("the prefix", prefix)}
 	for _, o := range opts {
 		o(&options)
@@ -78,7 +78,7 @@ func watchEvents(ctx context.Context, start func() watchStream) iter.Seq2[Event,
 			if !ok {
 				return
 			}
-			if !yield(item.event, item.err) || item.last {
+			if !yield(item.event, item.err) || item.isLast {
 				return
 			}
 		}
@@ -87,49 +87,49 @@ func watchEvents(ctx context.Context, start func() watchStream) iter.Seq2[Event,
 
 type watchItem struct {
 	event Event
-	// proof holds the confirmation details if the event is EventConfirmed.
-	proof *watchProof
-	err   error
-	last  bool
+	// confirmation holds the confirmation details if the event is EventConfirmed.
+	confirmation *watchConfirmation
+	err          error
+	isLast       bool
 }
 
 // watch is one running Watch loop.
 type watch struct {
-	hub     *watchHub
-	topic   *topic
-	changed chan struct{}
+	hub       *watchHub
+	topic     *watchTopic
+	changedCh chan struct{}
 	// confirmTimer is nil unless WatchConfirm is used.
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
-	// expects reports whether a cluster's table matches the router's view of the watched paths. untrack
+	// matchesRoutes reports whether a cluster's table matches the router's view of the watched paths. untrack
 	// unregisters the watch from the router. Both are nil for Cluster.Watch.
-	expects func(*routes.Table) bool
-	untrack func()
+	matchesRoutes func(*routes.Table) bool
+	unregister    func()
 
 	// Guarded by watchHub.mu.
 
 	// subscription is nil while the watch is not receiving events.
 	subscription *subscription
-	// after is the log position to resume from. If the watch needs a snapshot, the snapshot must be at
-	// least this recent. If after is nil, the watch starts with the next event.
-	after *Position
-	// epochUnchecked is set while after is a position from the caller, which may predate a restore.
-	epochUnchecked bool
-	// replaying is set if the watch may be far behind the latest event.
-	replaying bool
-	// listing is set if the watch needs a snapshot of the current locks. If gone is not nil, the
+	// resumeAfter is the log position to resume from. If the watch needs a snapshot, the snapshot must be at
+	// least this recent. If it is nil, the watch starts with the next event.
+	resumeAfter *Position
+	// needsEpochCheck is set while resumeAfter is a position from the caller, which may predate a restore.
+	needsEpochCheck bool
+	// isReplaying is set if the watch may be far behind the latest event.
+	isReplaying bool
+	// needsListing is set if the watch needs a snapshot of the current locks. If gapErr is not nil, the
 	// snapshot is delivered in that error instead of as an event.
-	listing bool
-	gone    *CompactedError
-	items   []watchItem
-	// awaits is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
+	needsListing bool
+	gapErr       *CompactedError
+	buffer       []watchItem
+	// awaitedConfirm is the sequence number of the confirmation that the watch is waiting for, or 0 if there is
 	// none. Any later confirmation also satisfies it.
-	awaits uint64
-	// admitted is set once the watch has subscribed to a cluster that was serving the expected paths.
-	admitted bool
-	// stalled is set when the buffer fills up, and cleared when the consumer catches up.
-	stalled bool
-	stopped bool
+	awaitedConfirm uint64
+	// hasSubscribed is set once the watch has subscribed to a cluster that was serving the expected paths.
+	hasSubscribed bool
+	// isBufferFull is set when the buffer fills up, and cleared when the consumer catches up.
+	isBufferFull bool
+	stopped      bool
 }
 
 // next waits for the next item. It returns false if the watch ended without one.
@@ -139,25 +139,25 @@ func (w *watch) next(ctx context.Context) (watchItem, bool) {
 		confirmDue = w.confirmTimer.Chan()
 	}
 	for ctx.Err() == nil {
-		if item, found := w.take(); found {
-			if confirmDueAfter(item, confirmDue) {
-				w.confirmOrReport()
+		if item, found := w.popItem(); found {
+			if isConfirmDue(item, confirmDue) {
+				w.onConfirmTimer()
 			}
 			return item, true
 		}
 		select {
-		case <-w.changed:
+		case <-w.changedCh:
 		case <-confirmDue:
-			w.confirmOrReport()
+			w.onConfirmTimer()
 		case <-ctx.Done():
 		}
 	}
 	return watchItem{}, false
 }
 
-// confirmDueAfter polls the confirmation timer while a watch has a backlog. It skips the poll after a
+// isConfirmDue polls the confirmation timer while a watch has a backlog. It skips the poll after a
 // confirmation event, because otherwise a slow consumer would receive nothing else.
-func confirmDueAfter(item watchItem, due <-chan time.Time) bool {
+func isConfirmDue(item watchItem, due <-chan time.Time) bool {
 	if item.event.Kind == EventConfirmed || item.event.Kind == EventUnconfirmed {
 		return false
 	}
@@ -169,37 +169,37 @@ func confirmDueAfter(item watchItem, due <-chan time.Time) bool {
 	}
 }
 
-// take removes the first item from the buffer. If there is none, it resumes a stalled watch.
-func (w *watch) take() (item watchItem, found bool) {
+// popItem removes the first item from the buffer. If there is none, it resumes a stalled watch.
+func (w *watch) popItem() (item watchItem, found bool) {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if len(w.items) > 0 {
-		item, w.items = w.items[0], w.items[1:]
+	if len(w.buffer) > 0 {
+		item, w.buffer = w.buffer[0], w.buffer[1:]
 		return item, true
 	}
-	if w.stalled {
-		w.stalled = false
-		w.items = nil // let yielded items be garbage-collected
-		w.hub.startLocked(w)
+	if w.isBufferFull {
+		w.isBufferFull = false
+		w.buffer = nil // let yielded items be garbage-collected
+		w.hub.subscribeLocked(w)
 	}
 	return watchItem{}, false
 }
 
-func (w *watch) putLocked(item watchItem) {
+func (w *watch) pushItemLocked(item watchItem) {
 	if item.err == nil {
-		w.hub.originLocked().event(&item.event)
+		w.hub.originLocked().tagEvent(&item.event)
 	}
-	w.items = append(w.items, item)
+	w.buffer = append(w.buffer, item)
 	select {
-	case w.changed <- struct{}{}:
+	case w.changedCh <- struct{}{}:
 	default:
 	}
 }
 
 // failLocked ends the watch with an error. It has no effect on a stopped watch.
-func (w *watch) failLocked(why error) {
+func (w *watch) failLocked(cause error) {
 	if !w.stopped {
-		w.putLocked(watchItem{err: withOp("watch", w.topic.prefix, why), last: true})
+		w.pushItemLocked(watchItem{err: withOp("watch", w.topic.prefix, cause), isLast: true})
 		w.stopped = true
 	}
 }
@@ -208,162 +208,164 @@ func (w *watch) stop() {
 	if w.confirmTimer != nil {
 		w.confirmTimer.Stop()
 	}
-	if w.untrack != nil {
-		w.untrack()
+	if w.unregister != nil {
+		w.unregister()
 	}
-	w.hub.remove(w)
+	w.hub.removeWatch(w)
 }
 
 // checkEpochLocked discards a starting position from another epoch. The client must be connected.
 func (w *watch) checkEpochLocked() {
-	if w.epochUnchecked && w.after != nil && w.after.origin().Epoch != w.hub.originLocked().Epoch {
-		w.restoredLocked()
+	if w.needsEpochCheck && w.resumeAfter != nil && w.resumeAfter.origin().Epoch != w.hub.originLocked().Epoch {
+		w.resetForRestoreLocked()
 	}
-	w.epochUnchecked = false
+	w.needsEpochCheck = false
 }
 
-// restoredLocked discards the watch's position, so that it restarts with a snapshot.
-func (w *watch) restoredLocked() {
-	if w.after != nil {
-		w.after, w.listing = nil, true
-		w.gone = &CompactedError{Restored: true}
-	}
-}
-
-// caughtUpLocked reports whether the watch has received all events up to p.
-func (w *watch) caughtUpLocked(p Position) bool { return w.after != nil && w.after.Compare(p) >= 0 }
-
-// reachedLocked records that all events up to p have been received.
-func (w *watch) reachedLocked(p Position) {
-	if !w.caughtUpLocked(p) {
-		w.after = &p
+// resetForRestoreLocked discards the watch's position, so that it restarts with a snapshot.
+func (w *watch) resetForRestoreLocked() {
+	if w.resumeAfter != nil {
+		w.resumeAfter, w.needsListing = nil, true
+		w.gapErr = &CompactedError{Restored: true}
 	}
 }
 
-// eventsLocked buffers the events that are new to the watch.
-func (w *watch) eventsLocked(events []Event) {
+// isCaughtUpLocked reports whether the watch has received all events up to p.
+func (w *watch) isCaughtUpLocked(p Position) bool {
+	return w.resumeAfter != nil && w.resumeAfter.Compare(p) >= 0
+}
+
+// advanceToLocked records that all events up to p have been received.
+func (w *watch) advanceToLocked(p Position) {
+	if !w.isCaughtUpLocked(p) {
+		w.resumeAfter = &p
+	}
+}
+
+// pushEventsLocked buffers the events that are new to the watch.
+func (w *watch) pushEventsLocked(events []Event) {
 	for _, e := range events {
-		if w.caughtUpLocked(e.Position) {
+		if w.isCaughtUpLocked(e.Position) {
 			continue
 		}
-		if len(w.items) >= MaxWatchBuffer {
-			w.stalled, w.replaying = true, true
+		if len(w.buffer) >= MaxWatchBuffer {
+			w.isBufferFull, w.isReplaying = true, true
 			return
 		}
 		e.Value = e.Value.clone()
-		w.putLocked(watchItem{event: e})
-		w.reachedLocked(e.Position)
+		w.pushItemLocked(watchItem{event: e})
+		w.advanceToLocked(e.Position)
 	}
 }
 
-// listedLocked buffers a copy of a lock snapshot for the consumer.
-func (w *watch) listedLocked(listing Event) {
+// pushListingLocked buffers a copy of a lock snapshot for the consumer.
+func (w *watch) pushListingLocked(listing Event) {
 	shared := listing.Locks
 	listing.Locks = nil
 	for _, l := range shared {
 		listing.Locks = append(listing.Locks, l.Clone())
 	}
-	if w.gone != nil {
-		w.hub.originLocked().event(&listing)
-		w.putLocked(watchItem{err: w.gone.with(listing)})
+	if w.gapErr != nil {
+		w.hub.originLocked().tagEvent(&listing)
+		w.pushItemLocked(watchItem{err: w.gapErr.withListing(listing)})
 	} else {
-		w.putLocked(watchItem{event: listing})
+		w.pushItemLocked(watchItem{event: listing})
 	}
-	w.listing, w.replaying = false, false
-	w.gone = nil
-	w.reachedLocked(listing.Position)
+	w.needsListing, w.isReplaying = false, false
+	w.gapErr = nil
+	w.advanceToLocked(listing.Position)
 }
 
-// watchProof confirms that a watch has received the events for all writes acknowledged before Sent.
-type watchProof struct {
-	// Number is the sequence number of the confirmation request.
-	Number uint64
-	Sent   validity.Reading
+// watchConfirmation confirms that a watch has received the events for all writes acknowledged before SentAt.
+type watchConfirmation struct {
+	// Sequence is the sequence number of the confirmation request.
+	Sequence uint64
+	SentAt   validity.Reading
 	// ACLVersion changes whenever the set of visible locks may have changed.
 	ACLVersion uint64
 }
 
-// confirms tracks the hub's confirmation requests. At most one is in flight, and it is shared by all watches.
-type confirms struct {
-	last watchProof
-	// busy is set while a request is in flight or backing off.
-	busy  bool
-	tries int
+// confirmState tracks the hub's confirmation requests. At most one is in flight, and it is shared by all watches.
+type confirmState struct {
+	lastRequest watchConfirmation
+	// isPending is set while a request is in flight or backing off.
+	isPending  bool
+	retryCount int
 }
 
-// confirmLocked asks the server to confirm that the watch is up to date, and returns the request's
+// requestConfirmLocked asks the server to confirm that the watch is up to date, and returns the request's
 // sequence number. The request is retried until it succeeds.
-func (w *watch) confirmLocked() uint64 {
-	w.awaits = w.hub.confirms.last.Number + 1
+func (w *watch) requestConfirmLocked() uint64 {
+	w.awaitedConfirm = w.hub.confirmState.lastRequest.Sequence + 1
 	if w.subscription != nil {
 		w.hub.sendConfirmLocked()
 	}
-	return w.awaits
+	return w.awaitedConfirm
 }
 
-// confirmOrReport requests a confirmation, or emits EventUnconfirmed if the previous one is still pending.
-func (w *watch) confirmOrReport() {
+// onConfirmTimer requests a confirmation, or emits EventUnconfirmed if the previous one is still pending.
+func (w *watch) onConfirmTimer() {
 	w.confirmTimer.Reset(w.confirmInterval)
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	if w.awaits != 0 {
-		w.putLocked(watchItem{event: Event{Kind: EventUnconfirmed}})
+	if w.awaitedConfirm != 0 {
+		w.pushItemLocked(watchItem{event: Event{Kind: EventUnconfirmed}})
 		return
 	}
-	w.confirmLocked()
+	w.requestConfirmLocked()
 }
 
 func (h *watchHub) sendConfirmLocked() {
-	c := &h.confirms
-	if c.busy {
+	c := &h.confirmState
+	if c.isPending {
 		return
 	}
-	c.busy = true
-	c.last = watchProof{Number: c.last.Number + 1, Sent: h.link.cluster.now()}
-	h.conn.confirming.Store(true)
+	c.isPending = true
+	c.lastRequest = watchConfirmation{Sequence: c.lastRequest.Sequence + 1, SentAt: h.link.cluster.readClocks()}
+	h.conn.isConfirmPending.Store(true)
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{Confirm: &lockstepv1.ConfirmWatches{}}})
 }
 
 // endConfirmLocked completes the current request and sends another if any watch is still waiting.
 func (h *watchHub) endConfirmLocked() {
-	h.confirms.busy = false
-	h.conn.confirming.Store(false)
-	for w := range h.allLocked() {
-		if w.awaits != 0 && w.subscription != nil {
+	h.confirmState.isPending = false
+	h.conn.isConfirmPending.Store(false)
+	for w := range h.allWatchesLocked() {
+		if w.awaitedConfirm != 0 && w.subscription != nil {
 			h.sendConfirmLocked()
 			return
 		}
 	}
 }
 
-// confirmedLocked queues EventConfirmed for each waiting watch. The node has already sent the
+// onConfirmedLocked queues EventConfirmed for each waiting watch. The node has already sent the
 // preceding events for all running subscriptions.
-func (h *watchHub) confirmedLocked(m *lockstepv1.WatchConfirmed) {
-	proof := h.confirms.last
-	proof.ACLVersion = m.GetAclVersion()
-	for w := range h.allLocked() {
-		if w.awaits == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
+func (h *watchHub) onConfirmedLocked(m *lockstepv1.WatchConfirmed) {
+	confirmation := h.confirmState.lastRequest
+	confirmation.ACLVersion = m.GetAclVersion()
+	for w := range h.allWatchesLocked() {
+		if w.awaitedConfirm == 0 || w.subscription == nil || w.subscription.state != subscriptionRunning {
 			continue
 		}
-		if w.awaits <= proof.Number {
-			w.awaits = 0
+		if w.awaitedConfirm <= confirmation.Sequence {
+			w.awaitedConfirm = 0
 		} else if w.confirmTimer != nil {
 			continue // only the cache can use an older confirmation, because it checks the send time
 		}
-		w.putLocked(watchItem{event: Event{Kind: EventConfirmed, Position: *w.after}, proof: &proof})
+		w.pushItemLocked(watchItem{event: Event{Kind: EventConfirmed, Position: *w.resumeAfter}, confirmation: &confirmation})
 	}
-	h.confirms.tries = 0
+	h.confirmState.retryCount = 0
 	h.endConfirmLocked()
 }
 
-func (h *watchHub) unconfirmedLocked(p *lockstepv1.Problem) {
-	c, failed := h.link.cluster, h.channel
-	c.mono().AfterFunc(max(c.backoffFor(min(h.confirms.tries, maxProbeTries)), time.Duration(p.GetRetryAfterNs())), func() {
+func (h *watchHub) onUnconfirmedLocked(p *lockstepv1.Problem) {
+	c, failed := h.link.cluster, h.stream
+	c.clock().AfterFunc(max(c.backoffDelay(min(h.confirmState.retryCount, maxProbeBackoffStep)), time.Duration(p.GetRetryAfterNs())), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.channel == failed {
+		if h.stream == failed {
 			h.endConfirmLocked()
 		}
 	})
-	h.confirms.tries++
+	h.confirmState.retryCount++
 }

@@ -10,33 +10,33 @@ import (
 	"lockstep/internal/testprobe"
 )
 
-// scope identifies the paths that a watch covers.
-type scope struct {
-	prefix string
-	exact  bool
+// watchScope identifies the paths that a watch covers.
+type watchScope struct {
+	prefix      string
+	isExactPath bool
 }
 
-// topic groups the watches that have the same scope. It has at most two subscriptions. Guarded by watchHub.mu.
-type topic struct {
-	scope
+// watchTopic groups the watches that have the same scope. It has at most two subscriptions. Guarded by watchHub.mu.
+type watchTopic struct {
+	watchScope
 	watches map[*watch]struct{}
-	// running delivers live events. starting fetches a snapshot or past events and is then merged with
-	// running. Watches that cannot join either subscription wait for the merge.
-	running, starting *subscription
-	// tries counts consecutive failed subscriptions.
-	tries int
+	// liveSub delivers live events. catchUpSub fetches a snapshot or past events and is then merged
+	// with liveSub. Watches that cannot join either subscription wait for the merge.
+	liveSub, catchUpSub *subscription
+	// failureCount counts consecutive failed subscriptions.
+	failureCount int
 }
 
 // subscription is a server-side watch shared by local watches. Each local watch is at or ahead of the
 // subscription's position and skips events it has already seen.
 type subscription struct {
-	topic   *topic
-	wire    uint64
+	topic   *watchTopic
+	wireID  uint64
 	state   subscriptionState
 	watches map[*watch]struct{}
-	// after is the log position through which events have been received, or nil if it is not yet known.
-	after  *Position
-	listed []LockInfo
+	// receivedThrough is the log position through which events have been received, or nil if it is not yet known.
+	receivedThrough *Position
+	listedLocks     []LockInfo
 	// table is the routing table from WatchStarted, or nil.
 	table *routes.Table
 }
@@ -49,34 +49,34 @@ const (
 	subscriptionRunning
 )
 
-func (s *subscription) add(w *watch) {
+func (s *subscription) addWatch(w *watch) {
 	s.watches[w] = struct{}{}
 	w.subscription = s
-	w.admitted = w.admitted || s.state == subscriptionRunning
-	if w.awaits != 0 {
+	w.hasSubscribed = w.hasSubscribed || s.state == subscriptionRunning
+	if w.awaitedConfirm != 0 {
 		w.hub.sendConfirmLocked()
 	}
 }
 
-// join adds w if the subscription will deliver every event it needs, and reports whether it did. s may be nil.
-func (s *subscription) join(w *watch) bool {
-	if s == nil || s.state == subscriptionListing || w.listing {
+// tryAddWatch adds w if the subscription will deliver every event it needs, and reports whether it did. s may be nil.
+func (s *subscription) tryAddWatch(w *watch) bool {
+	if s == nil || s.state == subscriptionListing || w.needsListing {
 		return false
 	}
-	if s.state == subscriptionRunning && !w.acceptsLocked(s.table) {
+	if s.state == subscriptionRunning && !w.acceptsTableLocked(s.table) {
 		return false
 	}
-	if w.after != nil {
-		if s.after == nil || !w.caughtUpLocked(*s.after) {
+	if w.resumeAfter != nil {
+		if s.receivedThrough == nil || !w.isCaughtUpLocked(*s.receivedThrough) {
 			return false
 		}
-		s.add(w)
+		s.addWatch(w)
 		return true
 	}
 	for other := range s.watches {
-		if !other.replaying {
-			w.after = other.after
-			s.add(w)
+		if !other.isReplaying {
+			w.resumeAfter = other.resumeAfter
+			s.addWatch(w)
 			return true
 		}
 	}
@@ -85,69 +85,71 @@ func (s *subscription) join(w *watch) bool {
 
 // needsSubscriptionLocked reports whether the watch is ready for events but has no subscription.
 func (w *watch) needsSubscriptionLocked() bool {
-	return w.subscription == nil && !w.stalled && !w.stopped
+	return w.subscription == nil && !w.isBufferFull && !w.stopped
 }
 
-// startLocked finds or starts a subscription for the watch, and opens a stream first if there is none.
-func (h *watchHub) startLocked(w *watch) {
+// subscribeLocked finds or starts a subscription for the watch, and opens a stream first if there is none.
+func (h *watchHub) subscribeLocked(w *watch) {
 	if h.conn == nil || !w.needsSubscriptionLocked() {
 		return
 	}
 	w.checkEpochLocked()
-	if h.channel == nil {
-		h.openLocked()
+	if h.stream == nil {
+		h.openStreamLocked()
 		return
 	}
 	t := w.topic
-	if t.running.join(w) || t.starting.join(w) || t.starting != nil {
+	if t.liveSub.tryAddWatch(w) || t.catchUpSub.tryAddWatch(w) || t.catchUpSub != nil {
 		return
 	}
 	h.lastID++
-	s := &subscription{topic: t, wire: h.lastID, state: subscriptionStarting, watches: make(map[*watch]struct{})}
-	t.starting, h.byWire[s.wire] = s, s
-	start := &lockstepv1.StartWatch{Watch: s.wire, Prefix: t.prefix, Exact: t.exact, WithListing: w.listing}
-	if w.after != nil && !w.listing {
+	s := &subscription{topic: t, wireID: h.lastID, state: subscriptionStarting, watches: make(map[*watch]struct{})}
+	t.catchUpSub, h.subscriptionsByID[s.wireID] = s, s
+	start := &lockstepv1.StartWatch{Watch: s.wireID, Prefix: t.prefix, Exact: t.isExactPath, WithListing: w.needsListing}
+	if w.resumeAfter != nil && !w.needsListing {
 		testprobe.Reached(testprobe.ClientResumedAWatch)
-		s.after, start.AfterPosition = w.after, wirePosition(*w.after)
+		s.receivedThrough, start.AfterPosition = w.resumeAfter, positionToProto(*w.resumeAfter)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
-	s.add(w)
-	if !w.listing {
+	s.addWatch(w)
+	if !w.needsListing {
 		return
 	}
 	// Share the snapshot only with watches that are already waiting. Watches that start later need a new
 	// snapshot, because their callers may expect to see their own writes.
 	s.state = subscriptionListing
 	for other := range t.watches {
-		if other.listing && other.needsSubscriptionLocked() {
-			s.add(other)
+		if other.needsListing && other.needsSubscriptionLocked() {
+			s.addWatch(other)
 		}
 	}
 }
 
-// resumeLocked restarts a topic's unsubscribed watches. It starts with the one furthest behind, so
+// resumeTopicLocked restarts a topic's unsubscribed watches. It starts with the one furthest behind, so
 // that the others can share its subscription.
-func (h *watchHub) resumeLocked(t *topic) {
+func (h *watchHub) resumeTopicLocked(t *watchTopic) {
 	waiting := slices.DeleteFunc(slices.Collect(maps.Keys(t.watches)), func(w *watch) bool { return !w.needsSubscriptionLocked() })
-	slices.SortFunc(waiting, func(a, b *watch) int { return cmp.Or(a.after, new(Position)).Compare(*cmp.Or(b.after, new(Position))) })
+	slices.SortFunc(waiting, func(a, b *watch) int {
+		return cmp.Or(a.resumeAfter, new(Position)).Compare(*cmp.Or(b.resumeAfter, new(Position)))
+	})
 	for _, w := range waiting {
-		h.startLocked(w)
+		h.subscribeLocked(w)
 	}
 }
 
-// retryLocked calls resumeLocked after a pause.
-func (h *watchHub) retryLocked(t *topic) {
+// retryTopicLocked calls resumeTopicLocked after a pause.
+func (h *watchHub) retryTopicLocked(t *watchTopic) {
 	c := h.link.cluster
-	c.mono().AfterFunc(c.backoffFor(t.tries), func() {
+	c.clock().AfterFunc(c.backoffDelay(t.failureCount), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.resumeLocked(t)
+		h.resumeTopicLocked(t)
 	})
-	t.tries++
+	t.failureCount++
 }
 
-// leaveLocked removes a watch from its subscription, and stops the subscription if it is now empty.
-func (h *watchHub) leaveLocked(w *watch) {
+// unsubscribeLocked removes a watch from its subscription, and stops the subscription if it is now empty.
+func (h *watchHub) unsubscribeLocked(w *watch) {
 	s := w.subscription
 	if s == nil {
 		return
@@ -155,134 +157,134 @@ func (h *watchHub) leaveLocked(w *watch) {
 	delete(s.watches, w)
 	w.subscription = nil
 	if len(s.watches) == 0 {
-		h.stopLocked(s)
-		h.resumeLocked(s.topic)
+		h.stopSubscriptionLocked(s)
+		h.resumeTopicLocked(s.topic)
 	}
 }
 
-func (h *watchHub) stopLocked(s *subscription) {
-	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: s.wire}}})
-	h.forgetLocked(s)
+func (h *watchHub) stopSubscriptionLocked(s *subscription) {
+	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: s.wireID}}})
+	h.removeSubscriptionLocked(s)
 }
 
-// forgetLocked removes a subscription and detaches its watches.
-func (h *watchHub) forgetLocked(s *subscription) {
-	delete(h.byWire, s.wire)
+// removeSubscriptionLocked removes a subscription and detaches its watches.
+func (h *watchHub) removeSubscriptionLocked(s *subscription) {
+	delete(h.subscriptionsByID, s.wireID)
 	for w := range s.watches {
 		w.subscription = nil
 	}
 	switch t := s.topic; s {
-	case t.running:
-		t.running = nil
-	case t.starting:
-		t.starting = nil
+	case t.liveSub:
+		t.liveSub = nil
+	case t.catchUpSub:
+		t.catchUpSub = nil
 	}
 }
 
-// runLocked marks a subscription as running. If the topic already has one, it keeps whichever is
+// markRunningLocked marks a subscription as running. If the topic already has one, it keeps whichever is
 // further behind, since that one can serve all watches.
-func (h *watchHub) runLocked(s *subscription, after Position) {
+func (h *watchHub) markRunningLocked(s *subscription, after Position) {
 	t := s.topic
-	s.state, t.starting = subscriptionRunning, nil
-	s.reached(after)
+	s.state, t.catchUpSub = subscriptionRunning, nil
+	s.advanceTo(after)
 	switch {
-	case len(s.watches) == 0, t.running != nil && t.running.after.Compare(after) <= 0:
-		h.stopLocked(s)
-	case t.running != nil:
-		h.stopLocked(t.running)
+	case len(s.watches) == 0, t.liveSub != nil && t.liveSub.receivedThrough.Compare(after) <= 0:
+		h.stopSubscriptionLocked(s)
+	case t.liveSub != nil:
+		h.stopSubscriptionLocked(t.liveSub)
 		fallthrough
 	default:
-		t.running = s
+		t.liveSub = s
 	}
 	lagging := false
 	for w := range t.watches {
-		if w.needsSubscriptionLocked() && !t.running.join(w) {
-			lagging = lagging || w.listing && w.after != nil && w.after.Compare(after) > 0
+		if w.needsSubscriptionLocked() && !t.liveSub.tryAddWatch(w) {
+			lagging = lagging || w.needsListing && w.resumeAfter != nil && w.resumeAfter.Compare(after) > 0
 		}
 	}
 	if lagging { // this node's snapshot is older than events that a watch has already seen
-		h.retryLocked(t)
+		h.retryTopicLocked(t)
 		return
 	}
-	t.tries = 0
-	h.resumeLocked(t)
+	t.failureCount = 0
+	h.resumeTopicLocked(t)
 }
 
-// reached records that all events up to p have been received.
-func (s *subscription) reached(p Position) {
-	if s.after == nil || s.after.Compare(p) < 0 {
-		s.after = &p
+// advanceTo records that all events up to p have been received.
+func (s *subscription) advanceTo(p Position) {
+	if s.receivedThrough == nil || s.receivedThrough.Compare(p) < 0 {
+		s.receivedThrough = &p
 	}
 	for w := range s.watches {
-		w.reachedLocked(p)
+		w.advanceToLocked(p)
 	}
 }
 
-func (h *watchHub) listedLocked(s *subscription, page *lockstepv1.LockList) {
+func (h *watchHub) onListingLocked(s *subscription, page *lockstepv1.LockList) {
 	for _, l := range page.GetLocks() {
 		info := lockInfo(l)
-		if n := len(s.listed); n > 0 && s.listed[n-1].Path == info.Path {
-			s.listed[n-1].Holders = append(s.listed[n-1].Holders, info.Holders...)
+		if n := len(s.listedLocks); n > 0 && s.listedLocks[n-1].Path == info.Path {
+			s.listedLocks[n-1].Holders = append(s.listedLocks[n-1].Holders, info.Holders...)
 			continue
 		}
-		s.listed = append(s.listed, info)
+		s.listedLocks = append(s.listedLocks, info)
 	}
 	if page.GetMore() {
 		return
 	}
 	read := readInfo(page.GetReadInfo())
-	listing := Event{Kind: EventListing, Position: read.Position, Locks: s.listed}
-	if len(s.listed) > 0 {
-		listing.Time = s.listed[0].Now
+	listing := Event{Kind: EventListing, Position: read.Position, Locks: s.listedLocks}
+	if len(s.listedLocks) > 0 {
+		listing.Time = s.listedLocks[0].Now
 		listing.WallTime = read.At(listing.Time)
 	}
-	s.listed = nil
+	s.listedLocks = nil
 	for w := range s.watches {
-		if w.after != nil && w.after.Compare(read.Position) > 0 { // too old for this watch
+		if w.resumeAfter != nil && w.resumeAfter.Compare(read.Position) > 0 { // too old for this watch
 			delete(s.watches, w)
 			w.subscription = nil
 			continue
 		}
-		w.listedLocked(listing)
+		w.pushListingLocked(listing)
 	}
-	h.runLocked(s, read.Position)
+	h.markRunningLocked(s, read.Position)
 }
 
-func (h *watchHub) eventsLocked(s *subscription, batch *lockstepv1.WatchEvents) {
+func (h *watchHub) onEventsLocked(s *subscription, batch *lockstepv1.WatchEvents) {
 	events := make([]Event, len(batch.GetEvents()))
 	for i, e := range batch.GetEvents() {
 		events[i] = event(e)
 	}
 	for w := range s.watches {
-		w.eventsLocked(events)
-		if w.stalled {
-			h.leaveLocked(w)
+		w.pushEventsLocked(events)
+		if w.isBufferFull {
+			h.unsubscribeLocked(w)
 		}
 	}
-	s.reached(position(batch.GetThroughPosition()))
+	s.advanceTo(positionFromProto(batch.GetThroughPosition()))
 }
 
-// endedLocked handles a subscription that was ended by the server.
-func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
-	h.forgetLocked(s)
-	fail := func(family error, reason Reason) {
+// onEndedLocked handles a subscription that was ended by the server.
+func (h *watchHub) onEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
+	h.removeSubscriptionLocked(s)
+	fail := func(category error, reason Reason) {
 		for w := range s.watches {
-			w.failLocked(&Error{Err: family, Reason: reason, Detail: end.GetDetail(), OwningCluster: end.GetCluster()})
+			w.failLocked(&Error{Err: category, Reason: reason, Detail: end.GetDetail(), OwningCluster: end.GetCluster()})
 		}
 	}
 	switch end.GetReason() {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		testprobe.Reached(testprobe.ClientHistoryWasGone)
-		oldest := position(end.GetOldestPosition())
-		h.originLocked().position(&oldest)
+		oldest := positionFromProto(end.GetOldestPosition())
+		h.originLocked().tagPosition(&oldest)
 		for w := range s.watches {
-			if !w.caughtUpLocked(oldest) {
-				w.gone, w.listing = &CompactedError{OldestPosition: oldest}, true
+			if !w.isCaughtUpLocked(oldest) {
+				w.gapErr, w.needsListing = &CompactedError{OldestPosition: oldest}, true
 			}
 		}
 	case lockstepv1.WatchEnded_REASON_TOO_SLOW:
 	case lockstepv1.WatchEnded_REASON_MOVED:
-		h.link.cluster.federated.Store(true)
+		h.link.cluster.isFederated.Store(true)
 		fail(ErrInvalid, ReasonMoved)
 	case lockstepv1.WatchEnded_REASON_INVALID:
 		fail(ErrInvalid, "")
@@ -293,8 +295,8 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	case lockstepv1.WatchEnded_REASON_STOPPED, lockstepv1.WatchEnded_REASON_UNSPECIFIED:
 		fallthrough
 	default:
-		h.retryLocked(s.topic)
+		h.retryTopicLocked(s.topic)
 		return
 	}
-	h.resumeLocked(s.topic)
+	h.resumeTopicLocked(s.topic)
 }

@@ -16,8 +16,8 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// follow runs a watch until the test ends. It blocks until each event is received from the channel.
-func follow(t *testing.T, cl *client.Client, prefix string, opts ...client.WatchOption) <-chan client.Event {
+// collectEvents runs a watch until the test ends. It blocks until each event is received from the channel.
+func collectEvents(t *testing.T, cl *client.Client, prefix string, opts ...client.WatchOption) <-chan client.Event {
 	t.Helper()
 	events := make(chan client.Event)
 	go func() {
@@ -37,31 +37,31 @@ func follow(t *testing.T, cl *client.Client, prefix string, opts ...client.Watch
 }
 
 // Start every kind of watch at random times. Each must receive exactly the events after its start.
-func TestEqualWatchesShareASubscription(t *testing.T) {
+func TestIdenticalWatchesShareASubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, r := start(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond}), rand.New(rand.NewPCG(1, 2))
+		c, r := startCluster(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond}), rand.New(rand.NewPCG(1, 2))
 		writer, _ := c.connect(t)
 		require.NoError(t, admin.New(writer).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Watches: 2}}}, 0, true))
 		cl, host := c.connect(t)
-		s, first := session(t, writer), follow(t, cl, "/a")
-		<-mono.After(time.Second)
+		s, first := mustOpenSession(t, writer), collectEvents(t, cl, "/a")
+		<-testClock.After(time.Second)
 		var all []client.Event
 		write := func() {
-			require.NoError(t, errOf(s.SetValue(t.Context(), "/a", fmt.Append(nil, len(all)))))
+			require.NoError(t, errorOnly(s.SetValue(t.Context(), "/a", fmt.Append(nil, len(all)))))
 			all = append(all, <-first)
 		}
 		from := map[<-chan client.Event]int{}
 		for range 60 {
 			write()
 			old := r.IntN(len(all))
-			from[follow(t, cl, "/a")] = len(all)
-			from[follow(t, cl, "/a", client.WatchAfter(all[old].Position))] = old + 1
-			from[follow(t, cl, "/a", client.WatchListing())] = -1
+			from[collectEvents(t, cl, "/a")] = len(all)
+			from[collectEvents(t, cl, "/a", client.WatchAfter(all[old].Position))] = old + 1
+			from[collectEvents(t, cl, "/a", client.WatchListing())] = -1
 			if r.IntN(10) == 0 {
 				c.Net().CutConnections(host, "n1")
 			}
 		}
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		write()
 		require.Equal(t, 1, c.Node("n1").Stats().Watches.OpenWatches)
 		for events, next := range from {
@@ -78,32 +78,32 @@ func TestEqualWatchesShareASubscription(t *testing.T) {
 	})
 }
 
-func TestSlowWatchDoesNotDelayAnEqualOne(t *testing.T) {
+func TestSlowWatchDoesNotDelayIdenticalWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Nodes: 1})
+		c := startCluster(t, nodestest.Config{Nodes: 1})
 		cl, _ := c.connect(t)
-		s, slow, fast := session(t, cl), follow(t, cl, "/a"), follow(t, cl, "/a")
-		<-mono.After(time.Second)
+		s, slow, fast := mustOpenSession(t, cl), collectEvents(t, cl, "/a"), collectEvents(t, cl, "/a")
+		<-testClock.After(time.Second)
 		var positions []client.Position
 		for range client.MaxWatchBuffer + 100 {
-			require.NoError(t, errOf(s.SetValue(t.Context(), "/a", []byte("x"))))
+			require.NoError(t, errorOnly(s.SetValue(t.Context(), "/a", []byte("x"))))
 			positions = append(positions, (<-fast).Position)
 		}
 		for _, p := range positions {
 			require.Equal(t, p, (<-slow).Position)
 		}
-		<-mono.After(time.Second)
+		<-testClock.After(time.Second)
 		require.Equal(t, 1, c.Node("n1").Stats().Watches.OpenWatches)
 	})
 }
 
 func TestWatchConfirmsFreshness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		node := c.Followers()[0]
 		writer, _ := c.connect(t)
 		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.OnlyEndpoints = []string{c.Address(node)}, true })
-		events := follow(t, cl, "/a", client.WatchConfirm(time.Second))
+		events := collectEvents(t, cl, "/a", client.WatchConfirm(time.Second))
 		for range 3 {
 			require.Equal(t, client.EventConfirmed, (<-events).Kind)
 		}
@@ -112,7 +112,7 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 		for range 3 {
 			require.Equal(t, client.EventUnconfirmed, (<-events).Kind)
 		}
-		require.NoError(t, errOf(writer.Acquire(t.Context(), "/a")))
+		require.NoError(t, errorOnly(writer.Acquire(t.Context(), "/a")))
 		c.Net().HealAll()
 		e := <-events
 		for e.Kind == client.EventUnconfirmed {
@@ -128,10 +128,10 @@ func TestWatchConfirmsFreshness(t *testing.T) {
 // The restored cluster reuses log indexes, so an old position would silently skip its events.
 func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
+		c := startCluster(t, nodestest.Config{})
 		write := func(cl *client.Client, times int) client.Position {
 			for range times {
-				require.NoError(t, errOf(cl.SetValue(t.Context(), "/a", []byte("x"))))
+				require.NoError(t, errorOnly(cl.SetValue(t.Context(), "/a", []byte("x"))))
 			}
 			_, read, err := cl.GetLock(t.Context(), "/a")
 			require.NoError(t, err)
@@ -144,17 +144,17 @@ func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 			backup := c.CloneLeaderDisk()
 			old := write(cl, 20)
 			c.RestoreFromDisk(backup)
-			<-mono.After(time.Minute)
+			<-testClock.After(time.Minute)
 			current := write(cl, 40)
 			write(cl, 1)
 
 			fresh, _ := c.connect(t)
 			for _, watcher := range []*client.Client{cl, fresh} {
 				for _, err := range watcher.Watch(t.Context(), "/a", client.WatchAfter(old)) {
-					var gone *client.CompactedError
-					require.ErrorAs(t, err, &gone)
-					assert.True(t, gone.Restored)
-					assert.Len(t, gone.Locks, 1)
+					var gapErr *client.CompactedError
+					require.ErrorAs(t, err, &gapErr)
+					assert.True(t, gapErr.Restored)
+					assert.Len(t, gapErr.Locks, 1)
 					break
 				}
 				for _, err := range watcher.Watch(t.Context(), "/a", client.WatchAfter(current)) {
@@ -164,11 +164,11 @@ func TestWatchAfterPositionFromBeforeRestore(t *testing.T) {
 			}
 		}
 
-		acquire(t, session(t, cl), "/held")
+		mustAcquire(t, mustOpenSession(t, cl), "/held")
 		lock, _, err := cl.GetLock(t.Context(), "/held")
 		require.NoError(t, err)
 		var held *client.Error
-		require.ErrorAs(t, errOf(session(t, cl).Lock("/held").TryAcquire(t.Context())), &held)
+		require.ErrorAs(t, errorOnly(mustOpenSession(t, cl).Lock("/held").TryAcquire(t.Context())), &held)
 		assert.Equal(t, lock.Holders[0].GrantedPosition, held.Holder.GrantedPosition, "a rejection's position includes the epoch")
 	})
 }

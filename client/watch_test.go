@@ -15,23 +15,23 @@ import (
 	"lockstep/transport"
 )
 
-// watched serves watches from a growing list of events.
-type watched struct {
-	s       *service
-	oldest  uint64
-	last    uint64
-	starts  []*lockstepv1.StartWatch
-	streams map[uint64]*fakeStream
+// fakeWatchServer serves watches from a growing list of events.
+type fakeWatchServer struct {
+	service       *fakeService
+	oldestIndex   uint64
+	lastIndex     uint64
+	startRequests []*lockstepv1.StartWatch
+	streams       map[uint64]*fakeStream
 }
 
-func watches(s *service) *watched {
-	w := &watched{s: s, streams: make(map[uint64]*fakeStream)}
+func newFakeWatchServer(s *fakeService) *fakeWatchServer {
+	w := &fakeWatchServer{service: s, streams: make(map[uint64]*fakeStream)}
 	s.onWatch = func(o *fakeStream, start *lockstepv1.StartWatch) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		w.starts = append(w.starts, start)
+		w.startRequests = append(w.startRequests, start)
 		id := start.GetWatch()
-		after := w.last
+		after := w.lastIndex
 		if start.GetAfterPosition() != nil {
 			after = start.GetAfterPosition().GetIndex()
 		}
@@ -39,51 +39,53 @@ func watches(s *service) *watched {
 		case start.GetWithListing():
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
 				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 1}}}},
-				More:  true, ReadInfo: &lockstepv1.ReadInfo{Position: at(w.last)},
+				More:  true, ReadInfo: &lockstepv1.ReadInfo{Position: protoPositionAt(w.lastIndex)},
 			}}})
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
 				Locks:    []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}},
-				ReadInfo: &lockstepv1.ReadInfo{Position: at(w.last)},
+				ReadInfo: &lockstepv1.ReadInfo{Position: protoPositionAt(w.lastIndex)},
 			}}})
-		case after < w.oldest:
+		case after < w.oldestIndex:
 			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
-				Reason: lockstepv1.WatchEnded_REASON_HISTORY_GONE, OldestPosition: at(w.oldest),
+				Reason: lockstepv1.WatchEnded_REASON_HISTORY_GONE, OldestPosition: protoPositionAt(w.oldestIndex),
 			}}})
 			return
 		}
 		w.streams[id] = o
-		w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: at(after)}}})
-		for n := after + 1; n <= w.last; n++ {
-			w.send(o, happened(id, n))
+		w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: protoPositionAt(after)}}})
+		for n := after + 1; n <= w.lastIndex; n++ {
+			w.send(o, newEventFrame(id, n))
 		}
 	}
 	return w
 }
 
-func at(index uint64) *lockstepv1.Position { return &lockstepv1.Position{Index: index, Ordinal: 1} }
+func protoPositionAt(index uint64) *lockstepv1.Position {
+	return &lockstepv1.Position{Index: index, Ordinal: 1}
+}
 
-func happened(id, n uint64) *lockstepv1.WatchFrame {
+func newEventFrame(id, n uint64) *lockstepv1.WatchFrame {
 	return &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Events{Events: &lockstepv1.WatchEvents{
-		Events: []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: at(n), Token: n}}, ThroughPosition: at(n),
+		Events: []*lockstepv1.Event{{Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: protoPositionAt(n), Token: n}}, ThroughPosition: protoPositionAt(n),
 	}}}
 }
 
-func (w *watched) send(o *fakeStream, f *lockstepv1.WatchFrame) { _ = o.out.TryEnqueueMessage(f) }
+func (w *fakeWatchServer) send(o *fakeStream, f *lockstepv1.WatchFrame) {
+	_ = o.writer.TryEnqueueMessage(f)
+}
 
-// happen adds n events.
-func (w *watched) happen(n int) {
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
+func (w *fakeWatchServer) appendEvents(n int) {
+	w.service.mu.Lock()
+	defer w.service.mu.Unlock()
 	for range n {
-		w.last++
+		w.lastIndex++
 		for id, o := range w.streams {
-			w.send(o, happened(id, w.last))
+			w.send(o, newEventFrame(id, w.lastIndex))
 		}
 	}
 }
 
-// collect runs a watch in the background.
-func collect(ctx context.Context, c *Client, each func(Event), opts ...WatchOption) (done <-chan error) {
+func watchInBackground(ctx context.Context, c *Client, each func(Event), opts ...WatchOption) (done <-chan error) {
 	ended := make(chan error, 1)
 	go func() {
 		var last error
@@ -101,20 +103,20 @@ func collect(ctx context.Context, c *Client, each func(Event), opts ...WatchOpti
 }
 
 func TestWatchReconnects(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
 		c := s.connect(t, "c")
 		ctx, cancel := context.WithCancel(t.Context())
 		var got []Token
-		done := collect(ctx, c.Client, func(e Event) { got = append(got, e.Token) })
+		done := watchInBackground(ctx, c.Client, func(e Event) { got = append(got, e.Token) })
 		for range 10 {
-			w.happen(5)
+			w.appendEvents(5)
 			synctest.Wait()
-			s.with(func() { clear(w.streams) })
+			s.withMutex(func() { clear(w.streams) })
 			s.net.CutConnections("c", "n1")
-			w.happen(5)
-			pass(time.Second)
+			w.appendEvents(5)
+			sleep(time.Second)
 		}
 		cancel()
 		require.NoError(t, <-done, "a context that ends is no error")
@@ -126,10 +128,10 @@ func TestWatchReconnects(t *testing.T) {
 }
 
 func TestWatchFromAPosition(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
-		w.happen(10)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
+		w.appendEvents(10)
 		c := s.connect(t, "c")
 		var got []Token
 		for e, err := range c.Watch(t.Context(), "/", WatchAfter(fakePosition(7)), WatchExact()) {
@@ -140,20 +142,20 @@ func TestWatchFromAPosition(t *testing.T) {
 			}
 		}
 		assert.Equal(t, []Token{8, 9, 10}, got)
-		assert.True(t, w.starts[0].GetExact())
+		assert.True(t, w.startRequests[0].GetExact())
 	})
 }
 
 func TestWatchWithListing(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
-		w.happen(3)
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
+		w.appendEvents(3)
 		c := s.connect(t, "c")
 		var got []Event
 		ctx, cancel := context.WithCancel(t.Context())
-		done := collect(ctx, c.Client, func(e Event) { got = append(got, e) }, WatchListing())
-		w.happen(1)
+		done := watchInBackground(ctx, c.Client, func(e Event) { got = append(got, e) }, WatchListing())
+		w.appendEvents(1)
 		synctest.Wait()
 		cancel()
 		require.NoError(t, <-done)
@@ -167,22 +169,22 @@ func TestWatchWithListing(t *testing.T) {
 }
 
 func TestWatchRelistsAfterCompaction(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
-		w.happen(20)
-		w.oldest = 10
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
+		w.appendEvents(20)
+		w.oldestIndex = 10
 		c := s.connect(t, "c")
 		n := 0
 		for e, err := range c.Watch(t.Context(), "/", WatchAfter(fakePosition(3))) {
 			n++
 			if n == 1 {
-				var gone *CompactedError
-				require.ErrorAs(t, err, &gone)
-				assert.Equal(t, fakePosition(10), gone.OldestPosition)
-				assert.Len(t, gone.Locks, 2)
-				assert.Equal(t, fakePosition(20), gone.Position)
-				w.happen(1)
+				var gapErr *CompactedError
+				require.ErrorAs(t, err, &gapErr)
+				assert.Equal(t, fakePosition(10), gapErr.OldestPosition)
+				assert.Len(t, gapErr.Locks, 2)
+				assert.Equal(t, fakePosition(20), gapErr.Position)
+				w.appendEvents(1)
 				continue
 			}
 			require.NoError(t, err)
@@ -200,11 +202,11 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 		"as asked for":    {WatchAfter(fakePosition(8)), WatchListing()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T) {
-				s := newService(t, "n1")
-				w := watches(s)
-				w.happen(5)
-				w.oldest = 10
+			runInVirtualTime(t, func(t *testing.T) {
+				s := newFakeService(t, "n1")
+				w := newFakeWatchServer(s)
+				w.appendEvents(5)
+				w.oldestIndex = 10
 				c := s.connect(t, "c")
 				ctx, cancel := context.WithCancel(t.Context())
 				done := make(chan struct{})
@@ -212,9 +214,9 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 				go func() {
 					defer close(done)
 					for e, err := range c.Watch(ctx, "/", opts...) {
-						var gone *CompactedError
-						if errors.As(err, &gone) {
-							e.Position = gone.Position
+						var gapErr *CompactedError
+						if errors.As(err, &gapErr) {
+							e.Position = gapErr.Position
 						}
 						listed = append(listed, e.Position)
 					}
@@ -222,7 +224,7 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 				time.Sleep(5 * time.Second) //nolint:forbidigo // virtual time
 				synctest.Wait()
 				require.Empty(t, listed)
-				w.happen(4)
+				w.appendEvents(4)
 				time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 				synctest.Wait()
 				require.Equal(t, []Position{fakePosition(9)}, listed)
@@ -233,21 +235,21 @@ func TestListingIsNotOlderThanPastEvents(t *testing.T) {
 	}
 }
 
-func TestSlowWatchIsHaltedAndMissesNothing(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
+func TestSlowWatchIsPausedAndMissesNothing(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
 		c := s.connect(t, "c")
 		hold := make(chan struct{})
 		var slow, quick []Token
 		ctx, cancel := context.WithCancel(t.Context())
-		slowDone := collect(ctx, c.Client, func(e Event) {
+		slowDone := watchInBackground(ctx, c.Client, func(e Event) {
 			<-hold
 			slow = append(slow, e.Token)
 		})
-		quickDone := collect(ctx, c.Client, func(e Event) { quick = append(quick, e.Token) })
+		quickDone := watchInBackground(ctx, c.Client, func(e Event) { quick = append(quick, e.Token) })
 		const all = 2*MaxWatchBuffer + 100
-		w.happen(all)
+		w.appendEvents(all)
 		synctest.Wait()
 		assert.Len(t, quick, all, "a slow watcher does not block others")
 		close(hold)
@@ -259,15 +261,15 @@ func TestSlowWatchIsHaltedAndMissesNothing(t *testing.T) {
 		for i, token := range slow {
 			require.EqualValues(t, i+1, token)
 		}
-		assert.Greater(t, len(w.starts), 1, "both watches shared a start, and the slow one needed another")
+		assert.Greater(t, len(w.startRequests), 1, "both watches shared a start, and the slow one needed another")
 	})
 }
 
 func TestInvalidWatchEnds(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
 		s.onWatch = func(o *fakeStream, start *lockstepv1.StartWatch) {
-			_ = o.out.TryEnqueueMessage(
+			_ = o.writer.TryEnqueueMessage(
 				&lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
 					Reason: lockstepv1.WatchEnded_REASON_INVALID, Detail: "no such prefix",
 				}}})
@@ -287,32 +289,32 @@ func TestInvalidWatchEnds(t *testing.T) {
 }
 
 // A node can be at its watch limit while still accepting requests.
-func TestWatchOverLimitIsIsolated(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		w := watches(s)
+func TestWatchLimitDoesNotAffectSessions(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		s := newFakeService(t, "n1")
+		w := newFakeWatchServer(s)
 		c := s.connect(t, "c")
-		grant, err := c.session(t).Lock("/a").Acquire(t.Context())
+		grant, err := c.openSession(t).Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
-		s.with(func() {
-			s.reject = func(p transport.Purpose) *lockstepv1.Problem {
+		s.withMutex(func() {
+			s.rejectStream = func(p transport.Purpose) *lockstepv1.Problem {
 				if p != transport.PurposeWatch {
 					return nil
 				}
 				return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "too many streams"}
 			}
 		})
-		rejected := <-collect(t.Context(), c.Client, func(Event) {})
+		rejected := <-watchInBackground(t.Context(), c.Client, func(Event) {})
 		require.ErrorIs(t, rejected, ReasonLimit)
 		require.ErrorContains(t, rejected, "too many streams")
-		pass(time.Minute)
+		sleep(time.Minute)
 		require.NoError(t, grant.Context().Err(), "the connection goes on")
 
-		s.with(func() { s.reject = nil })
+		s.withMutex(func() { s.rejectStream = nil })
 		ctx, cancel := context.WithCancel(t.Context())
 		seen := 0
-		done := collect(ctx, c.Client, func(Event) { seen++ })
-		w.happen(1)
+		done := watchInBackground(ctx, c.Client, func(Event) { seen++ })
+		w.appendEvents(1)
 		synctest.Wait()
 		assert.Equal(t, 1, seen, "capacity is available again")
 		cancel()

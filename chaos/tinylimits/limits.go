@@ -36,10 +36,10 @@ func (v *Values) Or(name string, usual int) int {
 
 // All lists the limits that can be overridden. It must not be modified.
 var All = [...]Limit{
-	{Package: "client", Name: "opsQueue", Min: 16, Max: 512},
-	{Package: "client", Name: "smallQueue", Min: 256, Max: 1024},
-	{Package: "client", Name: "maxOutstanding", Min: 1, Max: 8, Type: "uint64"},
-	{Package: "client", Name: "maxHeartbeatsPerBundle", Min: 1, Max: 3},
+	{Package: "client", Name: "opsBufferBytes", Min: 16, Max: 512},
+	{Package: "client", Name: "smallBufferBytes", Min: 256, Max: 1024},
+	{Package: "client", Name: "maxInFlightWrites", Min: 1, Max: 8, Type: "uint64"},
+	{Package: "client", Name: "maxHeartbeatsPerBatch", Min: 1, Max: 3},
 	{Package: "client", Name: "MaxWatchBuffer", Min: 1, Max: 8},
 	{Package: "client", Name: "DefaultPageSize", Min: 1, Max: 4, Type: "uint32"},
 	{Package: "gateway/httpapi", Name: "maxBound", Min: 1, Max: 2},

@@ -28,8 +28,8 @@ func New(process string, incarnation uint64, record history.Recorder, now func()
 	return &Observer{process: process, record: record, now: now, base: (incarnation - 1) << 32, dialed: new(atomic.Uint64)}
 }
 
-// Dialed implements clientapi.Observer.
-func (o *Observer) Dialed(cluster string) clientapi.Observer {
+// ForCluster implements clientapi.Observer.
+func (o *Observer) ForCluster(cluster string) clientapi.Observer {
 	const shift = 48
 	inner := *o
 	inner.record = history.ClusterRecorder{Cluster: cluster, Next: o.record}
@@ -40,31 +40,31 @@ func (o *Observer) Dialed(cluster string) clientapi.Observer {
 // Now implements clientapi.Observer.
 func (o *Observer) Now() time.Duration { return o.now() }
 
-// Request records a request that the client sends.
-func (o *Observer) Request(s clientapi.Sending) {
+// OnRequest records a request that the client sends.
+func (o *Observer) OnRequest(s clientapi.RequestAttempt) {
 	o.record.Record(history.Request{
-		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Command: requestOf(s.Frame),
+		Client: o.process, Call: o.base + s.CallID, Attempt: s.Attempt, Node: s.Node, Command: requestOf(s.Frame),
 	})
 }
 
-// Response records the response to a request.
-func (o *Observer) Response(s clientapi.Sending, f *lockstepv1.NodeFrame) {
+// OnResponse records the response to a request.
+func (o *Observer) OnResponse(s clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
 	result, view := responseOf(f)
 	o.record.Record(history.Response{
-		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
+		Client: o.process, Call: o.base + s.CallID, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
 	})
 }
 
-// Acknowledged records when the client sent the message that extended a session.
-func (o *Observer) Acknowledged(a clientapi.Acknowledgement) {
+// OnKeepAliveAck records when the client sent the message that extended a session.
+func (o *Observer) OnKeepAliveAck(a clientapi.KeepAliveAck) {
 	o.record.Record(history.HeartbeatAck{
-		Client: o.process, Session: a.Session, Source: history.HeartbeatKind(a.What),
-		SentAt: a.Sent, TTL: a.TTL, Grace: a.Grace, GrantsOutdated: a.Behind,
+		Client: o.process, Session: a.Session, Source: history.HeartbeatKind(a.Kind),
+		SentAt: a.SentAt, TTL: a.TTL, Grace: a.Grace, GrantsOutdated: a.IsMissingEvents,
 	})
 }
 
-// SessionChanged records a change in the client's view of its session.
-func (o *Observer) SessionChanged(c clientapi.SessionChange) {
+// OnSessionChange records a change in the client's view of its session.
+func (o *Observer) OnSessionChange(c clientapi.SessionChange) {
 	e := history.Session{
 		Client: o.process, Session: c.Session, State: history.SessionState(c.State),
 		TTL: c.TTL, Grace: c.Grace,

@@ -48,9 +48,9 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 // attemptSession sends and records one attempt. On error, it also returns the rejection or problem
 // frame, if any.
 func attemptSession[In any](
-	ctx context.Context, s *httpSession, sending clientapi.Sending, method string, request *In,
+	ctx context.Context, s *httpSession, sending clientapi.RequestAttempt, method string, request *In,
 ) (*lockstepv1.NodeFrame, error) {
-	s.observer().Request(sending)
+	s.observer().OnRequest(sending)
 	// Every response type can be decoded as a NodeFrame.
 	response, err := post[lockstepv1.NodeFrame](ctx, s.http, urlOf(sending.Node, method), s.header, request)
 	if err != nil {
@@ -60,7 +60,7 @@ func attemptSession[In any](
 	if response.Msg.GetSessionOpened() != nil {
 		s.header = http.Header{headerSession: response.Header()[headerSession]}
 	}
-	s.observer().Response(sending, response.Msg)
+	s.observer().OnResponse(sending, response.Msg)
 	return response.Msg, nil
 }
 
@@ -74,13 +74,13 @@ func (s *httpSession) observer() *trafficlog.Observer {
 	return trafficlog.New(s.cfg.Client, 1, s.http.record, s.deps.Now)
 }
 
-func (s *httpSession) sendingOf(request proto.Message) clientapi.Sending {
-	return clientapi.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
+func (s *httpSession) sendingOf(request proto.Message) clientapi.RequestAttempt {
+	return clientapi.RequestAttempt{CallID: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
 }
 
 // recordError records the rejection or problem carried by err. Gateways bind the session first, so
 // session errors are recorded as responses to BindSession, which is not logged.
-func (s *httpSession) recordError(sending clientapi.Sending, err error) {
+func (s *httpSession) recordError(sending clientapi.RequestAttempt, err error) {
 	answer := frameIn(err)
 	if answer == nil {
 		return
@@ -89,9 +89,9 @@ func (s *httpSession) recordError(sending clientapi.Sending, err error) {
 		node := sending.Node
 		sending = s.sendingOf(&lockstepv1.BindSession{Session: s.id})
 		sending.Attempt, sending.Node = 1, node
-		s.observer().Request(sending)
+		s.observer().OnRequest(sending)
 	}
-	s.observer().Response(sending, answer)
+	s.observer().OnResponse(sending, answer)
 }
 
 // frameIn returns the detail of an error as a frame, or nil.
@@ -185,7 +185,7 @@ func (s *httpSession) readStream(ctx context.Context) history.Return {
 	r := history.Return{Outcome: history.OutcomeRejected}
 	sending := s.sendingOf(&lockstepv1.GetSession{Session: s.id})
 	sending.Attempt, sending.Node = 1, s.http.node()
-	s.observer().Request(sending)
+	s.observer().OnRequest(sending)
 	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.draw(2))})
 	request.Header().Set(headerSession, s.header.Get(headerSession))
 	url := urlOf(sending.Node, "SessionService/Follow")
@@ -200,7 +200,7 @@ func (s *httpSession) readStream(ctx context.Context) history.Return {
 		s.mono.Now() // blocks while the simulated process is paused
 		m := stream.Msg()
 		if state := m.GetSessionState(); state != nil {
-			s.observer().Response(sending, withBody(new(lockstepv1.NodeFrame), state))
+			s.observer().OnResponse(sending, withBody(new(lockstepv1.NodeFrame), state))
 			r.Outcome, r.View.Position = history.OutcomeOK, positionOf(state.GetPosition())
 		}
 		if answer := m.GetResponse(); answer != nil {

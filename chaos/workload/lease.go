@@ -57,7 +57,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	case a.To != "":
 		w.old = leaseUse{}           // do not release the lease while the new holder is using it
 		letter, _ := json.Marshal(t) // history calls always marshal
-		w.deps.Board.Publish(mailbox(a.To), clientapi.Credential{Secret: letter})
+		w.deps.Board.Publish(mailbox(a.To), clientapi.SessionCredential{Secret: letter})
 	case a.Abandons:
 		w.old = t
 	default:
@@ -144,7 +144,7 @@ func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
 	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
 		return false
 	}
-	w.deps.Board.Publish(mailbox(w.name), clientapi.Credential{}) // prevent reuse while a release may be in flight
+	w.deps.Board.Publish(mailbox(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
 	t = w.reopen(t, a.HTTP)
 	if duplicate := t; t.Call.Hold == 0 { // a lease without a TTL cannot be adopted
 		w.extendLease(ctx, t, 0)

@@ -40,7 +40,7 @@ func (w *worker) misbehave(ctx context.Context, a *plan.Misbehave) bool {
 	connected, disconnect := w.within(ctx, time.Duration(a.Requests)*a.Pause+stealTimeout)
 	defer disconnect()
 	var err error
-	r.ops, err = w.bind(connected, r.node, clientapi.Credential{Session: s.id, Secret: s.secret})
+	r.ops, err = w.bind(connected, r.node, clientapi.SessionCredential{Session: s.id, Secret: s.secret})
 	answered := err == nil && r.sendSome(connected, a.Requests-a.Requests/4, a.Pause)
 	s.sequence += maxSkipped
 	return s.end(ctx) && answered && r.sendSome(connected, a.Requests/4, a.Pause)
@@ -165,10 +165,10 @@ func prepare[In any](r *rogue, session uint64, request *In) rogueRequest {
 }
 
 // sendNative sends a request, sometimes twice without waiting for the first response.
-func (r *rogue) sendNative(sending clientapi.Sending) bool {
+func (r *rogue) sendNative(sending clientapi.RequestAttempt) bool {
 	copies := uint32(1 + r.draw(4)/3)
 	for sending.Attempt = 1; sending.Attempt <= copies; sending.Attempt++ {
-		r.observer().Request(sending)
+		r.observer().OnRequest(sending)
 		if r.ops.send(sending.Frame) != nil {
 			return false
 		}
@@ -179,7 +179,7 @@ func (r *rogue) sendNative(sending clientapi.Sending) bool {
 		if r.ops.next(response) != nil {
 			return false
 		}
-		r.observer().Response(sending, response)
+		r.observer().OnResponse(sending, response)
 		if !r.learn(response) {
 			return false
 		}

@@ -114,7 +114,7 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 		s.p.failed(op, history.OpOpenSession, err)
 		return nil
 	}
-	clientapi.Of(session).UseFullHolds() // the usual safety margin would hide bugs in hold limit expiry
+	clientapi.Of(session).DisableHoldMargin() // the usual safety margin would hide bugs in hold limit expiry
 	s.opened(op, session)
 	return session
 }

@@ -69,7 +69,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 }
 
 // bind binds a session to a new connection, which is closed when ctx is done.
-func (w *worker) bind(ctx context.Context, node string, c clientapi.Credential) (*raw, error) {
+func (w *worker) bind(ctx context.Context, node string, c clientapi.SessionCredential) (*raw, error) {
 	conn, err := w.deps.Network.Dial(ctx, w.deps.Address(node))
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (w *worker) bind(ctx context.Context, node string, c clientapi.Credential) 
 
 // speakFor sends unauthorized requests for the victim's session and describes any that succeeded. It
 // then tries to corrupt the node's session bindings for the next attempt.
-func (w *worker) speakFor(ctx context.Context, node string, victim, own clientapi.Credential) (got string, err error) {
+func (w *worker) speakFor(ctx context.Context, node string, victim, own clientapi.SessionCredential) (got string, err error) {
 	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	t := &w.theft
@@ -121,7 +121,7 @@ func (w *worker) speakFor(ctx context.Context, node string, victim, own clientap
 }
 
 // beatFor sends a heartbeat for the victim.
-func beatFor(ctx context.Context, conn transport.Conn, victim clientapi.Credential) (got string, err error) {
+func beatFor(ctx context.Context, conn transport.Conn, victim clientapi.SessionCredential) (got string, err error) {
 	r, err := openRaw(ctx, conn, transport.PurposeHeartbeat)
 	if err != nil {
 		return "", err
@@ -140,7 +140,7 @@ func beatFor(ctx context.Context, conn transport.Conn, victim clientapi.Credenti
 }
 
 // askFor tries to read, end and bind the victim's session with wrong secrets.
-func (r *raw) askFor(victim, own clientapi.Credential) (got string, err error) {
+func (r *raw) askFor(victim, own clientapi.SessionCredential) (got string, err error) {
 	session := victim.Session
 	header := &lockstepv1.RequestHeader{Session: session, Sequence: 1}
 	for _, f := range []*lockstepv1.ClientFrame{
@@ -161,7 +161,7 @@ func (r *raw) askFor(victim, own clientapi.Credential) (got string, err error) {
 	return "", nil
 }
 
-func binding(c clientapi.Credential, secret []byte) *lockstepv1.ClientFrame_BindSession {
+func binding(c clientapi.SessionCredential, secret []byte) *lockstepv1.ClientFrame_BindSession {
 	return &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
 		Session: c.Session, Secret: secret,
 	}}
@@ -217,7 +217,7 @@ func (r *raw) next(response proto.Message) error {
 
 // confuse sends two requests with the same ID. The first binds the attacker's own session, the
 // second the victim's with a wrong secret.
-func (r *raw) confuse(victim, own clientapi.Credential) (got string, err error) {
+func (r *raw) confuse(victim, own clientapi.SessionCredential) (got string, err error) {
 	const id = 7
 	if err := r.send(
 		&lockstepv1.ClientFrame{Id: id, Body: binding(own, own.Secret)},

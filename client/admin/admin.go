@@ -32,7 +32,7 @@ func InSession(s *client.Session) *Client { return &Client{clientapi.Of(s)} }
 type clientAPI interface {
 	// Read calls build with the consistency and page size from opts, and sends the resulting request.
 	Read(
-		ctx context.Context, op, path string, opts []client.ReadOption, build clientapi.BuildRead,
+		ctx context.Context, op, path string, opts []client.ReadOption, build clientapi.ReadRequestBuilder,
 	) (*lockstepv1.NodeFrame, error)
 	// Send sends an idempotent request without a session. Set changes if the request modifies state, so
 	// that errors report whether it may have taken effect.
@@ -51,14 +51,14 @@ type clientAPI interface {
 	) (*lockstepv1.NodeFrame, error)
 	// ClearValue clears a lock's value. It chooses a session in the same way as WriteAtOwner.
 	ClearValue(ctx context.Context, path string) error
-	// Owner returns the cluster that owns a prefix. For "/" and a spread namespace, that is the home cluster.
-	Owner(ctx context.Context, prefix string) (*client.Cluster, error)
+	// OwningCluster returns the cluster that owns a prefix. For "/" and a spread namespace, that is the home cluster.
+	OwningCluster(ctx context.Context, prefix string) (*client.Cluster, error)
 
-	// InitCluster, Status, Backup and Report use dedicated connections.
+	// InitCluster, Status, Backup and DiagnosticReport use dedicated connections.
 	InitCluster(ctx context.Context) error
 	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)
 	Backup(ctx context.Context, w io.Writer) error
-	Report(ctx context.Context, endpoint string, w io.Writer) error
+	DiagnosticReport(ctx context.Context, endpoint string, w io.Writer) error
 
 	// CheckString returns an error if s cannot be sent. name describes s in the error message.
 	CheckString(op, name, s string) error

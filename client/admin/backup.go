@@ -28,5 +28,5 @@ func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backe
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - Any error that w returns.
 func (a *Client) Report(ctx context.Context, endpoint string, w io.Writer) error {
-	return a.backend.Report(ctx, endpoint, w)
+	return a.backend.DiagnosticReport(ctx, endpoint, w)
 }

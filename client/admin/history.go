@@ -137,7 +137,7 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	if err := a.backend.CheckString(op, "the principal", q.Principal); err != nil {
 		return all, err
 	}
-	owner, err := a.backend.Owner(ctx, q.Prefix)
+	owner, err := a.backend.OwningCluster(ctx, q.Prefix)
 	if err != nil {
 		return all, err
 	}

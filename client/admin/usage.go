@@ -88,7 +88,7 @@ func (a *Client) ListOrphans(
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
 	}
-	owner, err := a.backend.Owner(ctx, prefix)
+	owner, err := a.backend.OwningCluster(ctx, prefix)
 	if err != nil {
 		return nil, client.ReadInfo{}, err
 	}

@@ -156,7 +156,7 @@ func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) 
 			k.hits++
 			return locks, nil
 		}
-		if err := clientapi.Of(k.client).Reject(ctx, opRead, wanted.path); err != nil {
+		if err := clientapi.Of(k.client).CheckBreaker(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
 		l := k.loadLocked(wanted)

@@ -48,7 +48,7 @@ func (p *proof) notify() {
 func (k *Cache) Sync(ctx context.Context) error {
 	const op = "sync cache"
 	api := clientapi.Of(k.client)
-	if err := api.Reject(ctx, op, k.prefix); err != nil {
+	if err := api.CheckBreaker(ctx, op, k.prefix); err != nil {
 		return err
 	}
 	var timeout <-chan time.Time
@@ -109,7 +109,7 @@ func (k *Cache) askLocked() {
 // confirmation never takes effect before the events that precede it.
 func (k *Cache) watchLocked() {
 	watch := clientapi.Of(k.client).Watch(k.client, k.prefix)
-	k.proof.confirm = watch.Confirm
+	k.proof.confirm = watch.RequestConfirm
 	k.running.Go(func() {
 		defer watch.Stop()
 		for running := true; running; {
@@ -122,7 +122,7 @@ func (k *Cache) watchLocked() {
 				k.watchEndedLocked(err)
 				running = false
 			case confirmed != nil:
-				k.confirmedLocked(confirmed.Number, confirmed.Sent, confirmed.ACLVersion)
+				k.confirmedLocked(confirmed.Sequence, confirmed.SentAt, confirmed.ACLVersion)
 			case event.Path != "":
 				k.supersedeLocked(key{path: event.Path}, positions{event.Position})
 			}

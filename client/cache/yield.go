@@ -30,7 +30,7 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 			options = append(options, client.WatchExact())
 		}
 		watches.Go(func() {
-			for e, err := range clientapi.Of(c).ClusterOf(lease).Watch(ctx, path, options...) {
+			for e, err := range clientapi.Of(c).LeaseCluster(lease).Watch(ctx, path, options...) {
 				if errors.Is(err, client.ReasonCompacted) || err == nil && disturbs(e, own) {
 					yield()
 				}

@@ -20,21 +20,21 @@ type Client struct{ target client.Target }
 func New(c client.Target) *Client { return &Client{c} }
 
 // part is one cluster's response to a read of a prefix.
-type part[R clientapi.Response] struct {
+type part[R clientapi.ReadResponse] struct {
 	from     *client.Cluster
 	response R
 }
 
 // gather reads from every cluster that owns paths under prefix, and returns responses that include each path
 // exactly once. It calls fetch for each cluster. The alone argument is true if only one cluster is involved.
-func gather[R clientapi.Response](
+func gather[R clientapi.ReadResponse](
 	ctx context.Context, t client.Target, op, prefix string, opts []client.ReadOption,
 	fetch func(ctx context.Context, from *client.Cluster, alone bool) (R, error),
 ) (parts []part[R], read client.ReadInfo, err error) {
-	fetchAny := func(ctx context.Context, from *client.Cluster, alone bool) (clientapi.Response, error) {
+	fetchAny := func(ctx context.Context, from *client.Cluster, alone bool) (clientapi.ReadResponse, error) {
 		return fetch(ctx, from, alone)
 	}
-	read, err = clientapi.Of(t).Gather(ctx, op, prefix, opts, fetchAny, func(from *client.Cluster, r clientapi.Response) {
+	read, err = clientapi.Of(t).ReadAcrossClusters(ctx, op, prefix, opts, fetchAny, func(from *client.Cluster, r clientapi.ReadResponse) {
 		parts = append(parts, part[R]{from, r.(R)})
 	})
 	return parts, read, err

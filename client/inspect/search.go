@@ -86,7 +86,7 @@ func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
 		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
-	f, err := clientapi.Of(c).ReadOnce(ctx, opSearch, s.Prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
+	f, err := clientapi.Of(c).ReadWithoutReroute(ctx, opSearch, s.Prefix, opts, func(p clientapi.ReadParams) *lockstepv1.ClientFrame {
 		m.Consistency = p.Consistency
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
 	})

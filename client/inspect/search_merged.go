@@ -74,7 +74,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 		return found
 	}
 	for range s.Skip + min(cmp.Or(s.Limit, defaultFound), maxFound) {
-		i := clientapi.FirstOf(unread, s.Order.compare)
+		i := clientapi.IndexOfSmallestHead(unread, s.Order.compare)
 		if i < 0 {
 			break
 		}
@@ -84,7 +84,7 @@ func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *Fo
 		}
 	}
 	found.Locks = found.Locks[min(s.Skip, len(found.Locks)):]
-	found.ReadInfo.More = found.ReadInfo.More || clientapi.FirstOf(unread, s.Order.compare) >= 0
+	found.ReadInfo.More = found.ReadInfo.More || clientapi.IndexOfSmallestHead(unread, s.Order.compare) >= 0
 	return found
 }
 
@@ -141,7 +141,7 @@ func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, 
 		return float64(l.Waiters) * graph.ReadInfo.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
 	}
 	for range min(cmp.Or(limit, defaultRoots), maxRoots) {
-		i := clientapi.FirstOf(unread, func(a, b BlockingLock) int {
+		i := clientapi.IndexOfSmallestHead(unread, func(a, b BlockingLock) int {
 			return cmp.Or(cmp.Compare(b.urgency(), a.urgency()), cmp.Compare(weight(b), weight(a)))
 		})
 		if i < 0 {

@@ -76,7 +76,7 @@ func (c *Client) WaitGraph(ctx context.Context, prefix string, limit int, opts .
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: m}}
 	}
 	fetch := func(ctx context.Context, from *client.Cluster, _ bool) (*lockstepv1.WaitGraph, error) {
-		f, err := clientapi.Of(from).ReadOnce(ctx, op, prefix, opts, build)
+		f, err := clientapi.Of(from).ReadWithoutReroute(ctx, op, prefix, opts, build)
 		return expect(op, f.GetWaitGraph(), err)
 	}
 	parts, read, err := gather(ctx, c.target, op, prefix, opts, fetch)

@@ -48,7 +48,7 @@ func (m *Membership) awaitLoss(grant *client.Grant) error {
 	for {
 		valid := grant.Context()
 		<-valid.Done() // also canceled by Leave and Client.Close
-		if loss := api.LossOf(grant); loss != nil || m.life.Err() != nil {
+		if loss := api.LossError(grant); loss != nil || m.life.Err() != nil {
 			return loss
 		}
 		m.onStatus(context.Cause(valid))
@@ -63,7 +63,7 @@ func (m *Membership) awaitLoss(grant *client.Grant) error {
 			case <-m.life.Done():
 				return nil
 			}
-			if loss := api.LossOf(grant); loss != nil {
+			if loss := api.LossError(grant); loss != nil {
 				return loss
 			}
 		}
@@ -133,7 +133,7 @@ func (m *Membership) reclaim(ctx context.Context) error {
 
 // republish retries until the data is published, the grant is lost, or ctx is done.
 func (m *Membership) republish(ctx context.Context) {
-	for tries := 0; clientapi.Of(m.client).LossOf(m.grant.Load()) == nil; tries++ {
+	for tries := 0; clientapi.Of(m.client).LossError(m.grant.Load()) == nil; tries++ {
 		err := m.publish(ctx, time.Time{} /* no deadline */)
 		if ctx.Err() != nil {
 			return

@@ -51,7 +51,7 @@ func Begin(ctx context.Context, c *client.Client, g *client.Grant, id string, op
 		Path: g.Path(), Id: id, Token: uint64(g.Token()), Nonce: a.nonce, Host: api.Host(),
 		Retry: o.retry, Rerun: o.rerun, RetentionMs: uint64(o.retention.Milliseconds()),
 	}}})
-	if earlier := api.RunOf(err); earlier != nil {
+	if earlier := api.RunFromError(err); earlier != nil {
 		return nil, runOf(earlier).err()
 	}
 	// If the response was slow, the next holder may already be running.

@@ -38,7 +38,7 @@ func DoScheduled(ctx context.Context, c *client.Client, path string, s Schedule,
 	if s.Start.IsZero() {
 		s.Start = began
 	}
-	wait, hasWait := api.WaitIn(optionsOf(opts).lock)
+	wait, hasWait := api.WaitLimit(optionsOf(opts).lock)
 	if !hasWait {
 		wait = resolveWait
 	}

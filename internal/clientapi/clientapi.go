@@ -21,8 +21,8 @@ type Provider[API any] interface{ handle() *Handle[API] }
 // Of returns the internal API of a Client, a Cluster or a Session.
 func Of[API any](p Provider[API]) API { return p.handle().api }
 
-// Credential identifies a session and contains the secret that binds it to a connection.
-type Credential struct {
+// SessionCredential identifies a session and contains the secret that binds it to a connection.
+type SessionCredential struct {
 	Session uint64 `json:"session"`
 	Secret  []byte `json:"secret"`
 	// Cluster is the cluster name. It is empty if the cluster is not part of a federation.
@@ -36,15 +36,15 @@ type ReadParams struct {
 	WithoutLeases bool
 }
 
-// BuildRead builds a read request.
-type BuildRead func(ReadParams) *lockstepv1.ClientFrame
+// ReadRequestBuilder builds a read request.
+type ReadRequestBuilder func(ReadParams) *lockstepv1.ClientFrame
 
-// Response is one cluster's response to a read of a prefix.
-type Response interface{ GetReadInfo() *lockstepv1.ReadInfo }
+// ReadResponse is one cluster's response to a read of a prefix.
+type ReadResponse interface{ GetReadInfo() *lockstepv1.ReadInfo }
 
-// FirstOf returns the index of the list with the smallest first item, or -1 if all lists are empty. It
+// IndexOfSmallestHead returns the index of the list with the smallest first item, or -1 if all lists are empty. It
 // is used to merge sorted responses from several clusters.
-func FirstOf[T any](lists [][]T, compare func(a, b T) int) int {
+func IndexOfSmallestHead[T any](lists [][]T, compare func(a, b T) int) int {
 	first := -1
 	for i, items := range lists {
 		if len(items) > 0 && (first < 0 || compare(items[0], lists[first][0]) < 0) {

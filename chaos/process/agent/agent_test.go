@@ -97,7 +97,7 @@ func counterpart(t *testing.T, response func(Request) *Response) *shared {
 }
 
 func TestRemoteBoard(t *testing.T) {
-	sessions := map[string]clientapi.Credential{}
+	sessions := map[string]clientapi.SessionCredential{}
 	s := counterpart(t, func(say Request) *Response {
 		if say.PublishSession != nil {
 			sessions[say.PublishSession.Worker] = say.PublishSession.Credential
@@ -106,7 +106,7 @@ func TestRemoteBoard(t *testing.T) {
 		c, found := sessions[say.FindSession]
 		return &Response{Found: found, Credential: c}
 	})
-	c := clientapi.Credential{Session: 2, Secret: []byte("secret")}
+	c := clientapi.SessionCredential{Session: 2, Secret: []byte("secret")}
 	s.Publish("c1/w1", c)
 	found, is := s.Find("c1/w1")
 	assert.True(t, is)

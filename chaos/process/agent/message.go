@@ -58,8 +58,8 @@ type Request struct {
 
 // Session is a session that a worker has published.
 type Session struct {
-	Worker     string               `json:"worker"`
-	Credential clientapi.Credential `json:"credential"`
+	Worker     string                      `json:"worker"`
+	Credential clientapi.SessionCredential `json:"credential"`
 }
 
 // Message is a message to an agent.
@@ -75,9 +75,9 @@ type Message struct {
 
 // Response is the reply to the Request with the same ID.
 type Response struct {
-	ID         uint64               `json:"id"`
-	Found      bool                 `json:"found,omitzero"`
-	Credential clientapi.Credential `json:"credential,omitzero"`
+	ID         uint64                      `json:"id"`
+	Found      bool                        `json:"found,omitzero"`
+	Credential clientapi.SessionCredential `json:"credential,omitzero"`
 }
 
 // Each incarnation gets a separate range of operation and call numbers, so that they are unique across

@@ -52,12 +52,12 @@ func (s *shared) responded(a Response) {
 }
 
 // Publish implements workload.Board.
-func (s *shared) Publish(worker string, c clientapi.Credential) {
+func (s *shared) Publish(worker string, c clientapi.SessionCredential) {
 	_, _ = s.ask(context.Background(), Request{PublishSession: &Session{worker, c}}) // cannot fail without cancellation
 }
 
 // Find implements workload.Board.
-func (s *shared) Find(worker string) (clientapi.Credential, bool) {
+func (s *shared) Find(worker string) (clientapi.SessionCredential, bool) {
 	a, err := s.ask(context.Background(), Request{FindSession: worker})
 	return a.Credential, err == nil && a.Found
 }

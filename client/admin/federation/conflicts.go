@@ -16,7 +16,7 @@ import (
 // each problem found. It probes all current and former addresses, as well as the clusters in the
 // client configuration. s must be a recent Status, or empty if the home cluster is standalone.
 func (o *Operator) Conflicts(ctx context.Context, s *Status) []string {
-	if s.Federation == "" && len(clientapi.Of(o.home).Configured()) == 1 {
+	if s.Federation == "" && len(clientapi.Of(o.home).ConfiguredClusters()) == 1 {
 		return nil
 	}
 	v := o.quickSurvey(ctx)

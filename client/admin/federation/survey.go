@@ -79,7 +79,7 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 			add(c.Name, c.Addresses, v.timeout)
 		}
 	}
-	for _, c := range clientapi.Of(v.home).Configured() {
+	for _, c := range clientapi.Of(v.home).ConfiguredClusters() {
 		add(c.Name, c.Endpoints, v.timeout)
 	}
 	found := make([]probeResult, len(pending))
@@ -95,7 +95,7 @@ func (v *survey) extend(ctx context.Context, clusters ...routes.Cluster) {
 func (v *survey) probe(ctx context.Context, at endpoint, timeout time.Duration) probeResult {
 	ctx, cancel := clockwork.WithTimeout(ctx, clientapi.Of(v.home).Clock(), timeout)
 	defer cancel()
-	welcome, table, err := clientapi.Of(v.home).Probe(ctx, at.name, at.address)
+	welcome, table, err := clientapi.Of(v.home).ProbeNode(ctx, at.name, at.address)
 	n := probeResult{endpoint: at, clusterID: welcome.GetClusterId(), federation: welcome.GetFederation(), table: table}
 	// A node without a leader may not have applied its table yet.
 	n.standalone = err == nil && table == nil && n.federation == "" && welcome.GetLeader() != nil

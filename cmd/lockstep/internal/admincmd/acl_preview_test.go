@@ -25,14 +25,14 @@ import (
 // downloads counts the locks and sessions that a client receives in list responses.
 type downloads struct{ atomic.Int64 }
 
-func (d *downloads) Response(_ clientapi.Sending, f *lockstepv1.NodeFrame) {
+func (d *downloads) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
 	d.Add(int64(len(f.GetLockList().GetLocks()) + len(f.GetSessionList().GetSessions())))
 }
-func (d *downloads) Dialed(string) clientapi.Observer     { return d }
-func (*downloads) Request(clientapi.Sending)              {}
-func (*downloads) Now() time.Duration                     { return 0 }
-func (*downloads) Acknowledged(clientapi.Acknowledgement) {}
-func (*downloads) SessionChanged(clientapi.SessionChange) {}
+func (d *downloads) ForCluster(string) clientapi.Observer  { return d }
+func (*downloads) OnRequest(clientapi.RequestAttempt)      {}
+func (*downloads) Now() time.Duration                      { return 0 }
+func (*downloads) OnKeepAliveAck(clientapi.KeepAliveAck)   {}
+func (*downloads) OnSessionChange(clientapi.SessionChange) {}
 
 // acquireRules parses rules of the form PRINCIPAL:PATH.
 func acquireRules(text string) (list admin.ACL) {

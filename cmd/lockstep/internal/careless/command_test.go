@@ -57,12 +57,12 @@ func (p *process) Dial(ctx context.Context, address string) (transport.Conn, err
 	return p.Network.Dial(ctx, address)
 }
 
-func (p *process) Request(s clientapi.Sending)                     { p.onRequest(string(s.Frame.BodyName())) }
-func (p *process) Dialed(string) clientapi.Observer                { return p }
-func (*process) Now() time.Duration                                { return 0 }
-func (*process) Response(clientapi.Sending, *lockstepv1.NodeFrame) {}
-func (*process) Acknowledged(clientapi.Acknowledgement)            {}
-func (*process) SessionChanged(clientapi.SessionChange)            {}
+func (p *process) OnRequest(s clientapi.RequestAttempt)                     { p.onRequest(string(s.Frame.BodyName())) }
+func (p *process) ForCluster(string) clientapi.Observer                     { return p }
+func (*process) Now() time.Duration                                         { return 0 }
+func (*process) OnResponse(clientapi.RequestAttempt, *lockstepv1.NodeFrame) {}
+func (*process) OnKeepAliveAck(clientapi.KeepAliveAck)                      {}
+func (*process) OnSessionChange(clientapi.SessionChange)                    {}
 
 // start runs a command in the background and pauses it when pauseAt returns true for one of its requests.
 func (w *world) start(c command, pauseAt func(request string) bool) *process {

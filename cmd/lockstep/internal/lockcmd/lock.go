@@ -316,7 +316,7 @@ func runLocked(
 		if err != nil {
 			return err
 		}
-		clientapi.Of(session).UseFullHolds() // lockedjob already stops the command before the hold expires
+		clientapi.Of(session).DisableHoldMargin() // lockedjob already stops the command before the hold expires
 		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 		j.revoked, j.revoke = context.WithCancel(context.Background())
 		err = j.take(ctx, locks)

@@ -14,8 +14,8 @@ import (
 	"lockstep/client/admin"
 )
 
-func TestLostMembershipChange(t *testing.T) {
-	client.RunWithFake(t, func(t *testing.T, s client.Fake) {
+func TestMembershipTimeoutReportsUnknownOutcome(t *testing.T) {
+	client.RunWithFake(t, func(t *testing.T, s client.FakeCluster) {
 		c := s.Connect(t, "c")
 		var asked atomic.Int32
 		s.Intercept(func(f *lockstepv1.ClientFrame) bool {
@@ -35,10 +35,10 @@ func TestLostMembershipChange(t *testing.T) {
 }
 
 func TestOperatorRevokesAndBreaks(t *testing.T) {
-	client.RunWithFake(t, func(t *testing.T, s client.Fake) {
+	client.RunWithFake(t, func(t *testing.T, s client.FakeCluster) {
 		c := s.Connect(t, "ooo")
-		operator := admin.InSession(session(t, c))
-		holder := session(t, s.Connect(t, "a"))
+		operator := admin.InSession(mustOpenSession(t, c))
+		holder := mustOpenSession(t, s.Connect(t, "a"))
 		g, err := holder.Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
 		h, err := holder.Lock("/b").Acquire(t.Context())
@@ -67,8 +67,8 @@ func TestOperatorRevokesAndBreaks(t *testing.T) {
 }
 
 func TestInvalidAdminRequestsAreNotSent(t *testing.T) {
-	client.RunWithFake(t, func(t *testing.T, s client.Fake) {
-		ctx, a := t.Context(), admin.InSession(session(t, s.Connect(t, "c")))
+	client.RunWithFake(t, func(t *testing.T, s client.FakeCluster) {
+		ctx, a := t.Context(), admin.InSession(mustOpenSession(t, s.Connect(t, "c")))
 		s.Intercept(func(f *lockstepv1.ClientFrame) bool {
 			assert.Fail(t, "a request was sent", "%v", f)
 			return true

@@ -23,33 +23,33 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// federated is a fixture with clusters a, b and c. Initially b owns /orders and a owns everything else.
-type federated struct {
+// federationFixture is a fixture with clusters a, b and c. Initially b owns /orders and a owns everything else.
+type federationFixture struct {
 	*clienttest.Federation
-	t       *testing.T
-	clients uint64
+	t           *testing.T
+	clientCount uint64
 }
 
-func inFederation(t *testing.T, test func(t *testing.T, f *federated)) {
-	inFederationOf(t, 1 /* nodes */, test)
+func withFederation(t *testing.T, test func(t *testing.T, f *federationFixture)) {
+	withFederationOfSize(t, 1 /* nodes */, test)
 }
 
-func inFederationOf(t *testing.T, nodes int, test func(t *testing.T, f *federated)) {
+func withFederationOfSize(t *testing.T, nodes int, test func(t *testing.T, f *federationFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &federated{t: t}
+		f := &federationFixture{t: t}
 		f.Federation = clienttest.StartFederation(t, nodestest.Config{Nodes: nodes, Latency: time.Millisecond}, "a", "b", "c")
 		f.Move(t, "/orders", "b")
 		test(t, f)
 	})
 }
 
-// open returns a client configured with only the home cluster's addresses, unless tune adds more.
-func (f *federated) open(home string, tune ...func(*client.Config, *client.Deps)) *client.Client {
+// openClient returns a client configured with only the home cluster's addresses, unless tune adds more.
+func (f *federationFixture) openClient(home string, tune ...func(*client.Config, *client.Deps)) *client.Client {
 	f.t.Helper()
-	f.clients++
+	f.clientCount++
 	cluster := f.Clusters[home]
 	cfg := client.DefaultConfig(cluster.Addresses()...)
-	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clients))}
+	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clientCount))}
 	deps.Network, _ = cluster.NewClientHost("operator")
 	for _, change := range tune {
 		change(&cfg, &deps)
@@ -63,28 +63,28 @@ func (f *federated) open(home string, tune ...func(*client.Config, *client.Deps)
 	return c
 }
 
-func (f *federated) sleep(d time.Duration) { f.Clusters["a"].Clocks().Mono.Sleep(d) }
+func (f *federationFixture) sleep(d time.Duration) { f.Clusters["a"].Clocks().Mono.Sleep(d) }
 
-func (f *federated) took(work func()) time.Duration {
+func (f *federationFixture) timeCall(work func()) time.Duration {
 	clock := f.Clusters["a"].Clocks().Mono
 	began := clock.Now()
 	work()
 	return clock.Since(began)
 }
 
-func (f *federated) freeze(cluster string) {
+func (f *federationFixture) pauseCluster(cluster string) {
 	network := f.Clusters[cluster].Net()
 	network.Pause(cluster + "1")
 	f.t.Cleanup(func() { network.Resume(cluster + "1") })
 }
 
-func (f *federated) set(c *client.Client, path, data string) {
+func (f *federationFixture) setValue(c *client.Client, path, data string) {
 	f.t.Helper()
-	require.NoError(f.t, errOf(c.SetValue(f.t.Context(), path, []byte(data))))
+	require.NoError(f.t, errorOnly(c.SetValue(f.t.Context(), path, []byte(data))))
 }
 
-// spread moves the first 16 slots of /orders to a, and returns one path on a and one on b.
-func (f *federated) spread() (atA, atB string) {
+// spreadOrders moves the first 16 slots of /orders to a, and returns one path on a and one on b.
+func (f *federationFixture) spreadOrders() (atA, atB string) {
 	require.NoError(f.t, f.Operator.Spread(f.t.Context(), "/orders"))
 	f.moveSlots("a")
 	for i := 0; atA == "" || atB == ""; i++ {
@@ -97,18 +97,18 @@ func (f *federated) spread() (atA, atB string) {
 	return atA, atB
 }
 
-func (f *federated) moveSlots(to string) {
+func (f *federationFixture) moveSlots(to string) {
 	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders", SlotCount: 16}, to, federation.MoveOptions{}))
 }
 
-// drain makes b reject new requests for /orders for the given duration.
-func (f *federated) drain(length time.Duration) {
+// drainOrders makes b reject new requests for /orders for the given duration.
+func (f *federationFixture) drainOrders(length time.Duration) {
 	d := admin.Drain{Range: routes.Range{Prefix: "/orders"}, TargetCluster: "c"}
-	require.NoError(f.t, errOf(admin.New(f.open("b")).Drain(f.t.Context(), d, length)))
+	require.NoError(f.t, errorOnly(admin.New(f.openClient("b")).Drain(f.t.Context(), d, length)))
 }
 
 // abandonMove starts moving /orders to c and abandons the move after the commit point.
-func (f *federated) abandonMove() {
+func (f *federationFixture) abandonMove() {
 	dead := make(chan struct{})
 	mover := f.NewOperator(f.t, "a")
 	go func() {
@@ -122,25 +122,25 @@ func (f *federated) abandonMove() {
 	<-dead
 }
 
-func (f *federated) sync(home string) {
+func (f *federationFixture) syncRoutes(home string) {
 	require.NoError(f.t, f.NewOperator(f.t, home).Sync(f.t.Context(), federation.SyncOptions{}))
 }
 
-// watch starts a watch. The returned function waits briefly, then describes the values, listings and
+// startWatch starts a watch. The returned function waits briefly, then describes the values, listings and
 // gaps received since the last call.
-func (f *federated) watch(c clientOrCluster, prefix string, opts ...client.WatchOption) func() []string {
+func (f *federationFixture) startWatch(c clientOrCluster, prefix string, opts ...client.WatchOption) func() []string {
 	lines := make(chan string, 1000)
 	go func() {
 		for e, err := range c.Watch(f.t.Context(), prefix, opts...) {
-			switch gone, is := errors.AsType[*client.CompactedError](err); {
-			case is && len(gone.Unavailable) > 0:
-				lines <- fmt.Sprint("gap ", placesOf(gone.Locks), " without ", gone.Unavailable)
-			case is:
-				lines <- fmt.Sprint("gap ", placesOf(gone.Locks))
+			switch gapErr, ok := errors.AsType[*client.CompactedError](err); {
+			case ok && len(gapErr.Unavailable) > 0:
+				lines <- fmt.Sprint("gap ", formatLockLocations(gapErr.Locks), " without ", gapErr.Unavailable)
+			case ok:
+				lines <- fmt.Sprint("gap ", formatLockLocations(gapErr.Locks))
 			case err != nil:
 				lines <- err.Error()
 			case e.Kind == client.EventListing:
-				lines <- fmt.Sprint("listing ", placesOf(e.Locks))
+				lines <- fmt.Sprint("listing ", formatLockLocations(e.Locks))
 			case e.Kind == client.EventValueSet:
 				lines <- e.Path + "@" + e.Position.Cluster()
 			case e.Kind == client.EventConfirmed || e.Kind == client.EventUnconfirmed:
@@ -157,39 +157,39 @@ func (f *federated) watch(c clientOrCluster, prefix string, opts ...client.Watch
 	}
 }
 
-func placesOf(locks []client.LockInfo) (places []string) {
+func formatLockLocations(locks []client.LockInfo) (places []string) {
 	for _, l := range locks {
 		places = append(places, l.Path+"@"+l.Cluster)
 	}
 	return places
 }
 
-func inBackground(ctx context.Context, work func(context.Context) error) <-chan error {
+func runInBackground(ctx context.Context, work func(context.Context) error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- work(ctx) }()
 	return done
 }
 
 // routeCounter measures a client's routing overhead.
-type routeCounter struct{ dials, tables, redirects atomic.Int32 }
+type routeCounter struct{ dialCount, tableReadCount, redirectCount atomic.Int32 }
 
 func (n *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = n }
 
-func (*routeCounter) Now() time.Duration                     { return 0 }
-func (*routeCounter) Request(clientapi.Sending)              {}
-func (*routeCounter) Acknowledged(clientapi.Acknowledgement) {}
-func (*routeCounter) SessionChanged(clientapi.SessionChange) {}
+func (*routeCounter) Now() time.Duration                      { return 0 }
+func (*routeCounter) OnRequest(clientapi.RequestAttempt)      {}
+func (*routeCounter) OnKeepAliveAck(clientapi.KeepAliveAck)   {}
+func (*routeCounter) OnSessionChange(clientapi.SessionChange) {}
 
-func (n *routeCounter) Dialed(string) clientapi.Observer {
-	n.dials.Add(1)
+func (n *routeCounter) ForCluster(string) clientapi.Observer {
+	n.dialCount.Add(1)
 	return n
 }
 
-func (n *routeCounter) Response(_ clientapi.Sending, f *lockstepv1.NodeFrame) {
+func (n *routeCounter) OnResponse(_ clientapi.RequestAttempt, f *lockstepv1.NodeFrame) {
 	if f.GetRoutes() != nil {
-		n.tables.Add(1)
+		n.tableReadCount.Add(1)
 	}
 	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_MOVED {
-		n.redirects.Add(1)
+		n.redirectCount.Add(1)
 	}
 }

@@ -18,20 +18,20 @@ func (b internalAPI) InitCluster(ctx context.Context) error {
 	var lastErr error
 	for n := 0; ; n++ {
 		err := attempts.sendRequest(ctx)
-		if err == nil || permanent(err) {
+		if err == nil || isPermanent(err) {
 			return withOp(op, "", err)
 		}
 		if lastErr == nil || ctx.Err() == nil { // an interrupted attempt does not show what is missing
 			lastErr = err
 		}
-		if ctx.Err() != nil || !b.cluster.pause(ctx, n) {
+		if ctx.Err() != nil || !b.cluster.backOff(ctx, n) {
 			break
 		}
 	}
 	if attempts.isOutcomeUnknown {
-		lastErr = joined(ErrOutcomeUnknown, lastErr)
+		lastErr = joinErrors(ErrOutcomeUnknown, lastErr)
 	}
-	return withOp(op, "", unavailable(lastErr))
+	return withOp(op, "", newUnavailableError(lastErr))
 }
 
 // clusterInitializer holds the state that InitCluster keeps between attempts.
@@ -60,18 +60,18 @@ func (i *clusterInitializer) sendRequest(ctx context.Context) error {
 	request := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_InitCluster{InitCluster: &lockstepv1.InitCluster{}}}
 	ctx, cancel := i.cluster.withTimeout(context.WithoutCancel(ctx), statusTimeout) // wait for the outcome
 	defer cancel()
-	response, err := target.exchange(ctx, request)
+	response, err := target.sendAndReceive(ctx, request)
 	switch {
 	case err != nil:
 		i.isOutcomeUnknown = true
 		return err
 	case response.GetProblem() != nil:
-		_, err = classify(response.GetProblem())
+		_, err = classifyProblem(response.GetProblem())
 		return err
 	case response.GetRejection() != nil:
-		return rejected("", "", response.GetRejection())
+		return newRejectionError("", "", response.GetRejection())
 	case response.GetDone() == nil:
-		return unexpected("", "", response)
+		return newUnexpectedError("", "", response)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error)
 	var target *conn
 	var dialErr error
 	for _, e := range endpoints {
-		if permanent(e.err) {
+		if isPermanent(e.err) {
 			return nil, e.err
 		}
 		if e.err != nil {
@@ -111,7 +111,7 @@ func (i *clusterInitializer) chooseTarget(endpoints []dialResult) (*conn, error)
 
 // dialAllEndpoints connects to every endpoint and known member. The caller must close the connections.
 func (c *Cluster) dialAllEndpoints(ctx context.Context) []dialResult {
-	addresses := c.candidates("" /* avoid */)
+	addresses := c.dialCandidates("" /* avoid */)
 	results := make([]dialResult, len(addresses))
 	var dials sync.WaitGroup
 	for i, address := range addresses {
