@@ -77,7 +77,7 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, target string, limits history.Limits, mutants []string) history.Header {
 	h := history.Header{
-		Version: history.Version, Seed: p.Seed, Target: target, Plan: p.String(), Clients: p.Clients(),
+		Version: history.FormatVersion, Seed: p.Seed, Target: target, Plan: p.String(), Clients: p.Clients(),
 		MaxDriftPercent: 1, DriftPercent: float64(p.Drift()) / 1e6 * 100, Tick: time.Second, MutexDelay: p.Settings.MutexDelay,
 		RequestTimeout: p.Settings.RequestTimeout, SettleTimeout: p.Settings.LiveWithin, Limits: limits, Mutants: mutants,
 	}

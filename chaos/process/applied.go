@@ -116,7 +116,7 @@ func (t *appliedLog) line(node string, line []byte) error {
 			t.events = append(t.events, timedEvent{l.At, e})
 		}
 	default:
-		return fmt.Errorf("%w: unexpected %v in a file of applied entries", history.ErrValue, l.Kind())
+		return fmt.Errorf("%w: unexpected %v in a file of applied entries", history.ErrInvalidValue, l.Kind())
 	}
 	return nil
 }

@@ -26,14 +26,14 @@ func is(l history.Line, e history.Event) bool { return reflect.DeepEqual(l.Event
 // TestMergeIsByTime checks that lines are ordered by time, not by source, and numbered
 // consecutively.
 func TestMergeIsByTime(t *testing.T) {
-	log := merge(history.Header{Version: history.Version},
+	log := merge(history.Header{Version: history.FormatVersion},
 		[]timedEvent{at(10, call(1)), at(40, ret(1))}, []timedEvent{at(20, call(2)), at(30, ret(2))})
 	var got []history.Event
 	for i, l := range log.Lines {
 		require.EqualValues(t, i+1, l.Seq)
 		got = append(got, l.Event)
 	}
-	assert.Equal(t, []history.Event{history.Header{Version: history.Version}, call(1), call(2), ret(2), ret(1)}, got)
+	assert.Equal(t, []history.Event{history.Header{Version: history.FormatVersion}, call(1), call(2), ret(2), ret(1)}, got)
 }
 
 // Operations whose return and call have the same timestamp must be recorded as concurrent.

@@ -37,11 +37,11 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	}
 	switch r := f.GetSetRules(); {
 	case r.GetRemove():
-		c.Hierarchy = history.Unset
+		c.Hierarchy = history.SwitchUnset
 	case r.GetHierarchy():
-		c.Hierarchy = history.On
+		c.Hierarchy = history.SwitchOn
 	case r != nil && r.Hierarchy != nil:
-		c.Hierarchy = history.Off
+		c.Hierarchy = history.SwitchOff
 	}
 	return c
 }

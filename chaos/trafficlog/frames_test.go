@@ -23,9 +23,9 @@ func TestRequestsBecomeCommands(t *testing.T) {
 		`set_value {data: "x"}`:        {Kind: history.CommandSetValue, Data: "x"},
 		`set_value {if_version: 0}`:    {Kind: history.CommandSetValue, CheckVersion: true},
 		`set_rules {}`:                 {Kind: history.CommandSetRules},
-		`set_rules {hierarchy: true}`:  {Kind: history.CommandSetRules, Hierarchy: history.On},
-		`set_rules {hierarchy: false}`: {Kind: history.CommandSetRules, Hierarchy: history.Off},
-		`set_rules {remove: true}`:     {Kind: history.CommandSetRules, Hierarchy: history.Unset},
+		`set_rules {hierarchy: true}`:  {Kind: history.CommandSetRules, Hierarchy: history.SwitchOn},
+		`set_rules {hierarchy: false}`: {Kind: history.CommandSetRules, Hierarchy: history.SwitchOff},
+		`set_rules {remove: true}`:     {Kind: history.CommandSetRules, Hierarchy: history.SwitchUnset},
 		`list_rules {path: "/a"}`:      {Kind: history.CommandGetStatus},
 
 		`list_locks {prefix: "/a" after_path: "/a/b" consistency {max_staleness_ns: -1}}`: {

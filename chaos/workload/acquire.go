@@ -106,7 +106,7 @@ func (v lockRequest) call(worker string, owner uint64) history.Call {
 		c.Permits, c.TotalPermits = uint32(v.Permits), v.of()
 	}
 	if v.wait == 0 {
-		c.Operation = history.OpTry
+		c.Operation = history.OpTryAcquire
 	}
 	return c
 }

@@ -16,7 +16,7 @@ import (
 // relied on a grant it had lost.
 func (w *world) exclusive() {
 	w.t.Helper()
-	verdict := oracle.Validity.Check(w.history())
+	verdict := oracle.Exclusion.Check(w.history())
 	assert.True(w.t, verdict.OK(), "%+v", verdict)
 }
 
@@ -79,8 +79,8 @@ func TestSlowClockBreaksExclusion(t *testing.T) {
 		w.cluster.Net().HealAll()
 		w.pass(5 * time.Second)
 		w.finish()
-		verdict := oracle.Validity.Check(w.history())
-		assert.NotZero(t, oracle.Overlaps(w.history()), "%+v", verdict)
+		verdict := oracle.Exclusion.Check(w.history())
+		assert.NotZero(t, oracle.CountOverlaps(w.history()), "%+v", verdict)
 		assert.False(t, verdict.OK())
 	})
 }

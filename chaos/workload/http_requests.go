@@ -145,7 +145,7 @@ func (s *httpSession) sendHeartbeat(ctx context.Context, node string) (*lockstep
 
 // recordTheft records an attempt to use another caller's session, and whether the node accepted it.
 func (s *httpSession) recordTheft(session uint64, method string, served bool) {
-	c, r := s.callOf(history.OpSteal), history.Return{Outcome: history.OutcomeRejected, Detail: method}
+	c, r := s.callOf(history.OpStealSession), history.Return{Outcome: history.OutcomeRejected, Detail: method}
 	c.Worker, c.Session = s.name+".thief", session
 	if served {
 		r.Outcome = history.OutcomeOK
@@ -160,15 +160,15 @@ func (s *httpSession) forge(ctx context.Context) {
 	if s.draw(3) > 0 {
 		header.Set(headerSession, forged(s.id))
 	}
-	op := s.call(s.callOf(history.OpSteal))
+	op := s.call(s.callOf(history.OpStealSession))
 	url := urlOf(s.http.node(), "SessionService/GetSession")
 	_, err := post[lockstepv1.NodeFrame](ctx, s.http, url, header, &lockstepv1.GetSession{Session: s.id})
-	s.concluded(op, history.OpSteal, err)
+	s.concluded(op, history.OpStealSession, err)
 }
 
 // follow keeps a Follow stream open until ctx is done. Each stream is recorded as one operation in the history.
 func (s *httpSession) follow(ctx context.Context) {
-	c := s.callOf(history.OpFollow)
+	c := s.callOf(history.OpFollowSession)
 	c.Worker += ".follower"
 	for {
 		op := s.call(c)

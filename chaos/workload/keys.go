@@ -63,7 +63,7 @@ func (w *worker) keyUseOf(a *plan.Keys) *keyUse {
 // cannot write.
 func (k *keyUse) take(ctx context.Context) bool {
 	k.span = k.from(k.step.TTL)
-	told := k.send(ctx, history.OpTakeKeys, k.step.TTL)
+	told := k.send(ctx, history.OpAcquireKeys, k.step.TTL)
 	if told.Outcome == history.OutcomeUnknown {
 		_ = k.Release(ctx) // like Redlock, release the keys in case the attempt succeeded
 	}
@@ -71,10 +71,10 @@ func (k *keyUse) take(ctx context.Context) bool {
 		return false
 	}
 	if told.Token == 0 && k.step.Count == 1 {
-		told = k.send(ctx, history.OpReadToken, 0)
+		told = k.send(ctx, history.OpReadKeyToken, 0)
 	}
 	for i := 0; i < k.step.Count && told.Token != 0; i++ {
-		token := client.Token(told.Part(i).Token)
+		token := client.Token(told.ForLock(i).Token)
 		k.grants = append(k.grants, client.GrantInfo{Token: token, Floor: token - 1}) // the resource rejects all lower tokens
 	}
 	return true
@@ -82,7 +82,7 @@ func (k *keyUse) take(ctx context.Context) bool {
 
 func (k *keyUse) use(ctx context.Context) {
 	a, t := k.step, leaseUse{Call: k.about, handle: k}
-	if a.Again && k.send(ctx, history.OpTakeKeys, a.TTL).Outcome != history.OutcomeRejected {
+	if a.Again && k.send(ctx, history.OpAcquireKeys, a.TTL).Outcome != history.OutcomeRejected {
 		k.grants = nil // the keys may have been reacquired with new tokens
 	}
 	k.holdLease(ctx, t, a.Keep/2, a.Act)
@@ -109,7 +109,7 @@ func (k *keyUse) HeldUntil() time.Time { return k.spanExpiry(&k.span) }
 // there is no reply, the shorter of the old and new TTLs applies.
 func (k *keyUse) Extend(ctx context.Context, ttl time.Duration) error {
 	next := k.from(cmp.Or(ttl, time.Hour))
-	confirmed := k.send(ctx, history.OpHoldKeys, ttl).Outcome == history.OutcomeOK
+	confirmed := k.send(ctx, history.OpSetKeyTTL, ttl).Outcome == history.OutcomeOK
 	if now := k.reading(); confirmed {
 		k.span = next
 	} else {

@@ -14,12 +14,12 @@ import (
 
 // keyScripts update all keys atomically. ARGV holds the value and the TTL in milliseconds.
 var keyScripts = map[history.Operation]string{
-	history.OpTakeKeys: `if redis.call('exists', unpack(KEYS)) > 0 then return false end
+	history.OpAcquireKeys: `if redis.call('exists', unpack(KEYS)) > 0 then return false end
 		local tokens = {}
 		for _, key in ipairs(KEYS) do redis.call('set', key, ARGV[1], 'px', ARGV[2]) end
 		for i, key in ipairs(KEYS) do tokens[i] = redis.call('lockstep.token', key) end
 		return tokens`,
-	history.OpHoldKeys: ifAllMine + `for _, key in ipairs(KEYS) do
+	history.OpSetKeyTTL: ifAllMine + `for _, key in ipairs(KEYS) do
 			if ARGV[2] == '0' then redis.call('persist', key) else redis.call('pexpire', key, ARGV[2]) end
 		end
 		return 1`,
@@ -49,7 +49,7 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	switch {
 	case err != nil:
 		r.Outcome, r.Detail = replyOutcome(err), err.Error()
-	case reply[0] == 0 && operation == history.OpTakeKeys:
+	case reply[0] == 0 && operation == history.OpAcquireKeys:
 		r.Outcome, r.Error = history.OutcomeRejected, "ErrHeld"
 	case reply[0] == 0:
 		r.Outcome, r.Error = history.OutcomeRejected, "ErrNotHeld"
@@ -65,15 +65,15 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 }
 
 func (k *keyUse) commandOf(c history.Call) (command []string, returnsTokens bool) {
-	ms, takes := itoa(int(c.Hold.Milliseconds())), c.Operation == history.OpTakeKeys
+	ms, takes := itoa(int(c.Hold.Milliseconds())), c.Operation == history.OpAcquireKeys
 	switch {
-	case c.Operation == history.OpReadToken:
+	case c.Operation == history.OpReadKeyToken:
 		return []string{"LOCKSTEP.TOKEN", path.Base(c.Path), c.Data}, true
 	case takes && k.step.Count == 1 && !k.step.Script:
 		return []string{"SET", path.Base(c.Path), c.Data, "NX", "PX", ms}, false
 	}
 	command = []string{"EVAL", keyScripts[c.Operation], itoa(k.step.Count)}
-	for _, part := range c.Parts() {
+	for _, part := range c.SplitByLock() {
 		command = append(command, path.Base(part.Path))
 	}
 	return append(command, c.Data, ms), takes
@@ -81,7 +81,7 @@ func (k *keyUse) commandOf(c history.Call) (command []string, returnsTokens bool
 
 // numbersOf parses a reply as integers, mapping OK to 1 and null to 0. It panics on replies that lock
 // commands never return.
-func numbersOf(replies []history.Reply, err error) (numbers []uint64, _ error) {
+func numbersOf(replies []history.RedisReply, err error) (numbers []uint64, _ error) {
 	if len(replies) == 0 {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func numbersOf(replies []history.Reply, err error) (numbers []uint64, _ error) {
 			return nil, replyError(element[1:])
 		case element == "+OK":
 			numbers = append(numbers, 1)
-		case element[0] == ':' && wrong == nil, element == history.Null:
+		case element[0] == ':' && wrong == nil, element == history.RedisNull:
 			numbers = append(numbers, n)
 		case element[0] != '*':
 			panic(fmt.Sprintf("workload: unexpected Redis reply %q", element))

@@ -34,7 +34,7 @@ func (w *worker) holdLease(ctx context.Context, t leaseUse, keep, every time.Dur
 
 // acts returns one write for each of the handle's grants.
 func (w *worker) acts(t leaseUse) (all []history.ResourceWrite) {
-	parts := t.Call.Parts()
+	parts := t.Call.SplitByLock()
 	for i, g := range t.handle.Grants() {
 		all = append(all, history.ResourceWrite{
 			Client: w.cfg.Client, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwner,

@@ -241,7 +241,7 @@ func (p *process) createWorkers(specs []plan.Worker) []*worker {
 
 // close closes the client, which invalidates all grants.
 func (p *process) close() {
-	op := p.call(history.Call{Worker: p.extraWorkerName(), Operation: history.OpClose})
+	op := p.call(history.Call{Worker: p.extraWorkerName(), Operation: history.OpCloseClient})
 	_ = p.client.Close() // never fails
 	p.returned(op, history.Return{Outcome: history.OutcomeOK})
 	p.validities.pollAll()

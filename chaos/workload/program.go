@@ -16,14 +16,14 @@ func (w *worker) program(ctx context.Context, a *plan.Program) bool {
 	if !w.useRedis() {
 		return false
 	}
-	parts := slices.DeleteFunc(programBuilder{w, a}.program(), func(part []history.Statement) bool { return len(part) == 0 })
+	parts := slices.DeleteFunc(programBuilder{w, a}.program(), func(part []history.RedisStatement) bool { return len(part) == 0 })
 	op := w.call(history.Call{
-		Worker: w.name, Operation: history.OpProgram, Path: "/redis/" + itoa(a.DB), Program: history.ListOf(slices.Concat(parts...)...),
+		Worker: w.name, Operation: history.OpRedisProgram, Path: "/redis/" + itoa(a.DB), Program: history.ListOf(slices.Concat(parts...)...),
 	})
 	ctx, cancel := w.within(ctx, a.Timeout+a.Pause)
 	defer cancel()
 	r := history.Return{Outcome: history.OutcomeOK}
-	var all []history.Reply
+	var all []history.RedisReply
 	for i, part := range parts {
 		if i > 0 {
 			w.pause(ctx, a.Pause)
@@ -38,7 +38,7 @@ func (w *worker) program(ctx context.Context, a *plan.Program) bool {
 			r.Outcome, r.Detail = history.OutcomeUnknown, err.Error()
 			break
 		}
-		if slices.ContainsFunc(replies, func(r history.Reply) bool { return strings.HasPrefix(r.Failure(), "TRYAGAIN") }) {
+		if slices.ContainsFunc(replies, func(r history.RedisReply) bool { return strings.HasPrefix(r.ErrorMessage(), "TRYAGAIN") }) {
 			w.redis.close() // the next batch could overtake a command with an unknown outcome
 			break
 		}
@@ -52,7 +52,7 @@ func (w *worker) program(ctx context.Context, a *plan.Program) bool {
 }
 
 // wordsOf converts a statement to Redis command arguments.
-func wordsOf(s history.Statement) []string {
+func wordsOf(s history.RedisStatement) []string {
 	if s.Script == nil {
 		return strings.Fields(s.Command)
 	}
@@ -67,7 +67,7 @@ func wordsOf(s history.Statement) []string {
 }
 
 // sourceOf translates statements to Lua.
-func sourceOf(script []history.Statement) (source string, keys, args []string) {
+func sourceOf(script []history.RedisStatement) (source string, keys, args []string) {
 	source = "local all, last = {}, false\n"
 	for _, s := range script {
 		words := strings.Fields(s.Command)

@@ -46,7 +46,7 @@ func (a programBuilder) key() string                 { return "k" + itoa(a.step.
 
 // fill instantiates templates with the same two keys. It uses few distinct values so that comparisons
 // often match.
-func (a programBuilder) fill(templates ...string) (all []history.Statement) {
+func (a programBuilder) fill(templates ...string) (all []history.RedisStatement) {
 	key, other := a.key(), a.key()
 	for _, template := range templates {
 		words := strings.Fields(template)
@@ -64,35 +64,35 @@ func (a programBuilder) fill(templates ...string) (all []history.Statement) {
 				words[i] = a.pick("1", "2")
 			}
 		}
-		all = append(all, history.Statement{Command: strings.Join(words, " ")})
+		all = append(all, history.RedisStatement{Command: strings.Join(words, " ")})
 	}
 	return all
 }
 
 // program returns the statements, grouped into pipelined batches.
-func (a programBuilder) program() [][]history.Statement {
+func (a programBuilder) program() [][]history.RedisStatement {
 	length := 1 + a.draw(a.step.Length)
-	var all []history.Statement
+	var all []history.RedisStatement
 	switch a.step.Form {
 	case plan.Transaction:
 		return a.transaction(length)
 	case plan.Script:
 		all = a.script(length)
 		if a.draw(3) == 0 {
-			all = []history.Statement{{Command: "SCRIPT LOAD", Script: all[0].Script}, {Command: "EVALSHA", Script: all[0].Script}}
+			all = []history.RedisStatement{{Command: "SCRIPT LOAD", Script: all[0].Script}, {Command: "EVALSHA", Script: all[0].Script}}
 		}
 	case plan.Pipeline:
 		for range length {
 			all = append(all, a.pipelined()...)
 		}
 		if a.step.Pause == 0 { // put the write in the same batch as the other commands
-			return [][]history.Statement{append(a.fill(takeTemplate), all...)}
+			return [][]history.RedisStatement{append(a.fill(takeTemplate), all...)}
 		}
 	}
-	return [][]history.Statement{a.sometimes(2, takeTemplate), all}
+	return [][]history.RedisStatement{a.sometimes(2, takeTemplate), all}
 }
 
-func (a programBuilder) pipelined() []history.Statement {
+func (a programBuilder) pipelined() []history.RedisStatement {
 	switch a.draw(12) {
 	case 0:
 		return a.script(2)
@@ -104,7 +104,7 @@ func (a programBuilder) pipelined() []history.Statement {
 	return a.command()
 }
 
-func (a programBuilder) command() []history.Statement {
+func (a programBuilder) command() []history.RedisStatement {
 	if a.draw(3) == 0 {
 		return a.fill(a.pick(readTemplates...))
 	}
@@ -112,7 +112,7 @@ func (a programBuilder) command() []history.Statement {
 }
 
 // atomic returns a command for a script or transaction, plus any required follow-up commands.
-func (a programBuilder) atomic() []history.Statement {
+func (a programBuilder) atomic() []history.RedisStatement {
 	if a.draw(6) == 0 {
 		return a.fill(a.pick(endlessTemplates...), a.pick(endlessProbes...), "PEXPIRE key ms", "PEXPIRE other ms")
 	}
@@ -120,26 +120,26 @@ func (a programBuilder) atomic() []history.Statement {
 }
 
 // sometimes returns a statement built from a random template with probability 1/n, and nil otherwise.
-func (a programBuilder) sometimes(n int, templates ...string) []history.Statement {
+func (a programBuilder) sometimes(n int, templates ...string) []history.RedisStatement {
 	if a.draw(n) > 0 {
 		return nil
 	}
 	return a.fill(a.pick(templates...))
 }
 
-func (a programBuilder) script(length int) []history.Statement {
-	var all []history.Statement
+func (a programBuilder) script(length int) []history.RedisStatement {
+	var all []history.RedisStatement
 	for range length {
 		next, condition := a.atomic(), a.draw(5)
 		next[0].IfPrevious, next[0].UnlessPrevious = condition == 0, condition == 1
 		next[0].Protected = a.draw(3) == 0
 		all = slices.Concat(all, next, a.sometimes(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}
-	return []history.Statement{{Command: "EVAL", Script: append(all, a.sometimes(3, finalTemplates...)...)}}
+	return []history.RedisStatement{{Command: "EVAL", Script: append(all, a.sometimes(3, finalTemplates...)...)}}
 }
 
-func (a programBuilder) transaction(length int) [][]history.Statement {
-	var watch, queued []history.Statement
+func (a programBuilder) transaction(length int) [][]history.RedisStatement {
+	var watch, queued []history.RedisStatement
 	if a.draw(4) > 0 {
 		meanwhile := a.pick("GET key", "GET key", "GET key", "PEXPIRE key ms", "SET key value XX KEEPTTL", a.pick(writeTemplates...))
 		watch = a.fill(a.pick(takeTemplate, "GET key"), a.pick("WATCH key", "WATCH other key"), meanwhile)
@@ -151,7 +151,7 @@ func (a programBuilder) transaction(length int) [][]history.Statement {
 	if a.draw(10) == 0 {
 		end = "DISCARD"
 	}
-	return [][]history.Statement{watch, slices.Concat(
+	return [][]history.RedisStatement{watch, slices.Concat(
 		a.sometimes(4, "WATCH key", "WATCH key", "UNWATCH"), a.fill("MULTI"), queued,
 		a.sometimes(12, "HLEN key"), a.sometimes(3, finalTemplates...), a.fill(end),
 	)}

@@ -33,10 +33,10 @@ func (w *worker) observe(c history.Call, do func() (client.Token, error)) bool {
 
 // lookUp reads back the data published by a leader or group member and records the result.
 func (w *worker) lookUp(g *client.Grant, data string, read func() (history.Value, error)) {
-	op := w.call(history.Call{Worker: w.name, Operation: history.OpLookUp, Path: g.Path(), Data: data})
+	op := w.call(history.Call{Worker: w.name, Operation: history.OpLookUpPublished, Path: g.Path(), Data: data})
 	value, err := read()
 	if err != nil {
-		w.failed(op, history.OpLookUp, err)
+		w.failed(op, history.OpLookUpPublished, err)
 		return
 	}
 	w.returned(op, history.Return{Outcome: history.OutcomeOK, Token: uint64(g.Token()), Value: value})
@@ -122,7 +122,7 @@ func (w *worker) join(ctx context.Context, a *plan.Join) bool {
 	w.wait(ctx, a.Keep, w.deps.Healed, me.Context().Done())
 	w.lookUp(first, w.name, listing)
 	if !a.Strict {
-		w.observe(history.Call{Operation: history.OpAwaitListed, Path: a.Path}, func() (client.Token, error) { return w.awaitListed(ctx, me) })
+		w.observe(history.Call{Operation: history.OpAwaitMemberListed, Path: a.Path}, func() (client.Token, error) { return w.awaitListed(ctx, me) })
 	}
 	if a.Drain > 0 && me.Withdraw(ctx) == nil && me.Context().Err() == nil {
 		w.pause(ctx, a.Drain)

@@ -95,7 +95,7 @@ func (w *worker) runOnce(ctx context.Context, a *plan.Once) bool {
 // a common application bug.
 func (w *worker) job(caller context.Context, a *plan.Once, run history.Call) once.Job {
 	return func(ctx context.Context, g *client.Grant) (err error) {
-		op := w.call(history.Call{Worker: w.name + ".1", Operation: history.OpJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token())})
+		op := w.call(history.Call{Worker: w.name + ".1", Operation: history.OpExecuteJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token())})
 		stop := w.occupy(g)
 		w.pause(ctx, a.Keep)
 		stop()
@@ -106,7 +106,7 @@ func (w *worker) job(caller context.Context, a *plan.Once, run history.Call) onc
 		if ctx.Err() != nil && caller.Err() == nil {
 			outcome = context.Cause(ctx)
 		}
-		w.concluded(op, history.OpJob, outcome)
+		w.concluded(op, history.OpExecuteJob, outcome)
 		return err
 	}
 }

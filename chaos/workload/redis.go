@@ -48,7 +48,7 @@ func (w *worker) useRedis() bool {
 
 // do pipelines commands and returns the replies received. It first sets the connection name to op. The name
 // appears in each logged request's label, which lets the oracles match log entries to the operation.
-func (r *redisClient) do(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.Reply, error) {
+func (r *redisClient) do(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply, error) {
 	node := r.nodes[r.next%len(r.nodes)]
 	if r.conns[node] == nil {
 		socket, err := r.deps.Redis(ctx, node)
@@ -83,7 +83,7 @@ func (r *redisClient) awaitReplies(ctx context.Context) {
 			attempt, cancel := r.within(ctx, leaseTimeout)
 			replies, err := r.do(attempt, 0 /* op */, redisOptions{}, []string{"GET", "nothing"})
 			cancel()
-			if err != nil || replies[0].Failure() == "" || !r.sleep(ctx, time.Second) {
+			if err != nil || replies[0].ErrorMessage() == "" || !r.sleep(ctx, time.Second) {
 				break
 			}
 		}
@@ -122,7 +122,7 @@ func (c *redisConn) switchTo(options redisOptions) (commands [][]string) {
 
 // exchange sends setUp followed by commands, and returns the replies to commands. It returns a
 // replyError if a setup command fails.
-func (c *redisConn) exchange(setUp, commands [][]string) (replies []history.Reply, err error) {
+func (c *redisConn) exchange(setUp, commands [][]string) (replies []history.RedisReply, err error) {
 	var out []byte
 	for _, command := range append(setUp, commands...) {
 		out = fmt.Appendf(out, "*%d\r\n", len(command))
@@ -139,15 +139,15 @@ func (c *redisConn) exchange(setUp, commands [][]string) (replies []history.Repl
 			return replies, err
 		case i >= len(setUp):
 			replies = append(replies, reply)
-		case reply.Failure() != "":
-			return nil, replyError(reply.Failure())
+		case reply.ErrorMessage() != "":
+			return nil, replyError(reply.ErrorMessage())
 		}
 	}
 	return replies, nil
 }
 
 // read returns the next reply and panics if it is malformed. It assumes that values contain no line breaks.
-func (c *redisConn) read() (reply history.Reply, err error) {
+func (c *redisConn) read() (reply history.RedisReply, err error) {
 	for missing := 1; missing > 0; missing-- {
 		line, err := c.readLine()
 		if err != nil {
@@ -155,7 +155,7 @@ func (c *redisConn) read() (reply history.Reply, err error) {
 		}
 		switch n, _ := strconv.Atoi(line[1:]); {
 		case c.resp3 && line == "_", !c.resp3 && (line == "$-1" || line == "*-1"):
-			line = history.Null
+			line = history.RedisNull
 		case line[0] == '$' && n >= 0:
 			value, err := c.readLine()
 			if err != nil {

@@ -69,7 +69,7 @@ func (w *worker) useReleased(ctx context.Context) {
 			return client.ErrLost
 		}},
 	}
-	c, method := w.about(g, history.OpUseReleased), methods[w.draw(len(methods))]
+	c, method := w.about(g, history.OpUseReleasedGrant), methods[w.draw(len(methods))]
 	c.Data = method.name
 	op := w.call(c)
 	w.concluded(op, c.Operation, method.call(ctx))

@@ -31,11 +31,11 @@ func TestRulesAndPermits(t *testing.T) {
 		w.finish()
 		w.whole()
 		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 3}, w.outcomes(history.OpSetRules), "of two processes and a worker")
-		assert.Equal(t, 2, w.outcomes(history.OpTry)[history.OutcomeRejected], "below what is held, and beyond what there is")
-		assert.Equal(t, 1, w.outcomes(history.OpTry)[history.OutcomeOK])
+		assert.Equal(t, 2, w.outcomes(history.OpTryAcquire)[history.OutcomeRejected], "below what is held, and beyond what there is")
+		assert.Equal(t, 1, w.outcomes(history.OpTryAcquire)[history.OutcomeOK])
 		permits := map[uint32]int{}
 		for _, c := range of[history.Call](w) {
-			if c.Mode == history.Permit && (c.Operation == history.OpAcquire || c.Operation == history.OpTry) {
+			if c.Mode == history.Permit && (c.Operation == history.OpAcquire || c.Operation == history.OpTryAcquire) {
 				permits[c.Permits]++
 				assert.EqualValues(t, 3, c.TotalPermits)
 			}

@@ -55,7 +55,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 		return false
 	}
 	defer own.end(ctx, w.name)
-	op := w.call(history.Call{Worker: w.name, Operation: history.OpSteal, Session: victim.Session})
+	op := w.call(history.Call{Worker: w.name, Operation: history.OpStealSession, Session: victim.Session})
 	got, err := w.speakFor(ctx, a.Node, victim, clientapi.Of(session).Credential())
 	switch {
 	case got != "":

@@ -100,7 +100,7 @@ func (w *worker) consume(ctx context.Context, a *plan.Watch, s *activeWatch, nam
 			end.Detail = err.Error()
 			continue
 		case e.Kind == client.EventListing:
-			next.Step = history.WatchListing
+			next.Step = history.WatchSnapshot
 			next.AfterPosition = position(e.Position)
 			next.Locks = locks(e.Locks)
 			s.seen(e.Position, 0)

@@ -61,16 +61,16 @@ func TestEveryStep(t *testing.T) {
 		w.pass(30 * time.Second)
 		w.finish()
 		w.whole()
-		for op := history.OpOpenSession; op <= history.OpClose; op++ {
+		for op := history.OpOpenSession; op <= history.OpCloseClient; op++ {
 			assert.NotZero(t, w.outcomes(op)[history.OutcomeOK], "%v: %v", op, w.outcomes(op))
 		}
 		assert.NotZero(t, w.outcomes(history.OpAcquire)[history.OutcomeRejected], "a wait that was too short")
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeRejected: 2}, w.outcomes(history.OpSteal))
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeRejected: 2}, w.outcomes(history.OpStealSession))
 		steps := map[history.WatchStep]int{}
 		for _, e := range of[history.Watch](w) {
 			steps[e.Step]++
 		}
-		for _, step := range []history.WatchStep{history.WatchBegin, history.WatchChange, history.WatchListing, history.WatchEnd} {
+		for _, step := range []history.WatchStep{history.WatchBegin, history.WatchChange, history.WatchSnapshot, history.WatchEnd} {
 			assert.NotZero(t, steps[step], step)
 		}
 		assert.Equal(t, steps[history.WatchBegin], steps[history.WatchEnd])

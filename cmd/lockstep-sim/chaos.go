@@ -217,7 +217,7 @@ func writeHistory(path string, log *history.Log) error {
 	var text bytes.Buffer
 	writer := history.NewWriter(&text)
 	for _, l := range log.Lines {
-		if err := writer.Take(l); err != nil {
+		if err := writer.WriteLine(l); err != nil {
 			return err
 		}
 	}

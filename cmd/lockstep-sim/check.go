@@ -70,7 +70,7 @@ Exit codes:
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
 	page := flags.String("page", "", "write an HTML report to this file")
-	steps := flags.Int("steps", oracle.DefaultSteps, "maximum linearizability search steps per lock")
+	steps := flags.Int("steps", oracle.DefaultMaxSteps, "maximum linearizability search steps per lock")
 	_ = cmd.MarkFlagFilename("page", "html")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *steps <= 0 {

@@ -49,7 +49,7 @@ var errCheckFailed = errors.New("check failed")
 func report(w io.Writer, err error) int {
 	var verdict verdictError
 	var wrong cmdline.UsageError
-	var damage *history.DamageError
+	var damage *history.CorruptLineError
 	switch {
 	case err == nil:
 		return 0

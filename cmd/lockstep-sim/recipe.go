@@ -38,7 +38,7 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 		"maximum linearizability search steps per lock (default: same as lockstep-sim check)")
 	for flag, words := range map[string][]string{
 		"scene": scenes(), "transport": plan.Transports(),
-		"kinds": kindNames(), "with-mutant": mutantNames(), "disable-oracles": history.Oracles(),
+		"kinds": kindNames(), "with-mutant": mutantNames(), "disable-oracles": history.OracleNames(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
@@ -50,7 +50,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	recipe := r.given
 	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.Disabled, history.Oracles()},
+		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.Disabled, history.OracleNames()},
 	} {
 		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
 			return swarm.Recipe{}, err

@@ -73,7 +73,7 @@ func (w *appliedFile) applied(at time.Duration, e *engine.Engine) {
 
 // take appends an event as a self-contained line, tagged with its log index.
 func (w *appliedFile) take(index uint64, at time.Duration, e history.Event) {
-	if err := w.lines.Take(history.Line{Seq: index, At: at, Event: e}); err != nil {
+	if err := w.lines.WriteLine(history.Line{Seq: index, At: at, Event: e}); err != nil {
 		panic("applied: " + err.Error()) // every event can be encoded
 	}
 }

@@ -67,7 +67,7 @@ const (
 	FaultHeals FaultEdge = 2
 )
 
-var faultEdgeNames = names{FaultBegins: "begin", FaultHeals: "heal"}
+var faultEdgeNames = enumNames{FaultBegins: "begin", FaultHeals: "heal"}
 
 // ClockJump records a wall clock jump, which is backward if By is negative. It is recorded before the
 // process can observe the new time.
@@ -104,7 +104,7 @@ const (
 	ProcessStopped ProcessTransition = 6
 )
 
-var processTransitionNames = names{
+var processTransitionNames = enumNames{
 	ProcessStarted: "started", ProcessCrashed: "crashed", ProcessPaused: "paused",
 	ProcessResumed: "resumed", ProcessHalted: "halted", ProcessStopped: "stopped",
 }

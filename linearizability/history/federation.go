@@ -28,10 +28,10 @@ func (r ClusterRecorder) Record(e Event) {
 	r.Next.Record(e)
 }
 
-// Unwrap separates an event from its cluster tag. cluster is empty if the event is not tagged.
-func Unwrap(e Event) (cluster string, bare Event) {
-	if in, is := e.(ClusterEvent); is {
-		return in.Cluster, in.Event
+// UnwrapClusterEvent separates an event from its cluster tag. cluster is empty if the event is not tagged.
+func UnwrapClusterEvent(e Event) (cluster string, event Event) {
+	if tagged, ok := e.(ClusterEvent); ok {
+		return tagged.Cluster, tagged.Event
 	}
 	return "", e
 }

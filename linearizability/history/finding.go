@@ -24,8 +24,8 @@ const (
 	OracleRunOnce         = "run-once"
 )
 
-// Oracles returns the names of all oracles.
-func Oracles() []string {
+// OracleNames returns the names of all oracles.
+func OracleNames() []string {
 	return []string{
 		OracleLinearizability, OracleReferenceModel, OracleReplicaState, OracleProtocolRules, OracleExclusion,
 		OracleRetention, OracleFencing, OracleDeadlines, OracleLiveness, OracleWatches,

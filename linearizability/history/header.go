@@ -2,8 +2,8 @@ package history
 
 import "time"
 
-// Version is the current version of the history format.
-const Version = 2
+// FormatVersion is the current version of the history format.
+const FormatVersion = 2
 
 // Values for Header.Target.
 const (
@@ -128,4 +128,4 @@ const (
 	PhaseEnd PhaseName = 4
 )
 
-var phaseNameNames = names{PhaseSafety: "safety", PhaseHealed: "healed", PhaseSettled: "settled", PhaseEnd: "end"}
+var phaseNameNames = enumNames{PhaseSafety: "safety", PhaseHealed: "healed", PhaseSettled: "settled", PhaseEnd: "end"}

@@ -20,23 +20,23 @@ type Impairment struct {
 
 // These values of Impairment.Type receive special handling in the oracles.
 const (
-	Cut = "cut"
-	// SlowDisk is a disk slow enough that a leader must step down.
-	SlowDisk = "slow disk"
-	// SlowSnapshot is a snapshot transfer in progress, during which the node acknowledges only heartbeats.
-	SlowSnapshot = "slow snapshot"
+	ImpairmentCut = "cut"
+	// ImpairmentSlowDisk is a disk slow enough that a leader must step down.
+	ImpairmentSlowDisk = "slow disk"
+	// ImpairmentSlowSnapshot is a snapshot transfer in progress, during which the node acknowledges only heartbeats.
+	ImpairmentSlowSnapshot = "slow snapshot"
 )
 
 // String implements Event.
 func (i Impairment) String() string {
-	where := i.Name
+	target := i.Name
 	if i.Receiver != "" {
-		where += " to " + i.Receiver
+		target += " to " + i.Receiver
 	}
 	if i.Ended {
-		return fmt.Sprintf("%s: %s ends", where, i.Type)
+		return fmt.Sprintf("%s: %s ends", target, i.Type)
 	}
-	return fmt.Sprintf("%s: %s begins", where, i.Type)
+	return fmt.Sprintf("%s: %s begins", target, i.Type)
 }
 
 // Members records the leader's Raft configuration after each election or membership change. It appears

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// samples returns one event of each kind with all fields set.
-func samples(t testing.TB) []Event {
+// sampleEvents returns one event of each kind with all fields set.
+func sampleEvents(t testing.TB) []Event {
 	t.Helper()
 	zero := []Event{
 		Header{},
@@ -46,83 +46,83 @@ func samples(t testing.TB) []Event {
 		require.Equal(t, Kind(i+1), e.Kind())
 		v := reflect.New(reflect.TypeOf(e)).Elem()
 		n := uint64(0)
-		fill(t, v, &n)
+		fillNonZero(t, v, &n)
 		all[i] = v.Interface().(Event)
 	}
 	h := all[0].(Header)
-	h.Version = Version
+	h.Version = FormatVersion
 	all[0] = h
 	return all
 }
 
-// fill sets every field to a non-zero value. It fails the test if it finds a pointer.
-func fill(t testing.TB, v reflect.Value, n *uint64) {
+// fillNonZero sets every field to a non-zero value. It fails the test if it finds a pointer.
+func fillNonZero(t testing.TB, v reflect.Value, n *uint64) {
 	t.Helper()
 	*n++
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(t, v.Field(i), n)
+			fillNonZero(t, v.Field(i), n)
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
-		fill(t, v.Index(0), n)
-		fill(t, v.Index(1), n)
+		fillNonZero(t, v.Index(0), n)
+		fillNonZero(t, v.Index(1), n)
 	case reflect.String:
 		switch v.Interface().(type) {
 		case List[LockRequest]:
-			v.SetString(string(filled[LockRequest](t, n)))
+			v.SetString(string(filledList[LockRequest](t, n)))
 			return
 		case List[EnclosingOwner]:
-			v.SetString(string(filled[EnclosingOwner](t, n)))
+			v.SetString(string(filledList[EnclosingOwner](t, n)))
 			return
 		case List[Grant]:
-			v.SetString(string(filled[Grant](t, n)))
+			v.SetString(string(filledList[Grant](t, n)))
 			return
 		case List[Link]:
-			v.SetString(string(filled[Link](t, n)))
+			v.SetString(string(filledList[Link](t, n)))
 			return
 		case List[AccessRule]:
-			v.SetString(string(filled[AccessRule](t, n)))
+			v.SetString(string(filledList[AccessRule](t, n)))
 			return
 		case List[Quota]:
-			v.SetString(string(filled[Quota](t, n)))
+			v.SetString(string(filledList[Quota](t, n)))
 			return
 		case List[RevokedCertificate]:
-			v.SetString(string(filled[RevokedCertificate](t, n)))
+			v.SetString(string(filledList[RevokedCertificate](t, n)))
 			return
 		case List[KeyChange]:
-			v.SetString(string(filled[KeyChange](t, n)))
+			v.SetString(string(filledList[KeyChange](t, n)))
 			return
 		case List[KeyState]:
-			v.SetString(string(filled[KeyState](t, n)))
+			v.SetString(string(filledList[KeyState](t, n)))
 			return
-		case List[Reply]:
-			v.SetString(string(filled[Reply](t, n)))
+		case List[RedisReply]:
+			v.SetString(string(filledList[RedisReply](t, n)))
 			return
 		case List[FollowMessage]:
-			v.SetString(string(filled[FollowMessage](t, n)))
+			v.SetString(string(filledList[FollowMessage](t, n)))
 			return
-		case List[Statement]: // the type is recursive
-			v.SetString(string(ListOf(Statement{Command: "EVAL", Script: []Statement{{Command: "GET k", IfPrevious: true}}})))
+		case List[RedisStatement]: // the type is recursive
+			v.SetString(string(ListOf(RedisStatement{Command: "EVAL", Script: []RedisStatement{{Command: "GET k", IfPrevious: true}}})))
 			return
 		case List[FederatedCluster]:
-			v.SetString(string(filled[FederatedCluster](t, n)))
+			v.SetString(string(filledList[FederatedCluster](t, n)))
 			return
 		case List[Route]:
-			v.SetString(string(filled[Route](t, n)))
+			v.SetString(string(filledList[Route](t, n)))
 			return
 		case List[CopiedValue]:
-			v.SetString(string(filled[CopiedValue](t, n)))
+			v.SetString(string(filledList[CopiedValue](t, n)))
 			return
 		case List[string]:
-			v.SetString(string(filled[string](t, n)))
+			v.SetString(string(filledList[string](t, n)))
 			return
 		case List[RateLimit]:
-			v.SetString(string(filled[RateLimit](t, n)))
+			v.SetString(string(filledList[RateLimit](t, n)))
 			return
 		case List[TokenAndFloor]:
-			v.SetString(string(filled[TokenAndFloor](t, n)))
+			v.SetString(string(filledList[TokenAndFloor](t, n)))
 			return
 		}
 		v.SetString("/a\"<&>\u2028" + strings.Repeat("b", int(*n%5)))
@@ -143,22 +143,22 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 	}
 }
 
-func filled[T any](t testing.TB, n *uint64) List[T] {
+func filledList[T any](t testing.TB, n *uint64) List[T] {
 	t.Helper()
 	var items [2]T
-	fill(t, reflect.ValueOf(&items[0]).Elem(), n)
-	fill(t, reflect.ValueOf(&items[1]).Elem(), n)
+	fillNonZero(t, reflect.ValueOf(&items[0]).Elem(), n)
+	fillNonZero(t, reflect.ValueOf(&items[1]).Elem(), n)
 	l := ListOf(items[:]...)
 	require.Equal(t, items[:], l.Items())
 	return l
 }
 
-func write(t testing.TB, lines ...Line) []byte {
+func encodeLines(t testing.TB, lines ...Line) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w := NewWriter(&out)
 	for _, l := range lines {
-		require.NoError(t, w.Take(l))
+		require.NoError(t, w.WriteLine(l))
 	}
 	return out.Bytes()
 }
@@ -167,31 +167,31 @@ func TestReadWriteRoundTrip(t *testing.T) {
 	var log Log
 	now := time.Duration(0)
 	r := NewRecording(func() time.Duration { now += 7; return now }, &log)
-	for _, e := range samples(t) {
+	for _, e := range sampleEvents(t) {
 		r.Record(e)
 	}
 	ClusterRecorder{"a", r}.Record(ClusterEvent{"b", DataLoss{}})
 	require.Equal(t, "b", log.Lines[len(log.Lines)-1].Cluster)
 	require.NoError(t, r.Err())
-	text := write(t, log.Lines...)
+	text := encodeLines(t, log.Lines...)
 	require.Equal(t, len(log.Lines), bytes.Count(text, []byte("\n")))
 
-	again, err := ReadAll(bytes.NewReader(text))
+	decoded, err := ReadAll(bytes.NewReader(text))
 	require.NoError(t, err)
-	require.Equal(t, log.Lines, again.Lines)
-	require.Equal(t, string(text), string(write(t, again.Lines...)))
-	require.Equal(t, Version, again.Header().Version)
+	require.Equal(t, log.Lines, decoded.Lines)
+	require.Equal(t, string(text), string(encodeLines(t, decoded.Lines...)))
+	require.Equal(t, FormatVersion, decoded.Header().Version)
 }
 
-func TestLineIsOneFlatObject(t *testing.T) {
-	text := write(t, Line{Seq: 3, At: 5, Event: ResourceWrite{Client: "c1", Path: "/a", Token: 1 << 60, Floor: 7, Accepted: true}})
+func TestLineEncodesAsFlatJSONObject(t *testing.T) {
+	text := encodeLines(t, Line{Seq: 3, At: 5, Event: ResourceWrite{Client: "c1", Path: "/a", Token: 1 << 60, Floor: 7, Accepted: true}})
 	require.Equal(t,
 		`{"seq":3,"at":5,"kind":"resource-write","client":"c1","path":"/a","token":"1152921504606846976","floor":"7",`+
 			`"grant_valid":false,"accepted":true}`+"\n",
 		string(text))
 }
 
-func TestKeysMayComeInAnyOrder(t *testing.T) {
+func TestParseLineAcceptsAnyKeyOrder(t *testing.T) {
 	for _, text := range []string{
 		`{"seq":3,"at":5,"kind":"role","node":"a,b","term":2}`,
 		`{"node":"a,b","seq":3,"at":5,"kind":"role","term":2}`,
@@ -207,28 +207,28 @@ func TestKeysMayComeInAnyOrder(t *testing.T) {
 }
 
 func TestEnumNamesRoundTrip(t *testing.T) {
-	for _, n := range []names{
+	for _, n := range []enumNames{
 		kindNames, phaseNameNames, operationNames, outcomeNames, modeNames, sessionStateNames, heartbeatKindNames, commandKindNames,
 		resultKindNames, cancelOutcomeNames, reasonNames, codeNames, changeKindNames, endReasonNames, watchStepNames,
 		faultEdgeNames, processTransitionNames,
 	} {
-		words := 0
+		namedCount := 0
 		for i := range 256 {
 			text, err := n.marshal(uint8(i))
 			if err != nil {
-				require.ErrorIs(t, err, ErrValue)
-				require.Contains(t, n.print(uint8(i)), "unknown")
+				require.ErrorIs(t, err, ErrInvalidValue)
+				require.Contains(t, n.format(uint8(i)), "unknown")
 				continue
 			}
-			var back uint8
-			require.NoError(t, n.unmarshal(&back, text))
-			require.Equal(t, uint8(i), back, "%q", text)
+			var decoded uint8
+			require.NoError(t, n.unmarshal(&decoded, text))
+			require.Equal(t, uint8(i), decoded, "%q", text)
 			if len(text) > 0 {
-				words++
-				require.Equal(t, string(text), n.print(uint8(i)))
+				namedCount++
+				require.Equal(t, string(text), n.format(uint8(i)))
 			}
 		}
-		require.Greater(t, words, 1)
+		require.Greater(t, namedCount, 1)
 	}
 	var p Position
 	text, err := Position{Index: 1 << 63, Ordinal: 9}.MarshalText()
@@ -254,26 +254,26 @@ func TestCorruptionIsReported(t *testing.T) {
 		"no seq":                {header + `{"at":1,"kind":"phase"}`, 2, ErrSyntax},
 		"a time below zero":     {header + `{"seq":2,"at":-1,"kind":"phase"}`, 2, ErrSyntax},
 		"a field of wrong type": {header + `{"seq":2,"at":1,"kind":"role","term":"x"}`, 2, ErrSyntax},
-		"an unknown kind":       {header + `{"seq":2,"at":1,"kind":"phrase"}`, 2, ErrValue},
-		"an unknown word":       {header + `{"seq":2,"at":1,"kind":"phase","name":"dawn"}`, 2, ErrValue},
-		"no position":           {header + `{"seq":2,"at":1,"kind":"watch","after_position":"7"}`, 2, ErrValue},
-		"a gap":                 {header + `{"seq":3,"at":1,"kind":"phase"}`, 2, ErrOrder},
-		"a line twice":          {header + header, 2, ErrOrder},
-		"two headers":           {header + strings.Replace(header, `"seq":1`, `"seq":2`, 1), 2, ErrOrder},
-		"no header":             {`{"seq":1,"at":0,"kind":"phase"}`, 1, ErrOrder},
-		"a later version":       {strings.Replace(header, `"version":2`, `"version":3`, 1), 1, ErrVersion},
-		"an earlier version":    {strings.Replace(header, `"version":2`, `"version":1`, 1), 1, ErrVersion},
+		"an unknown kind":       {header + `{"seq":2,"at":1,"kind":"phrase"}`, 2, ErrInvalidValue},
+		"an unknown word":       {header + `{"seq":2,"at":1,"kind":"phase","name":"dawn"}`, 2, ErrInvalidValue},
+		"no position":           {header + `{"seq":2,"at":1,"kind":"watch","after_position":"7"}`, 2, ErrInvalidValue},
+		"a gap":                 {header + `{"seq":3,"at":1,"kind":"phase"}`, 2, ErrOutOfOrder},
+		"a line twice":          {header + header, 2, ErrOutOfOrder},
+		"two headers":           {header + strings.Replace(header, `"seq":1`, `"seq":2`, 1), 2, ErrOutOfOrder},
+		"no header":             {`{"seq":1,"at":0,"kind":"phase"}`, 1, ErrOutOfOrder},
+		"a later version":       {strings.Replace(header, `"version":2`, `"version":3`, 1), 1, ErrUnknownVersion},
+		"an earlier version":    {strings.Replace(header, `"version":2`, `"version":1`, 1), 1, ErrUnknownVersion},
 		"time running backwards": {
-			strings.Replace(header, `"at":0`, `"at":9`, 1) + `{"seq":2,"at":1,"kind":"phase"}`, 2, ErrOrder,
+			strings.Replace(header, `"at":0`, `"at":9`, 1) + `{"seq":2,"at":1,"kind":"phase"}`, 2, ErrOutOfOrder,
 		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			_, err := ReadAll(strings.NewReader(c.text))
-			var damage *DamageError
-			require.ErrorAs(t, err, &damage)
+			var corrupt *CorruptLineError
+			require.ErrorAs(t, err, &corrupt)
 			require.ErrorIs(t, err, c.err)
-			require.Equal(t, c.line, damage.Line)
+			require.Equal(t, c.line, corrupt.Line)
 		})
 	}
 	log, err := ReadAll(strings.NewReader(strings.TrimSuffix(header, "\n")))
@@ -285,16 +285,16 @@ func TestCorruptionIsReported(t *testing.T) {
 	require.Zero(t, log.Header())
 }
 
-func TestLineIsBounded(t *testing.T) {
+func TestLineLengthIsLimited(t *testing.T) {
 	long := Line{Seq: 1, Event: Process{Name: strings.Repeat("x", MaxLineBytes)}}
-	require.ErrorIs(t, NewWriter(io.Discard).Take(long), ErrTooLong)
-	_, err := NewReader(io.MultiReader(strings.NewReader(`{"seq":1`), endless{})).Next()
-	require.ErrorIs(t, err, ErrTooLong)
+	require.ErrorIs(t, NewWriter(io.Discard).WriteLine(long), ErrLineTooLong)
+	_, err := NewReader(io.MultiReader(strings.NewReader(`{"seq":1`), endlessReader{})).Next()
+	require.ErrorIs(t, err, ErrLineTooLong)
 }
 
-type endless struct{}
+type endlessReader struct{}
 
-func (endless) Read(p []byte) (int, error) {
+func (endlessReader) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = ' '
 	}
@@ -302,14 +302,14 @@ func (endless) Read(p []byte) (int, error) {
 }
 
 func TestWriterRejectsUnknownEnums(t *testing.T) {
-	err := NewWriter(io.Discard).Take(Line{Seq: 1, Event: Phase{Name: 99}})
-	require.ErrorIs(t, err, ErrValue)
+	err := NewWriter(io.Discard).WriteLine(Line{Seq: 1, Event: Phase{Name: 99}})
+	require.ErrorIs(t, err, ErrInvalidValue)
 }
 
-func TestRecordingStopsAtTheFirstErrorAndNeverRunsBackwards(t *testing.T) {
+func TestRecordingIsMonotonicAndStopsOnSinkError(t *testing.T) {
 	times := []time.Duration{5, 3, 8, 9}
 	var log Log
-	full := &failing{after: 3}
+	full := &failingSink{writesUntilError: 3}
 	r := NewRecording(func() time.Duration { now := times[0]; times = times[1:]; return now }, &log, full)
 	for range 4 {
 		r.Record(Phase{Name: PhaseSafety})
@@ -320,11 +320,11 @@ func TestRecordingStopsAtTheFirstErrorAndNeverRunsBackwards(t *testing.T) {
 	require.Equal(t, []time.Duration{5, 5, 8}, []time.Duration{log.Lines[0].At, log.Lines[1].At, log.Lines[2].At})
 }
 
-type failing struct{ after int }
+type failingSink struct{ writesUntilError int }
 
-func (f *failing) Take(Line) error {
-	f.after--
-	if f.after == 0 {
+func (f *failingSink) WriteLine(Line) error {
+	f.writesUntilError--
+	if f.writesUntilError == 0 {
 		return io.ErrShortWrite
 	}
 	return nil
@@ -332,13 +332,13 @@ func (f *failing) Take(Line) error {
 
 func FuzzReader(f *testing.F) {
 	var lines []Line
-	for i, e := range samples(f) {
+	for i, e := range sampleEvents(f) {
 		lines = append(lines, Line{Seq: uint64(i) + 1, At: time.Duration(i), Event: e})
-		text := write(f, Line{Seq: 1, Event: lines[0].Event}, Line{Seq: 2, At: 3, Event: e})
+		text := encodeLines(f, Line{Seq: 1, Event: lines[0].Event}, Line{Seq: 2, At: 3, Event: e})
 		f.Add(text)
 		f.Add(text[:len(text)/2])
 	}
-	f.Add(write(f, lines...))
+	f.Add(encodeLines(f, lines...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := NewReader(bytes.NewReader(data))
 		var read []Line
@@ -351,10 +351,10 @@ func FuzzReader(f *testing.F) {
 			read = append(read, l)
 		}
 		// Any lines that parse must survive a round trip.
-		text := write(t, read...)
-		again, err := ReadAll(bytes.NewReader(text))
+		text := encodeLines(t, read...)
+		decoded, err := ReadAll(bytes.NewReader(text))
 		require.NoError(t, err)
-		require.Equal(t, string(text), string(write(t, again.Lines...)))
+		require.Equal(t, string(text), string(encodeLines(t, decoded.Lines...)))
 	})
 }
 
@@ -364,6 +364,6 @@ func BenchmarkWriter(b *testing.B) {
 	}}
 	w := NewWriter(io.Discard)
 	for b.Loop() {
-		_ = w.Take(l)
+		_ = w.WriteLine(l)
 	}
 }

@@ -21,7 +21,7 @@ const (
 	DiskClone DiskContents = 4
 )
 
-var diskContentsNames = names{DiskOriginal: "own", DiskEmpty: "nothing", DiskStaleCopy: "old-copy", DiskClone: "copy"}
+var diskContentsNames = enumNames{DiskOriginal: "own", DiskEmpty: "nothing", DiskStaleCopy: "old-copy", DiskClone: "copy"}
 
 // Participation records that a process participated in a cluster. It is recorded once per kind of participation.
 type Participation struct {
@@ -46,4 +46,4 @@ const (
 	ParticipationServe ParticipationKind = 3
 )
 
-var participationKindNames = names{ParticipationVote: "votes", ParticipationApply: "applies", ParticipationServe: "serves"}
+var participationKindNames = enumNames{ParticipationVote: "votes", ParticipationApply: "applies", ParticipationServe: "serves"}

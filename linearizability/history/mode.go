@@ -3,8 +3,8 @@ package history
 // Valid reports whether the mode exists.
 func (m Mode) Valid() bool { return m >= IntentShared && m <= Permit }
 
-// incompatible lists the conflicting mode pairs. The oracles derive all mode rules from this table.
-var incompatible = [...][2]Mode{
+// incompatibleModes lists the conflicting mode pairs. The oracles derive all mode rules from this table.
+var incompatibleModes = [...][2]Mode{
 	{Exclusive, Exclusive},
 	{Exclusive, SharedIntentExclusive},
 	{Exclusive, Shared},
@@ -21,7 +21,7 @@ var incompatible = [...][2]Mode{
 
 // Compatible reports whether two owners may hold a lock in these modes at the same time.
 func Compatible(a, b Mode) bool {
-	for _, pair := range incompatible {
+	for _, pair := range incompatibleModes {
 		if pair == [2]Mode{a, b} || pair == [2]Mode{b, a} {
 			return false
 		}
@@ -29,9 +29,9 @@ func Compatible(a, b Mode) bool {
 	return true
 }
 
-// Adds reports whether a conflicts with some mode that b is compatible with. As a special case, it
+// AddsConflicts reports whether a conflicts with some mode that b is compatible with. As a special case, it
 // returns true if a is Permit and b is any other mode.
-func Adds(a, b Mode) bool {
+func AddsConflicts(a, b Mode) bool {
 	if a == Permit {
 		return b != Permit
 	}
@@ -43,18 +43,18 @@ func Adds(a, b Mode) bool {
 	return false
 }
 
-// Intent returns the intention mode that is held on a lock's ancestors while the lock is held in mode m.
-func Intent(m Mode) Mode {
+// IntentMode returns the intention mode that is held on a lock's ancestors while the lock is held in mode m.
+func IntentMode(m Mode) Mode {
 	if m == IntentShared || m == Shared {
 		return IntentShared
 	}
 	return IntentExclusive
 }
 
-// Join returns the weakest mode that is at least as strong as both a and b, or 0 if there is none.
-func Join(a, b Mode) Mode {
+// JoinModes returns the weakest mode that is at least as strong as both a and b, or 0 if there is none.
+func JoinModes(a, b Mode) Mode {
 	for m := IntentShared; m <= Permit; m++ { // modes are ordered from weaker to stronger
-		if !Adds(a, m) && !Adds(b, m) {
+		if !AddsConflicts(a, m) && !AddsConflicts(b, m) {
 			return m
 		}
 	}

@@ -64,7 +64,7 @@ type Call struct {
 	SecretHash string `json:"secret_hash,omitzero"`
 	HTTP       bool   `json:"http,omitzero"`
 	// Program lists the Redis commands to send.
-	Program List[Statement] `json:"program,omitzero"`
+	Program List[RedisStatement] `json:"program,omitzero"`
 	// Limits lists the rate limits to charge or reset. Their keys are not hashed.
 	Limits List[RateLimit] `json:"limits,omitzero"`
 	// Retry and Rerun allow a job to run again with the same run ID.
@@ -98,7 +98,7 @@ type Return struct {
 	View View `json:"view,omitzero"`
 	// Replies contains the Redis replies that were received. If the call was interrupted, there may be
 	// fewer replies than commands.
-	Replies List[Reply] `json:"replies,omitzero"`
+	Replies List[RedisReply] `json:"replies,omitzero"`
 	// FollowMessages lists the stream messages received after the initial session state.
 	FollowMessages List[FollowMessage] `json:"follow_messages,omitzero"`
 }
@@ -116,8 +116,8 @@ const (
 	OpAbandonSession Operation = 3
 	// OpAcquire acquires locks. It uses Session, Owner, Path, Mode, And, Wait, Hold and Delay, and returns Token, Floor and And.
 	OpAcquire Operation = 4
-	// OpTry is OpAcquire with a Wait of 0.
-	OpTry Operation = 5
+	// OpTryAcquire is OpAcquire with a Wait of 0.
+	OpTryAcquire Operation = 5
 	// OpRelease releases a grant. It uses Session, Owner, Path, Mode and Token.
 	OpRelease Operation = 6
 	// OpValidate checks a grant with the server. It uses Session, Owner, Path, Mode and Token.
@@ -130,31 +130,31 @@ const (
 	OpListWaiters Operation = 10
 	// OpStatus asks a node for its status.
 	OpStatus Operation = 11
-	// OpClose closes the client, invalidating all of its grants.
-	OpClose Operation = 12
+	// OpCloseClient closes the client, invalidating all of its grants.
+	OpCloseClient Operation = 12
 	// OpConvert converts a grant to Mode. It uses Session, Owner, Path, Wait and the last Token that the caller received, and returns
 	// Token and Floor.
 	OpConvert Operation = 13
-	// OpLookUp reads the leader or member at Path after the caller has published Data there. It returns
+	// OpLookUpPublished reads the leader or member at Path after the caller has published Data there. It returns
 	// the caller's Token and the Value that was read.
-	OpLookUp Operation = 14
+	OpLookUpPublished Operation = 14
 	// OpEnterBarrier enters the barrier at Path and returns Token. Of is the number of participants.
 	OpEnterBarrier Operation = 15
 	// OpLeaveBarrier leaves the barrier at Path and returns Token.
 	OpLeaveBarrier Operation = 16
 	// OpPassGate waits until the gate at Path is open.
 	OpPassGate Operation = 17
-	// OpAwaitListed waits for the member at Path to appear in the member list, and fails if the member
+	// OpAwaitMemberListed waits for the member at Path to appear in the member list, and fails if the member
 	// has stopped. It returns Token in either case.
-	OpAwaitListed Operation = 18
+	OpAwaitMemberListed Operation = 18
 	// OpSetValue writes the value at Path. It uses Session, Token, Data, Checked, Version and Ephemeral, and returns Value.
 	OpSetValue Operation = 29
 	// OpReadValue reads the value at Path. It uses Stale and Cached, and returns Value.
 	OpReadValue Operation = 30
 	// OpSetRules sets the rules for Path. It uses Session, Hierarchy, Policy and Scheme. A zero field leaves that rule unchanged.
 	OpSetRules Operation = 31
-	// OpSteal tries to use Session without its secret. OutcomeOK means that a node allowed it.
-	OpSteal Operation = 32
+	// OpStealSession tries to use Session without its secret. OutcomeOK means that a node allowed it.
+	OpStealSession Operation = 32
 	// OpAcquireLease acquires a lease. It uses SecretHash, Path, Mode, And, Wait, Hold, Delay, Data, Checked and Version, and returns
 	// Session (the lease ID), Token, Floor and And.
 	OpAcquireLease Operation = 33
@@ -162,25 +162,25 @@ const (
 	OpExtendLease Operation = 34
 	// OpReleaseLease releases a lease. It uses SecretHash, Path, And and, if the caller knows it, Token.
 	OpReleaseLease Operation = 35
-	// OpTakeKeys creates the Redis keys in Path and And if none of them exist. Data is their value and
+	// OpAcquireKeys creates the Redis keys in Path and And if none of them exist. Data is their value and
 	// Hold is their TTL. It may return Token and And.
-	OpTakeKeys Operation = 36
-	// OpReadToken returns the Token of the key at Path if its value equals Data.
-	OpReadToken Operation = 37
-	// OpHoldKeys sets the TTL of the keys in Path and And to Hold if all of them have the value Data. A
+	OpAcquireKeys Operation = 36
+	// OpReadKeyToken returns the Token of the key at Path if its value equals Data.
+	OpReadKeyToken Operation = 37
+	// OpSetKeyTTL sets the TTL of the keys in Path and And to Hold if all of them have the value Data. A
 	// Hold of 0 removes the TTL. Token is set if the caller knows it.
-	OpHoldKeys Operation = 38
+	OpSetKeyTTL Operation = 38
 	// OpDeleteKeys deletes the keys in Path and And if all of them have the value Data. It also uses Token.
 	OpDeleteKeys Operation = 39
-	// OpProgram sends the Redis commands in Program to the database at Path. It returns Replies even if
+	// OpRedisProgram sends the Redis commands in Program to the database at Path. It returns Replies even if
 	// the outcome is unknown.
-	OpProgram Operation = 40
-	// OpFollow reads the HTTP Follow stream for Session. It returns the position of the initial snapshot
+	OpRedisProgram Operation = 40
+	// OpFollowSession reads the HTTP Follow stream for Session. It returns the position of the initial snapshot
 	// in View.Position, and the subsequent messages in Followed.
-	OpFollow Operation = 41
-	// OpUseReleased calls the method named by Data on a released grant, which is expected to fail.
+	OpFollowSession Operation = 41
+	// OpUseReleasedGrant calls the method named by Data on a released grant, which is expected to fail.
 	// Session, Owner, Path and Token identify the grant.
-	OpUseReleased Operation = 42
+	OpUseReleasedGrant Operation = 42
 	// OpTakePermits requests permits from rate limiters. It uses Limits and Wait. OutcomeOK means that the request was allowed.
 	OpTakePermits Operation = 43
 	// OpResetLimiter resets the rate limiters in Limits.
@@ -188,51 +188,51 @@ const (
 	// OpRunOnce runs the job at Path once. Data is the normalized run ID and TTL is the retention period. It also
 	// uses Retry and Rerun. OutcomeOK means that the run succeeded, possibly in a different call.
 	OpRunOnce Operation = 45
-	// OpJob is the execution of a job by the worker's current OpRunOnce call. It uses Path, Data and
+	// OpExecuteJob is the execution of a job by the worker's current OpRunOnce call. It uses Path, Data and
 	// Token, and fails if the job is interrupted.
-	OpJob Operation = 46
+	OpExecuteJob Operation = 46
 	// OpDeleteRun deletes the run record identified by Path and Data.
 	OpDeleteRun Operation = 47
 )
 
-var operationNames = names{
-	OpOpenSession:    "open-session",
-	OpEndSession:     "end-session",
-	OpAbandonSession: "abandon-session",
-	OpAcquire:        "acquire",
-	OpTry:            "try",
-	OpRelease:        "release",
-	OpValidate:       "validate",
-	OpListLocks:      "list-locks",
-	OpListSessions:   "list-sessions",
-	OpListWaiters:    "list-waiters",
-	OpStatus:         "status",
-	OpClose:          "close",
-	OpConvert:        "convert",
-	OpLookUp:         "look-up",
-	OpEnterBarrier:   "enter-barrier",
-	OpLeaveBarrier:   "leave-barrier",
-	OpPassGate:       "pass-gate",
-	OpAwaitListed:    "await-listed",
-	OpSetValue:       "set-value",
-	OpReadValue:      "read-value",
-	OpSetRules:       "set-rules",
-	OpSteal:          "steal",
-	OpAcquireLease:   "acquire-lease",
-	OpExtendLease:    "extend-lease",
-	OpReleaseLease:   "release-lease",
-	OpTakeKeys:       "take-keys",
-	OpReadToken:      "read-token",
-	OpHoldKeys:       "hold-keys",
-	OpDeleteKeys:     "delete-keys",
-	OpProgram:        "program",
-	OpFollow:         "follow",
-	OpUseReleased:    "use-released",
-	OpTakePermits:    "take-permits",
-	OpResetLimiter:   "reset-limiter",
-	OpRunOnce:        "run-once",
-	OpJob:            "job",
-	OpDeleteRun:      "delete-run",
+var operationNames = enumNames{
+	OpOpenSession:       "open-session",
+	OpEndSession:        "end-session",
+	OpAbandonSession:    "abandon-session",
+	OpAcquire:           "acquire",
+	OpTryAcquire:        "try",
+	OpRelease:           "release",
+	OpValidate:          "validate",
+	OpListLocks:         "list-locks",
+	OpListSessions:      "list-sessions",
+	OpListWaiters:       "list-waiters",
+	OpStatus:            "status",
+	OpCloseClient:       "close",
+	OpConvert:           "convert",
+	OpLookUpPublished:   "look-up",
+	OpEnterBarrier:      "enter-barrier",
+	OpLeaveBarrier:      "leave-barrier",
+	OpPassGate:          "pass-gate",
+	OpAwaitMemberListed: "await-listed",
+	OpSetValue:          "set-value",
+	OpReadValue:         "read-value",
+	OpSetRules:          "set-rules",
+	OpStealSession:      "steal",
+	OpAcquireLease:      "acquire-lease",
+	OpExtendLease:       "extend-lease",
+	OpReleaseLease:      "release-lease",
+	OpAcquireKeys:       "take-keys",
+	OpReadKeyToken:      "read-token",
+	OpSetKeyTTL:         "hold-keys",
+	OpDeleteKeys:        "delete-keys",
+	OpRedisProgram:      "program",
+	OpFollowSession:     "follow",
+	OpUseReleasedGrant:  "use-released",
+	OpTakePermits:       "take-permits",
+	OpResetLimiter:      "reset-limiter",
+	OpRunOnce:           "run-once",
+	OpExecuteJob:        "job",
+	OpDeleteRun:         "delete-run",
 }
 
 // Outcome classifies an operation's result as seen by the caller.
@@ -249,6 +249,6 @@ const (
 	OutcomeClosed Outcome = 4
 )
 
-var outcomeNames = names{
+var outcomeNames = enumNames{
 	OutcomeOK: "ok", OutcomeRejected: "rejected", OutcomeUnknown: "unknown", OutcomeClosed: "closed",
 }

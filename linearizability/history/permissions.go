@@ -11,30 +11,30 @@ type Permissions uint8
 
 // Permissions that an ACL can grant.
 const (
-	Read    Permissions = 1
-	Acquire Permissions = 2
-	Write   Permissions = 4
-	Force   Permissions = 8
-	Admin   Permissions = 16
+	PermissionRead    Permissions = 1
+	PermissionAcquire Permissions = 2
+	PermissionWrite   Permissions = 4
+	PermissionForce   Permissions = 8
+	PermissionAdmin   Permissions = 16
 )
 
 var permissionNames = []string{"read", "acquire", "value", "force", "admin"}
 
 // String returns the names of the permissions, separated by commas.
 func (r Permissions) String() string {
-	var all []string
+	var names []string
 	for i, name := range permissionNames {
 		if r&(1<<i) != 0 {
-			all = append(all, name)
+			names = append(names, name)
 		}
 	}
-	return strings.Join(all, ",")
+	return strings.Join(names, ",")
 }
 
 // MarshalText implements encoding.TextMarshaler.
 func (r Permissions) MarshalText() ([]byte, error) {
 	if r >= 1<<len(permissionNames) {
-		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrValue, uint8(r), permissionNames)
+		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrInvalidValue, uint8(r), permissionNames)
 	}
 	return []byte(r.String()), nil
 }
@@ -48,7 +48,7 @@ func (r *Permissions) UnmarshalText(text []byte) error {
 	for name := range strings.SplitSeq(string(text), ",") {
 		i := slices.Index(permissionNames, name)
 		if i < 0 {
-			return fmt.Errorf("%w: %q is not one of %q", ErrValue, name, permissionNames)
+			return fmt.Errorf("%w: %q is not one of %q", ErrInvalidValue, name, permissionNames)
 		}
 		*r |= 1 << i
 	}

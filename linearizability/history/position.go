@@ -31,15 +31,15 @@ func (p Position) MarshalText() ([]byte, error) {
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *Position) UnmarshalText(text []byte) error {
-	index, n, found := strings.Cut(string(text), ".")
-	i, err := strconv.ParseUint(index, 10, 64)
+	indexText, numberText, found := strings.Cut(string(text), ".")
+	index, err := strconv.ParseUint(indexText, 10, 64)
 	if err != nil || !found {
-		return fmt.Errorf("%w: invalid position %q", ErrValue, text)
+		return fmt.Errorf("%w: invalid position %q", ErrInvalidValue, text)
 	}
-	m, err := strconv.ParseUint(n, 10, 32)
+	number, err := strconv.ParseUint(numberText, 10, 32)
 	if err != nil {
-		return fmt.Errorf("%w: invalid position %q", ErrValue, text)
+		return fmt.Errorf("%w: invalid position %q", ErrInvalidValue, text)
 	}
-	*p = Position{Index: i, Ordinal: uint32(m)}
+	*p = Position{Index: index, Ordinal: uint32(number)}
 	return nil
 }

@@ -2,13 +2,13 @@ package history
 
 import "strings"
 
-// Statement is a command that a client or a script sends to a Redis port.
-type Statement struct {
+// RedisStatement is a command that a client or a script sends to a Redis port.
+type RedisStatement struct {
 	// Command is the space-separated command line. An argument is a key if and only if it starts with "k".
 	Command string `json:"command"`
 	// Script is the script body for EVAL, EVALSHA and SCRIPT LOAD. The script returns the replies to the
 	// statements that it executes.
-	Script []Statement `json:"script,omitzero"`
+	Script []RedisStatement `json:"script,omitzero"`
 	// IfPrevious and UnlessPrevious make a script statement conditional. When If is set, the statement runs only if the
 	// previous reply was neither null nor 0. Unless inverts that condition.
 	IfPrevious     bool `json:"if_previous,omitzero"`
@@ -17,15 +17,15 @@ type Statement struct {
 	Protected bool `json:"protected,omitzero"`
 }
 
-// Reply is a flattened Redis reply. Each element starts with its RESP type marker, as in "+OK", ":1",
+// RedisReply is a flattened Redis reply. Each element starts with its RESP type marker, as in "+OK", ":1",
 // "$value", "-ERR" or the array header "*2".
-type Reply []string
+type RedisReply []string
 
-// Null represents a Redis null in a Reply.
-const Null = "_"
+// RedisNull represents a null in a RedisReply.
+const RedisNull = "_"
 
-// Failure returns the error message, or "" if the reply is not an error.
-func (r Reply) Failure() string {
+// ErrorMessage returns the error message, or "" if the reply is not an error.
+func (r RedisReply) ErrorMessage() string {
 	if len(r) == 0 || !strings.HasPrefix(r[0], "-") {
 		return ""
 	}

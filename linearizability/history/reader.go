@@ -14,46 +14,46 @@ import (
 // Reader reads the output of a Writer line by line and returns an error for lines out of order. It
 // ignores unknown fields, which later versions may add. It is not safe for concurrent use.
 type Reader struct {
-	in   *bufio.Reader
-	line int
-	seq  uint64
-	at   time.Duration
-	buf  []byte
+	in         *bufio.Reader
+	lineNumber int
+	lastSeq    uint64
+	lastTime   time.Duration
+	buf        []byte
 }
 
 // NewReader returns a Reader that reads from in.
 func NewReader(in io.Reader) *Reader { return &Reader{in: bufio.NewReaderSize(in, 64<<10)} }
 
-// Next returns the next line, io.EOF after the last one, or a *DamageError that wraps ErrSyntax,
-// ErrValue, ErrOrder, ErrVersion, ErrTooLong or the file's error.
+// Next returns the next line, io.EOF after the last one, or a *CorruptLineError that wraps ErrSyntax,
+// ErrInvalidValue, ErrOutOfOrder, ErrUnknownVersion, ErrLineTooLong or the file's error.
 func (r *Reader) Next() (Line, error) {
-	text, err := r.read()
+	text, err := r.readLine()
 	if errors.Is(err, io.EOF) {
 		return Line{}, io.EOF
 	}
-	r.line++
+	r.lineNumber++
 	if err != nil {
-		return Line{}, &DamageError{Line: r.line, Err: err}
+		return Line{}, &CorruptLineError{Line: r.lineNumber, Err: err}
 	}
 	l, err := decodeLine(text)
 	if err == nil {
-		err = r.inOrder(l)
+		err = r.checkOrder(l)
 	}
 	if err != nil {
-		return Line{}, &DamageError{Line: r.line, Err: err}
+		return Line{}, &CorruptLineError{Line: r.lineNumber, Err: err}
 	}
 	return l, nil
 }
 
-// read returns the text of the next line without the newline. It is valid until the next call.
-func (r *Reader) read() ([]byte, error) {
+// readLine returns the text of the next line without the newline. It is valid until the next call.
+func (r *Reader) readLine() ([]byte, error) {
 	r.buf = r.buf[:0]
 	for {
 		part, err := r.in.ReadSlice('\n')
 		r.buf = append(r.buf, part...)
 		switch {
 		case len(r.buf) > MaxLineBytes:
-			return nil, fmt.Errorf("%w: more than %d bytes", ErrTooLong, MaxLineBytes)
+			return nil, fmt.Errorf("%w: more than %d bytes", ErrLineTooLong, MaxLineBytes)
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue
 		case errors.Is(err, io.EOF) && len(r.buf) > 0:
@@ -65,19 +65,19 @@ func (r *Reader) read() ([]byte, error) {
 	}
 }
 
-func (r *Reader) inOrder(l Line) error {
+func (r *Reader) checkOrder(l Line) error {
 	header, isHeader := l.Event.(Header)
 	switch {
-	case l.Seq != r.seq+1:
-		return fmt.Errorf("%w: seq %d after %d", ErrOrder, l.Seq, r.seq)
-	case l.At < r.at:
-		return fmt.Errorf("%w: at %v after %v", ErrOrder, l.At, r.at)
+	case l.Seq != r.lastSeq+1:
+		return fmt.Errorf("%w: seq %d after %d", ErrOutOfOrder, l.Seq, r.lastSeq)
+	case l.At < r.lastTime:
+		return fmt.Errorf("%w: at %v after %v", ErrOutOfOrder, l.At, r.lastTime)
 	case isHeader != (l.Seq == 1):
-		return fmt.Errorf("%w: the header must be the first line, and occur only once", ErrOrder)
-	case isHeader && header.Version != Version:
-		return fmt.Errorf("%w: the history has version %d; this program supports %d", ErrVersion, header.Version, Version)
+		return fmt.Errorf("%w: the header must be the first line, and occur only once", ErrOutOfOrder)
+	case isHeader && header.Version != FormatVersion:
+		return fmt.Errorf("%w: the history has version %d; this program supports %d", ErrUnknownVersion, header.Version, FormatVersion)
 	}
-	r.seq, r.at = l.Seq, l.At
+	r.lastSeq, r.lastTime = l.Seq, l.At
 	return nil
 }
 
@@ -98,10 +98,10 @@ func ReadAll(in io.Reader) (*Log, error) {
 }
 
 // ParseLine parses a single line, without checking its position in a history. Errors wrap
-// ErrSyntax, ErrValue or ErrTooLong.
+// ErrSyntax, ErrInvalidValue or ErrLineTooLong.
 func ParseLine(text []byte) (Line, error) {
 	if len(text) > MaxLineBytes {
-		return Line{}, fmt.Errorf("%w: more than %d bytes", ErrTooLong, MaxLineBytes)
+		return Line{}, fmt.Errorf("%w: more than %d bytes", ErrLineTooLong, MaxLineBytes)
 	}
 	return decodeLine(text)
 }
@@ -114,9 +114,9 @@ func decodeLine(text []byte) (Line, error) {
 		In   string         `json:"in"`
 	}
 	// Writer emits seq, at and kind first, so only the start of the line has to be parsed twice.
-	inCluster := bytes.Contains(text, []byte(`"in"`))
-	if inCluster || unmarshal(beginning(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
-		if err := unmarshal(text, &head); err != nil {
+	mayHaveCluster := bytes.Contains(text, []byte(`"in"`))
+	if mayHaveCluster || unmarshalJSON(leadingFields(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
+		if err := unmarshalJSON(text, &head); err != nil {
 			return Line{}, err
 		}
 	}
@@ -127,9 +127,9 @@ func decodeLine(text []byte) (Line, error) {
 	return Line{Seq: *head.Seq, At: *head.At, Cluster: head.In, Event: e}, err
 }
 
-// beginning returns the first three fields of a line as a JSON object, or nil if the line has fewer
+// leadingFields returns the first three fields of a line as a JSON object, or nil if the line has fewer
 // than three commas.
-func beginning(text []byte) []byte {
+func leadingFields(text []byte) []byte {
 	parts := bytes.SplitN(text, []byte(","), 4)
 	if len(parts) < 4 {
 		return nil
@@ -139,15 +139,15 @@ func beginning(text []byte) []byte {
 
 func decode[E Event](text []byte) (Event, error) {
 	var e E
-	if err := unmarshal(text, &e); err != nil {
+	if err := unmarshalJSON(text, &e); err != nil {
 		return nil, err
 	}
 	return e, nil
 }
 
-func unmarshal(text []byte, to any) error {
-	err := json.Unmarshal(text, to)
-	if err == nil || errors.Is(err, ErrValue) {
+func unmarshalJSON(text []byte, target any) error {
+	err := json.Unmarshal(text, target)
+	if err == nil || errors.Is(err, ErrInvalidValue) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrSyntax, err)

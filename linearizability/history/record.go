@@ -13,7 +13,7 @@ type Recorder interface {
 
 // Sink receives the lines of a recording in order, one at a time.
 type Sink interface {
-	Take(l Line) error
+	WriteLine(l Line) error
 }
 
 // Recording assigns sequence numbers and timestamps to events and passes them to its sinks.
@@ -21,10 +21,10 @@ type Recording struct {
 	now   func() time.Duration
 	sinks []Sink
 
-	mu   sync.Mutex
-	seq  uint64
-	last time.Duration
-	err  error
+	mu       sync.Mutex
+	lastSeq  uint64
+	lastTime time.Duration
+	err      error
 }
 
 var _ Recorder = (*Recording)(nil)
@@ -42,12 +42,12 @@ func (r *Recording) Record(e Event) {
 	if r.err != nil {
 		return
 	}
-	r.seq++
-	r.last = max(r.last, r.now())
-	l := Line{Seq: r.seq, At: r.last}
-	l.Cluster, l.Event = Unwrap(e)
+	r.lastSeq++
+	r.lastTime = max(r.lastTime, r.now())
+	l := Line{Seq: r.lastSeq, At: r.lastTime}
+	l.Cluster, l.Event = UnwrapClusterEvent(e)
 	for _, s := range r.sinks {
-		if err := s.Take(l); err != nil {
+		if err := s.WriteLine(l); err != nil {
 			r.err = err
 			return
 		}
@@ -58,7 +58,7 @@ func (r *Recording) Record(e Event) {
 func (r *Recording) Len() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.seq
+	return r.lastSeq
 }
 
 // Err returns the first sink error, or nil.
@@ -76,8 +76,8 @@ type Log struct {
 
 var _ Sink = (*Log)(nil)
 
-// Take implements Sink. It never fails.
-func (g *Log) Take(l Line) error {
+// WriteLine implements Sink. It never fails.
+func (g *Log) WriteLine(l Line) error {
 	g.Lines = append(g.Lines, l)
 	return nil
 }

@@ -1,7 +1,7 @@
 package history
 
-// FirstRead is the lowest command kind that represents a read. Reads are never written to the log.
-const FirstRead = CommandBindSession
+// FirstReadKind is the lowest command kind that represents a read. Reads are never written to the log.
+const FirstReadKind = CommandBindSession
 
 // Request records that a client sent a request.
 type Request struct {

@@ -1,8 +1,8 @@
 package history
 
-// VictimOf reduces a deadlock cycle to its victim. The other links are informational and may differ
+// DeadlockVictim reduces a deadlock cycle to its victim. The other links are informational and may differ
 // between replicas, because the shortest cycle and the blocking grants need not be unique.
-func VictimOf(links List[Link]) List[Link] {
+func DeadlockVictim(links List[Link]) List[Link] {
 	if links == "" {
 		return ""
 	}
@@ -14,14 +14,14 @@ func VictimOf(links List[Link]) List[Link] {
 // Switch is an optional on/off setting. The zero value leaves the setting unchanged.
 type Switch uint8
 
-// Switch values. Setting the hierarchy to Unset removes all rules for a path.
+// Switch values. Setting the hierarchy to SwitchUnset removes all rules for a path.
 const (
-	On    Switch = 1
-	Off   Switch = 2
-	Unset Switch = 3
+	SwitchOn    Switch = 1
+	SwitchOff   Switch = 2
+	SwitchUnset Switch = 3
 )
 
-var switchNames = names{On: "on", Off: "off", Unset: "unset"}
+var switchNames = enumNames{SwitchOn: "on", SwitchOff: "off", SwitchUnset: "unset"}
 
 // String returns the name of the value.
-func (s Switch) String() string { return switchNames.print(uint8(s)) }
+func (s Switch) String() string { return switchNames.format(uint8(s)) }

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// set formats the non-zero fields in brackets. Its arguments alternate between names and values.
-func set(fields ...any) string {
-	var all []string
+// formatFields formats the non-zero fields in brackets. Its arguments alternate between names and values.
+func formatFields(fields ...any) string {
+	var parts []string
 	for i := 0; i < len(fields); i += 2 {
 		if v := fields[i+1]; !reflect.ValueOf(v).IsZero() {
-			all = append(all, strings.TrimSpace(fmt.Sprintf("%v %v", fields[i], v)))
+			parts = append(parts, strings.TrimSpace(fmt.Sprintf("%v %v", fields[i], v)))
 		}
 	}
-	if len(all) == 0 {
+	if len(parts) == 0 {
 		return ""
 	}
-	return " (" + strings.Join(all, ", ") + ")"
+	return " (" + strings.Join(parts, ", ") + ")"
 }
 
-// durationStr formats a duration, treating -1 as infinite.
-func durationStr(d time.Duration) string {
+// formatDuration formats a duration, treating -1 as infinite.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d == 0:
 		return ""
@@ -33,19 +33,19 @@ func durationStr(d time.Duration) string {
 	return d.String()
 }
 
-// clock formats a time relative to the start of the run.
-func clock(at time.Duration) string { return fmt.Sprintf("%.3fs", at.Seconds()) }
+// formatTimestamp formats a time relative to the start of the run.
+func formatTimestamp(at time.Duration) string { return fmt.Sprintf("%.3fs", at.Seconds()) }
 
 // String implements Event.
 func (h Header) String() string {
-	return "the run begins" + set("target", h.Target, "seed", h.Seed, "mutants", strings.Join(h.Mutants, " "))
+	return "the run begins" + formatFields("target", h.Target, "seed", h.Seed, "mutants", strings.Join(h.Mutants, " "))
 }
 
 // String implements Event.
 func (c Call) String() string {
-	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
-		"token", c.Token, "permits", c.Permits, "wait", durationStr(c.Wait), "hold", durationStr(c.Hold), "lock delay", durationStr(c.LockDelay),
-		"data", c.Data, "if version", c.IfVersion, "stale", durationStr(c.MaxStaleness), "TTL", durationStr(c.TTL), "", c.Program,
+	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session, "owner", c.Owner,
+		"token", c.Token, "permits", c.Permits, "wait", formatDuration(c.Wait), "hold", formatDuration(c.Hold), "lock delay", formatDuration(c.LockDelay),
+		"data", c.Data, "if version", c.IfVersion, "stale", formatDuration(c.MaxStaleness), "TTL", formatDuration(c.TTL), "", c.Program,
 		"", c.Limits, "retry", c.Retry, "rerun", c.Rerun))
 }
 
@@ -54,7 +54,7 @@ func (c Call) Title() string { return strings.TrimSpace(c.Operation.String() + "
 
 // String implements Event.
 func (r Return) String() string {
-	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session,
+	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, formatFields("", r.Error, "", r.Detail, "session", r.Session,
 		"token", r.Token, "floor", r.Floor, "and", r.AdditionalGrants, "value", r.Value.Data, "version", r.Value.Version,
 		"held", r.View.Held, "as of", r.View.Position, "locks", len(r.View.Locks),
 		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters), "", r.Replies, "", r.FollowMessages))
@@ -63,7 +63,7 @@ func (r Return) String() string {
 // String implements Event.
 func (r Request) String() string {
 	return fmt.Sprintf("%s sends request %s.%d to %s: %v%s",
-		r.Client, r.Client, r.Call, cmp.Or(r.Node, "a node"), r.Command, set("attempt", r.Attempt))
+		r.Client, r.Client, r.Call, cmp.Or(r.Node, "a node"), r.Command, formatFields("attempt", r.Attempt))
 }
 
 // String implements Event.
@@ -73,15 +73,15 @@ func (a Response) String() string {
 
 // String formats the command and its nonzero fields.
 func (c Command) String() string {
-	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.AdditionalLocks, "session", c.Session,
+	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + formatFields("", c.Mode, "and", c.AdditionalLocks, "session", c.Session,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.IfVersion, "version", c.Version,
 		"target", c.TargetSequence, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", durationStr(c.Wait), "stale", durationStr(c.MaxStaleness), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry,
+		"term", c.Term, "wait", formatDuration(c.Wait), "stale", formatDuration(c.MaxStaleness), "lease", c.shortLeaseHash(), "keys", c.Keys, "again", c.IsRetry,
 		"", c.Limits, "withdraw", c.Withdraw, "run", c.ID, "retry", c.Retry, "rerun", c.Rerun, "", c.Outcome)
 }
 
-// lease returns a prefix of the secret hash, which is the only lease identifier in a command.
-func (c Command) lease() string {
+// shortLeaseHash returns a prefix of the secret hash, which is the only lease identifier in a command.
+func (c Command) shortLeaseHash() string {
 	if c.Kind == CommandOpenSession {
 		return ""
 	}
@@ -93,23 +93,23 @@ func (r Result) String() string {
 	s, token := r.Kind.String(), r.Grant.Token
 	if r.Kind == ResultGranted {
 		for i, g := range r.Grants() {
-			s += []string{" ", " and "}[min(i, 1)] + g.Path + set("", g.Mode, "token", g.Token, "floor", g.Floor, "count", g.HoldCount)
+			s += []string{" ", " and "}[min(i, 1)] + g.Path + formatFields("", g.Mode, "token", g.Token, "floor", g.Floor, "count", g.HoldCount)
 		}
 		token = 0
 	}
 	if r.Kind == ResultRateDecision {
-		s += set("allowed", r.Allowed, "queued", r.Queued, "available", r.Remaining, "retry after", r.RetryAfter)
+		s += formatFields("allowed", r.Allowed, "queued", r.Queued, "available", r.Remaining, "retry after", r.RetryAfter)
 	}
-	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "quota", r.Quota, "permission", r.Permission, "on", r.Path,
+	return s + formatFields("", r.Reason, "", r.Code, "limit", r.Limit, "quota", r.Quota, "permission", r.Permission, "on", r.Path,
 		"", r.EndReason, "cluster", r.Cluster, "unconfirmed", r.Inactive, "", r.Outcome,
 		"session", r.Session, "token", token,
 		"waiter", r.Waiter, "ahead", r.WaitersAhead, "remaining", r.RemainingHolds, "version", r.Version,
 		"changed", r.Changed, "keys", r.Keys, "run", r.Run.ID, "", r.Run.State, "attempt", r.Run.Attempts, "at", r.Position)
 }
 
-// changeWords maps each change kind to the phrase printed between the session and the path. Unlisted
+// changePhrases maps each change kind to the phrase printed between the session and the path. Unlisted
 // kinds are printed by name.
-var changeWords = map[ChangeKind]string{
+var changePhrases = map[ChangeKind]string{
 	ChangeLeadershipBegan: "becomes leader",
 	ChangeSessionOpened:   "is opened",
 	ChangeSessionJeopardy: "is unresponsive",
@@ -136,21 +136,21 @@ var changeWords = map[ChangeKind]string{
 
 // String formats the change and its nonzero fields.
 func (c Change) String() string {
-	who := c.Name
+	subject := c.Name
 	if c.Session != 0 {
-		who = fmt.Sprintf("session %d", c.Session)
+		subject = fmt.Sprintf("session %d", c.Session)
 	}
-	does := cmp.Or(changeWords[c.Kind], c.Kind.String())
-	return strings.TrimSpace(who+" "+does+" "+c.Path) + set("", c.Mode, "owner", c.Owner, "token", c.Token,
+	phrase := cmp.Or(changePhrases[c.Kind], c.Kind.String())
+	return strings.TrimSpace(subject+" "+phrase+" "+c.Path) + formatFields("", c.Mode, "owner", c.Owner, "token", c.Token,
 		"previous token", c.PreviousToken, "floor", c.Floor, "count", c.HoldCount, "permits", c.Permits,
-		"waiter", c.Waiter, "until", durationStr(c.ExpiresAt),
+		"waiter", c.Waiter, "until", formatDuration(c.ExpiresAt),
 		"", c.Reason, "term", c.Term, "revocation", c.RevocationNumber, "data", c.Value.Data,
 		"version", c.Value.Version, "at", c.Position)
 }
 
 // String implements Event.
 func (b ValidityCheck) String() string {
-	who, what := cmp.Or(b.Worker, b.Client), b.Path+set("", b.Mode, "session", b.Session, "owner", b.Owner, "token", b.Token)
+	who, what := cmp.Or(b.Worker, b.Client), b.Path+formatFields("", b.Mode, "session", b.Session, "owner", b.Owner, "token", b.Token)
 	switch {
 	case b.Ended:
 		return who + " is notified that its grant has ended: " + what
@@ -169,18 +169,18 @@ func (a ResourceWrite) String() string {
 		verdict = "rejected by the fence"
 	}
 	return fmt.Sprintf("%s writes to %s%s: %s",
-		cmp.Or(a.Worker, a.Client), a.ResourcePath(), set("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
+		cmp.Or(a.Worker, a.Client), a.ResourcePath(), formatFields("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
 }
 
 // String implements Event.
 func (s Session) String() string {
-	return fmt.Sprintf("%s considers session %d %v%s", s.Client, s.Session, s.State, set("", s.Cause))
+	return fmt.Sprintf("%s considers session %d %v%s", s.Client, s.Session, s.State, formatFields("", s.Cause))
 }
 
 // String implements Event.
 func (s HeartbeatAck) String() string {
 	return fmt.Sprintf("%s receives an ack for its %v sent at %s: session %d is valid until %s",
-		s.Client, s.Source, clock(s.SentAt), s.Session, clock(s.SentAt+s.TTL-s.Grace))
+		s.Client, s.Source, formatTimestamp(s.SentAt), s.Session, formatTimestamp(s.SentAt+s.TTL-s.Grace))
 }
 
 // String implements Event.
@@ -189,29 +189,29 @@ func (w Watch) String() string {
 	if w.Step == WatchChange {
 		return s + ": " + w.Change.String()
 	}
-	return s + set("prefix", w.Prefix, "after", w.AfterPosition, "locks", len(w.Locks), "", w.Detail)
+	return s + formatFields("prefix", w.Prefix, "after", w.AfterPosition, "locks", len(w.Locks), "", w.Detail)
 }
 
 // String implements Event. It shortens large entries.
 func (e Entry) String() string {
-	const limit = 3
-	var all []string
-	for i, c := range e.Commands[:min(len(e.Commands), limit)] {
+	const maxShown = 3
+	var parts []string
+	for i, c := range e.Commands[:min(len(e.Commands), maxShown)] {
 		s := c.String()
 		if i < len(e.Results) {
 			s += ": " + e.Results[i].String()
 		}
-		all = append(all, s)
+		parts = append(parts, s)
 	}
-	if more := len(e.Commands) - limit; more > 0 {
-		all = append(all, fmt.Sprintf("%d more", more))
+	if omittedCount := len(e.Commands) - maxShown; omittedCount > 0 {
+		parts = append(parts, fmt.Sprintf("%d more", omittedCount))
 	}
-	return fmt.Sprintf("entry %d of term %d: %s", e.Index, e.Term, strings.Join(all, "; "))
+	return fmt.Sprintf("entry %d of term %d: %s", e.Index, e.Term, strings.Join(parts, "; "))
 }
 
 // String implements Event.
 func (a Applied) String() string {
-	return fmt.Sprintf("%s has applied entry %d%s", a.Node, a.Index, set("digest", a.Digest))
+	return fmt.Sprintf("%s has applied entry %d%s", a.Node, a.Index, formatFields("digest", a.Digest))
 }
 
 // String implements Event.
@@ -224,23 +224,23 @@ func (r Role) String() string {
 
 // String implements Event.
 func (f Fault) String() string {
-	return fmt.Sprintf("fault %d %vs: %s%s", f.ID, f.Edge, f.Name, set("on", strings.Join(f.Targets, " "), "", f.Parameters))
+	return fmt.Sprintf("fault %d %vs: %s%s", f.ID, f.Edge, f.Name, formatFields("on", strings.Join(f.Targets, " "), "", f.Parameters))
 }
 
 // String implements Event.
 func (p Process) String() string {
-	return fmt.Sprintf("%s %v%s", p.Name, p.Transition, set("", p.Reason))
+	return fmt.Sprintf("%s %v%s", p.Name, p.Transition, formatFields("", p.Reason))
 }
 
-// phaseWords describe what changes when a phase begins.
-var phaseWords = names{
+// phasePhrases describe what changes when a phase begins.
+var phasePhrases = enumNames{
 	PhaseSafety: "fault injection starts", PhaseHealed: "a majority of nodes and some clients are healed",
 	PhaseSettled: "the recovery period ends", PhaseEnd: "the run ends",
 }
 
 // String implements Event.
 func (p Phase) String() string {
-	return phaseWords.print(uint8(p.Name)) + set("nodes", strings.Join(p.Nodes, " "), "clients", strings.Join(p.Clients, " "),
+	return phasePhrases.format(uint8(p.Name)) + formatFields("nodes", strings.Join(p.Nodes, " "), "clients", strings.Join(p.Clients, " "),
 		"sessions left", p.Remaining.Sessions, "locks left", p.Remaining.Locks, "waiters left", p.Remaining.Waiters)
 }
 
@@ -257,10 +257,10 @@ func (d DiskSwap) String() string {
 // String implements Event.
 func (e Epoch) String() string {
 	return fmt.Sprintf("epoch %d begins on %s with the state at index %d%s", e.Number, e.Node, e.Index,
-		set("term", e.Term, "cluster", e.Cluster, "first token", e.FirstToken))
+		formatFields("term", e.Term, "cluster", e.Cluster, "first token", e.FirstToken))
 }
 
 // String implements Event.
 func (p Participation) String() string {
-	return fmt.Sprintf("%s %v%s", p.Name, p.Activity, set("cluster", p.Cluster, "term", p.Term, "index", p.Index))
+	return fmt.Sprintf("%s %v%s", p.Name, p.Activity, formatFields("cluster", p.Cluster, "term", p.Term, "index", p.Index))
 }

@@ -165,7 +165,7 @@ const (
 	CommandListRuns            CommandKind = 47
 )
 
-var commandKindNames = names{
+var commandKindNames = enumNames{
 	CommandBecomeLeader:        "become-leader",
 	CommandTick:                "tick",
 	CommandUnresponsive:        "unresponsive",
@@ -216,7 +216,7 @@ var commandKindNames = names{
 }
 
 // String returns the value's name.
-func (v CommandKind) String() string { return commandKindNames.print(uint8(v)) }
+func (v CommandKind) String() string { return commandKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v CommandKind) MarshalText() ([]byte, error) { return commandKindNames.marshal(uint8(v)) }
@@ -294,7 +294,7 @@ const (
 	ResultProblem      ResultKind = 20
 )
 
-var resultKindNames = names{
+var resultKindNames = enumNames{
 	ResultBecameLeader: "became-leader",
 	ResultView:         "view",
 	ResultLost:         "lost",
@@ -318,7 +318,7 @@ var resultKindNames = names{
 }
 
 // String returns the value's name.
-func (v ResultKind) String() string { return resultKindNames.print(uint8(v)) }
+func (v ResultKind) String() string { return resultKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v ResultKind) MarshalText() ([]byte, error) { return resultKindNames.marshal(uint8(v)) }
@@ -631,7 +631,7 @@ const (
 	Permit                Mode = 6
 )
 
-var modeNames = names{
+var modeNames = enumNames{
 	IntentShared:          "intent-shared",
 	IntentExclusive:       "intent-exclusive",
 	Shared:                "shared",
@@ -641,7 +641,7 @@ var modeNames = names{
 }
 
 // String returns the value's name.
-func (v Mode) String() string { return modeNames.print(uint8(v)) }
+func (v Mode) String() string { return modeNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Mode) MarshalText() ([]byte, error) { return modeNames.marshal(uint8(v)) }
@@ -660,7 +660,7 @@ const (
 	Random   Policy = 5
 )
 
-var policyNames = names{
+var policyNames = enumNames{
 	FIFO:     "fifo",
 	Priority: "priority",
 	Hybrid:   "hybrid",
@@ -669,7 +669,7 @@ var policyNames = names{
 }
 
 // String returns the value's name.
-func (v Policy) String() string { return policyNames.print(uint8(v)) }
+func (v Policy) String() string { return policyNames.format(uint8(v)) }
 
 // Scheme mirrors lockstep.v1.DeadlockScheme and uses the same numeric values.
 type Scheme uint8
@@ -682,7 +682,7 @@ const (
 	Ordered   Scheme = 5
 )
 
-var schemeNames = names{
+var schemeNames = enumNames{
 	Timeout:   "timeout",
 	Detect:    "detect",
 	WaitDie:   "wait-die",
@@ -691,7 +691,7 @@ var schemeNames = names{
 }
 
 // String returns the value's name.
-func (v Scheme) String() string { return schemeNames.print(uint8(v)) }
+func (v Scheme) String() string { return schemeNames.format(uint8(v)) }
 
 // Reason mirrors lockstep.v1.Reason and uses the same numeric values.
 type Reason uint8
@@ -741,7 +741,7 @@ const (
 	ReasonRunUnknown           Reason = 46
 )
 
-var reasonNames = names{
+var reasonNames = enumNames{
 	ReasonSessionUnknown:       "session-unknown",
 	ReasonSessionExpired:       "session-expired",
 	ReasonWrongCredential:      "wrong-credential",
@@ -787,7 +787,7 @@ var reasonNames = names{
 }
 
 // String returns the value's name.
-func (v Reason) String() string { return reasonNames.print(uint8(v)) }
+func (v Reason) String() string { return reasonNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Reason) MarshalText() ([]byte, error) { return reasonNames.marshal(uint8(v)) }
@@ -804,14 +804,14 @@ const (
 	KeyDelete    KeyAction = 3
 )
 
-var keyActionNames = names{
+var keyActionNames = enumNames{
 	KeyPut:       "put",
 	KeySetExpiry: "set-expiry",
 	KeyDelete:    "delete",
 }
 
 // String returns the value's name.
-func (v KeyAction) String() string { return keyActionNames.print(uint8(v)) }
+func (v KeyAction) String() string { return keyActionNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v KeyAction) MarshalText() ([]byte, error) { return keyActionNames.marshal(uint8(v)) }
@@ -830,14 +830,14 @@ const (
 	RecordFloor   RecordKind = 3
 )
 
-var recordKindNames = names{
+var recordKindNames = enumNames{
 	RecordLimiter: "limiter",
 	RecordRun:     "run",
 	RecordFloor:   "floor",
 }
 
 // String returns the value's name.
-func (v RecordKind) String() string { return recordKindNames.print(uint8(v)) }
+func (v RecordKind) String() string { return recordKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v RecordKind) MarshalText() ([]byte, error) { return recordKindNames.marshal(uint8(v)) }
@@ -857,7 +857,7 @@ const (
 	RunUnfinished RunState = 4
 )
 
-var runStateNames = names{
+var runStateNames = enumNames{
 	RunRunning:    "running",
 	RunSucceeded:  "succeeded",
 	RunFailed:     "failed",
@@ -865,7 +865,7 @@ var runStateNames = names{
 }
 
 // String returns the value's name.
-func (v RunState) String() string { return runStateNames.print(uint8(v)) }
+func (v RunState) String() string { return runStateNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v RunState) MarshalText() ([]byte, error) { return runStateNames.marshal(uint8(v)) }
@@ -896,7 +896,7 @@ const (
 	CodeMembershipChanged   Code = 15
 )
 
-var codeNames = names{
+var codeNames = enumNames{
 	CodeNoLeader:            "no-leader",
 	CodeNoQuorum:            "no-quorum",
 	CodeUnknownOutcome:      "unknown-outcome",
@@ -915,7 +915,7 @@ var codeNames = names{
 }
 
 // String returns the value's name.
-func (v Code) String() string { return codeNames.print(uint8(v)) }
+func (v Code) String() string { return codeNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Code) MarshalText() ([]byte, error) { return codeNames.marshal(uint8(v)) }
@@ -943,7 +943,7 @@ const (
 	EndMoved          EndReason = 14
 )
 
-var endReasonNames = names{
+var endReasonNames = enumNames{
 	EndReleased:       "released",
 	EndSessionExpired: "session-expired",
 	EndSessionEnded:   "session-ended",
@@ -961,7 +961,7 @@ var endReasonNames = names{
 }
 
 // String returns the value's name.
-func (v EndReason) String() string { return endReasonNames.print(uint8(v)) }
+func (v EndReason) String() string { return endReasonNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v EndReason) MarshalText() ([]byte, error) { return endReasonNames.marshal(uint8(v)) }
@@ -1001,7 +1001,7 @@ const (
 	ChangeRoutesSet       ChangeKind = 28
 )
 
-var changeKindNames = names{
+var changeKindNames = enumNames{
 	ChangeLeadershipBegan: "leadership-began",
 	ChangeSessionOpened:   "session-opened",
 	ChangeSessionJeopardy: "session-jeopardy",
@@ -1029,7 +1029,7 @@ var changeKindNames = names{
 }
 
 // String returns the value's name.
-func (v ChangeKind) String() string { return changeKindNames.print(uint8(v)) }
+func (v ChangeKind) String() string { return changeKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v ChangeKind) MarshalText() ([]byte, error) { return changeKindNames.marshal(uint8(v)) }
@@ -1050,7 +1050,7 @@ const (
 	CancelWasLost       CancelOutcome = 5
 )
 
-var cancelOutcomeNames = names{
+var cancelOutcomeNames = enumNames{
 	CancelNeverExecuted: "never-executed",
 	CancelWithdrawn:     "withdrawn",
 	CancelWasGranted:    "was-granted",
@@ -1059,7 +1059,7 @@ var cancelOutcomeNames = names{
 }
 
 // String returns the value's name.
-func (v CancelOutcome) String() string { return cancelOutcomeNames.print(uint8(v)) }
+func (v CancelOutcome) String() string { return cancelOutcomeNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v CancelOutcome) MarshalText() ([]byte, error) { return cancelOutcomeNames.marshal(uint8(v)) }
@@ -1079,7 +1079,7 @@ const (
 	SessionEnded    SessionState = 4
 )
 
-var sessionStateNames = names{
+var sessionStateNames = enumNames{
 	SessionAlive:    "alive",
 	SessionJeopardy: "jeopardy",
 	SessionExpired:  "expired",
@@ -1087,7 +1087,7 @@ var sessionStateNames = names{
 }
 
 // String returns the value's name.
-func (v SessionState) String() string { return sessionStateNames.print(uint8(v)) }
+func (v SessionState) String() string { return sessionStateNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v SessionState) MarshalText() ([]byte, error) { return sessionStateNames.marshal(uint8(v)) }
@@ -1127,7 +1127,7 @@ const (
 	KindDataLoss       Kind = 24
 )
 
-var kindNames = names{
+var kindNames = enumNames{
 	KindHeader:         "header",
 	KindCall:           "call",
 	KindReturn:         "return",
@@ -1155,7 +1155,7 @@ var kindNames = names{
 }
 
 // String returns the value's name.
-func (v Kind) String() string { return kindNames.print(uint8(v)) }
+func (v Kind) String() string { return kindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Kind) MarshalText() ([]byte, error) { return kindNames.marshal(uint8(v)) }
@@ -1290,7 +1290,7 @@ func decodeEvent(kind Kind, text []byte) (Event, error) {
 }
 
 // String returns the value's name.
-func (v Operation) String() string { return operationNames.print(uint8(v)) }
+func (v Operation) String() string { return operationNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Operation) MarshalText() ([]byte, error) { return operationNames.marshal(uint8(v)) }
@@ -1301,7 +1301,7 @@ func (v *Operation) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v Outcome) String() string { return outcomeNames.print(uint8(v)) }
+func (v Outcome) String() string { return outcomeNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Outcome) MarshalText() ([]byte, error) { return outcomeNames.marshal(uint8(v)) }
@@ -1310,7 +1310,7 @@ func (v Outcome) MarshalText() ([]byte, error) { return outcomeNames.marshal(uin
 func (v *Outcome) UnmarshalText(text []byte) error { return outcomeNames.unmarshal((*uint8)(v), text) }
 
 // String returns the value's name.
-func (v HeartbeatKind) String() string { return heartbeatKindNames.print(uint8(v)) }
+func (v HeartbeatKind) String() string { return heartbeatKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v HeartbeatKind) MarshalText() ([]byte, error) { return heartbeatKindNames.marshal(uint8(v)) }
@@ -1321,7 +1321,7 @@ func (v *HeartbeatKind) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v WatchStep) String() string { return watchStepNames.print(uint8(v)) }
+func (v WatchStep) String() string { return watchStepNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v WatchStep) MarshalText() ([]byte, error) { return watchStepNames.marshal(uint8(v)) }
@@ -1332,7 +1332,7 @@ func (v *WatchStep) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v PhaseName) String() string { return phaseNameNames.print(uint8(v)) }
+func (v PhaseName) String() string { return phaseNameNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v PhaseName) MarshalText() ([]byte, error) { return phaseNameNames.marshal(uint8(v)) }
@@ -1343,7 +1343,7 @@ func (v *PhaseName) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v FaultEdge) String() string { return faultEdgeNames.print(uint8(v)) }
+func (v FaultEdge) String() string { return faultEdgeNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v FaultEdge) MarshalText() ([]byte, error) { return faultEdgeNames.marshal(uint8(v)) }
@@ -1354,7 +1354,7 @@ func (v *FaultEdge) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v ProcessTransition) String() string { return processTransitionNames.print(uint8(v)) }
+func (v ProcessTransition) String() string { return processTransitionNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v ProcessTransition) MarshalText() ([]byte, error) {
@@ -1367,7 +1367,7 @@ func (v *ProcessTransition) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v DiskContents) String() string { return diskContentsNames.print(uint8(v)) }
+func (v DiskContents) String() string { return diskContentsNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v DiskContents) MarshalText() ([]byte, error) { return diskContentsNames.marshal(uint8(v)) }
@@ -1378,7 +1378,7 @@ func (v *DiskContents) UnmarshalText(text []byte) error {
 }
 
 // String returns the value's name.
-func (v ParticipationKind) String() string { return participationKindNames.print(uint8(v)) }
+func (v ParticipationKind) String() string { return participationKindNames.format(uint8(v)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v ParticipationKind) MarshalText() ([]byte, error) {

@@ -85,4 +85,4 @@ const (
 	HeartbeatOpenSession HeartbeatKind = 2
 )
 
-var heartbeatKindNames = names{HeartbeatRegular: "heartbeat", HeartbeatOpenSession: "open"}
+var heartbeatKindNames = enumNames{HeartbeatRegular: "heartbeat", HeartbeatOpenSession: "open"}

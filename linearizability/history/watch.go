@@ -12,12 +12,12 @@ type Watch struct {
 	// Exact is set on a WatchBegin event if the watch excludes the path's descendants.
 	Exact bool `json:"exact,omitzero"`
 	// AfterPosition is the position from which the watch resumes if Step is WatchBegin. For WatchHistoryGone and
-	// WatchListing, it is the position of the snapshot.
+	// WatchSnapshot, it is the position of the snapshot.
 	AfterPosition Position `json:"after_position,omitzero"`
 	Resumed       bool     `json:"resumed,omitzero"`
 	// Change is the delivered change if Step is WatchChange.
 	Change Change `json:"change,omitzero"`
-	// Locks is the delivered snapshot if Step is WatchHistoryGone or WatchListing.
+	// Locks is the delivered snapshot if Step is WatchHistoryGone or WatchSnapshot.
 	Locks []Lock `json:"locks,omitempty"`
 	// Detail is the reason for a WatchEnd.
 	Detail string `json:"detail,omitzero"`
@@ -32,14 +32,14 @@ const (
 	WatchBegin WatchStep = 1
 	// WatchChange delivers a change.
 	WatchChange WatchStep = 2
-	// WatchListing delivers the watch's initial snapshot.
-	WatchListing WatchStep = 3
+	// WatchSnapshot delivers the watch's initial snapshot.
+	WatchSnapshot WatchStep = 3
 	// WatchHistoryGone delivers a new snapshot because the missed changes are no longer available.
 	WatchHistoryGone WatchStep = 4
 	// WatchEnd marks the end of a watch.
 	WatchEnd WatchStep = 5
 )
 
-var watchStepNames = names{
-	WatchBegin: "begin", WatchChange: "change", WatchListing: "listing", WatchHistoryGone: "history-gone", WatchEnd: "end",
+var watchStepNames = enumNames{
+	WatchBegin: "begin", WatchChange: "change", WatchSnapshot: "listing", WatchHistoryGone: "history-gone", WatchEnd: "end",
 }

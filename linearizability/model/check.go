@@ -58,9 +58,9 @@ func invalidValue(c *history.Command) bool {
 
 func invalidRules(c *history.Command) bool {
 	others := c.Policy != 0 || c.DeadlockScheme != 0 || c.AgingStep != 0 || c.Seed != 0
-	return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.Unset || c.Policy > history.Random ||
+	return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.SwitchUnset || c.Policy > history.Random ||
 		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !within(c.AgingStep, minStep, maxStep) ||
-		c.Hierarchy == 0 && !others || c.Hierarchy == history.Unset && others
+		c.Hierarchy == 0 && !others || c.Hierarchy == history.SwitchUnset && others
 }
 
 func invalidCancel(c *history.Command) bool {

@@ -36,7 +36,7 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	w.places = s.places(w.requested...)
 	w.key = s.keyOf(w, s.lastWaiter+1)
 	switch {
-	case !history.Adds(c.Mode, g.mode) || s.free(w):
+	case !history.AddsConflicts(c.Mode, g.mode) || s.free(w):
 		s.swap(g, c.Mode, nil)
 		s.settle()
 		return s.granted(g)

@@ -17,7 +17,7 @@ func (s *Service) For(principal string) FilteredView { return FilteredView{s, pr
 
 // Reads reports whether the principal may read the lock at a path.
 func (v FilteredView) Reads(path string) bool {
-	return v.service.acl.May(v.principal, history.Read, path)
+	return v.service.acl.May(v.principal, history.PermissionRead, path)
 }
 
 // ReadsAnyBelow reports whether the principal may read any path at or below a prefix.

@@ -107,11 +107,11 @@ func (s *Service) unexpected(k history.KeyChange) bool {
 func (s *Service) unreadable(c *history.Command) history.Result {
 	for _, k := range c.Keys.Items() {
 		switch {
-		case s.acl.May(c.Principal, history.Read, k.Path):
+		case s.acl.May(c.Principal, history.PermissionRead, k.Path):
 		case k.Action == history.KeyPut:
-			return s.permissionDenied(history.Acquire, k.Path)
+			return s.permissionDenied(history.PermissionAcquire, k.Path)
 		default:
-			return s.permissionDenied(history.Read, k.Path)
+			return s.permissionDenied(history.PermissionRead, k.Path)
 		}
 	}
 	return history.Result{}
@@ -122,11 +122,11 @@ func (s *Service) unreadable(c *history.Command) history.Result {
 func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.Result {
 	g := s.keyGrant(k.Path)
 	switch {
-	case k.Action != history.KeyDelete && !s.acl.May(principal, history.Acquire, k.Path):
-		return s.permissionDenied(history.Acquire, k.Path)
+	case k.Action != history.KeyDelete && !s.acl.May(principal, history.PermissionAcquire, k.Path):
+		return s.permissionDenied(history.PermissionAcquire, k.Path)
 	case g == nil:
-	case g.principal() != principal && !s.acl.May(principal, history.Force, k.Path):
-		return s.permissionDenied(history.Force, k.Path)
+	case g.principal() != principal && !s.acl.May(principal, history.PermissionForce, k.Path):
+		return s.permissionDenied(history.PermissionForce, k.Path)
 	case k.Action == history.KeyPut && s.awaited(k.Path):
 		return s.reject(history.ReasonHeld)
 	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):

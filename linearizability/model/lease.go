@@ -115,8 +115,8 @@ func (s *Service) ask(x *session, c *history.Command) history.Result {
 // checkLeaseValue returns a rejection if the version check fails or the value cannot be written.
 func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
-	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
-		return s.permissionDenied(history.Write, c.Path)
+	case c.Data != "" && !s.acl.May(c.Principal, history.PermissionWrite, c.Path):
+		return s.permissionDenied(history.PermissionWrite, c.Path)
 	case c.CheckVersion && c.IfVersion != l.value.Version:
 		return s.reject(history.ReasonVersionMismatch)
 	case c.Data != "":

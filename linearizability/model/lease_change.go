@@ -114,8 +114,8 @@ func (s *Service) forbidsLease(principal string, x *session) history.Result {
 	for _, w := range x.waits {
 		locks = append(locks, w.requested...)
 	}
-	if slices.ContainsFunc(locks, func(r history.LockRequest) bool { return !s.acl.May(principal, history.Acquire, r.Path) }) {
-		return s.permissionDenied(history.Acquire, "")
+	if slices.ContainsFunc(locks, func(r history.LockRequest) bool { return !s.acl.May(principal, history.PermissionAcquire, r.Path) }) {
+		return s.permissionDenied(history.PermissionAcquire, "")
 	}
 	return history.Result{}
 }

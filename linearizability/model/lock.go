@@ -109,7 +109,7 @@ func (s *Service) lock(path string) *lock {
 		if up := s.locks[path[:strings.LastIndexByte(path, '/')]]; up != nil && s.rulesOf(path).hierarchy {
 			l.base = up.base
 			for m := history.IntentShared; m <= history.Permit; m++ {
-				l.last[m] = up.last[history.Intent(m)]
+				l.last[m] = up.last[history.IntentMode(m)]
 			}
 		}
 		s.locks[path] = l

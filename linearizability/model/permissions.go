@@ -35,19 +35,21 @@ func matches(pattern, principal string) bool {
 func (a *ACL) May(principal string, permission history.Permissions, path string) bool {
 	return len(a.rules) == 0 || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
 		return matches(r.Principal, principal) && Below(path, r.Path) &&
-			(permission == history.Read || r.Permissions&(permission|history.Admin) != 0)
+			(permission == history.PermissionRead || r.Permissions&(permission|history.PermissionAdmin) != 0)
 	})
 }
 
 // ReadsAnyBelow reports whether a principal may read any path at or below a prefix.
 func (a *ACL) ReadsAnyBelow(principal, prefix string) bool {
-	return a.May(principal, history.Read, prefix) || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
+	return a.May(principal, history.PermissionRead, prefix) || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
 		return matches(r.Principal, principal) && Below(r.Path, prefix)
 	})
 }
 
 // operator reports whether a principal may change permissions.
-func (a *ACL) operator(principal string) bool { return a.May(principal, history.Admin, everything) }
+func (a *ACL) operator(principal string) bool {
+	return a.May(principal, history.PermissionAdmin, everything)
+}
 
 // hasNoPermissions reports whether a principal has no permission anywhere.
 func (a *ACL) hasNoPermissions(principal string) bool {
@@ -59,7 +61,7 @@ func (a *ACL) hasNoPermissions(principal string) bool {
 func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	next := s.newACL(c.ACL)
 	governed := slices.ContainsFunc(next.rules, func(r history.AccessRule) bool {
-		return r.Path == everything && r.Permissions&history.Admin != 0
+		return r.Path == everything && r.Permissions&history.PermissionAdmin != 0
 	})
 	turnsOff := len(next.rules) == 0 && len(s.acl.rules) > 0
 	switch {
@@ -107,7 +109,7 @@ func revocationMatches(pattern, principal string) bool {
 // mayWait reports whether w is not revoked, and its principal has the acquire permission on every requested lock.
 func (s *Service) mayWait(w *waiter) bool {
 	return !w.isRevoked && !slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
-		return !s.acl.May(w.session.principal, history.Acquire, r.Path)
+		return !s.acl.May(w.session.principal, history.PermissionAcquire, r.Path)
 	})
 }
 
@@ -126,7 +128,7 @@ func (s *Service) authorize(x *session, c *history.Command) history.Result {
 			}
 		}
 	case history.CommandConvert:
-		if g := s.grantNamed(x, c.Owner, c.Path, c.Token); g != nil && !history.Adds(c.Mode, g.mode) {
+		if g := s.grantNamed(x, c.Owner, c.Path, c.Token); g != nil && !history.AddsConflicts(c.Mode, g.mode) {
 			return history.Result{}
 		}
 	case history.CommandRevoke:

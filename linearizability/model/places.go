@@ -24,14 +24,14 @@ func (s *Service) places(requested ...history.LockRequest) []place {
 		if i < 0 {
 			all = append(all, place{path, m})
 		} else {
-			all[i].mode = history.Join(all[i].mode, m)
+			all[i].mode = history.JoinModes(all[i].mode, m)
 		}
 	}
 	for _, w := range requested {
 		if s.rulesOf(w.Path).hierarchy {
 			for i := range w.Path {
 				if i > 0 && w.Path[i] == '/' {
-					add(w.Path[:i], history.Intent(w.Mode))
+					add(w.Path[:i], history.IntentMode(w.Mode))
 				}
 			}
 		}
@@ -125,7 +125,7 @@ func goesFirst(m, ahead history.Mode) bool {
 
 // hasAlready reports whether w's owner already holds the lock in a mode that is at least as strong as m.
 func (l *lock) hasAlready(w *waiter, m history.Mode) bool {
-	return slices.ContainsFunc(l.claims, func(c claim) bool { return w.mine(c.grant) && !history.Adds(m, c.mode) })
+	return slices.ContainsFunc(l.claims, func(c claim) bool { return w.mine(c.grant) && !history.AddsConflicts(m, c.mode) })
 }
 
 // keptOut reports whether ahead is blocked by a grant that w's owner holds on an ancestor of path.
@@ -135,7 +135,7 @@ func (s *Service) keptOut(w, ahead *waiter, path string) bool {
 		if !strings.HasPrefix(path, up+"/") || !s.rulesOf(path).hierarchy {
 			continue
 		}
-		if g := l.of(w.session, w.owner); g != nil && !history.Compatible(history.Intent(ahead.at(path)), g.mode) {
+		if g := l.of(w.session, w.owner); g != nil && !history.Compatible(history.IntentMode(ahead.at(path)), g.mode) {
 			return true
 		}
 	}
@@ -232,7 +232,7 @@ func (s *Service) obstacles(w *waiter) (all []obstacle) {
 		}
 		for _, path := range s.paths(want.Path) {
 			for _, g := range s.locks[path].holders {
-				if path != want.Path && !w.mine(g) && !history.Compatible(want.Mode, history.Intent(g.mode)) {
+				if path != want.Path && !w.mine(g) && !history.Compatible(want.Mode, history.IntentMode(g.mode)) {
 					all = append(all, obstacle{path: path, grant: g, below: true})
 				}
 			}

@@ -151,7 +151,7 @@ func (s *Service) takePermits(c *history.Command) history.Result {
 	for _, l := range c.Limits.Items() {
 		uses = append(uses, use{path: l.Path, writes: !c.Withdraw && !c.Peek})
 	}
-	if r := s.admit(c, history.Acquire, uses...); r.Reason != 0 {
+	if r := s.admit(c, history.PermissionAcquire, uses...); r.Reason != 0 {
 		return r
 	}
 	var demands []demand
@@ -245,7 +245,7 @@ func (s *Service) resetLimiter(c *history.Command) history.Result {
 	if s.chargeOf(c) != nil {
 		return s.done()
 	}
-	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path, writes: true}), s.overCharges(c.Principal, c.Key != "")); r.Reason != 0 {
+	if r := cmp.Or(s.admit(c, history.PermissionAcquire, use{path: c.Path, writes: true}), s.overCharges(c.Principal, c.Key != "")); r.Reason != 0 {
 		return r
 	}
 	if r := s.record(history.RecordLimiter, c.Path, limiterID(c.Key, c.PeriodMs)); r != nil {

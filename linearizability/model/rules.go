@@ -45,7 +45,7 @@ func (s *Service) rulesWithout(path, except string) rules {
 
 // setRules updates or removes the default rules, or the rules for a namespace or lock.
 func (s *Service) setRules(x *session, c *history.Command) history.Result {
-	namespace, none := namespaceOf(c.Path), c.Hierarchy == history.Unset
+	namespace, none := namespaceOf(c.Path), c.Hierarchy == history.SwitchUnset
 	r := s.rulesOf(c.Path)
 	single := c.Path != namespace
 	_, set := s.rules[c.Path]
@@ -55,7 +55,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 	if single && !none && (r.hierarchy || c.Hierarchy != 0 || c.DeadlockScheme != 0) {
 		return s.reject(history.ReasonNamespaceOnlyRule)
 	}
-	hierarchy := c.Hierarchy == history.On || c.Hierarchy == 0 && r.hierarchy
+	hierarchy := c.Hierarchy == history.SwitchOn || c.Hierarchy == 0 && r.hierarchy
 	if none {
 		hierarchy = s.rulesWithout(c.Path, c.Path).hierarchy
 	}

@@ -54,7 +54,7 @@ func invalidRun(c *history.Command) bool {
 }
 
 func (s *Service) startRun(c *history.Command) history.Result {
-	if r := cmp.Or(s.admit(c, history.Acquire, use{path: c.Path}), s.checkRunGrant(c)); r.Reason != 0 {
+	if r := cmp.Or(s.admit(c, history.PermissionAcquire, use{path: c.Path}), s.checkRunGrant(c)); r.Reason != 0 {
 		return r
 	}
 	r := s.run(c.Path, c.ID)
@@ -192,7 +192,7 @@ func (s *Service) forgetRun(r *record) {
 func (s *Service) finishRun(c *history.Command) history.Result {
 	r := s.run(c.Path, c.ID)
 	late := r != nil && r.run.State == history.RunUnfinished
-	if rejection := s.admit(c, history.Acquire, use{path: c.Path, writes: late}); rejection.Reason != 0 {
+	if rejection := s.admit(c, history.PermissionAcquire, use{path: c.Path, writes: late}); rejection.Reason != 0 {
 		return rejection
 	}
 	switch {
@@ -226,7 +226,7 @@ func (s *Service) interruptRuns() {
 }
 
 func (s *Service) deleteRun(c *history.Command) history.Result {
-	if rejection := s.admit(c, history.Force, use{path: c.Path, writes: true}); rejection.Reason != 0 {
+	if rejection := s.admit(c, history.PermissionForce, use{path: c.Path, writes: true}); rejection.Reason != 0 {
 		return rejection
 	}
 	switch r := s.run(c.Path, c.ID); {

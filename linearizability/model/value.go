@@ -22,8 +22,8 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 			return s.reject(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.reject(history.ReasonNotExclusive)
-		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
-			return s.permissionDenied(history.Force, c.Path) // an ephemeral value belongs to the holder
+		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.PermissionForce, c.Path):
+			return s.permissionDenied(history.PermissionForce, c.Path) // an ephemeral value belongs to the holder
 		}
 	}
 	if c.CheckVersion && c.IfVersion != l.value.Version {

@@ -35,7 +35,7 @@ func (s *Service) yields(o obstacle, to seniority) bool {
 // elder needs the force permission.
 func (s *Service) canPreempt(elder, younger seniority, path string) bool {
 	by, other := s.sessions[elder.session], s.sessions[younger.session]
-	return by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.Force, path))
+	return by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.PermissionForce, path))
 }
 
 // lacksPermits reports whether w would still be short of permits after pending revocations complete.

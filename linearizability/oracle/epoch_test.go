@@ -11,63 +11,62 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// restore starts a new epoch from the latest state.
-func (r *run) restore(number uint64) {
+// restoreCluster starts a new epoch from the latest state.
+func (r *historyBuilder) restoreCluster(number uint64) {
 	e := history.Epoch{
-		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: r.index, Term: r.term,
+		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: r.lastIndex, Term: r.term,
 		FirstToken: number * history.TokensPerEpoch,
 	}
-	r.service.Renew(e)
+	r.model.Renew(e)
 	r.record(history.Process{Name: "n1", Transition: history.ProcessStopped})
 	r.record(e)
 	r.record(history.Process{Name: "n1", Transition: history.ProcessStarted})
-	r.part("sim-" + string(rune('0'+number)))
-	r.reader().list("/") // reads the state before the next entry
+	r.recordServing("sim-" + string(rune('0'+number)))
+	r.newSessionlessClient().listLocks("/") // reads the state before the next entry
 	r.term++
 	r.commit(history.Command{Kind: history.CommandBecomeLeader, Node: "n1", Term: r.term})
 }
 
-// reader returns a client without a session.
-func (r *run) reader() *testClient {
-	return &testClient{run: r, name: "reader", calls: r.ops + 1000}
+func (r *historyBuilder) newSessionlessClient() *testClient {
+	return &testClient{historyBuilder: r, name: "reader", lastRequestID: r.lastOp + 1000}
 }
 
-func (r *run) part(cluster string) {
+func (r *historyBuilder) recordServing(cluster string) {
 	r.record(history.Participation{Name: "n1", Activity: history.ParticipationServe, Cluster: cluster})
 }
 
-// restored returns a run in which the cluster was restored while one client was holding a lock and
+// buildRestoreHistory returns a run in which the cluster was restored while one client was holding a lock and
 // another was waiting for it. The waiter never receives a response.
-func restored(t *testing.T) *run {
+func buildRestoreHistory(t *testing.T) *historyBuilder {
 	t.Helper()
-	r := newRun(t)
-	r.part("sim-1")
-	a, b := r.join("c1"), r.join("c2")
+	r := newHistoryBuilder(t)
+	r.recordServing("sim-1")
+	a, b := r.startClient("c1"), r.startClient("c2")
 	held := a.acquire(1, "/x", history.Shared)
-	wait := b.queue(1, "/x", history.Exclusive)
-	a.valid(held, true)
-	a.list("/")
-	r.restore(2)
+	wait := b.queueAcquire(1, "/x", history.Exclusive)
+	a.recordValidity(held, true)
+	a.listLocks("/")
+	r.restoreCluster(2)
 	a.record(history.Session{Client: "c1", Session: a.session, State: history.SessionExpired, TTL: ttl, Grace: grace})
-	b.returned(wait.op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrUnavailable"})
-	again := r.join("c3")
-	again.release(again.acquire(1, "/x", history.Shared)) // the queue is now empty
-	again.list("/")
-	other := r.join("c4")
-	other.try(1, "/x", history.Exclusive) // the old grant still exists
-	r.pass(2 * ttl)
-	r.expire(a)
+	b.recordReturn(wait.op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrUnavailable"})
+	reconnected := r.startClient("c3")
+	reconnected.release(reconnected.acquire(1, "/x", history.Shared)) // the queue is now empty
+	reconnected.listLocks("/")
+	other := r.startClient("c4")
+	other.tryHeldLock(1, "/x", history.Exclusive) // the old grant still exists
+	r.advanceTime(2 * ttl)
+	r.expireSession(a)
 	other.release(other.acquire(1, "/x", history.Exclusive))
 	return r
 }
 
-func TestNewEpochKeepsGuarantees(t *testing.T) {
-	r := restored(t)
+func TestOraclesAcceptValidRestore(t *testing.T) {
+	r := buildRestoreHistory(t)
 	for _, o := range oracle.All() {
-		if slices.Contains([]string{oracle.Watch.Name, oracle.Live.Name, oracle.Held.Name, oracle.Permissions.Name, oracle.Steady.Name}, o.Name) {
+		if slices.Contains([]string{oracle.Watches.Name, oracle.Liveness.Name, oracle.Retention.Name, oracle.Permissions.Name, oracle.StableLeader.Name}, o.Name) {
 			continue // this history does not exercise these oracles
 		}
-		if o.Name == oracle.Rate.Name || o.Name == oracle.Once.Name {
+		if o.Name == oracle.RateLimit.Name || o.Name == oracle.RunOnce.Name {
 			continue // the history has only locks
 		}
 		t.Run(o.Name, func(t *testing.T) {
@@ -77,16 +76,16 @@ func TestNewEpochKeepsGuarantees(t *testing.T) {
 	}
 }
 
-func TestNewEpochViolations(t *testing.T) {
+func TestOraclesDetectRestoreViolations(t *testing.T) {
 	cases := map[string]struct {
-		oracle oracle.Oracle
-		spoil  func(r *run)
-		says   string
+		oracle  oracle.Oracle
+		corrupt func(r *historyBuilder)
+		want    string
 	}{
-		"tokens begin anew": {oracle.Fence, func(r *run) {
+		"tokens begin anew": {oracle.Fencing, func(r *historyBuilder) {
 			mutateEvent(r, 0, func(e *history.Epoch) bool { e.FirstToken = 1; return true })
 		}, "epoch 2 begins with token 1 after /x had been granted with token 1"},
-		"old tokens are not excluded": {oracle.Fence, func(r *run) {
+		"old tokens are not excluded": {oracle.Fencing, func(r *historyBuilder) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				for i, c := range e.Changes {
 					if c.Floor > history.TokensPerEpoch {
@@ -97,10 +96,10 @@ func TestNewEpochViolations(t *testing.T) {
 				return false
 			})
 		}, "does not exclude the tokens of earlier epochs"},
-		"a committed entry is lost": {oracle.Witness, func(r *run) {
+		"a committed entry is lost": {oracle.ReferenceModel, func(r *historyBuilder) {
 			mutateEvent(r, 0, func(e *history.Epoch) bool { e.Index--; return true })
 		}, "had been committed"},
-		"an old session is continued": {oracle.Witness, func(r *run) {
+		"an old session is continued": {oracle.ReferenceModel, func(r *historyBuilder) {
 			mutateEvent(r, 0, func(e *history.Entry) bool {
 				if len(e.Commands) == 1 && e.Commands[0].Kind == history.CommandExpireSession {
 					e.Results = []history.Result{{Kind: history.ResultOpened, Session: e.Commands[0].Session, TTL: ttl, Grace: grace}}
@@ -110,7 +109,7 @@ func TestNewEpochViolations(t *testing.T) {
 				return false
 			})
 		}, "the model expects: opened"},
-		"the old grants are freed at once": {oracle.Time, func(r *run) {
+		"the old grants are freed at once": {oracle.Deadlines, func(r *historyBuilder) {
 			from := 0
 			for i, l := range r.log.Lines {
 				switch e := l.Event.(type) {
@@ -123,104 +122,104 @@ func TestNewEpochViolations(t *testing.T) {
 				}
 			}
 		}, "session 1 expires"},
-		"a node goes on in the old cluster": {oracle.One, func(r *run) { r.part("sim-1") }, "n1 joined cluster sim-1"},
-		"a cluster keeps its ID":            {oracle.One, func(r *run) { r.restore(2) }, "epoch 2 reuses cluster ID"},
+		"a node goes on in the old cluster": {oracle.SingleHistory, func(r *historyBuilder) { r.recordServing("sim-1") }, "n1 joined cluster sim-1"},
+		"a cluster keeps its ID":            {oracle.SingleHistory, func(r *historyBuilder) { r.restoreCluster(2) }, "epoch 2 reuses cluster ID"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := restored(t)
-			c.spoil(r)
-			r.breaks(c.oracle, c.says)
+			r := buildRestoreHistory(t)
+			c.corrupt(r)
+			r.requireViolation(c.oracle, c.want)
 		})
 	}
 }
 
 // Sessions that hold locks when an epoch begins must still expire.
-func TestOldSessionThatNeverExpires(t *testing.T) {
-	r := newRun(t)
-	a := r.join("c1")
+func TestDeadlinesRequiresRestoredSessionToExpire(t *testing.T) {
+	r := newHistoryBuilder(t)
+	a := r.startClient("c1")
 	a.acquire(1, "/x", history.Exclusive)
-	r.restore(2)
+	r.restoreCluster(2)
 	for range 30 {
-		r.pass(time.Second)
+		r.advanceTime(time.Second)
 		r.tick()
 	}
-	r.breaks(oracle.Time, "session 1 with a TTL of 10s has not expired")
+	r.requireViolation(oracle.Deadlines, "session 1 with a TTL of 10s has not expired")
 }
 
 // After a restore, clients may report a lost session before its TTL has elapsed.
-func TestNewEpochEndsSessionsEarly(t *testing.T) {
-	learns := func(restored bool) *run {
-		r := newRun(t)
-		a := r.join("c1")
+func TestRetentionAllowsSessionLossAfterRestore(t *testing.T) {
+	build := func(restored bool) *historyBuilder {
+		r := newHistoryBuilder(t)
+		a := r.startClient("c1")
 		held := a.acquire(1, "/x", history.Exclusive)
 		if restored {
-			r.restore(2)
+			r.restoreCluster(2)
 		}
-		r.pass(time.Second)
+		r.advanceTime(time.Second)
 		a.record(history.Session{Client: "c1", Session: a.session, State: history.SessionExpired, TTL: ttl, Grace: grace})
-		a.valid(held, false)
+		a.recordValidity(held, false)
 		return r
 	}
-	learns(true).keeps(oracle.Held)
-	learns(false).breaks(oracle.Held, "considers session 1 lost, although it is alive")
+	build(true).requirePasses(oracle.Retention)
+	build(false).requireViolation(oracle.Retention, "considers session 1 lost, although it is alive")
 }
 
 // An open-session response may arrive after a restore has already invalidated the session.
-func TestSessionArrivesInTheNextEpoch(t *testing.T) {
-	arrives := func(restored bool) *run {
-		r := newRun(t)
-		p := &testClient{run: r, name: "c1"}
+func TestOraclesAllowOpenResponseAfterRestore(t *testing.T) {
+	build := func(restored bool) *historyBuilder {
+		r := newHistoryBuilder(t)
+		p := &testClient{historyBuilder: r, name: "c1"}
 		r.record(history.Process{Name: "c1", Transition: history.ProcessStarted, Principal: "c1"})
-		op := p.call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
-		sending := r.at
+		op := p.recordCall(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
+		sentAt := r.now
 		p.session = r.commit(history.Command{
 			Kind: history.CommandOpenSession, TTL: ttl, Grace: grace, SecretHash: "c1", Principal: "c1",
 		})[0].Session
 		if restored {
-			r.restore(2)
+			r.restoreCluster(2)
 		}
 		r.record(history.HeartbeatAck{
-			Client: "c1", Session: p.session, Source: history.HeartbeatOpenSession, SentAt: sending, TTL: ttl, Grace: grace,
+			Client: "c1", Session: p.session, Source: history.HeartbeatOpenSession, SentAt: sentAt, TTL: ttl, Grace: grace,
 		})
-		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
-		p.sees(history.SessionExpired)
+		p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
+		p.recordSessionState(history.SessionExpired)
 		return r
 	}
-	held := oracle.Held.Check(&arrives(true).log)
-	require.Zero(t, held.Broken, "%+v", held)
-	arrives(false).breaks(oracle.Held, "considers session 1 lost, although it is alive")
+	retention := oracle.Retention.Check(&build(true).log)
+	require.Zero(t, retention.Broken, "%+v", retention)
+	build(false).requireViolation(oracle.Retention, "considers session 1 lost, although it is alive")
 
-	dies := func(r *run) *run {
+	crashClient := func(r *historyBuilder) *historyBuilder {
 		r.record(history.Process{Name: "c1", Transition: history.ProcessCrashed})
-		r.churn(1, 20*time.Second)
+		r.churnLeaders(1, 20*time.Second)
 		return r
 	}
-	timely := oracle.Time.Check(&dies(arrives(true)).log)
-	require.Zero(t, timely.Broken, "%+v", timely)
-	dies(arrives(false)).breaks(oracle.Time, "session 1 with a TTL of 10s has not expired")
+	deadlines := oracle.Deadlines.Check(&crashClient(build(true)).log)
+	require.Zero(t, deadlines.Broken, "%+v", deadlines)
+	crashClient(build(false)).requireViolation(oracle.Deadlines, "session 1 with a TTL of 10s has not expired")
 }
 
 // A delayed watch snapshot may arrive after the cluster has been restored.
-func TestListingArrivesInTheNextEpoch(t *testing.T) {
-	arrives := func(spoiled bool, unrecorded uint64) *run {
-		r := newRun(t)
-		a := r.join("c1")
+func TestReferenceModelChecksSnapshotAcrossRestore(t *testing.T) {
+	build := func(corrupted bool, unrecorded uint64) *historyBuilder {
+		r := newHistoryBuilder(t)
+		a := r.startClient("c1")
 		a.acquire(1, "/x", history.Exclusive)
-		a.queue(2, "/x", history.Exclusive)
+		a.queueAcquire(2, "/x", history.Exclusive)
 		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchBegin, Prefix: "/"})
-		locks, _ := r.service.Locks("/", "", 0)
-		at := history.Position{Index: r.index, Ordinal: ^uint32(0)}
-		if spoiled {
+		locks, _ := r.model.Locks("/", "", 0)
+		position := history.Position{Index: r.lastIndex, Ordinal: ^uint32(0)}
+		if corrupted {
 			locks[0].Waiters = 7
 		}
-		r.index += unrecorded // membership changes
-		r.restore(2)
-		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchListing, AfterPosition: at, Locks: locks})
+		r.lastIndex += unrecorded // membership changes
+		r.restoreCluster(2)
+		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchSnapshot, AfterPosition: position, Locks: locks})
 		return r
 	}
 	for unrecorded := range uint64(2) {
-		arrives(false, unrecorded).keeps(oracle.Witness)
-		arrives(true, unrecorded).breaks(oracle.Witness, "where the log has")
+		build(false, unrecorded).requirePasses(oracle.ReferenceModel)
+		build(true, unrecorded).requireViolation(oracle.ReferenceModel, "where the log has")
 	}
 }

@@ -7,123 +7,123 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// For returns the oracles that apply to a history, in report order. steps limits each linearizability
-// search, as in Within.
+// ForHistory returns the oracles that apply to a history, in report order. steps limits each
+// linearizability search, as in AllWithStepLimit.
 //
-// In a federation, per-path guarantees are checked across clusters. The rest are checked separately
-// for each cluster log.
-func For(h history.Header, steps int) []Oracle {
+// In a federation, per-path guarantees are checked across clusters. The rest are checked separately for
+// each cluster log.
+func ForHistory(h history.Header, steps int) []Oracle {
 	if len(h.Clusters) == 0 {
-		return append(Within(steps), States)
+		return append(AllWithStepLimit(steps), ReplicaState)
 	}
 	return []Oracle{
-		Porcupine{steps}.Oracle(),
-		forEachLog(Witness),
-		{Validity.Name, Validity.Claim, checkValidityAcross},
-		forEachLog(Held),
-		Fence,
-		forEachLog(Time),
-		{Watch.Name, Watch.Claim, checkWatchAcross},
-		forEachLog(Permissions),
-		forEachLog(One),
-		Owner,
-		forEachLog(Steady),
-		Rate,
-		Once,
-		Live,
-		forEachLog(States),
+		Linearizability{steps}.Oracle(),
+		perClusterOracle(ReferenceModel),
+		{Exclusion.Name, Exclusion.Claim, checkFederatedExclusion},
+		perClusterOracle(Retention),
+		Fencing,
+		perClusterOracle(Deadlines),
+		{Watches.Name, Watches.Claim, checkFederatedWatches},
+		perClusterOracle(Permissions),
+		perClusterOracle(SingleHistory),
+		PathOwnership,
+		perClusterOracle(StableLeader),
+		RateLimit,
+		RunOnce,
+		Liveness,
+		perClusterOracle(ReplicaState),
 	}
 }
 
-func forEachLog(o Oracle) Oracle {
-	return Oracle{o.Name, o.Claim, func(log *history.Log) (all Assessment) {
-		for _, c := range log.Header().Clusters {
-			for _, part := range logsOf(log, c) {
-				v := o.Check(part)
-				all.Checks += v.Checks
-				all.Broken += v.Broken
-				for _, f := range v.Findings[:min(len(v.Findings), MaxFindings-len(all.Findings))] {
-					f.Message = "in cluster " + c.Name + ": " + f.Message
-					all.Findings = append(all.Findings, f)
+func perClusterOracle(o Oracle) Oracle {
+	return Oracle{o.Name, o.Claim, func(log *history.Log) (total Assessment) {
+		for _, cluster := range log.Header().Clusters {
+			for _, clusterLog := range splitClusterLogs(log, cluster) {
+				result := o.Check(clusterLog)
+				total.Checks += result.Checks
+				total.Broken += result.Broken
+				for _, finding := range result.Findings[:min(len(result.Findings), MaxFindings-len(total.Findings))] {
+					finding.Message = "in cluster " + cluster.Name + ": " + finding.Message
+					total.Findings = append(total.Findings, finding)
 				}
 			}
 		}
-		return all
+		return total
 	}}
 }
 
-// omitted is a placeholder that preserves sequence numbers when an event is filtered out.
-type omitted struct{}
+// omittedEvent is a placeholder that preserves sequence numbers when an event is filtered out.
+type omittedEvent struct{}
 
-func (omitted) Kind() history.Kind { return 0 }
-func (omitted) String() string     { return "omitted" }
+func (omittedEvent) Kind() history.Kind { return 0 }
+func (omittedEvent) String() string     { return "omitted" }
 
-// logsOf extracts a single cluster's history and splits it at each point where the cluster lost its data.
-func logsOf(log *history.Log, c history.Cluster) []*history.Log {
-	all := []*history.Log{{}}
+// splitClusterLogs extracts a single cluster's history and splits it at each point where the cluster lost its data.
+func splitClusterLogs(log *history.Log, cluster history.Cluster) []*history.Log {
+	logs := []*history.Log{{}}
 	// Session IDs are reused after a data loss. If a client survived the loss, its requests are kept but
 	// its other events are dropped.
-	outlived, callers := map[string]bool{}, map[uint64]string{}
+	survivedLoss, clientsByOp := map[string]bool{}, map[uint64]string{}
 	for _, l := range log.Lines {
-		own := l.Cluster == c.Name
+		inCluster := l.Cluster == cluster.Name
 		switch e := l.Event.(type) {
 		case history.Header:
-			e.Nodes, e.Clusters = c.Nodes, nil
+			e.Nodes, e.Clusters = cluster.Nodes, nil
 			l.Event = e
 		case history.DataLoss:
-			if own {
-				all = append(all, afterLoss(all, e))
-				clear(callers)
-				for _, name := range slices.AppendSeq(slices.Clone(log.Header().Clients), maps.Keys(outlived)) {
-					outlived[name] = true
+			if inCluster {
+				logs = append(logs, logAfterDataLoss(logs, e))
+				clear(clientsByOp)
+				for _, name := range slices.AppendSeq(slices.Clone(log.Header().Clients), maps.Keys(survivedLoss)) {
+					survivedLoss[name] = true
 				}
 			}
 		case history.Process:
-			outlived[e.Name] = outlived[e.Name] && e.Transition != history.ProcessStarted
+			survivedLoss[e.Name] = survivedLoss[e.Name] && e.Transition != history.ProcessStarted
 		case history.Call:
-			own = own || l.Cluster == "" // the client has yet to find the cluster
-			if own && !outlived[e.Client] {
-				callers[e.Op] = e.Client
+			inCluster = inCluster || l.Cluster == "" // the client has yet to find the cluster
+			if inCluster && !survivedLoss[e.Client] {
+				clientsByOp[e.Op] = e.Client
 			}
 		case history.Return:
-			own = own && callers[e.Op] != ""
+			inCluster = inCluster && clientsByOp[e.Op] != ""
 		}
-		if !ofMachines(l.Event) && (!own || outlived[observingClient(l.Event)]) {
-			l.Event = omitted{}
+		if !appliesToAllClusters(l.Event) && (!inCluster || survivedLoss[observingClient(l.Event)]) {
+			l.Event = omittedEvent{}
 		}
-		current := all[len(all)-1]
+		current := logs[len(logs)-1]
 		current.Lines = append(current.Lines, l)
 	}
-	return all
+	return logs
 }
 
-// afterLoss returns the history that a cluster starts with after a data loss. It consists of the
+// logAfterDataLoss returns the history that a cluster starts with after a data loss. It consists of the
 // machine events, the client requests and the log entries in the backup.
-func afterLoss(earlier []*history.Log, e history.DataLoss) *history.Log {
-	lines := slices.Clone(earlier[len(earlier)-1].Lines)
+func logAfterDataLoss(earlierLogs []*history.Log, loss history.DataLoss) *history.Log {
+	lines := slices.Clone(earlierLogs[len(earlierLogs)-1].Lines)
 	for i, l := range lines {
-		if !ofMachines(l.Event) && l.Kind() != history.KindRequest { // an HTTP request may still be connecting
-			lines[i].Event = omitted{}
+		if !appliesToAllClusters(l.Event) && l.Kind() != history.KindRequest { // an HTTP request may still be connecting
+			lines[i].Event = omittedEvent{}
 		}
 	}
-	if e.BackupIndex == 0 || e.LogNumber < 0 || e.LogNumber >= len(earlier) {
+	if loss.BackupIndex == 0 || loss.LogNumber < 0 || loss.LogNumber >= len(earlierLogs) {
 		return &history.Log{Lines: lines}
 	}
-	for i, l := range earlier[e.LogNumber].Lines {
+	for i, l := range earlierLogs[loss.LogNumber].Lines {
 		switch l.Event.(type) {
 		case history.Entry, history.Epoch:
 			lines[i] = l
 		}
-		if entry, is := l.Event.(history.Entry); is && entry.Index >= e.BackupIndex {
+		if entry, ok := l.Event.(history.Entry); ok && entry.Index >= loss.BackupIndex {
 			break
 		}
 	}
 	return &history.Log{Lines: lines}
 }
 
-// ofMachines reports whether an event applies to all clusters because it describes a machine or the
+// appliesToAllClusters reports whether an event applies to all clusters because it describes a machine or the
 // run as a whole.
-func ofMachines(e history.Event) bool {
+func appliesToAllClusters(e history.Event) bool {
 	switch e.(type) {
 	case history.Header, history.Phase, history.Fault, history.Process, history.Impairment, history.ClockJump:
 		return true
@@ -161,27 +161,27 @@ type pathToken struct {
 // fencing tokens protect the resource.
 type lostGrants map[pathToken]uint64
 
-func lostGrantsOf(log *history.Log) lostGrants {
-	lost, granted := lostGrants{}, map[string][]pathToken{}
+func findLostGrants(log *history.Log) lostGrants {
+	lost, grantsByCluster := lostGrants{}, map[string][]pathToken{}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
 				if c.Kind == history.ChangeGranted || c.Kind == history.ChangeConverted {
-					granted[l.Cluster] = append(granted[l.Cluster], pathToken{c.Path, c.Token})
+					grantsByCluster[l.Cluster] = append(grantsByCluster[l.Cluster], pathToken{c.Path, c.Token})
 				}
 			}
 		case history.DataLoss:
-			for _, g := range granted[l.Cluster] {
+			for _, g := range grantsByCluster[l.Cluster] {
 				lost[g] = l.Seq
 			}
-			delete(granted, l.Cluster)
+			delete(grantsByCluster, l.Cluster)
 		}
 	}
 	return lost
 }
 
-func (lost lostGrants) before(seq uint64, path string, token uint64) bool {
-	at, is := lost[pathToken{path, token}]
-	return is && at < seq
+func (lost lostGrants) wasLostBefore(seq uint64, path string, token uint64) bool {
+	lossSeq, ok := lost[pathToken{path, token}]
+	return ok && lossSeq < seq
 }

@@ -8,68 +8,68 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// hierarchy tracks when hierarchical locking is enabled in each namespace. It is enabled by default.
-type hierarchy struct {
-	// changes lists each path's hierarchy setting changes in log order.
-	changes map[string][]hierarchyChange
-	// done tracks executed requests by session and sequence number, so that retries are ignored.
-	done map[[2]uint64]bool
+// hierarchySettings tracks when hierarchical locking is enabled in each namespace. It is enabled by default.
+type hierarchySettings struct {
+	// changesByPath lists each path's hierarchy setting changes in log order.
+	changesByPath map[string][]hierarchyChange
+	// seenRequests tracks executed requests by session and sequence number, so that retries are ignored.
+	seenRequests map[[2]uint64]bool
 }
 
 type hierarchyChange struct {
-	seq uint64
-	on  bool
+	seq     uint64
+	enabled bool
 }
 
-func newHierarchy() *hierarchy {
-	return &hierarchy{changes: map[string][]hierarchyChange{}, done: map[[2]uint64]bool{}}
+func newHierarchySettings() *hierarchySettings {
+	return &hierarchySettings{changesByPath: map[string][]hierarchyChange{}, seenRequests: map[[2]uint64]bool{}}
 }
 
-func hierarchyOf(log *history.Log) *hierarchy {
-	h := newHierarchy()
+func collectHierarchySettings(log *history.Log) *hierarchySettings {
+	h := newHierarchySettings()
 	for _, l := range log.Lines {
-		if e, is := l.Event.(history.Entry); is {
-			h.entry(l.Seq, e)
+		if e, ok := l.Event.(history.Entry); ok {
+			h.applyEntry(l.Seq, e)
 		}
 	}
 	return h
 }
 
-// entry records the rules that an entry sets.
-func (h *hierarchy) entry(seq uint64, e history.Entry) {
+// applyEntry records the rules that an entry sets.
+func (h *hierarchySettings) applyEntry(seq uint64, e history.Entry) {
 	for i, c := range e.Commands {
 		if c.Kind != history.CommandSetRules || i >= len(e.Results) || e.Results[i].Kind != history.ResultDone || namespaceOf(c.Path) != c.Path {
 			continue
 		}
-		name := [2]uint64{c.Session, c.Sequence}
-		if h.done[name] {
+		key := [2]uint64{c.Session, c.Sequence}
+		if h.seenRequests[key] {
 			continue
 		}
-		h.done[name] = true
-		on := c.Hierarchy == history.On
+		h.seenRequests[key] = true
+		enabled := c.Hierarchy == history.SwitchOn
 		if c.Hierarchy == 0 { // the command leaves the setting unchanged, so keep the current value
-			on = h.covers(c.Path, seq)
+			enabled = h.isEnabledAt(c.Path, seq)
 		}
-		h.changes[c.Path] = append(h.changes[c.Path], hierarchyChange{seq, on})
+		h.changesByPath[c.Path] = append(h.changesByPath[c.Path], hierarchyChange{seq, enabled})
 	}
 }
 
-// covers reports whether hierarchical locking is enabled in path's namespace at event seq.
-func (h *hierarchy) covers(path string, seq uint64) bool {
-	for _, at := range []string{namespaceOf(path), everything} {
-		for _, change := range slices.Backward(h.changes[at]) {
+// isEnabledAt reports whether hierarchical locking is enabled in path's namespace at event seq.
+func (h *hierarchySettings) isEnabledAt(path string, seq uint64) bool {
+	for _, rulesPath := range []string{namespaceOf(path), rootPath} {
+		for _, change := range slices.Backward(h.changesByPath[rulesPath]) {
 			if change.seq <= seq {
-				return change.on
+				return change.enabled
 			}
 		}
 	}
 	return true
 }
 
-// partOf returns the conflict scope of path at event seq: its namespace if hierarchical locking is
+// conflictScope returns the conflict scope of path at event seq: its namespace if hierarchical locking is
 // enabled, and otherwise the path itself.
-func (h *hierarchy) partOf(path string, seq uint64) string {
-	if h.covers(path, seq) {
+func (h *hierarchySettings) conflictScope(path string, seq uint64) string {
+	if h.isEnabledAt(path, seq) {
 		return namespaceOf(path)
 	}
 	return path
@@ -81,21 +81,22 @@ type pathMode struct {
 	mode history.Mode
 }
 
-// excludes reports whether h and o conflict, including through intention locks on their ancestors.
-func (h pathMode) excludes(o pathMode) bool {
+// conflictsWith reports whether two locks conflict, including through intention locks on their
+// ancestors.
+func (h pathMode) conflictsWith(other pathMode) bool {
 	switch {
-	case h.path == o.path:
-		return !history.Compatible(h.mode, o.mode)
-	case model.Below(o.path, h.path):
-		return !history.Compatible(h.mode, history.Intent(o.mode))
-	case model.Below(h.path, o.path):
-		return !history.Compatible(history.Intent(h.mode), o.mode)
+	case h.path == other.path:
+		return !history.Compatible(h.mode, other.mode)
+	case model.Below(other.path, h.path):
+		return !history.Compatible(h.mode, history.IntentMode(other.mode))
+	case model.Below(h.path, other.path):
+		return !history.Compatible(history.IntentMode(h.mode), other.mode)
 	}
 	return false
 }
 
-// everything is the root path, which holds the default rules.
-const everything = "/"
+// rootPath holds the default rules.
+const rootPath = "/"
 
 // namespaceOf returns the first segment of a path, which identifies its namespace.
 func namespaceOf(path string) string {

@@ -6,11 +6,11 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// keyLeases maps Redis key tokens to lease IDs, which Redis clients never see.
-type keyLeases map[uint64]uint64
+// keyLeaseIDs maps Redis key tokens to lease IDs, which Redis clients never see.
+type keyLeaseIDs map[uint64]uint64
 
-func keysOf(log *history.Log) keyLeases {
-	keys := keyLeases{}
+func collectKeyLeaseIDs(log *history.Log) keyLeaseIDs {
+	keys := keyLeaseIDs{}
 	for _, l := range log.Lines {
 		e, _ := l.Event.(history.Entry)
 		for _, r := range e.Results {
@@ -26,14 +26,14 @@ func keysOf(log *history.Log) keyLeases {
 	return keys
 }
 
-// complete fills in the lease ID if g refers to a Redis key.
-func (keys keyLeases) complete(g grantID) grantID {
+// withLeaseID fills in the lease ID if g refers to a Redis key.
+func (keys keyLeaseIDs) withLeaseID(g grantID) grantID {
 	g.Session = cmp.Or(g.Session, keys[g.Token])
 	return g
 }
 
-// floorOf returns the floor that a holder presents to a resource. For Redis keys, this is the token minus one.
-func (keys keyLeases) floorOf(granted history.Change) uint64 {
+// presentedFloor returns the floor that a holder presents to a resource. For Redis keys, this is the token minus one.
+func (keys keyLeaseIDs) presentedFloor(granted history.Change) uint64 {
 	if keys[granted.Token] != 0 {
 		return granted.Token - 1
 	}

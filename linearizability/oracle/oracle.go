@@ -10,7 +10,7 @@ import (
 
 // Oracle checks one guarantee against a history.
 type Oracle struct {
-	// Name is one of history.Oracles. Claim summarizes the guarantee.
+	// Name is one of history.OracleNames. Claim summarizes the guarantee.
 	Name, Claim string
 	// Check looks for violations. It does not modify the history.
 	Check func(log *history.Log) Assessment
@@ -36,41 +36,40 @@ func (v Assessment) OK() bool { return v.Broken == 0 && v.Checks > 0 }
 // Vacuous reports whether there was nothing to check.
 func (v Assessment) Vacuous() bool { return v.Checks == 0 && v.Broken == 0 }
 
-// checked records that an assertion was evaluated.
-func (v *Assessment) checked() { v.Checks++ }
+func (v *Assessment) countCheck() { v.Checks++ }
 
-// broke records a violation.
-func (v *Assessment) broke(seqs []uint64, format string, args ...any) {
+// reportViolation records a violation. seqs identifies the history events that show it.
+func (v *Assessment) reportViolation(seqs []uint64, format string, args ...any) {
 	v.Broken++
 	if len(v.Findings) < MaxFindings {
 		v.Findings = append(v.Findings, history.Finding{Message: fmt.Sprintf(format, args...), Seqs: seqs})
 	}
 }
 
-// undecided records that a linearizability search hit its step limit.
-func (v *Assessment) undecided(steps int, operations string, args ...any) {
+// reportUndecided records that a linearizability search hit its step limit.
+func (v *Assessment) reportUndecided(steps int, format string, args ...any) {
 	v.Broken++
-	says := fmt.Sprintf("linearizability of the %s could not be decided in %d steps", fmt.Sprintf(operations, args...), steps)
-	v.Findings = append(v.Findings, history.Finding{Message: says, Undecided: true})
+	message := fmt.Sprintf("linearizability of the %s could not be decided in %d steps", fmt.Sprintf(format, args...), steps)
+	v.Findings = append(v.Findings, history.Finding{Message: message, Undecided: true})
 }
 
-// drift returns the maximum clock drift as a fraction. It is the documented limit or the run's actual
+// maxClockDrift returns the maximum clock drift as a fraction. It is the documented limit or the run's actual
 // drift, whichever is greater.
-func drift(h history.Header) float64 { return max(h.MaxDriftPercent, h.DriftPercent) / 100 }
+func maxClockDrift(h history.Header) float64 { return max(h.MaxDriftPercent, h.DriftPercent) / 100 }
 
-// hasLog reports whether a history includes log entries and their state changes.
-func hasLog(log *history.Log) bool {
+// hasAppliedEntries reports whether a history includes log entries and their state changes.
+func hasAppliedEntries(log *history.Log) bool {
 	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
-		e, is := l.Event.(history.Entry)
-		return is && !e.NotApplied
+		e, ok := l.Event.(history.Entry)
+		return ok && !e.NotApplied
 	})
 }
 
 // All returns the oracles in report order.
-func All() []Oracle { return Within(0) }
+func All() []Oracle { return AllWithStepLimit(0) }
 
-// Within is like All, but limits each linearizability search to the given number of steps. If steps is
-// 0, it uses DefaultSteps.
-func Within(steps int) []Oracle {
-	return []Oracle{Porcupine{steps}.Oracle(), Witness, Validity, Held, Fence, Time, Watch, Permissions, One, Steady, Rate, Once, Live}
+// AllWithStepLimit is like All, but limits each linearizability search to the given number of steps. If
+// steps is 0, it uses DefaultMaxSteps.
+func AllWithStepLimit(steps int) []Oracle {
+	return []Oracle{Linearizability{steps}.Oracle(), ReferenceModel, Exclusion, Retention, Fencing, Deadlines, Watches, Permissions, SingleHistory, StableLeader, RateLimit, RunOnce, Liveness}
 }

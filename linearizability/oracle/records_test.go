@@ -8,31 +8,33 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// scenario is a single-client history and the expected finding, if any.
-type scenario struct {
-	name, finding string
-	record        func(p *testClient)
+// oracleScenario is a single-client history and the expected finding, if any.
+type oracleScenario struct {
+	name, wantFinding string
+	recordEvents      func(p *testClient)
 }
 
-func checkScenarios(t *testing.T, o oracle.Oracle, setUp func(p *testClient), scenarios []scenario) {
+func checkScenarios(t *testing.T, o oracle.Oracle, setUp func(p *testClient), scenarios []oracleScenario) {
 	t.Helper()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
-			p := newRun(t).join("c1")
+			p := newHistoryBuilder(t).startClient("c1")
 			setUp(p)
-			s.record(p)
-			if s.finding == "" {
-				p.keeps(o)
+			s.recordEvents(p)
+			if s.wantFinding == "" {
+				p.requirePasses(o)
 			} else {
-				p.breaks(o, s.finding)
+				p.requireViolation(o, s.wantFinding)
 			}
 		})
 	}
 }
 
-func (p *testClient) succeed(op uint64) { p.returned(op, history.Return{Outcome: history.OutcomeOK}) }
-func (p *testClient) fail(op uint64) {
-	p.returned(op, history.Return{Outcome: history.OutcomeRejected})
+func (p *testClient) recordSuccess(op uint64) {
+	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
+}
+func (p *testClient) recordRejection(op uint64) {
+	p.recordReturn(op, history.Return{Outcome: history.OutcomeRejected})
 }
 
 // callLimiters starts a call that requests each key's entire burst. The burst refills in two seconds.
@@ -41,81 +43,85 @@ func (p *testClient) callLimiters(operation history.Operation, keys ...string) u
 	for _, key := range keys {
 		limits = append(limits, history.RateLimit{Path: "/r", Key: key, Rate: 1, Period: time.Second, Burst: 2, Cost: 2})
 	}
-	return p.call(history.Call{Operation: operation, Limits: history.ListOf(limits...)})
+	return p.recordCall(history.Call{Operation: operation, Limits: history.ListOf(limits...)})
 }
 
-func TestRateCatches(t *testing.T) {
-	take := func(p *testClient) { p.succeed(p.callLimiters(history.OpTakePermits, "a")) }
+func TestRateLimitDetectsViolations(t *testing.T) {
+	take := func(p *testClient) { p.recordSuccess(p.callLimiters(history.OpTakePermits, "a")) }
 	reset := func(p *testClient) uint64 { return p.callLimiters(history.OpResetLimiter, "a") }
-	checkScenarios(t, oracle.Rate, take, []scenario{
-		{"refilled on a fast clock", "", func(p *testClient) { p.pass(1985 * time.Millisecond); take(p) }},
-		{"too early", "allows 4 permits", func(p *testClient) { p.pass(1970 * time.Millisecond); take(p) }},
-		{"idle time adds no burst", "allows 4 permits", func(p *testClient) { p.pass(time.Hour); take(p); take(p) }},
-		{"denied", "", func(p *testClient) { p.fail(p.callLimiters(history.OpTakePermits, "a")) }},
-		{"another key", "", func(p *testClient) { p.succeed(p.callLimiters(history.OpTakePermits, "b")) }},
+	checkScenarios(t, oracle.RateLimit, take, []oracleScenario{
+		{"refilled on a fast clock", "", func(p *testClient) { p.advanceTime(1985 * time.Millisecond); take(p) }},
+		{"too early", "allows 4 permits", func(p *testClient) { p.advanceTime(1970 * time.Millisecond); take(p) }},
+		{"idle time adds no burst", "allows 4 permits", func(p *testClient) { p.advanceTime(time.Hour); take(p); take(p) }},
+		{"denied", "", func(p *testClient) { p.recordRejection(p.callLimiters(history.OpTakePermits, "a")) }},
+		{"another key", "", func(p *testClient) { p.recordSuccess(p.callLimiters(history.OpTakePermits, "b")) }},
 		{"a faster limit on the key", "allows 4 permits", func(p *testClient) {
 			fast := history.RateLimit{Path: "/r", Key: "a", Rate: 1000, Period: time.Millisecond, Burst: 1000, Cost: 1}
-			p.succeed(p.call(history.Call{Operation: history.OpTakePermits, Limits: history.ListOf(fast)}))
+			p.recordSuccess(p.recordCall(history.Call{Operation: history.OpTakePermits, Limits: history.ListOf(fast)}))
 			take(p)
 		}},
-		{"second limit", `key "a"`, func(p *testClient) { p.succeed(p.callLimiters(history.OpTakePermits, "b", "a")) }},
-		{"reset", "", func(p *testClient) { p.succeed(reset(p)); take(p) }},
-		{"rejected reset", "allows 4 permits", func(p *testClient) { p.fail(reset(p)); take(p) }},
-		{"earlier reset", "allows 4 permits", func(p *testClient) { p.succeed(reset(p)); p.pass(time.Hour); take(p); take(p) }},
+		{"second limit", `key "a"`, func(p *testClient) { p.recordSuccess(p.callLimiters(history.OpTakePermits, "b", "a")) }},
+		{"reset", "", func(p *testClient) { p.recordSuccess(reset(p)); take(p) }},
+		{"rejected reset", "allows 4 permits", func(p *testClient) { p.recordRejection(reset(p)); take(p) }},
+		{"earlier reset", "allows 4 permits", func(p *testClient) { p.recordSuccess(reset(p)); p.advanceTime(time.Hour); take(p); take(p) }},
 		{"data loss", "", func(p *testClient) { p.record(history.DataLoss{}); take(p) }},
 		{"restore without loss", "allows 4 permits", func(p *testClient) { p.record(history.Epoch{}); take(p) }},
 		{"slow response", "", func(p *testClient) {
 			op := p.callLimiters(history.OpTakePermits, "a")
-			p.pass(4 * time.Second)
+			p.advanceTime(4 * time.Second)
 			take(p)
-			p.succeed(op)
+			p.recordSuccess(op)
 		}},
 		{"retry with a new ID", "new request ID", func(p *testClient) {
-			p.ask(history.Command{RequestID: "1"})
-			p.ask(history.Command{RequestID: "2"})
+			p.sendRequest(history.Command{RequestID: "1"})
+			p.sendRequest(history.Command{RequestID: "2"})
 		}},
 	})
 }
 
-func (p *testClient) callRun(operation history.Operation, c history.Call) uint64 {
+func (p *testClient) callRunOp(operation history.Operation, c history.Call) uint64 {
 	c.Operation, c.Path = operation, "/job"
-	return p.call(c)
+	return p.recordCall(c)
 }
 
 // runJob records a call that runs its job, and returns the job's token.
 func (p *testClient) runJob(c history.Call, endJob, endCall func(op uint64)) uint64 {
-	op := p.callRun(history.OpRunOnce, c)
-	endJob(p.callRun(history.OpJob, history.Call{Token: op}))
+	op := p.callRunOp(history.OpRunOnce, c)
+	endJob(p.callRunOp(history.OpExecuteJob, history.Call{Token: op}))
 	endCall(op)
 	return op
 }
 
-func TestOnceCatches(t *testing.T) {
+func TestRunOnceDetectsViolations(t *testing.T) {
 	type call = history.Call
 	done, failed := call{Data: "done", TTL: time.Minute}, call{Data: "failed"}
 	scheduled := call{Data: "2027-01-01T00:00:00Z", TTL: time.Minute}
-	do := func(p *testClient, c call) uint64 { return p.runJob(c, p.succeed, p.succeed) }
-	setUp := func(p *testClient) { do(p, done); do(p, scheduled); p.runJob(failed, p.fail, p.fail) }
-	checkScenarios(t, oracle.Once, setUp, []scenario{
+	do := func(p *testClient, c call) uint64 { return p.runJob(c, p.recordSuccess, p.recordSuccess) }
+	setUp := func(p *testClient) {
+		do(p, done)
+		do(p, scheduled)
+		p.runJob(failed, p.recordRejection, p.recordRejection)
+	}
+	checkScenarios(t, oracle.RunOnce, setUp, []oracleScenario{
 		{"again", "runs twice", func(p *testClient) { do(p, done) }},
 		{"again after a failure", "runs twice", func(p *testClient) { do(p, failed) }},
 		{"retry", "", func(p *testClient) { do(p, call{Data: "failed", Retry: true}) }},
 		{"retry of a success", "runs twice", func(p *testClient) { do(p, call{Data: "done", Retry: true}) }},
 		{"rerun", "", func(p *testClient) { do(p, call{Data: "done", Rerun: true}) }},
 		{"retry of a crashed rerun", "", func(p *testClient) {
-			p.callRun(history.OpRunOnce, call{Data: "done", Rerun: true})
+			p.callRunOp(history.OpRunOnce, call{Data: "done", Rerun: true})
 			do(p, call{Data: "done", Retry: true})
 		}},
-		{"deleted", "", func(p *testClient) { p.succeed(p.callRun(history.OpDeleteRun, done)); do(p, done) }},
-		{"deleted earlier", "runs twice", func(p *testClient) { p.succeed(p.callRun(history.OpDeleteRun, done)); do(p, done); do(p, done) }},
-		{"rejected deletion", "runs twice", func(p *testClient) { p.fail(p.callRun(history.OpDeleteRun, done)); do(p, done) }},
-		{"expired", "", func(p *testClient) { p.pass(time.Minute); do(p, done) }},
-		{"expired scheduled time", "runs twice", func(p *testClient) { p.pass(time.Hour); do(p, scheduled) }},
+		{"deleted", "", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpDeleteRun, done)); do(p, done) }},
+		{"deleted earlier", "runs twice", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpDeleteRun, done)); do(p, done); do(p, done) }},
+		{"rejected deletion", "runs twice", func(p *testClient) { p.recordRejection(p.callRunOp(history.OpDeleteRun, done)); do(p, done) }},
+		{"expired", "", func(p *testClient) { p.advanceTime(time.Minute); do(p, done) }},
+		{"expired scheduled time", "runs twice", func(p *testClient) { p.advanceTime(time.Hour); do(p, scheduled) }},
 		{"data loss", "", func(p *testClient) { p.record(history.DataLoss{}); do(p, done) }},
 		{"restore without loss", "runs twice", func(p *testClient) { p.record(history.Epoch{}); do(p, done) }},
-		{"skip", "", func(p *testClient) { p.succeed(p.callRun(history.OpRunOnce, done)) }},
-		{"skip of a failure", "the job did not succeed", func(p *testClient) { p.succeed(p.callRun(history.OpRunOnce, failed)) }},
-		{"interrupted job succeeds", "the job did not succeed", func(p *testClient) { p.runJob(call{Data: "a"}, p.fail, p.succeed) }},
+		{"skip", "", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, done)) }},
+		{"skip of a failure", "the job did not succeed", func(p *testClient) { p.recordSuccess(p.callRunOp(history.OpRunOnce, failed)) }},
+		{"interrupted job succeeds", "the job did not succeed", func(p *testClient) { p.runJob(call{Data: "a"}, p.recordRejection, p.recordSuccess) }},
 		{"overlap", "runs a and b of /job overlap", func(p *testClient) {
 			token := do(p, call{Data: "a"})
 			do(p, call{Data: "b"})

@@ -8,149 +8,152 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// Watch checks that watches deliver changes in log order, without gaps, duplicates or stalls. If the
+// Watches checks that watches deliver changes in log order, without gaps, duplicates or stalls. If the
 // history has no log entries, watches are compared with each other.
-var Watch = Oracle{history.OracleWatches, "A watch delivers every matching change after its start position exactly once, " +
-	"in log order, until it is canceled.", checkWatch}
+var Watches = Oracle{history.OracleWatches, "A watch delivers every matching change after its start position exactly once, " +
+	"in log order, until it is canceled.", checkWatches}
 
-// checkWatch compares every watch with the log.
-func checkWatch(log *history.Log) Assessment {
-	w := watches{watchers: map[string]*watcher{}, aclHistory: newACLHistory(log)}
-	w.collect(log)
+// checkWatches compares every watch with the log.
+func checkWatches(log *history.Log) Assessment {
+	w := watchChecker{watchers: map[string]*watchState{}, acls: newACLHistory(log)}
+	w.collectChanges(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Watch:
-			w.step(l.Seq, e)
+			w.checkWatchEvent(l.Seq, e)
 		case history.Process:
-			w.fate(e)
+			w.endProcessWatches(e)
 		case history.Phase:
-			w.phase(log, l, e)
+			w.handlePhase(log, l, e)
 		}
 	}
 	return w.Assessment
 }
 
-// collect gathers all changes from the log. If the history has no log, it uses the changes delivered
+// collectChanges gathers all changes from the log. If the history has no log, it uses the changes delivered
 // to watches instead.
-func (w *watches) collect(log *history.Log) {
-	var told []grantRecord
+func (w *watchChecker) collectChanges(log *history.Log) {
+	var delivered []recordedChange
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
-				w.changes = append(w.changes, grantRecord{l.Seq, c})
+				w.changes = append(w.changes, recordedChange{l.Seq, c})
 			}
 		case history.Watch:
 			if e.Step == history.WatchChange {
-				told = append(told, grantRecord{l.Seq, e.Change})
+				delivered = append(delivered, recordedChange{l.Seq, e.Change})
 			}
 		}
 	}
-	if hasLog(log) {
+	if hasAppliedEntries(log) {
 		return
 	}
-	slices.SortStableFunc(told, func(a, b grantRecord) int { return a.change.Position.Compare(b.change.Position) })
-	w.changes = slices.CompactFunc(told, func(a, b grantRecord) bool { return a.change.Position == b.change.Position })
+	slices.SortStableFunc(delivered, func(a, b recordedChange) int { return a.change.Position.Compare(b.change.Position) })
+	w.changes = slices.CompactFunc(delivered, func(a, b recordedChange) bool { return a.change.Position == b.change.Position })
 }
 
-type watches struct {
+type watchChecker struct {
 	Assessment
 	// changes holds all changes of the log, ordered by position.
-	changes    []grantRecord
-	watchers   map[string]*watcher
-	aclHistory *aclHistory
-	// healed is the start of PhaseHealed, and core lists the healed clients.
-	healed time.Duration
-	core   []string
+	changes  []recordedChange
+	watchers map[string]*watchState
+	acls     *aclHistory
+	// healedAt is the start of PhaseHealed.
+	healedAt      time.Duration
+	healedClients []string
 }
 
-type watcher struct {
+type watchState struct {
 	client string
-	// over is set once the watch has ended or its process has exited.
-	over   bool
-	prefix string
-	exact  bool
-	// after is the log position up to which all changes have been delivered. It is valid only if known is set.
-	after history.Position
-	seq   uint64
-	known bool
+	// ended is set once the watch has ended or its process has exited.
+	ended       bool
+	prefix      string
+	isExactPath bool
+	// deliveredThrough is the log position up to which all changes have been delivered. It is valid
+	// only if hasPosition is set.
+	deliveredThrough history.Position
+	lastSeq          uint64
+	hasPosition      bool
 }
 
-func (w *watches) step(seq uint64, e history.Watch) {
-	one := w.watchers[e.Watcher]
-	if one == nil && e.Step != history.WatchBegin {
+func (w *watchChecker) checkWatchEvent(seq uint64, e history.Watch) {
+	watch := w.watchers[e.Watcher]
+	if watch == nil && e.Step != history.WatchBegin {
 		return
 	}
 	switch e.Step {
 	case history.WatchBegin:
-		w.watchers[e.Watcher] = &watcher{client: e.Client, prefix: e.Prefix, exact: e.Exact, after: e.AfterPosition, seq: seq, known: e.Resumed}
-	case history.WatchListing, history.WatchHistoryGone:
-		w.checked()
-		if one.known && e.AfterPosition.Compare(one.after) < 0 {
-			w.broke([]uint64{one.seq, seq}, "watch %s received a listing at %v after already reaching %v",
-				e.Watcher, e.AfterPosition, one.after)
+		w.watchers[e.Watcher] = &watchState{client: e.Client, prefix: e.Prefix, isExactPath: e.Exact, deliveredThrough: e.AfterPosition, lastSeq: seq, hasPosition: e.Resumed}
+	case history.WatchSnapshot, history.WatchHistoryGone:
+		w.countCheck()
+		if watch.hasPosition && e.AfterPosition.Compare(watch.deliveredThrough) < 0 {
+			w.reportViolation([]uint64{watch.lastSeq, seq}, "watch %s received a listing at %v after already reaching %v",
+				e.Watcher, e.AfterPosition, watch.deliveredThrough)
 		}
-		one.after = e.AfterPosition
-		one.seq = seq
-		one.known = true
+		watch.deliveredThrough = e.AfterPosition
+		watch.lastSeq = seq
+		watch.hasPosition = true
 	case history.WatchChange:
-		w.change(seq, e, one)
+		w.checkDeliveredChange(seq, e, watch)
 	case history.WatchEnd:
-		one.over = true
+		watch.ended = true
 	}
 }
 
-func (w *watches) change(seq uint64, e history.Watch, one *watcher) {
-	w.checked()
-	at := e.Change.Position
-	if at.Compare(one.after) <= 0 && one.known {
-		w.broke([]uint64{one.seq, seq}, "watch %s yields %v at %v after already reaching %v",
-			e.Watcher, e.Change.Kind, at, one.after)
+func (w *watchChecker) checkDeliveredChange(seq uint64, e history.Watch, watch *watchState) {
+	w.countCheck()
+	pos := e.Change.Position
+	if pos.Compare(watch.deliveredThrough) <= 0 && watch.hasPosition {
+		w.reportViolation([]uint64{watch.lastSeq, seq}, "watch %s yields %v at %v after already reaching %v",
+			e.Watcher, e.Change.Kind, pos, watch.deliveredThrough)
 		return
 	}
-	i, found := slices.BinarySearchFunc(w.changes, at, func(g grantRecord, p history.Position) int { return g.change.Position.Compare(p) })
+	i, found := slices.BinarySearchFunc(w.changes, pos, func(logged recordedChange, p history.Position) int { return logged.change.Position.Compare(p) })
 	switch {
 	case !found:
-		w.broke([]uint64{seq}, "watch %s yields %v at %v, where the log has no change", e.Watcher, e.Change.Kind, at)
+		w.reportViolation([]uint64{seq}, "watch %s yields %v at %v, where the log has no change", e.Watcher, e.Change.Kind, pos)
 	case w.changes[i].change != e.Change:
-		w.broke([]uint64{w.changes[i].seq, seq}, "watch %s yields %s, where the log has %s", e.Watcher, e.Change, w.changes[i].change)
+		w.reportViolation([]uint64{w.changes[i].seq, seq},
+			"watch %s yields %s, where the log has %s", e.Watcher, e.Change, w.changes[i].change)
 	case w.changes[i].seq > seq:
-		w.broke([]uint64{seq, w.changes[i].seq}, "watch %s yields %v at %v before it was committed", e.Watcher, e.Change.Kind, at)
-	case !one.about(e.Change):
-		w.broke([]uint64{seq}, "watch %s of %s yields a change of %q", e.Watcher, one.prefix, e.Change.Path)
+		w.reportViolation([]uint64{seq, w.changes[i].seq},
+			"watch %s yields %v at %v before it was committed", e.Watcher, e.Change.Kind, pos)
+	case !watch.matchesChange(e.Change):
+		w.reportViolation([]uint64{seq}, "watch %s of %s yields a change of %q", e.Watcher, watch.prefix, e.Change.Path)
 	}
-	if one.known {
-		w.gapless(seq, e, one, i)
+	if watch.hasPosition {
+		w.checkNoGap(seq, e, watch, i)
 	}
-	one.after = at
-	one.seq = seq
-	one.known = true
+	watch.deliveredThrough = pos
+	watch.lastSeq = seq
+	watch.hasPosition = true
 }
 
-// gapless checks that the watch did not skip any changes before w.changes[i].
-func (w *watches) gapless(seq uint64, e history.Watch, one *watcher, i int) {
-	for i--; i >= 0 && w.changes[i].change.Position.Compare(one.after) > 0; i-- {
-		w.checked()
-		if c := w.changes[i].change; one.about(c) && w.readable(one, c, seq) {
-			w.broke([]uint64{w.changes[i].seq, one.seq, seq}, "watch %s of %s skipped %v of %q at %v: it went from %v to %v",
-				e.Watcher, one.prefix, c.Kind, c.Path, c.Position, one.after, e.Change.Position)
+// checkNoGap checks that the watch did not skip any change before changes[i].
+func (w *watchChecker) checkNoGap(seq uint64, e history.Watch, watch *watchState, i int) {
+	for i--; i >= 0 && w.changes[i].change.Position.Compare(watch.deliveredThrough) > 0; i-- {
+		w.countCheck()
+		if c := w.changes[i].change; watch.matchesChange(c) && w.wasAlwaysReadable(watch, c, seq) {
+			w.reportViolation([]uint64{w.changes[i].seq, watch.lastSeq, seq}, "watch %s of %s skipped %v of %q at %v: it went from %v to %v",
+				e.Watcher, watch.prefix, c.Kind, c.Path, c.Position, watch.deliveredThrough, e.Change.Position)
 			return
 		}
 	}
 }
 
-// readable reports whether the watcher was allowed to read c continuously up to event until. Leader
-// changes are visible to all clients.
-func (w *watches) readable(one *watcher, c history.Change, until uint64) bool {
-	return c.Kind == history.ChangeLeadershipBegan || w.aclHistory.always(one.client, c.Path, c.Position.Index, until)
+// wasAlwaysReadable reports whether the watcher was allowed to read c continuously up to the event
+// toSeq. Leader changes are visible to all clients.
+func (w *watchChecker) wasAlwaysReadable(watch *watchState, c history.Change, toSeq uint64) bool {
+	return c.Kind == history.ChangeLeadershipBegan || w.acls.alwaysReadable(watch.client, c.Path, c.Position.Index, toSeq)
 }
 
-// about reports whether c matches the watch's path filter.
-func (o *watcher) about(c history.Change) bool {
+// matchesChange reports whether c matches the watch's path filter.
+func (o *watchState) matchesChange(c history.Change) bool {
 	switch {
 	case o.prefix == "/" || o.prefix == "":
-		return !o.exact
-	case o.exact:
+		return !o.isExactPath
+	case o.isExactPath:
 		return c.Path == o.prefix
 	default:
 		return model.Below(c.Path, o.prefix)

@@ -47,7 +47,7 @@ var commands = map[string]func(call) Reply{
 	"GETDEL":  call.getAndRemove,
 }
 
-func (ks *Keys) command(db string, s history.Statement) Reply {
+func (ks *Keys) command(db string, s history.RedisStatement) Reply {
 	words := strings.Fields(s.Command)
 	if commands[words[0]] == nil {
 		return failure

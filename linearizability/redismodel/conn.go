@@ -14,7 +14,7 @@ type Conn struct {
 	DB string
 	// multi is set between MULTI and EXEC. aborted is set if the EXEC must fail.
 	multi, aborted bool
-	queued         []history.Statement
+	queued         []history.RedisStatement
 	watched        []watch
 }
 
@@ -26,7 +26,7 @@ type watch struct {
 }
 
 // Paths returns the lock paths that a program may access when it starts in database db.
-func Paths(db string, program []history.Statement) (paths []string) {
+func Paths(db string, program []history.RedisStatement) (paths []string) {
 	for _, s := range program {
 		db = selected(db, s)
 		paths = append(paths, Paths(db, s.Script)...)
@@ -41,7 +41,7 @@ func Paths(db string, program []history.Statement) (paths []string) {
 }
 
 // selected returns the database that is selected after s runs.
-func selected(db string, s history.Statement) string {
+func selected(db string, s history.RedisStatement) string {
 	if number, selects := strings.CutPrefix(s.Command, "SELECT "); selects {
 		return path.Dir(db) + "/" + number
 	}
@@ -49,7 +49,7 @@ func selected(db string, s history.Statement) string {
 }
 
 // Execute runs a client command.
-func (c *Conn) Execute(ks *Keys, s history.Statement) Reply {
+func (c *Conn) Execute(ks *Keys, s history.RedisStatement) Reply {
 	defer ks.endCommand()
 	words := strings.Fields(s.Command)
 	if words[0] == "WATCH" || words[0] == "EXEC" { // both commands require earlier changes to be committed
@@ -64,7 +64,7 @@ func (c *Conn) Execute(ks *Keys, s history.Statement) Reply {
 	case words[0] == "MULTI":
 		c.multi = true
 	case words[0] == "WATCH":
-		for _, path := range Paths(c.DB, []history.Statement{s}) {
+		for _, path := range Paths(c.DB, []history.RedisStatement{s}) {
 			c.watch(watch{path: path, state: ks.key(path).was})
 		}
 	case c.multi && commands[words[0]] == nil:
@@ -84,7 +84,7 @@ func (c *Conn) Execute(ks *Keys, s history.Statement) Reply {
 }
 
 // Reject updates the connection state for a command that the node rejected.
-func (c *Conn) Reject(s history.Statement) {
+func (c *Conn) Reject(s history.RedisStatement) {
 	if s.Command == "EXEC" {
 		c.reset()
 	} else if c.multi || strings.HasPrefix(s.Command, "WATCH") {
@@ -93,7 +93,7 @@ func (c *Conn) Reject(s history.Statement) {
 }
 
 // Skip updates the connection state for a command that changed no keys and whose reply is unknown.
-func (c *Conn) Skip(s history.Statement) {
+func (c *Conn) Skip(s history.RedisStatement) {
 	known := len(c.watched)
 	c.Execute(At(new(Moment)), s)
 	for i := known; i < len(c.watched); i++ {
@@ -127,7 +127,7 @@ func (c *Conn) exec(ks *Keys) Reply {
 	return array(replies)
 }
 
-func (ks *Keys) script(db string, script []history.Statement) Reply {
+func (ks *Keys) script(db string, script []history.RedisStatement) Reply {
 	var replies []Reply
 	last := null
 	for _, s := range script {

@@ -19,7 +19,7 @@ type element struct {
 
 var (
 	ok      = text("+OK")
-	null    = text(history.Null)
+	null    = text(history.RedisNull)
 	failure = Reply{{prefix: "-"}}
 )
 
@@ -33,7 +33,7 @@ func array(items []Reply) Reply {
 func (r Reply) failed() bool { return slices.Equal(r, failure) }
 
 // Allows reports whether the actual reply matches r.
-func (r Reply) Allows(told history.Reply) bool {
+func (r Reply) Allows(told history.RedisReply) bool {
 	return slices.EqualFunc(r, told, func(e element, got string) bool {
 		switch {
 		case e.text != "":

@@ -20,7 +20,7 @@ import (
 type Options struct {
 	// Mutants lists the mutants to enable. Disabled lists the oracles to skip.
 	Mutants, Disabled []string
-	// Steps is the maximum number of steps in each oracle search. A search that exceeds it is undecided. 0 means oracle.DefaultSteps.
+	// Steps is the maximum number of steps in each oracle search. A search that exceeds it is undecided. 0 means oracle.DefaultMaxSteps.
 	Steps int
 	// Log receives the logs of nodes and clients. It may be nil.
 	Log io.Writer
@@ -70,8 +70,8 @@ func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) 
 	began := time.Now() //nolint:forbidigo // measures wall-clock time
 	j := &Result{Plan: p, Mutants: opts.Mutants, Disabled: opts.Disabled, History: log, Result: known, Oracles: map[string]oracle.Assessment{}}
 	j.Counts = countEvents(log.Lines)
-	j.Counts.Overlaps = oracle.Overlaps(log)
-	j.Counts.FaultTime, j.Counts.CheckedTime = oracle.FaultTime(log)
+	j.Counts.Overlaps = oracle.CountOverlaps(log)
+	j.Counts.FaultTime, j.Counts.CheckedTime = oracle.MeasureFaultTime(log)
 	if known.SimulatorError != "" {
 		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Message: known.SimulatorError}}
 		return j
@@ -82,7 +82,7 @@ func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) 
 	for _, f := range known.Monitors.Findings {
 		j.found(f.Oracle, oracle.Assessment{Broken: 1, Findings: []Finding{f}})
 	}
-	for _, o := range oracle.For(log.Header(), opts.Steps) {
+	for _, o := range oracle.ForHistory(log.Header(), opts.Steps) {
 		if slices.Contains(opts.Disabled, o.Name) {
 			continue
 		}
@@ -149,7 +149,7 @@ func (j *Result) checkNotVacuous(small bool) error {
 	if healed < 0 {
 		healed = len(lines)
 	}
-	c, onlyCalls := countEvents(lines[:healed]), oracle.OnlyCalls(j.History)
+	c, onlyCalls := countEvents(lines[:healed]), oracle.HasOnlyCalls(j.History)
 	acquires := plan.Actions[*plan.Acquire](j.Plan)
 	switch {
 	case len(lines) == 0:

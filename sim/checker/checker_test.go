@@ -37,7 +37,7 @@ func TestVerdictIsConsistent(t *testing.T) {
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
 		{"nothing", "", checker.Options{AllowSmall: true}, checker.Vacuous},
-		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.Oracles()}, checker.Vacuous},
+		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.OracleNames()}, checker.Vacuous},
 		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
 		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowSmall: true}, checker.OK},
@@ -63,7 +63,7 @@ type fakeMachine struct{}
 func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	now := time.Duration(0)
 	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
-	rec.Record(history.Header{Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
+	rec.Record(history.Header{Version: history.FormatVersion, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
 	const ttl, grace = 10 * time.Second, 4 * time.Second
 	op := uint64(0)
 	call := func(c history.Call) uint64 {
@@ -80,7 +80,7 @@ func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 		rec.Record(history.Return{Op: opening, Outcome: history.OutcomeOK, Session: session + 1})
 	}
 	granted := func(session, owner, token uint64) {
-		acquire := call(history.Call{Operation: history.OpTry, Session: session, Owner: owner, Path: "/p", Mode: history.Exclusive})
+		acquire := call(history.Call{Operation: history.OpTryAcquire, Session: session, Owner: owner, Path: "/p", Mode: history.Exclusive})
 		rec.Record(history.Return{Op: acquire, Outcome: history.OutcomeOK, Session: session, Token: token, Floor: token - 1})
 	}
 	granted(1, 1, 1)

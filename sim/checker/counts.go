@@ -64,7 +64,7 @@ func countEvents(lines []history.Line) (c Counts) {
 		case history.Call:
 			c.Operations++
 			c.UnknownOutcomes++ // decremented if the call returns with a known outcome
-			if e.Operation == history.OpAcquireLease || e.Operation == history.OpTakeKeys {
+			if e.Operation == history.OpAcquireLease || e.Operation == history.OpAcquireKeys {
 				asking[e.Op] = e
 			}
 		case history.Return:
@@ -95,7 +95,7 @@ func countEvents(lines []history.Line) (c Counts) {
 }
 
 func (c *Counts) leased(call history.Call) {
-	if call.Operation == history.OpTakeKeys {
+	if call.Operation == history.OpAcquireKeys {
 		c.OverRedis++
 		return
 	}

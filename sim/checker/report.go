@@ -66,7 +66,7 @@ func (j *Result) Report() Report {
 		r.Run.Duration = j.History.Lines[n-1].At
 	}
 	names := map[Verdict][]string{}
-	for _, o := range oracle.For(j.History.Header(), 0 /* steps */) {
+	for _, o := range oracle.ForHistory(j.History.Header(), 0 /* steps */) {
 		found, asked := j.Oracles[o.Name]
 		a := OracleResult{o.Name, o.Claim, worst(found.Findings), found}
 		switch {

@@ -130,7 +130,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		for i, r := range out.Results {
 			want := historyconv.To[history.Result](r)
 			want.Detail = "" // the model does not produce error messages
-			want.Links, results[i].Links = history.VictimOf(want.Links), history.VictimOf(results[i].Links)
+			want.Links, results[i].Links = history.DeadlockVictim(want.Links), history.DeadlockVictim(results[i].Links)
 			if want != results[i] {
 				require.Equal(t, want, results[i], where("answer", i))
 			}
@@ -237,7 +237,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	deadlocks, seenDeadlocks := historyconv.To[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
 	for _, all := range [][]history.Deadlock{deadlocks, seenDeadlocks} {
 		for i := range all {
-			all[i].Links = history.VictimOf(all[i].Links)
+			all[i].Links = history.DeadlockVictim(all[i].Links)
 		}
 	}
 	require.Equal(t, deadlocks, seenDeadlocks, where)

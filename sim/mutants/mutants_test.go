@@ -107,5 +107,5 @@ func TestEachRuleAndOracleHasAMutant(t *testing.T) {
 		checks = append(checks, m.CaughtBy)
 	}
 	slices.Sort(checks)
-	assert.ElementsMatch(t, append(monitors.Rules(), history.Oracles()...), slices.Compact(checks))
+	assert.ElementsMatch(t, append(monitors.Rules(), history.OracleNames()...), slices.Compact(checks))
 }

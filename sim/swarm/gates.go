@@ -105,7 +105,7 @@ func (r *Report) idleRules() []string {
 
 // idleOracles returns the enabled oracles that performed no checks.
 func (r *Report) idleOracles(cfg Config) []string {
-	return slices.DeleteFunc(history.Oracles(), func(name string) bool {
+	return slices.DeleteFunc(history.OracleNames(), func(name string) bool {
 		return slices.Contains(cfg.Disabled, name) || name == history.OraclePathOwnership && r.federations == 0 ||
 			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
 	})

@@ -90,7 +90,7 @@ func (r *Report) writeInjectedFaults(b *strings.Builder) {
 
 // checked lists the oracles that had something to check, five per line.
 func (r *Report) checked() string {
-	active := slices.DeleteFunc(history.Oracles(), func(name string) bool { return r.checks[name] == nil || r.checks[name].Checks == 0 })
+	active := slices.DeleteFunc(history.OracleNames(), func(name string) bool { return r.checks[name] == nil || r.checks[name].Checks == 0 })
 	var lines []string
 	for names := range slices.Chunk(active, 5) {
 		lines = append(lines, strings.Join(names, ", "))

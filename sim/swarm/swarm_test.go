@@ -58,7 +58,7 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 		Oracles: map[string]oracle.Assessment{},
 	}
 	j.Result.World.VirtualTime = time.Minute
-	for _, o := range history.Oracles() {
+	for _, o := range history.OracleNames() {
 		j.Oracles[o] = oracle.Assessment{Checks: 7}
 	}
 	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
@@ -112,7 +112,7 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	assert.Equal(t, 2, r.RepeatedRuns)
 	assert.Equal(t, 20*100, r.Counts.Operations)
 	assert.Equal(t, 20*time.Minute, r.VirtualTime)
-	require.Len(t, r.Oracles, len(history.Oracles()))
+	require.Len(t, r.Oracles, len(history.OracleNames()))
 	wit := r.Oracles[slices.IndexFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == history.OracleReferenceModel })]
 	assert.Equal(t, OracleTally{
 		Oracle: history.OracleReferenceModel, Checks: 140, WallTime: 400 * time.Millisecond,

@@ -81,7 +81,7 @@ func Page(w io.Writer, j *checker.Result) error {
 		p.Events = append(p.Events, r.moment(l.Seq, r.describe(l.Cluster, l.Event), first))
 	}
 	p.draw(r, first)
-	for name, order := range (oracle.Porcupine{}).Pages(&r.Log) {
+	for name, order := range (oracle.Linearizability{}).Visualizations(&r.Log) {
 		p.Unordered, p.Orders = append(p.Unordered, name), append(p.Orders, order)
 		if len(p.Orders) == maxOrders {
 			break
@@ -96,7 +96,7 @@ func Page(w io.Writer, j *checker.Result) error {
 // found fills in the page's headline, summary and visible time range from finding f.
 func (p *page) found(r *run, f checker.Finding) {
 	p.Oracle = f.Oracle
-	for _, o := range oracle.For(r.Header(), 0 /* steps */) {
+	for _, o := range oracle.ForHistory(r.Header(), 0 /* steps */) {
 		if o.Name == f.Oracle {
 			p.Promise = o.Claim
 		}

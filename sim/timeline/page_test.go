@@ -84,7 +84,7 @@ func TestPageShowsFindings(t *testing.T) {
 	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.all("h1")[0]))
 	head := textOf(d.all("header")[0])
 	for _, says := range []string{
-		"safety found by exclusion", oracle.Validity.Claim,
+		"safety found by exclusion", oracle.Exclusion.Claim,
 		"valid-until-told: The client considers a grant valid until the server reports that it was lost.",
 		"bin/lockstep-sim run --plan shrunk.plan --disable-oracles protocol-rules --with-mutant valid-until-told",
 	} {
@@ -191,7 +191,7 @@ func big(n int) *checker.Result {
 	var log history.Log
 	now := time.Duration(0)
 	r := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, &log)
-	r.Record(history.Header{Version: history.Version, Nodes: []string{"n1", "n2", "n3"}, Clients: []string{"c1", "c2", "c3", "c4"}})
+	r.Record(history.Header{Version: history.FormatVersion, Nodes: []string{"n1", "n2", "n3"}, Clients: []string{"c1", "c2", "c3", "c4"}})
 	r.Record(history.Phase{Name: history.PhaseSafety})
 	var index uint64
 	for op := uint64(1); len(log.Lines) < n; op += 2 {
@@ -271,7 +271,7 @@ func FuzzPage(f *testing.F) {
 		var b bytes.Buffer
 		w := history.NewWriter(&b)
 		for _, l := range log.Lines {
-			require.NoError(f, w.Take(l))
+			require.NoError(f, w.WriteLine(l))
 		}
 		f.Add(b.Bytes(), uint64(len(marked)), "session 1 of c1/w1 on /a, token 3, entry 7, term 2, n1")
 	}

@@ -84,10 +84,10 @@ func newTimeline(r *run, found []uint64) *timeline {
 	for _, t.line = range r.Lines {
 		t.take(t.line.Event)
 	}
-	for _, b := range oracle.Validities(&r.Log) {
-		t.line = r.Lines[b.First-1]
+	for _, b := range oracle.ValidityIntervals(&r.Log) {
+		t.line = r.Lines[b.FirstSeq-1]
 		t.begin("validity", locks+b.Path, "clients may act", "valid", fmt.Sprintf("%s #%d", b.Client, b.Token), t.line)
-		t.line = r.Lines[b.Last-1]
+		t.line = r.Lines[b.LastSeq-1]
 		t.end("validity", t.line)
 	}
 	for _, g := range t.groups {

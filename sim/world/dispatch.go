@@ -33,7 +33,7 @@ func newDispatcher(run *common, next history.Recorder) *dispatcher {
 
 // Record implements history.Recorder.
 func (d *dispatcher) Record(event history.Event) {
-	cluster, e := history.Unwrap(event)
+	cluster, e := history.UnwrapClusterEvent(event)
 	cluster = d.clusterOf(e, cluster)
 	d.next.Record(history.ClusterEvent{Cluster: cluster, Event: e})
 	for _, w := range d.run.clusters {

@@ -172,7 +172,7 @@ type clientEvents struct {
 
 var callEvents = map[history.Operation]fault.Event{
 	history.OpOpenSession: fault.EventOpening, history.OpConvert: fault.EventConverting,
-	history.OpAcquire: fault.EventAcquiring, history.OpAcquireLease: fault.EventAcquiring, history.OpTakeKeys: fault.EventAcquiring,
+	history.OpAcquire: fault.EventAcquiring, history.OpAcquireLease: fault.EventAcquiring, history.OpAcquireKeys: fault.EventAcquiring,
 	history.OpRelease: fault.EventReleasing, history.OpReleaseLease: fault.EventReleasing, history.OpDeleteKeys: fault.EventReleasing,
 }
 

@@ -208,9 +208,9 @@ func (m *mover) progress(s federation.Step) {
 
 // Record implements history.Recorder. It only records requests, since their effects appear in the logs.
 func (m *mover) Record(event history.Event) {
-	_, event = history.Unwrap(event)
+	_, event = history.UnwrapClusterEvent(event)
 	request, is := event.(history.Request)
-	if !is || request.Command.Kind >= history.FirstRead {
+	if !is || request.Command.Kind >= history.FirstReadKind {
 		return
 	}
 	w := m.machine.world

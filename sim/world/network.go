@@ -96,7 +96,7 @@ func (w *World) setCut(one direction, cut bool, apply func(of simnet.Links, from
 		return err
 	}
 	w.disturb(one)
-	w.deps.Record.Record(history.Impairment{Name: one.from, Receiver: one.to, Type: history.Cut, Ended: !cut})
+	w.deps.Record.Record(history.Impairment{Name: one.from, Receiver: one.to, Type: history.ImpairmentCut, Ended: !cut})
 	apply(w.net.tcp, one.from, one.to)
 	apply(w.net.udp, one.from, one.to)
 	w.mu.Lock()

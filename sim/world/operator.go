@@ -142,7 +142,7 @@ func (w *World) setACL(ctx context.Context, list fault.AccessList) error {
 	}
 	err = workload.Govern(ctx, c, list)
 	op := w.ops.Add(1)
-	record(history.Call{Op: op, Client: name, Worker: name + "/w1", Operation: history.OpClose})
+	record(history.Call{Op: op, Client: name, Worker: name + "/w1", Operation: history.OpCloseClient})
 	leave()
 	record(history.Return{Op: op, Outcome: history.OutcomeOK})
 	return err

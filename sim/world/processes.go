@@ -150,7 +150,7 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 	n.hadFailingDisk = n.hadFailingDisk || n.failingDisk
 	w.mu.Unlock()
 	n.impair("bad disk", &n.badDisk, q != fault.DiskQuality{})
-	n.impair(history.SlowDisk, &n.slowDisk, q.SyncDelay >= plan.SlowSync)
+	n.impair(history.ImpairmentSlowDisk, &n.slowDisk, q.SyncDelay >= plan.SlowSync)
 	n.disk.Restore()
 	n.disk.SlowSync(q.SyncDelay)
 	if q.FailSyncs {

@@ -254,7 +254,7 @@ func (s *snapshotStream) Read(p []byte) (int, error) {
 	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLease) / 100
 	if n > 0 && w.Now()-s.reported > lease/2 {
 		s.reported = w.Now()
-		w.deps.Record.Record(history.Impairment{Name: s.conn.end.Host, Type: history.SlowSnapshot, Ended: true, CausesElection: true})
+		w.deps.Record.Record(history.Impairment{Name: s.conn.end.Host, Type: history.ImpairmentSlowSnapshot, Ended: true, CausesElection: true})
 	}
 	return n, err
 }

@@ -43,12 +43,12 @@ func (g *generator) constants(name, prefix string, values []string) {
 			words.line("%s: %q,", prefix+goName(v), strings.ReplaceAll(v, "_", "-"))
 		}
 	}
-	g.history.line("type %s uint8\n\nconst (\n%s)\n\nvar %sNames = names{\n%s}\n", name, &constants, private(name), &words)
+	g.history.line("type %s uint8\n\nconst (\n%s)\n\nvar %sNames = enumNames{\n%s}\n", name, &constants, private(name), &words)
 }
 
 // methods generates an enum's String method and, optionally, its text marshaling methods.
 func (g *generator) methods(name string, marshalled bool) {
-	text := "// String returns the value's name.\nfunc (v %[1]s) String() string { return %[2]sNames.print(uint8(v)) }\n"
+	text := "// String returns the value's name.\nfunc (v %[1]s) String() string { return %[2]sNames.format(uint8(v)) }\n"
 	if marshalled {
 		text += `
 // MarshalText implements encoding.TextMarshaler.

@@ -15,7 +15,7 @@ var commands = union{
 	},
 	last: []protoreflect.Name{
 		"take_permits", "reset_limiter", "start_run", "finish_run", "delete_run",
-		// The remaining kinds are reads. history.FirstRead must refer to the first one.
+		// The remaining kinds are reads. history.FirstReadKind must refer to the first one.
 		"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status", "get_lock",
 		"get_run", "list_runs",
 	},

@@ -26,6 +26,6 @@ func TestEachFaultTestsAPromise(t *testing.T) {
 		text := markup.ReplaceAllString(strings.Join(guarantee.FindAllString(string(document), -1), " "), "")
 		assert.NotEmpty(t, p.Quote, k.Name)
 		assert.Contains(t, strings.Join(strings.Fields(text), " "), p.Quote, k.Name)
-		assert.Contains(t, history.Oracles(), p.Oracle, k.Name)
+		assert.Contains(t, history.OracleNames(), p.Oracle, k.Name)
 	}
 }

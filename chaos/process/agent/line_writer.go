@@ -61,7 +61,7 @@ func (p *lineWriter) RecordAt(moment time.Duration, e history.Event) {
 func (p *lineWriter) write(at time.Duration, e history.Event) {
 	p.line.Reset()
 	p.line.WriteByte(LetterEvent)
-	if err := p.lines.Take(history.Line{Seq: 1, At: at, Event: e}); err != nil {
+	if err := p.lines.WriteLine(history.Line{Seq: 1, At: at, Event: e}); err != nil {
 		p.broken(err)
 	}
 	p.send()

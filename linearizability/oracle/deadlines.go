@@ -1,0 +1,209 @@
+package oracle
+
+import (
+	"cmp"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+)
+
+// Deadlines checks that deadlines fire neither early nor late, allowing for the run's clock drift. A
+// session must last a full TTL after its last acknowledged heartbeat was sent, and must expire once
+// leaders have seen no heartbeats for long enough. Holds, waits and lock delays must expire when log
+// time reaches their deadline. Log time must not run faster than true time.
+var Deadlines = Oracle{history.OracleDeadlines, "No session, hold, wait or lock delay expires early, " +
+	"log time runs no faster than the fastest clock, " +
+	"and deadlines fire even across leader changes.", checkDeadlines}
+
+// checkDeadlines tracks deadlines through the log.
+func checkDeadlines(log *history.Log) Assessment {
+	early := earlyExpiryChecker{
+		maxClockRate: 1 + maxClockDrift(log.Header()), acksBySession: map[uint64]sessionAck{}, holdDeadlines: map[uint64]recordedTime{}, waitDeadlines: map[uint64]recordedTime{},
+		lockDelayDeadlines: map[uint64]recordedTime{}, firstSendTimes: map[sessionRequestKey]time.Duration{}, queueSlotDeadlines: map[uint64]recordedTime{},
+	}
+	due, unresponsive := newDueDeadlineChecker(log, &early.Assessment), newLateExpiryChecker(log, &early.Assessment)
+	due.maxFiredPerEntry = int(cmp.Or(log.Header().Limits.DeadlinesPerEntry, model.DefaultLimits().DeadlinesPerEntry))
+	if workLimit := log.Header().Limits.WorkPerEntry; workLimit != 0 && workLimit < model.DefaultLimits().WorkPerEntry {
+		due.maxFiredPerEntry = 1 // one deadline can use up an entry's budget, which the reference model checks
+	}
+	promises := newPromisedValidity()
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.HeartbeatAck:
+			early.recordAck(l, e)
+		case history.Request:
+			key := sessionRequestKey{e.Command.Session, e.Command.Sequence}
+			if _, known := early.firstSendTimes[key]; !known && key.sequence != 0 {
+				early.firstSendTimes[key] = l.At
+			}
+		case history.Entry:
+			early.checkEntry(l, e)
+			due.checkEntry(l, e)
+			promises.applyEntry(e)
+		case history.Epoch:
+			minDeadlines := promises.minDeadlinesAfterRestore(e)
+			early.applyRestore(l, promises.sessionTTLs, minDeadlines)
+			due.applyRestore(l.Seq, minDeadlines)
+			unresponsive.applyRestore(l.Seq, promises.sessionTTLs)
+		}
+		unresponsive.handleEvent(l)
+	}
+	return early.Assessment
+}
+
+type earlyExpiryChecker struct {
+	Assessment
+	maxClockRate       float64
+	acksBySession      map[uint64]sessionAck
+	holdDeadlines      map[uint64]recordedTime // grants by token
+	waitDeadlines      map[uint64]recordedTime // by waiter
+	lockDelayDeadlines map[uint64]recordedTime // by the ended grant's token
+	queueSlotDeadlines map[uint64]recordedTime // queue position expiry for leases, by waiter
+	firstSendTimes     map[sessionRequestKey]time.Duration
+	// logTimeOrigin is the best lower bound so far on the true time at which log time was 0. originSeq
+	// is the entry that established it.
+	logTimeOrigin time.Duration
+	originSeq     uint64
+	hasOrigin     bool
+	logTime       time.Duration
+}
+
+// queueSlotTimeout is how long a lease request stays queued without a retry.
+const queueSlotTimeout = 10 * time.Second
+
+type sessionRequestKey struct{ session, sequence uint64 }
+
+type sessionAck struct {
+	seq       uint64
+	sentAt    time.Duration
+	ttl       time.Duration
+	expirySeq uint64
+	expiredAt time.Duration
+}
+
+// recordedTime is a deadline or timestamp and the sequence number of the event that set it.
+type recordedTime struct {
+	seq uint64
+	at  time.Duration
+}
+
+// minTrueDuration returns how much true time it takes for the fastest clock to advance by d.
+func (t *earlyExpiryChecker) minTrueDuration(d time.Duration) time.Duration {
+	return time.Duration(float64(d) / t.maxClockRate)
+}
+
+// recordAck records a heartbeat acknowledgment. The client may receive it after the session has already expired.
+func (t *earlyExpiryChecker) recordAck(l history.Line, e history.HeartbeatAck) {
+	ack := t.acksBySession[e.Session]
+	if ack.expirySeq != 0 {
+		t.checkSessionExpiry(e.Session, sessionAck{l.Seq, e.SentAt, e.TTL, ack.expirySeq, ack.expiredAt})
+	}
+	if e.SentAt+e.TTL >= ack.sentAt+ack.ttl {
+		ack.seq = l.Seq
+		ack.sentAt = e.SentAt
+		ack.ttl = e.TTL
+	}
+	t.acksBySession[e.Session] = ack
+}
+
+// checkSessionExpiry checks that a session expires no earlier than one TTL after its last acknowledged
+// heartbeat was sent.
+func (t *earlyExpiryChecker) checkSessionExpiry(session uint64, ack sessionAck) {
+	if ack.seq == 0 {
+		return
+	}
+	t.countCheck()
+	if ack.expiredAt < ack.sentAt+t.minTrueDuration(ack.ttl) {
+		t.reportViolation([]uint64{ack.seq, ack.expirySeq},
+			"session %d expires at %v, %v after an acknowledged heartbeat was sent, with a TTL of %v",
+			session, ack.expiredAt, ack.expiredAt-ack.sentAt, ack.ttl)
+	}
+}
+
+func (t *earlyExpiryChecker) checkEntry(l history.Line, e history.Entry) {
+	t.checkLogTimeRate(l, e)
+	for _, r := range e.Results {
+		if r.Kind == history.ResultLeased && r.Waiter != 0 {
+			t.queueSlotDeadlines[r.Waiter] = recordedTime{l.Seq, r.Time + queueSlotTimeout}
+		}
+	}
+	for _, c := range e.Changes {
+		t.checkChange(l, e, c)
+	}
+}
+
+// checkLogTimeRate checks that log time advances no faster than the fastest clock. It relies on
+// entries being timestamped after all of their commands were sent.
+func (t *earlyExpiryChecker) checkLogTimeRate(l history.Line, e history.Entry) {
+	if e.Time == 0 {
+		return // stamped in another term, so log time does not advance
+	}
+	t.countCheck()
+	t.logTime = max(t.logTime, e.Time)
+	latestOrigin := l.At - t.minTrueDuration(e.Time)
+	if t.hasOrigin && latestOrigin < t.logTimeOrigin-time.Microsecond {
+		t.reportViolation([]uint64{t.originSeq, l.Seq},
+			"log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
+			e.Time, l.Seq, t.logTimeOrigin-latestOrigin, t.originSeq)
+	}
+	for _, c := range e.Commands {
+		sentAt, known := t.firstSendTimes[sessionRequestKey{c.Session, c.Sequence}]
+		if !known || c.Sequence == 0 {
+			continue
+		}
+		// Even for a retry, the first attempt is a valid lower bound on the arrival time.
+		if earliestOrigin := sentAt - t.minTrueDuration(e.Time); !t.hasOrigin || earliestOrigin > t.logTimeOrigin {
+			t.logTimeOrigin = earliestOrigin
+			t.originSeq = l.Seq
+			t.hasOrigin = true
+		}
+	}
+}
+
+func (t *earlyExpiryChecker) checkChange(l history.Line, e history.Entry, c history.Change) {
+	switch c.Kind { //nolint:exhaustive // in the other changes, Until is when a hold limit expires
+	case history.ChangeSessionExpired:
+		ack := t.acksBySession[c.Session]
+		ack.expirySeq, ack.expiredAt = l.Seq, l.At
+		t.acksBySession[c.Session] = ack
+		t.checkSessionExpiry(c.Session, ack)
+	case history.ChangeQueued:
+		if c.ExpiresAt != 0 {
+			t.waitDeadlines[c.Waiter] = recordedTime{l.Seq, c.ExpiresAt}
+		}
+	case history.ChangeDelayStarted:
+		t.lockDelayDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
+	case history.ChangeGrantEnded:
+		if c.Reason == history.EndHoldExpired {
+			t.checkDeadlineReached(l, e, "a hold on "+c.Path, t.holdDeadlines[c.Token])
+		}
+	case history.ChangeWaitEnded:
+		if c.Reason == history.EndWaitTimedOut {
+			t.checkDeadlineReached(l, e, "a wait for "+c.Path, t.waitDeadlines[c.Waiter])
+		}
+		if c.Reason == history.EndAbandoned {
+			t.checkDeadlineReached(l, e, "a lease's queue position on "+c.Path, t.queueSlotDeadlines[c.Waiter])
+		}
+	case history.ChangeDelayEnded:
+		t.checkDeadlineReached(l, e, "a lock delay on "+c.Path, t.lockDelayDeadlines[c.Token])
+	default:
+		if c.ExpiresAt != 0 {
+			t.holdDeadlines[c.Token] = recordedTime{l.Seq, c.ExpiresAt}
+		} else if c.Kind == history.ChangeExtended { // the key's TTL was removed
+			delete(t.holdDeadlines, c.Token)
+		}
+	}
+}
+
+// checkDeadlineReached checks that a deadline fires only when log time has reached it.
+func (t *earlyExpiryChecker) checkDeadlineReached(l history.Line, e history.Entry, description string, deadline recordedTime) {
+	t.countCheck()
+	if deadline.seq == 0 {
+		t.reportViolation([]uint64{l.Seq}, "%s expired, but had no deadline", description)
+		return
+	}
+	if now := max(e.Time, t.logTime); now < deadline.at {
+		t.reportViolation([]uint64{deadline.seq, l.Seq}, "%s expired at log time %v, before its deadline %v", description, now, deadline.at)
+	}
+}

@@ -1,0 +1,72 @@
+package oracle
+
+import (
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// promisedValidity tracks the longest validity that each holder could have been given. A restore must keep
+// grants that long, because they may have been renewed after the backup. This needs an explicit check
+// because simulated restores do not lose entries.
+type promisedValidity struct {
+	logTime     time.Duration
+	sessionTTLs map[uint64]time.Duration
+	// holdersByToken contains session or lease IDs. maxHoldLimits is the longest hold limit that each
+	// lease has had.
+	holdersByToken map[uint64]uint64
+	maxHoldLimits  map[uint64]time.Duration
+}
+
+func newPromisedValidity() *promisedValidity {
+	return &promisedValidity{
+		sessionTTLs: map[uint64]time.Duration{}, holdersByToken: map[uint64]uint64{}, maxHoldLimits: map[uint64]time.Duration{},
+	}
+}
+
+func (p *promisedValidity) applyEntry(e history.Entry) {
+	p.logTime = max(p.logTime, e.Time)
+	for _, r := range e.Results {
+		if r.Kind == history.ResultOpened {
+			p.sessionTTLs[r.Session] = r.TTL
+		}
+	}
+	for _, c := range e.Changes {
+		switch c.Kind { //nolint:exhaustive // other changes do not affect holds
+		case history.ChangeGranted, history.ChangeExtended, history.ChangeConverted:
+			delete(p.holdersByToken, c.PreviousToken)
+			p.holdersByToken[c.Token] = c.Session
+			p.maxHoldLimits[c.Session] = max(p.maxHoldLimits[c.Session], c.ExpiresAt-p.logTime)
+		case history.ChangeGrantEnded, history.ChangeOrphaned:
+			delete(p.holdersByToken, c.Token)
+		}
+	}
+}
+
+// minDeadlinesAfterRestore returns the earliest time at which each grant may expire after a restore, keyed by token.
+func (p *promisedValidity) minDeadlinesAfterRestore(e history.Epoch) map[uint64]time.Duration {
+	deadlines := map[uint64]time.Duration{}
+	for token, holder := range p.holdersByToken {
+		if ttl, isSession := p.sessionTTLs[holder]; isSession {
+			deadlines[token] = p.logTime + ttl
+		} else {
+			deadlines[token] = p.logTime + max(p.maxHoldLimits[holder], e.MinLeaseHold)
+		}
+	}
+	return deadlines
+}
+
+// applyRestore updates the deadlines after a restore. It assumes the worst case, in which every session and
+// hold limit was renewed just before the old cluster stopped.
+func (t *earlyExpiryChecker) applyRestore(l history.Line, ttls, minDeadlines map[uint64]time.Duration) {
+	for session, ttl := range ttls {
+		if t.acksBySession[session].expirySeq == 0 {
+			t.acksBySession[session] = sessionAck{seq: l.Seq, sentAt: l.At, ttl: ttl}
+		}
+	}
+	for token, minDeadline := range minDeadlines {
+		if current, hasHoldLimit := t.holdDeadlines[token]; hasHoldLimit && current.at < minDeadline {
+			t.holdDeadlines[token] = recordedTime{l.Seq, minDeadline}
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package oracle
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+)
+
+// clusterLoss is an event at which a cluster has lost its data.
+type clusterLoss struct {
+	seq     uint64
+	cluster string
+	// survivors contains the other clusters' routes. mergedRoutes merges all routing tables seen so
+	// far.
+	survivors    clusterRoutes
+	mergedRoutes model.Routes
+}
+
+// affectsPath reports whether the lost data could include path. A range that is being moved belongs to the
+// source cluster until the target accepts it.
+func (l clusterLoss) affectsPath(path string) bool {
+	if source := l.mergedRoutes.Find(path).Source; source != "" {
+		return source == l.cluster
+	}
+	return len(l.survivors.clustersServing(namespaceOf(path), model.Slot(path))) == 0
+}
+
+// countLossesBetween counts the losses that affect a path between two events.
+func countLossesBetween(losses []clusterLoss, path string, fromSeq, toSeq uint64) (n int) {
+	for _, loss := range losses {
+		if fromSeq < loss.seq && loss.seq < toSeq && loss.affectsPath(path) {
+			n++
+		}
+	}
+	return n
+}
+
+func collectLosses(log *history.Log) (losses []clusterLoss) {
+	routes, merged := clusterRoutes{}, model.Routes{}
+	for _, l := range log.Lines {
+		routes.updateRoutes(l)
+		switch e := l.Event.(type) {
+		case history.Entry:
+			if e.Table.Active {
+				merged = merged.Merge(routes[l.Cluster])
+			}
+		case history.DataLoss:
+			losses = append(losses, clusterLoss{l.Seq, l.Cluster, maps.Clone(routes), merged})
+		}
+	}
+	return losses
+}
+
+// addLossOps allows a register's value to be rolled back at each data loss that affects path.
+func addLossOps(register checkedObject, path string, losses []clusterLoss) checkedObject {
+	const actor = "the service"
+	for _, loss := range losses {
+		if len(register.ops) > 0 && loss.affectsPath(path) {
+			register.addOperation(actor, loss.seq, loss.seq, registerOp{actor: actor, kind: registerDataLoss})
+		}
+	}
+	return register
+}
+
+// dropLostGrantOps drops operations on grants that predate a data loss, because a restore can revive a
+// released grant.
+func dropLostGrantOps(ops []clientOperation, lost lostGrants) []clientOperation {
+	return slices.DeleteFunc(slices.Clone(ops), func(op clientOperation) bool { return lost.wasLostBefore(op.returnSeq, op.call.Path, op.call.Token) })
+}

@@ -1,0 +1,235 @@
+package oracle
+
+import (
+	"math/bits"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+const (
+	// sampleInterval is how often the healthy majorities are counted.
+	sampleInterval = 50 * time.Millisecond
+	// maxUnappliedEntries is how far a node can lag and still be considered caught up.
+	maxUnappliedEntries = 16
+	// slowDiskCooldown is how long a follower remains ineligible to replace a slow leader after a slow write of its own.
+	slowDiskCooldown = 10 * time.Second
+)
+
+// canaryChecker checks that the canary client makes progress whenever a majority of voters is healthy, even
+// if the leader is not among them. A majority is healthy if its members are caught up and no recent
+// fault has affected them, the links between them or their links to the canary.
+type canaryChecker struct {
+	*Assessment
+	history.Canary
+	healthTracker
+	leader string
+	// commitIndex is the last log index. appliedIndexes is keyed by node.
+	commitIndex    uint64
+	appliedIndexes map[string]uint64
+	// catchingUp is the set of nodes that are behind but making progress. Nodes that are stuck are not
+	// included, because they are not an acceptable reason for an outage.
+	catchingUp map[string]bool
+	// voters is the last configuration known to be committed. reconfiguredAt is when a newer one was
+	// appended to the log.
+	voters         []string
+	reconfiguredAt time.Duration
+
+	// healthyMajorities is the count in the latest sample, which was taken at sampledAt.
+	healthyMajorities int
+	sampledAt         time.Duration
+	// lastFaultAt and previousFaultAt are the times of the last two events that justify a pause.
+	lastFaultAt, previousFaultAt time.Duration
+
+	// isWaiting is set when a request is sent, and cleared once the cluster has processed that request or
+	// a later one.
+	isWaiting bool
+	currentOp uint64
+	// isClosing is set when the canary starts closing its session.
+	isClosing bool
+	// stallStart is the event at which the canary started waiting. slowDiskStart is the event since
+	// which the leader has had a slow disk.
+	stallStart, slowDiskStart history.Line
+
+	activeFaultCount                 int
+	totalFaultTime, checkedFaultTime time.Duration
+}
+
+// MeasureFaultTime returns the total time with an active fault before PhaseHealed, and the portion during
+// which the canary was required to make progress.
+func MeasureFaultTime(log *history.Log) (total, checked time.Duration) {
+	c := checkCanary(log, new(Assessment))
+	return c.totalFaultTime, c.checkedFaultTime
+}
+
+func checkCanary(log *history.Log, result *Assessment) *canaryChecker {
+	c := &canaryChecker{Assessment: result, Canary: log.Header().Canary, appliedIndexes: map[string]uint64{}, catchingUp: map[string]bool{}}
+	for _, l := range log.Lines {
+		if l.At >= c.sampledAt+sampleInterval {
+			c.sampleProgress(l)
+		}
+		c.trackFaults(l)
+		c.trackCluster(l)
+		c.trackClient(l)
+	}
+	return c
+}
+
+func (c *canaryChecker) trackFaults(l history.Line) {
+	switch e := l.Event.(type) {
+	case history.Fault:
+		if e.Edge == history.FaultBegins {
+			c.activeFaultCount++
+		} else {
+			c.activeFaultCount--
+		}
+	case history.Phase:
+		c.activeFaultCount = 0
+		if e.Name == history.PhaseSafety {
+			clear(c.impairedUntil) // the first start of a process is not a fault
+		}
+	case history.LeaderTransfer:
+		c.allowPause(l)
+	case history.Impairment:
+		if e.LinkUsable {
+			if !e.Ended {
+				c.allowPause(l)
+			}
+			if c.impairedUntil[impairmentKey{e.Name, e.Receiver, e.Type}] != forever {
+				return
+			}
+			e.Ended = true
+			l.Event = e
+		}
+	}
+	c.trackHealth(l)
+}
+
+func (c *canaryChecker) trackCluster(l history.Line) {
+	switch e := l.Event.(type) {
+	case history.Role:
+		c.leader = e.Node
+	case history.Members:
+		if !slices.Equal(c.voters, e.Voters) {
+			c.voters, c.reconfiguredAt = nil, l.At
+		}
+	case history.Epoch:
+		c.voters = nil
+	case history.Applied:
+		c.catchingUp[e.Node] = c.appliedIndexes[e.Node] < e.Index && e.Index+maxUnappliedEntries < c.commitIndex
+		c.appliedIndexes[e.Node] = e.Index
+	case history.Entry:
+		if c.commitIndex == 0 || l.At >= c.reconfiguredAt+maxTakeoverTime && e.Term == c.members.Term {
+			c.voters = c.members.Voters
+		}
+		c.commitIndex = e.Index
+		if len(e.Commands) >= c.CommandsPerEntry { // the canary may be queued behind these commands
+			c.stallStart.At = min(l.At, c.stallStart.At+c.WriteTime/2)
+		}
+	}
+}
+
+func (c *canaryChecker) trackClient(l history.Line) {
+	switch e := l.Event.(type) {
+	case history.Call:
+		if e.Client == c.Client {
+			c.recordCall(l, e)
+		}
+	case history.Return:
+		if e.Op == c.currentOp && reachedStateMachine(e) {
+			c.isWaiting = false
+			c.checkLeaderDisk(l)
+		}
+	case history.ClockJump:
+		if e.Name == c.Client { // a clock jump may end the validity of its session
+			c.previousFaultAt, c.lastFaultAt = l.At, l.At
+		}
+	case history.Session:
+		inJeopardy := e.Client == c.Client && e.State == history.SessionJeopardy && !e.IsNotification && !c.isClosing
+		isSingleFault := c.previousFaultAt < l.At-(e.TTL-e.Grace)
+		if inJeopardy && isSingleFault && c.countHealthyMajorities(l.At-c.RecoveryTime) > 0 {
+			c.reportViolation([]uint64{l.Seq}, "the session of %s lost its validity, although a majority was healthy", c.Client)
+		}
+	}
+}
+
+func (c *canaryChecker) recordCall(l history.Line, e history.Call) {
+	if !c.isWaiting {
+		c.stallStart = l
+	}
+	c.currentOp = e.Op
+	c.isClosing = e.Operation == history.OpEndSession || e.Operation == history.OpCloseClient
+	c.isWaiting = !c.isClosing
+}
+
+func reachedStateMachine(r history.Return) bool {
+	return r.Outcome == history.OutcomeOK || slices.Contains([]string{"ErrValueChanged", "ErrNotPermitted", "ErrResourceExhausted"}, r.Error)
+}
+
+// allowPause resets the outage timers after an event that is allowed to interrupt service.
+func (c *canaryChecker) allowPause(l history.Line) {
+	if l.At > c.lastFaultAt+sampleInterval { // one fault causes many events
+		c.previousFaultAt, c.lastFaultAt = c.lastFaultAt, l.At
+	}
+	c.stallStart, c.slowDiskStart = l, l
+}
+
+func (c *canaryChecker) sampleProgress(l history.Line) {
+	previousCount, elapsed := c.healthyMajorities, l.At-c.sampledAt
+	c.healthyMajorities, c.sampledAt = c.countHealthyMajorities(l.At-c.RecoveryTime), l.At
+	if c.activeFaultCount > 0 {
+		c.totalFaultTime += elapsed
+	}
+	// Allow one failover per failed node, even if that node fails repeatedly.
+	if previousCount == 0 || c.healthyMajorities < previousCount {
+		c.allowPause(l)
+		return
+	}
+	if c.activeFaultCount > 0 {
+		c.checkedFaultTime += elapsed
+	}
+	if c.isWaiting && l.At-c.stallStart.At > c.MaxOutage {
+		c.reportViolation([]uint64{c.stallStart.Seq, l.Seq}, "%s made no progress for %v, although a majority was healthy",
+			c.Client, c.MaxOutage.Round(time.Millisecond))
+		c.stallStart = l
+	}
+}
+
+// checkLeaderDisk checks that a leader with a slow disk does not keep slowing down every write.
+func (c *canaryChecker) checkLeaderDisk(l history.Line) {
+	if c.healthyMajorities == 0 {
+		return
+	}
+	c.countCheck()
+	switch {
+	case c.impairedUntil[impairmentKey{machine: c.leader, kind: history.ImpairmentSlowDisk}] != forever || c.countHealthyMajorities(l.At-slowDiskCooldown) == 0:
+		c.slowDiskStart = l
+	case l.At-c.slowDiskStart.At > c.MaxOutage:
+		c.reportViolation([]uint64{c.slowDiskStart.Seq, l.Seq}, "%s remained leader with a slow disk for %v, although a majority was healthy",
+			c.leader, (l.At - c.slowDiskStart.At).Round(time.Millisecond))
+		c.slowDiskStart = l
+	}
+}
+
+// countHealthyMajorities returns the number of majorities that have been healthy since the given time.
+func (c *canaryChecker) countHealthyMajorities(since time.Duration) (count int) {
+	if c.Client == "" {
+		return 0
+	}
+	for mask := range uint(1) << len(c.voters) {
+		if bits.OnesCount(mask) != len(c.voters)/2+1 {
+			continue
+		}
+		names := []string{c.Client}
+		for i, voter := range c.voters {
+			if mask&(1<<i) != 0 {
+				names = append(names, voter)
+			}
+		}
+		if !slices.ContainsFunc(names, func(name string) bool { return c.catchingUp[name] }) && c.healthySince(since, names...) {
+			count++
+		}
+	}
+	return count
+}

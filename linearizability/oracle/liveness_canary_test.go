@@ -1,0 +1,68 @@
+package oracle_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+func TestLivenessChecksCanaryProgress(t *testing.T) {
+	type events = []history.Event
+	const stalled, slow, lost = "made no progress", "slow disk", "lost its validity"
+	call, done := history.Call{Op: 1, Client: "c1", Operation: history.OpSetValue}, history.Return{Op: 1, Error: "ErrValueChanged"}
+	failed := history.Return{Op: 1, Error: "ErrUnavailable"}
+	behind := history.Applied{Node: "n2", Index: 1}
+	jeopardy := history.Session{Client: "c1", State: history.SessionJeopardy, TTL: 10 * time.Second}
+	badDisk := func(node string) history.Event {
+		return history.Impairment{Name: node, Type: history.ImpairmentSlowDisk}
+	}
+	lowerMTU := func(node string) history.Event {
+		return history.Impairment{Name: "c1", Receiver: node, LinkUsable: true}
+	}
+	// n1 is the leader. Each case records its faults and then repeats its loop 30 times, with half a
+	// second between events.
+	for name, c := range map[string]struct {
+		faults, loop events
+		want         string
+	}{
+		"progress":                  {events{crashEvent("n3")}, events{call, done}, ""},
+		"no request":                {nil, events{history.Entry{}}, ""},
+		"no failover":               {events{crashEvent("n1")}, events{call, failed}, stalled},
+		"no majority":               {events{crashEvent("n1"), cutLinkEvent("n2", "n3")}, events{call, failed}, ""},
+		"a flapping minority":       {events{call}, events{crashEvent("n3"), startEvent("n3")}, stalled},
+		"a partitioned canary":      {events{cutLinkEvent("c1", "n1"), cutLinkEvent("n2", "c1")}, events{call}, ""},
+		"usable links":              {events{lowerMTU("n1"), lowerMTU("n2")}, events{call}, stalled},
+		"a lagging voter":           {events{history.Entry{Index: 99}, behind, crashEvent("n1")}, events{call}, ""},
+		"a stuck voter":             {events{history.Entry{Index: 99}, crashEvent("n1")}, events{call, behind}, stalled},
+		"an uncommitted new config": {events{history.Members{Voters: []string{"n1", "n2"}}}, events{call}, ""},
+		"a restarted majority":      {events{crashEvent("n1"), crashEvent("n2"), startEvent("n2")}, events{call}, stalled},
+		"a slow leader disk":        {events{badDisk("n1")}, events{call, done}, slow},
+		"two slow disks":            {events{badDisk("n1"), badDisk("n2")}, events{call, done}, ""},
+		"jeopardy":                  {events{crashEvent("n1")}, events{jeopardy}, lost},
+		"jeopardy without quorum":   {events{crashEvent("n1"), crashEvent("n2")}, events{jeopardy}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			header := history.Header{
+				Canary: history.Canary{Client: "c1", MaxOutage: 2 * time.Second, RecoveryTime: time.Second, CommandsPerEntry: 10},
+			}
+			begin := events{header, threeVoters, history.Role{Node: "n1"}, history.Entry{}}
+			var log history.Log
+			for i, e := range slices.Concat(begin, c.faults, slices.Repeat(c.loop, 30)) {
+				log.Lines = append(log.Lines, history.Line{Seq: uint64(i + 1), At: time.Duration(i) * time.Second / 2, Event: e})
+			}
+			findings := oracle.Liveness.Check(&log).Findings
+			if c.want == "" {
+				assert.Empty(t, findings)
+				return
+			}
+			require.NotEmpty(t, findings)
+			assert.Contains(t, findings[0].Message, c.want)
+		})
+	}
+}

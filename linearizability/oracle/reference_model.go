@@ -1,0 +1,332 @@
+package oracle
+
+import (
+	"slices"
+	"strings"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+)
+
+// ReferenceModel checks linearizability by replaying the committed log on the reference model and comparing
+// every client response with the result. It runs in a single pass and requires a history with log
+// entries and client requests.
+var ReferenceModel = Oracle{
+	history.OracleReferenceModel, "Every response is consistent with the committed log. " +
+		"Each request takes effect once, between being sent and receiving its response. " +
+		"Reads return the state at their log position and include all earlier commits. " +
+		"Requests that definitely failed are not in the log, and a session cannot be used without its secret.", checkReferenceModel,
+}
+
+// HasOnlyCalls reports whether a history is a black-box recording, with no log entries or requests.
+// Linearizability can check these histories, but ReferenceModel cannot.
+func HasOnlyCalls(log *history.Log) bool {
+	return !slices.ContainsFunc(log.Lines, func(l history.Line) bool {
+		return l.Kind() == history.KindEntry || l.Kind() == history.KindRequest
+	})
+}
+
+// checkReferenceModel replays the log on the model and checks each client event against it.
+func checkReferenceModel(log *history.Log) Assessment {
+	if HasOnlyCalls(log) {
+		return Assessment{}
+	}
+	w := newRefModelChecker(log)
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Request:
+			w.recordRequest(l, e)
+		case history.Response:
+			w.checkResponse(l, e)
+		case history.Entry:
+			w.replayEntry(l, e)
+		case history.Epoch:
+			w.applyRestore(l, e)
+		case history.Fault:
+			w.mayHitConnLimit = w.mayHitConnLimit || strings.HasSuffix(e.Name, "full-shares")
+		case history.Call:
+			w.recordCall(l, e)
+		case history.Return:
+			w.checkReturn(l, e)
+		}
+	}
+	w.checkReadsBefore(^uint64(0))
+	w.checkReadFreshness()
+	w.checkFailedRequestsNotLogged()
+	w.checkProgramsSerializable()
+	checkRecipes(log, &w.Assessment)
+	if w.checkedResponseCount == 0 && w.Broken == 0 {
+		return Assessment{} // there were no responses to check
+	}
+	return w.Assessment
+}
+
+// refModelChecker holds the ReferenceModel oracle's state while it replays a history.
+type refModelChecker struct {
+	Assessment
+	model *model.Service
+	// hasDiverged is set once the model's response differs from the logged one. The model's state cannot be
+	// trusted after that.
+	hasDiverged bool
+	acls        *aclHistory
+	// checkedResponseCount counts the responses that could be compared with the log.
+	checkedResponseCount int
+	// lastPageSeqs maps each worker to the event at which it last requested a page of a linearizable ListLocks result.
+	lastPageSeqs map[string]uint64
+
+	// requestsByClientID indexes the sent requests by the ID that their client gave them, and
+	// requestsByLogKey indexes them by their identity in the log.
+	requestsByClientID  map[clientRequestID]*sentRequest
+	requestsByLogKey    map[requestLogKey][]*sentRequest
+	hasRecordedRequests bool
+	// executionsByLogKey lists each request's occurrences in the log.
+	executionsByLogKey map[requestLogKey][]loggedExecution
+	replayedEntries    []replayedEntry
+	sessionsByID       map[uint64]*sessionLifetime
+	// lastRestoreSeq is the event number of the latest restore, which invalidated all client sessions.
+	lastRestoreSeq        uint64
+	restoreCount          int
+	grantsByToken         map[uint64]*grantHistory
+	grantsByQueuedRequest map[requestLogKey][]*grantHistory
+	// dequeuedByACL contains requests that were dequeued by an ACL change.
+	dequeuedByACL map[requestLogKey]bool
+	// movedWaiters contains waiters that were removed because their lock moved to another cluster.
+	movedWaiters map[uint64]bool
+
+	// sortedReads is ordered by log position, and nextReadIndex is the first unchecked read.
+	// pendingFreshness contains reads that still need a freshness check.
+	sortedReads      []recordedRead
+	nextReadIndex    int
+	pendingFreshness []*recordedRead
+
+	operationsByID  map[uint64]*clientOperation
+	pendingAcquires map[ownerLockKey][]*clientOperation
+	// pendingModifications holds the pending conversions and rule changes.
+	pendingModifications map[ownerLockKey][]*clientOperation
+	keyOps               keyOpTracker
+	programs             programTracker
+	generatedSecrets     secretTracker
+	// mayHitConnLimit is set once a connection exhaustion fault has started.
+	mayHitConnLimit   bool
+	allowedClockDrift float64
+	minClockRate      float64
+}
+
+// clientRequestID identifies a request of a client process.
+type clientRequestID struct {
+	client string
+	number uint64
+}
+
+// requestLogKey identifies a request in the log by session and sequence number. Open-session requests
+// have neither, and lease, rate limit and run requests are identified by a hash.
+type requestLogKey struct {
+	session, sequence uint64
+	hash              string
+}
+
+func logKeyOf(c *history.Command) requestLogKey {
+	if isLeaseCommand(c) {
+		return requestLogKey{hash: c.SecretHash}
+	}
+	if isRateOrRunCommand(c) {
+		return requestLogKey{hash: c.RequestHash + c.NonceHash + c.ID}
+	}
+	return requestLogKey{session: c.Session, sequence: c.Sequence}
+}
+
+// sentRequest is a request as its client sent it.
+type sentRequest struct {
+	command      history.Command
+	firstSentSeq uint64
+	attempts     []requestAttempt
+	// principal is the client's principal, or empty if unknown.
+	principal string
+	// notExecutedCount counts attempts that were reported as definitely not executed.
+	notExecutedCount int
+	// hasFinalResponse is set once the client has received a logged result or an ACL rejection.
+	hasFinalResponse bool
+	// op is the operation that sent the request, if known.
+	op *clientOperation
+}
+
+type requestAttempt struct {
+	line                history.Line
+	reportedNotExecuted bool
+}
+
+// loggedExecution is one occurrence of a request in the log, together with its result.
+type loggedExecution struct {
+	seq, index uint64
+	command    history.Command
+	result     history.Result
+}
+
+type replayedEntry struct {
+	line  history.Line
+	index uint64
+}
+
+// sessionLifetime records the events at which a session was opened and closed.
+type sessionLifetime struct {
+	openedSeq, endedSeq uint64
+	principal           string
+}
+
+func newRefModelChecker(log *history.Log) *refModelChecker {
+	w := &refModelChecker{
+		model: model.New(log.Header().Limits), acls: newACLHistory(log), minClockRate: 1 - maxClockDrift(log.Header()),
+		requestsByClientID: map[clientRequestID]*sentRequest{}, grantsByQueuedRequest: map[requestLogKey][]*grantHistory{}, dequeuedByACL: map[requestLogKey]bool{},
+		movedWaiters:     map[uint64]bool{},
+		requestsByLogKey: map[requestLogKey][]*sentRequest{}, executionsByLogKey: map[requestLogKey][]loggedExecution{},
+		sessionsByID: map[uint64]*sessionLifetime{}, operationsByID: map[uint64]*clientOperation{}, pendingAcquires: map[ownerLockKey][]*clientOperation{},
+		pendingModifications: map[ownerLockKey][]*clientOperation{}, grantsByToken: map[uint64]*grantHistory{}, lastPageSeqs: map[string]uint64{},
+		keyOps:            keyOpTracker{byID: map[uint64]*keyOperation{}, valuesByToken: map[uint64]string{}},
+		programs:          programTracker{byID: map[uint64]*redisProgram{}, pendingByWorker: map[string]*redisProgram{}},
+		generatedSecrets:  secretTracker{unloggedByLabel: map[string]*sentRequest{}, releaseOnlySecrets: map[string]bool{}},
+		allowedClockDrift: log.Header().MaxDriftPercent / 100,
+	}
+	w.collectReads(log)
+	return w
+}
+
+// replayEntry replays an entry and stores its responses.
+func (w *refModelChecker) replayEntry(l history.Line, e history.Entry) {
+	w.countCheck()
+	if n := len(w.replayedEntries); n > 0 && w.replayedEntries[n-1].index >= e.Index {
+		w.reportViolation([]uint64{w.replayedEntries[n-1].line.Seq, l.Seq},
+			"the log has entry %d after entry %d", e.Index, w.replayedEntries[n-1].index)
+		return
+	}
+	w.checkReadsBefore(e.Index)
+	w.replayedEntries = append(w.replayedEntries, replayedEntry{l, e.Index})
+	results, changes := w.applyToModel(l, e)
+	results = append(results, make([]history.Result, max(0, len(e.Commands)-len(results)))...) // pad a malformed entry
+	for i := range e.Commands {
+		w.recordExecution(l, e.Index, &e.Commands[i], results[i])
+	}
+	w.recordChanges(l, changes)
+	w.recordKeyStates()
+}
+
+// applyRestore starts a new epoch and checks that the restored state includes every committed entry.
+func (w *refModelChecker) applyRestore(l history.Line, e history.Epoch) {
+	w.countCheck()
+	if n := len(w.replayedEntries); n > 0 && w.replayedEntries[n-1].index > e.Index {
+		w.reportViolation([]uint64{w.replayedEntries[n-1].line.Seq, l.Seq},
+			"epoch %d begins with the state at index %d, although entry %d had been committed",
+			e.Number, e.Index, w.replayedEntries[n-1].index)
+	}
+	w.checkReadsBefore(e.Index) // these reads were served before the restore, even if they arrive after it
+	w.checkReadsWhile(func(r *recordedRead) bool {
+		return r.view.Position.Index <= e.Index && r.restoreCount <= w.restoreCount
+	})
+	w.markPreRestoreSnapshots(e.Index)
+	w.lastRestoreSeq = l.Seq
+	w.restoreCount++
+	w.model.Renew(e)
+	w.recordKeyStates()
+}
+
+// markPreRestoreSnapshots flags watch snapshots that were sent before a restore but arrived after it. The states
+// before and after a restore have the same log index, so they can only be distinguished by their contents.
+func (w *refModelChecker) markPreRestoreSnapshots(index uint64) {
+	for i := w.nextReadIndex; i < len(w.sortedReads) && w.sortedReads[i].view.Position.Index == index; i++ {
+		r := &w.sortedReads[i]
+		if rows, _ := w.expectedLocks(r); r.isWatchSnapshot && slices.EqualFunc(r.view.Locks, rows, equalLocks) {
+			r.predatesRestore = true
+		}
+	}
+}
+
+// applyToModel applies an entry to the model and compares the results. It returns the server's results if
+// they were recorded.
+func (w *refModelChecker) applyToModel(l history.Line, e history.Entry) ([]history.Result, []history.Change) {
+	if w.hasDiverged {
+		return e.Results, e.Changes
+	}
+	results, changes := w.model.Apply(e)
+	if e.NotApplied {
+		return results, changes
+	}
+	if len(e.Results) != len(e.Commands) {
+		w.reportDivergence(l, "entry %d has %d commands and %d results", e.Index, len(e.Commands), len(e.Results))
+		return e.Results, e.Changes
+	}
+	for i, got := range e.Results {
+		w.countCheck()
+		if !equalResults(got, results[i]) {
+			w.reportDivergence(l, "entry %d: %s returned %s; the model expects: %s", e.Index,
+				e.Commands[i], got, results[i])
+			return e.Results, e.Changes
+		}
+	}
+	for i := range max(len(changes), len(e.Changes)) {
+		w.countCheck()
+		if i >= len(changes) || i >= len(e.Changes) || changes[i] != e.Changes[i] {
+			w.reportDivergence(l, "entry %d: change %d is %s; the model expects: %s", e.Index, i+1, formatChangeAt(e.Changes, i), formatChangeAt(changes, i))
+			return e.Results, e.Changes
+		}
+	}
+	return e.Results, e.Changes
+}
+
+// recordGrant records a grant with a new token.
+func (w *refModelChecker) recordGrant(l history.Line, c history.Change, counts *grantCounts) {
+	g := &grantHistory{granted: c, grantedSeq: l.Seq, grantCounts: counts}
+	w.grantsByToken[c.Token] = g
+	if c.Sequence != 0 {
+		key := requestLogKey{session: c.Session, sequence: c.Sequence}
+		w.grantsByQueuedRequest[key] = append(w.grantsByQueuedRequest[key], g)
+	}
+	w.checkNoGrantAfterFailure(l, c)
+}
+
+func (w *refModelChecker) reportDivergence(l history.Line, format string, args ...any) {
+	w.hasDiverged = true
+	w.reportViolation([]uint64{l.Seq}, format, args...)
+}
+
+// recordChanges updates the tracked grants and sessions with an entry's changes.
+func (w *refModelChecker) recordChanges(l history.Line, changes []history.Change) {
+	for _, c := range changes {
+		session := getOrCreate(w.sessionsByID, c.Session)
+		switch c.Kind { //nolint:exhaustive // waits and lock delays do not belong to a grant
+		case history.ChangeSessionOpened:
+			session.openedSeq, session.principal = l.Seq, c.Name
+		case history.ChangeWaitEnded:
+			if c.Reason == history.EndForbidden {
+				w.dequeuedByACL[requestLogKey{session: c.Session, sequence: c.Sequence}] = true
+			}
+			if c.Reason == history.EndMoved {
+				w.movedWaiters[c.Waiter] = true
+			}
+		case history.ChangeSessionExpired, history.ChangeSessionEnded:
+			session.endedSeq = l.Seq
+		case history.ChangeGranted:
+			w.recordGrant(l, c, &grantCounts{loggedAcquires: 1})
+		case history.ChangeConverted:
+			counts := new(grantCounts)
+			if previous := w.grantsByToken[c.PreviousToken]; previous != nil {
+				previous.tokenEndedSeq, counts = l.Seq, previous.grantCounts
+			}
+			w.recordGrant(l, c, counts)
+		case history.ChangeReentered, history.ChangeReentryReleased, history.ChangeGrantEnded:
+			if g := w.grantsByToken[c.Token]; g != nil {
+				g.applyChange(l, c)
+				w.checkNoEarlyRelease(l, g)
+			}
+		case history.ChangeRevoking:
+			if g := w.grantsByToken[c.Token]; g != nil {
+				g.isRevoked = true
+			}
+		}
+	}
+}
+
+func formatChangeAt(changes []history.Change, i int) string {
+	if i >= len(changes) {
+		return "none"
+	}
+	return changes[i].String()
+}

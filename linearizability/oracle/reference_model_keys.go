@@ -1,0 +1,191 @@
+package oracle
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/linearizability/history"
+)
+
+// The gateway generates log commands on behalf of Redis clients. To correlate the two, the client sets
+// its connection name to the operation number, which becomes the last word of the command label.
+
+// keyActionsByOp maps each operation to the action it applies to its keys.
+var keyActionsByOp = map[history.Operation]history.KeyAction{
+	history.OpAcquireKeys: history.KeyPut, history.OpSetKeyTTL: history.KeySetExpiry, history.OpDeleteKeys: history.KeyDelete,
+	history.OpReadKeyToken: 0,
+}
+
+// keyOpTracker tracks Redis key operations.
+type keyOpTracker struct {
+	// byID indexes the operations by operation number. pending lists those that have not returned yet.
+	byID          map[uint64]*keyOperation
+	pending       []*keyOperation
+	valuesByToken map[uint64]string
+}
+
+type keyOperation struct {
+	*clientOperation
+	callsPerKey []history.Call
+	// observedStates lists every state that the keys had during the operation.
+	observedStates []history.KeyState
+	// appliedBy is the command that applied the operation, or nil.
+	appliedBy *loggedExecution
+	// undoneSeq is the event at which the gateway deleted the new key because its client disconnected, or 0.
+	undoneSeq uint64
+}
+
+func (op *keyOperation) recordStates(states ...history.KeyState) {
+	for _, s := range states {
+		if !slices.Contains(op.observedStates, s) {
+			op.observedStates = append(op.observedStates, s)
+		}
+	}
+}
+
+// recordKeyCall starts tracking a key operation and ignores other operations.
+func (w *refModelChecker) recordKeyCall(called *clientOperation) {
+	if _, isKeyOp := keyActionsByOp[called.call.Operation]; isKeyOp {
+		op := &keyOperation{clientOperation: called, callsPerKey: called.call.SplitByLock()}
+		w.keyOps.byID[op.call.Op] = op
+		// Discard any operation left pending when the worker's previous process exited.
+		w.keyOps.pending = append(slices.DeleteFunc(w.keyOps.pending, func(other *keyOperation) bool { return other.call.Worker == op.call.Worker }), op)
+		w.recordKeyStates()
+	}
+}
+
+// recordKeyStates records the current key states for each pending operation.
+func (w *refModelChecker) recordKeyStates() {
+	w.recordKeySnapshots()
+	for _, op := range w.keyOps.pending {
+		for _, call := range op.callsPerKey {
+			op.recordStates(w.model.Key(call.Path))
+		}
+	}
+}
+
+// parseOpNumber parses the operation number at the end of a label. It returns 0 if there is none.
+func parseOpNumber(label string) uint64 {
+	number, _ := strconv.ParseUint(label[strings.LastIndexByte(label, ' ')+1:], 10, 64)
+	return number
+}
+
+// checkKeyExecution checks that an operation is applied as requested, at most once, and never after a
+// definite failure.
+func (w *refModelChecker) checkKeyExecution(execution *loggedExecution) {
+	w.countCheck()
+	opNumber := parseOpNumber(execution.command.Label)
+	op, states := w.keyOps.byID[opNumber], execution.result.Keys.Items()
+	for _, s := range states {
+		w.keyOps.valuesByToken[s.Token] = s.Data
+	}
+	if program := w.programs.byID[opNumber]; program != nil {
+		w.recordProgramExecution(program, execution)
+		return
+	}
+	if op == nil {
+		w.reportViolation([]uint64{execution.seq}, "entry %d contains %s, which no client has sent", execution.index, execution.command)
+		return
+	}
+	op.recordStates(states...) // include intermediate states within the entry
+	switch {
+	case !execution.result.Changed:
+	case op.appliedBy == nil:
+		op.appliedBy = execution
+		if !w.matchesKeyOperation(op, &execution.command) {
+			w.reportViolation([]uint64{op.callSeq, execution.seq},
+				"%s, but entry %d applies a different change: %s", op.call, execution.index, execution.command)
+		}
+		w.checkKeyReply(op)
+	case op.appliedBy.command.SecretHash == execution.command.SecretHash: // a retry, which the model deduplicates
+	case op.appliedBy.isUndoneBy(&execution.command):
+		op.undoneSeq = execution.seq
+		w.checkKeyReply(op)
+	default:
+		w.reportViolation([]uint64{op.callSeq, op.appliedBy.seq, execution.seq}, "%s, which takes effect in entry %d and again in entry %d",
+			op.call, op.appliedBy.index, execution.index)
+	}
+}
+
+// isUndoneBy reports whether c deletes exactly the keys that this execution created.
+func (x *loggedExecution) isUndoneBy(c *history.Command) bool {
+	return slices.EqualFunc(c.Keys.Items(), x.result.Keys.Items(), func(change history.KeyChange, state history.KeyState) bool {
+		return change.Action == history.KeyDelete && state.Created && change.ExpectedToken == state.Token
+	})
+}
+
+// matchesKeyOperation reports whether c matches the change requested by op.
+func (w *refModelChecker) matchesKeyOperation(op *keyOperation, c *history.Command) bool {
+	matches := func(change history.KeyChange, call history.Call) bool {
+		hasSameValue := w.keyOps.valuesByToken[change.ExpectedToken] == call.Data
+		if change.Action == history.KeyPut {
+			hasSameValue = change.ExpectedToken == 0 && change.Data == call.Data
+		}
+		return hasSameValue && change.Path == call.Path && change.Action == keyActionsByOp[call.Operation] && change.Hold == call.Hold && !change.Forced
+	}
+	return slices.EqualFunc(c.Keys.Items(), op.callsPerKey, matches) && c.Principal == cmp.Or(w.acls.principals[op.call.Client], c.Principal)
+}
+
+// checkKeyReply checks that an operation's reply is consistent with its effects in the log. It is
+// called for both events because they can be recorded in either order.
+func (w *refModelChecker) checkKeyReply(op *keyOperation) {
+	if op.succeeded() && op.undoneSeq != 0 {
+		w.reportViolation([]uint64{op.callSeq, op.undoneSeq}, "%s and gets OK, but the gateway then deletes the key", op.call)
+	}
+	if op.result.Outcome == history.OutcomeRejected && op.appliedBy != nil {
+		w.reportViolation([]uint64{op.callSeq, op.appliedBy.seq}, "%s got %q for its %s, which entry %d executes",
+			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.Title(), op.appliedBy.index)
+	}
+}
+
+// checkKeyReturn checks that a reply matches the key state at some point during the operation.
+func (w *refModelChecker) checkKeyReturn(op *keyOperation) {
+	w.keyOps.pending = slices.DeleteFunc(w.keyOps.pending, func(other *keyOperation) bool { return other == op })
+	if op.result.Outcome == history.OutcomeUnknown || w.hasDiverged {
+		return
+	}
+	w.checkedResponseCount++
+	w.countCheck()
+	w.checkKeyReply(op)
+	if w.mayHitConnLimit && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {
+		return
+	}
+	if err := op.findContradiction(); err != nil {
+		w.reportViolation([]uint64{op.callSeq, op.returnSeq}, "%s; %s, although %v", op.call, op.result, err)
+	}
+}
+
+// findContradiction returns an error if the reply conflicts with the log.
+func (op *keyOperation) findContradiction() error {
+	got, value := op.result, op.call.Data
+	unlessAnyState := func(message string, matches func(history.KeyState) bool) error {
+		if slices.ContainsFunc(op.observedStates, matches) {
+			return nil
+		}
+		return errors.New(message)
+	}
+	switch {
+	case got.Error == "ErrHeld":
+		return unlessAnyState("its keys were free throughout the call", func(s history.KeyState) bool { return s.Token != 0 || s.Blocked })
+	case got.Error == "ErrNotHeld":
+		return unlessAnyState("its keys had that value throughout the call", func(s history.KeyState) bool { return s.Data != value })
+	case !op.succeeded() && got.Detail != "" && !nonKeyErrorPattern.MatchString(got.Detail):
+		return errors.New("the command is valid")
+	case !op.succeeded():
+		return nil
+	case op.call.Operation == history.OpReadKeyToken:
+		return unlessAnyState("the key never had that token and value during the call",
+			func(s history.KeyState) bool { return s.Token == got.Token && s.Data == value })
+	case op.appliedBy == nil:
+		return errors.New("the log does not have that change")
+	}
+	for i, s := range op.appliedBy.result.Keys.Items() {
+		if got.Token != 0 && got.ForLock(i).Token != s.Token {
+			return errors.New("the log has granted token " + strconv.FormatUint(s.Token, 10))
+		}
+	}
+	return nil
+}

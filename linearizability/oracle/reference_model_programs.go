@@ -1,0 +1,216 @@
+package oracle
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/redismodel"
+)
+
+var (
+	// unknownOutcomePattern matches Redis errors that leave the outcome unknown.
+	unknownOutcomePattern = regexp.MustCompile(`may have taken effect|^ERR the keys were changed`)
+	// nonKeyErrorPattern matches errors caused by leader changes, permissions, limits or revocations rather
+	// than by key state.
+	nonKeyErrorPattern = regexp.MustCompile(
+		`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|ERR the (quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
+)
+
+// redisProgram tracks a sequence of Redis commands sent by one history.OpRedisProgram call.
+type redisProgram struct {
+	*clientOperation
+	statements   []history.RedisStatement
+	paths        []string
+	startLogTime time.Duration
+	startTerm    uint64
+	// keySnapshots lists the key states and commits during the operation, in log order.
+	keySnapshots []*keySnapshot
+}
+
+type keySnapshot struct {
+	redismodel.Moment
+	// commit is the program's command that modified these states, or nil.
+	commit  *loggedExecution
+	changes []history.KeyChange
+}
+
+type programTracker struct {
+	byID            map[uint64]*redisProgram
+	pendingByWorker map[string]*redisProgram
+}
+
+func (w *refModelChecker) recordProgramCall(op *clientOperation) {
+	p := &redisProgram{clientOperation: op, statements: op.call.Program.Items(), startLogTime: w.model.Now(), startTerm: w.lastEntryTerm()}
+	p.paths = redismodel.Paths(op.call.Path, p.statements)
+	w.programs.byID[op.call.Op], w.programs.pendingByWorker[op.call.Worker] = p, p
+	w.recordKeySnapshots()
+}
+
+func (w *refModelChecker) lastEntryTerm() uint64 {
+	if len(w.replayedEntries) == 0 {
+		return 0
+	}
+	return w.replayedEntries[len(w.replayedEntries)-1].line.Event.(history.Entry).Term
+}
+
+func (p *redisProgram) newKeySnapshot() *keySnapshot {
+	return &keySnapshot{Moment: redismodel.Moment{States: map[string]history.KeyState{}, Earliest: p.startLogTime, Latest: math.MaxInt64}}
+}
+
+// recordKeySnapshots records the current key states for each pending program.
+func (w *refModelChecker) recordKeySnapshots() {
+	for _, p := range w.programs.pendingByWorker {
+		snapshot := p.newKeySnapshot()
+		for _, path := range p.paths {
+			snapshot.States[path] = w.model.Key(path)
+		}
+		if n := len(p.keySnapshots); n == 0 || !p.keySnapshots[n-1].subsumes(snapshot) {
+			p.keySnapshots = append(p.keySnapshots, snapshot)
+		}
+	}
+}
+
+// subsumes reports whether any read that is valid at next is also valid at this snapshot. A snapshot
+// that was recorded for a log command ends at that command's time, so it does not cover later reads of
+// a TTL.
+func (m *keySnapshot) subsumes(next *keySnapshot) bool {
+	return m.commit == nil && m.Latest >= next.Latest && maps.Equal(m.States, next.States)
+}
+
+// recordProgramExecution records a log command that the gateway issued for a Redis program. Only the keys in the
+// command's preconditions are recorded, so a reply that depends on other keys cannot be matched to it.
+func (w *refModelChecker) recordProgramExecution(p *redisProgram, execution *loggedExecution) {
+	isRetry := slices.ContainsFunc(p.keySnapshots, func(snapshot *keySnapshot) bool {
+		return snapshot.commit != nil && snapshot.commit.command.SecretHash == execution.command.SecretHash
+	})
+	if isRetry || !execution.result.Changed && p.returnSeq != 0 {
+		return
+	}
+	snapshot, changes := p.newKeySnapshot(), execution.command.Keys.Items()
+	snapshot.Tokens = map[string]uint64{}
+	for i, state := range execution.result.Keys.Items() {
+		change := changes[i]
+		snapshot.States[change.Path], snapshot.Tokens[change.Path] = state, state.Token
+		if execution.result.Changed {
+			snapshot.commit, snapshot.changes = execution, changes
+			snapshot.States[change.Path] = history.KeyState{
+				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked, Data: w.keyOps.valuesByToken[change.ExpectedToken],
+			}
+		}
+	}
+	if w.lastEntryTerm() == p.startTerm { // the clock of an earlier leader may have been ahead
+		snapshot.Latest = execution.result.Time
+	}
+	if execution.command.Principal != cmp.Or(w.acls.principals[p.call.Client], execution.command.Principal) {
+		w.reportViolation([]uint64{p.callSeq, execution.seq},
+			"%s, and entry %d executes it for %s", p.call, execution.index, execution.command.Principal)
+	}
+	p.keySnapshots = append(p.keySnapshots, snapshot)
+}
+
+// checkProgramsSerializable checks that each program's commands took effect atomically, in order and at most once.
+func (w *refModelChecker) checkProgramsSerializable() {
+	if w.hasDiverged {
+		return
+	}
+	for _, opNumber := range slices.Sorted(maps.Keys(w.programs.byID)) {
+		p := w.programs.byID[opNumber]
+		search := programSearch{redisProgram: p, replies: p.result.Replies.Items(), visitedStates: map[string]bool{}}
+		if i := slices.IndexFunc(search.replies, func(reply history.RedisReply) bool { return unknownOutcomePattern.MatchString(reply.ErrorMessage()) }); i >= 0 {
+			search.replies = search.replies[:i] // later commands may have overtaken this one
+		}
+		w.checkedResponseCount += len(search.replies)
+		w.countCheck()
+		if search.matchRemaining(0, 0, redismodel.Conn{DB: p.call.Path}) {
+			continue
+		}
+		seqs := []uint64{p.callSeq, cmp.Or(p.returnSeq, p.callSeq)}
+		var commits []history.List[history.KeyChange]
+		for _, snapshot := range p.keySnapshots {
+			if snapshot.commit != nil {
+				seqs, commits = append(seqs, snapshot.commit.seq), append(commits, snapshot.commit.command.Keys)
+			}
+		}
+		slices.Sort(seqs)
+		w.reportViolation(slices.Compact(seqs),
+			"the log does not explain the program of %s beyond %d commands: %s has the replies %s and the commits %v",
+			p.call.Worker, search.maxMatchedCount, p.call.Program, p.result.Replies, commits)
+	}
+}
+
+// programSearch searches for a linearization point for each command in a program.
+type programSearch struct {
+	*redisProgram
+	// replies contains the replies to the first commands. The remaining commands have unknown outcomes.
+	replies         []history.RedisReply
+	visitedStates   map[string]bool
+	maxMatchedCount int
+}
+
+// matchRemaining reports whether each of statements[stmtIndex:] can be given a linearization point in
+// keySnapshots[snapIndex:] such that every commit corresponds to a command.
+func (s *programSearch) matchRemaining(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+	state := fmt.Sprint(stmtIndex, snapIndex, conn)
+	if s.visitedStates[state] {
+		return false
+	}
+	s.visitedStates[state] = true
+	s.maxMatchedCount = max(s.maxMatchedCount, stmtIndex)
+	switch {
+	case stmtIndex < len(s.statements) && s.matchWithoutCommit(stmtIndex, snapIndex, conn):
+		return true
+	case snapIndex == len(s.keySnapshots):
+		return stmtIndex == len(s.statements)
+	case s.keySnapshots[snapIndex].commit == nil, stmtIndex > len(s.replies) && s.undoesEarlierCommit(snapIndex):
+		if s.matchRemaining(stmtIndex, snapIndex+1, conn) {
+			return true
+		}
+	}
+	return s.matchCommit(stmtIndex, snapIndex, conn)
+}
+
+func (s *programSearch) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+	switch {
+	case stmtIndex >= len(s.replies):
+		conn.Skip(s.statements[stmtIndex])
+	case nonKeyErrorPattern.MatchString(s.replies[stmtIndex].ErrorMessage()):
+		conn.Reject(s.statements[stmtIndex])
+	case snapIndex == len(s.keySnapshots) || s.keySnapshots[snapIndex].commit != nil:
+		return false
+	default:
+		keys := redismodel.At(&s.keySnapshots[snapIndex].Moment)
+		if !conn.Execute(keys, s.statements[stmtIndex]).Allows(s.replies[stmtIndex]) || !keys.Amount(nil) {
+			return false
+		}
+	}
+	return s.matchRemaining(stmtIndex+1, snapIndex, conn)
+}
+
+// matchCommit matches a commit to one or more commands. Pipelined commands can share a commit.
+func (s *programSearch) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
+	snapshot := s.keySnapshots[snapIndex]
+	keys := redismodel.At(&snapshot.Moment)
+	for i := stmtIndex; i < len(s.statements) && snapshot.commit != nil; i++ {
+		reply := conn.Execute(keys, s.statements[i])
+		if i < len(s.replies) && (!reply.Allows(s.replies[i]) || snapshot.commit.seq > s.returnSeq) {
+			return false
+		}
+		if keys.Amount(snapshot.changes) && s.matchRemaining(i+1, snapIndex+1, conn) {
+			return true
+		}
+	}
+	return false
+}
+
+// undoesEarlierCommit reports whether a commit undoes an earlier one, which happens when a polling client disconnects.
+func (s *programSearch) undoesEarlierCommit(snapIndex int) bool {
+	return slices.ContainsFunc(s.keySnapshots[:snapIndex], func(earlier *keySnapshot) bool {
+		return earlier.commit != nil && earlier.commit.isUndoneBy(&s.keySnapshots[snapIndex].commit.command)
+	})
+}

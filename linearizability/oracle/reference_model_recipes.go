@@ -1,0 +1,119 @@
+package oracle
+
+import (
+	"path"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// recipeChecker checks election, barrier and group results against the log.
+type recipeChecker struct {
+	*Assessment
+	callsByOp   map[uint64]history.Line
+	locksByPath map[string]*recipeLock
+	// epochFirstToken is the first token issued since the latest restore. Grants with lower tokens belong to
+	// sessions that cannot be resumed.
+	epochFirstToken uint64
+}
+
+// recipeLock is the state of a lock according to the log.
+type recipeLock struct {
+	heldTokens, revokedTokens []uint64
+	// exclusiveToken belongs to the latest exclusive grant, and publisherToken to the latest grant that
+	// set a value.
+	exclusiveToken, publisherToken uint64
+	// valueSetSeq is the event at which the lock went from having no value to having one, or 0.
+	valueSetSeq uint64
+	// barrierSize is the number of participants if the lock is a barrier. enteredWith maps each
+	// participant to those that were present when the barrier first opened for it.
+	barrierSize int
+	enteredWith map[uint64][]uint64
+}
+
+func (k *recipeLock) isHeldBy(token uint64) bool { return slices.Contains(k.heldTokens, token) }
+
+func checkRecipes(log *history.Log, result *Assessment) {
+	w := recipeChecker{Assessment: result, callsByOp: map[uint64]history.Line{}, locksByPath: map[string]*recipeLock{}}
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Epoch:
+			w.epochFirstToken = e.FirstToken
+		case history.Entry:
+			if e.NotApplied {
+				return
+			}
+			for _, c := range e.Changes {
+				w.applyChange(l.Seq, c)
+			}
+		case history.Call:
+			w.callsByOp[e.Op] = l
+			if lock := getOrCreate(w.locksByPath, e.Path); e.Operation == history.OpEnterBarrier && lock.barrierSize == 0 {
+				lock.barrierSize, lock.enteredWith = int(e.TotalPermits), map[uint64][]uint64{}
+			}
+		case history.Return:
+			if c, known := w.callsByOp[e.Op].Event.(history.Call); known {
+				w.checkReturn([]uint64{w.callsByOp[e.Op].Seq, l.Seq}, c, e)
+			}
+			delete(w.callsByOp, e.Op)
+		}
+	}
+}
+
+func (w *recipeChecker) applyChange(seq uint64, c history.Change) {
+	lock := getOrCreate(w.locksByPath, c.Path)
+	switch c.Kind { //nolint:exhaustive // recipes do not depend on the other changes
+	case history.ChangeGranted:
+		lock.heldTokens = append(lock.heldTokens, c.Token)
+		if c.Mode == history.Exclusive {
+			lock.exclusiveToken = c.Token
+		}
+		for _, token := range lock.heldTokens {
+			if lock.barrierSize > 0 && len(lock.heldTokens) >= lock.barrierSize && lock.enteredWith[token] == nil {
+				lock.enteredWith[token] = slices.Clone(lock.heldTokens)
+			}
+		}
+	case history.ChangeRevoking:
+		lock.revokedTokens = append(lock.revokedTokens, c.Token)
+	case history.ChangeGrantEnded:
+		lock.heldTokens = slices.DeleteFunc(lock.heldTokens, func(token uint64) bool { return token == c.Token })
+		if c.Reason == history.EndBroken {
+			lock.revokedTokens = append(lock.revokedTokens, c.Token)
+		}
+	case history.ChangeValueSet:
+		lock.valueSetSeq, lock.publisherToken = seq, c.Value.GrantToken
+		if gate := w.locksByPath[path.Dir(c.Path)+"/.gate"]; gate != nil {
+			w.assertf(!gate.isHeldBy(gate.exclusiveToken), []uint64{seq}, "%s joins while its group is frozen", c.Path)
+		}
+	case history.ChangeValueCleared:
+		lock.valueSetSeq = 0
+	}
+}
+
+// checkReturn checks a call's result. seqs holds the Call and Return event numbers.
+func (w *recipeChecker) checkReturn(seqs []uint64, c history.Call, r history.Return) {
+	lock := w.locksByPath[c.Path]
+	switch {
+	case c.Operation == history.OpAwaitMemberListed && r.Outcome == history.OutcomeRejected:
+		w.assertf(slices.Contains(lock.revokedTokens, r.Token) || lock.publisherToken > r.Token, seqs,
+			"member %s stops with token %d, although its name was neither revoked nor taken: %s", c.Path, r.Token, r.Detail)
+	case r.Outcome != history.OutcomeOK:
+	case c.Operation == history.OpLookUpPublished && lock.isHeldBy(r.Token) && r.Token >= w.epochFirstToken:
+		w.assertf(r.Value.Data == c.Data && (c.Data == "" || r.Value.GrantToken == r.Token), seqs,
+			"%s shows %q with token %d, although token %d holds it and has published %q", c.Path, r.Value.Data, r.Value.GrantToken, r.Token, c.Data)
+	case c.Operation == history.OpEnterBarrier:
+		w.assertf(lock.enteredWith[r.Token] != nil, seqs, "%s enters barrier %s before %d participants have arrived", c.Worker, c.Path, c.TotalPermits)
+	case c.Operation == history.OpLeaveBarrier:
+		w.assertf(!slices.ContainsFunc(lock.enteredWith[r.Token], lock.isHeldBy), seqs,
+			"%s leaves barrier %s early: tokens %v entered together, and %v are still held", c.Worker, c.Path, lock.enteredWith[r.Token], lock.heldTokens)
+	case c.Operation == history.OpPassGate:
+		w.assertf(lock.valueSetSeq == 0 || lock.valueSetSeq > seqs[0], seqs, "%s passes gate %s, which was closed throughout", c.Worker, c.Path)
+	}
+}
+
+func (w *recipeChecker) assertf(ok bool, seqs []uint64, format string, args ...any) {
+	w.countCheck()
+	if !ok {
+		w.reportViolation(seqs, format, args...)
+	}
+}

@@ -1,0 +1,275 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// This file compares clients' requests and responses with the committed log. A client sends a request
+// in one or more attempts, and each time that its command appears in the log is an execution. A log
+// key links the two: the session and sequence number or, for sessionless commands (leases, rate limits
+// and runs), a hash. Different requests can share a key, and open-session requests have an empty one.
+//
+// Names that end in Seq are line numbers in the history, which give the order of events. Each
+// violation lists the lines that show it.
+
+// recordRequest records one attempt of a request. The first attempt also indexes the request, so that
+// its responses and executions can be matched to it.
+func (w *refModelChecker) recordRequest(line history.Line, sent history.Request) {
+	w.hasRecordedRequests = true
+	id := clientRequestID{sent.Client, sent.Call}
+	req := w.requestsByClientID[id]
+	if req == nil {
+		if isRateOrRunCommand(&sent.Command) {
+			sent.Command = expectedLogCommand(sent.Command, w.acls.principals[sent.Client])
+		}
+		req = &sentRequest{command: sent.Command, firstSentSeq: line.Seq, principal: w.acls.principals[sent.Client]}
+		w.requestsByClientID[id] = req
+		if sent.Command.Kind == history.CommandAcquireLease && sent.Command.SecretHash == "" {
+			w.generatedSecrets.unloggedByLabel[sent.Command.Label] = req // the gateway generates the secret, so there is no key yet
+		} else if sent.Command.Kind < history.FirstReadKind { // only writes are logged
+			key := logKeyOf(&sent.Command)
+			w.requestsByLogKey[key] = append(w.requestsByLogKey[key], req)
+		}
+		w.linkToOperation(req, sent)
+	}
+	if int(sent.Attempt) > len(req.attempts) {
+		req.attempts = append(req.attempts, requestAttempt{line: line})
+	}
+}
+
+// findAttempt returns the attempt with the given 1-based number, or nil if it was never sent.
+func (a *sentRequest) findAttempt(number uint32) *requestAttempt {
+	if number == 0 || int(number) > len(a.attempts) {
+		return nil
+	}
+	return &a.attempts[number-1]
+}
+
+// allAttemptsNotExecuted reports whether the client was told, for every attempt so far, that it was
+// definitely not executed.
+func (a *sentRequest) allAttemptsNotExecuted() bool {
+	return len(a.attempts) == a.notExecutedCount && !a.hasFinalResponse
+}
+
+// matchesCommand reports whether a logged command is this request, ignoring fields that the server
+// sets.
+func (a *sentRequest) matchesCommand(logged *history.Command) bool {
+	switch logged.Kind { //nolint:exhaustive // the other commands are logged unchanged
+	case history.CommandInitRoutes:
+		sent := a.command
+		sent.Cluster = logged.Cluster // this field is set by the node
+		return sent == *logged
+	case history.CommandActivateCluster:
+		sent := a.command
+		sent.Token = logged.Token // this field is set by the leader
+		return sent == *logged
+	case history.CommandStartRun:
+		sent := a.command
+		sent.StartTime = logged.StartTime // this field is set by the leader
+		return sent == *logged
+	case history.CommandOpenSession:
+		return a.command.Kind == logged.Kind && a.command.TTL == logged.TTL && a.command.Grace == logged.Grace && a.command.Label == logged.Label
+	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
+		sent := a.command
+		sent.Principal = cmp.Or(a.principal, logged.Principal)
+		return sent == *logged
+	}
+	return a.command == *logged
+}
+
+// recordExecution records a command and its result from the log entry at index. It checks that a client
+// had already sent the command.
+func (w *refModelChecker) recordExecution(line history.Line, index uint64, cmd *history.Command, result history.Result) {
+	if cmd.Kind == history.CommandChangeKeys { // the Redis gateway generates these on behalf of its clients
+		w.checkKeyExecution(&loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+		return
+	}
+	if cmd.Sequence == 0 && cmd.Kind != history.CommandOpenSession && !isSessionless(cmd) {
+		return // the leader generated this command, so it has no request
+	}
+	key := logKeyOf(cmd)
+	w.executionsByLogKey[key] = append(w.executionsByLogKey[key], loggedExecution{seq: line.Seq, index: index, command: *cmd, result: result})
+	if !w.hasRecordedRequests {
+		return
+	}
+	w.countCheck()
+	w.recordGeneratedSecret(cmd)
+	// If two requests match, use the later one. A client reuses a sequence number only when the earlier
+	// request can never be executed.
+	for _, req := range slices.Backward(w.requestsByLogKey[key]) {
+		if req.matchesCommand(cmd) {
+			w.checkNoEffectAfterFailure(line, req, result)
+			return
+		}
+	}
+	if !w.generatedSecrets.allowGatewayWithdrawal(cmd) { // the gateway may release a lease request that never reached the log
+		w.reportViolation([]uint64{line.Seq}, "entry %d contains %s, which no client has sent", index, cmd)
+	}
+}
+
+// checkResponse checks that a response belongs to an attempt that was sent, and that it is consistent
+// with the log.
+func (w *refModelChecker) checkResponse(line history.Line, resp history.Response) {
+	req := w.requestsByClientID[clientRequestID{resp.Client, resp.Call}]
+	if req == nil {
+		w.reportViolation([]uint64{line.Seq}, "%s received %s for a request that it never sent", resp.Client, resp.Result)
+		return
+	}
+	attempt := req.findAttempt(resp.Attempt)
+	switch {
+	case attempt == nil:
+		w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+			"%s received a response to attempt %d of a request that was sent %d times",
+			resp.Client, resp.Attempt, len(req.attempts))
+	case resp.Result.Kind == history.ResultProblem:
+		if resp.Result.Code != history.CodeUnknownOutcome && !attempt.reportedNotExecuted {
+			attempt.reportedNotExecuted = true
+			req.notExecutedCount++
+		}
+		// Any error code except an unknown outcome promises that the attempt was not executed. Check
+		// that now, because once the client retries, the retry could explain an execution in the log.
+		if key := logKeyOf(&req.command); resp.Result.Code == history.CodeNoLeader &&
+			req.allAttemptsNotExecuted() && (key.sequence != 0 || key.hash != "") {
+			w.checkRequestNotLogged(key, req, w.requestsByLogKey[key])
+		}
+	case req.command.Kind >= history.FirstReadKind:
+		if resp.Result.Kind == history.ResultRejected {
+			w.checkUnloggedRejection(line, resp.Client, req, resp.Result)
+		}
+		// Reads are not logged. Successful ones are checked when the replay reaches their log position.
+	case req.command.Kind == history.CommandOpenSession && resp.Result.Reason == history.ReasonForbidden:
+		// The node rejects this using its local ACL, without a log entry.
+		req.hasFinalResponse = true
+		w.checkUnloggedRejection(line, resp.Client, req, resp.Result)
+	case isSessionless(&req.command) && resp.Result.Reason == history.ReasonForbidden &&
+		resp.Result.Permission == "" && resp.Result.Limit == "": // not logged, because the principal has no permissions at all
+		req.hasFinalResponse = true
+		w.countCheck()
+		if w.acls.alwaysReadsAnyBelow(resp.Client, "", w.acls.lastACLIndexBefore(req.firstSentSeq), line.Seq) {
+			w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+				"%s was rejected for having no permissions, which contradicts the log", req.command)
+		}
+	default:
+		req.hasFinalResponse = true
+		w.checkResponseMatchesLog(line, resp.Client, req, resp.Result)
+	}
+}
+
+// checkResponseMatchesLog checks that some execution of the request had the result that the client got.
+func (w *refModelChecker) checkResponseMatchesLog(line history.Line, client string, req *sentRequest, got history.Result) {
+	w.checkedResponseCount++
+	w.countCheck()
+	key := logKeyOf(&req.command)
+	var lastMatch *loggedExecution
+	for i := range w.executionsByLogKey[key] {
+		execution := &w.executionsByLogKey[key][i]
+		if !req.matchesCommand(&execution.command) || isSessionless(&execution.command) && execution.seq < req.firstSentSeq {
+			// A sessionless request gets its own result, so an execution from before it was sent does not count.
+			continue
+		}
+		lastMatch = execution
+		if matchesLoggedResult(got, w.redactHolder(client, got, execution.result, line.Seq)) {
+			return
+		}
+	}
+	if lastMatch == nil {
+		w.reportViolation([]uint64{req.firstSentSeq, line.Seq}, "%s returned %s, but the request is not in the log", req.command, got)
+		return
+	}
+	w.reportViolation([]uint64{req.firstSentSeq, lastMatch.seq, line.Seq}, "%s returned %s, but the result in entry %d is %s",
+		req.command, got, lastMatch.index, lastMatch.result)
+}
+
+// redactHolder returns the logged result as the client should see it. A rejection may omit the lock's
+// holder if the client lacked read permission at any point between the commit and the response.
+func (w *refModelChecker) redactHolder(client string, got, logged history.Result, responseSeq uint64) history.Result {
+	if logged.Kind == history.ResultRejected && got.Grant == (history.Grant{}) &&
+		!w.acls.alwaysReadable(client, logged.Grant.Path, logged.Position.Index, responseSeq) {
+		logged.Grant = history.Grant{}
+	}
+	return logged
+}
+
+// matchesLoggedResult reports whether the result that a client got is consistent with the logged one.
+// An open-session response may have a later position, because it reports where the session's event
+// stream starts.
+func matchesLoggedResult(got, logged history.Result) bool {
+	if logged.Kind == history.ResultOpened {
+		if got.Position.Compare(logged.Position) < 0 {
+			return false
+		}
+		got.Position = logged.Position
+	}
+	logged.Links = "" // the deadlock cycle appears only in the log
+	return equalResults(got, logged)
+}
+
+// equalResults compares results, ignoring the detail text and all of a deadlock cycle except its
+// victim. The engine tests verify the cycles.
+func equalResults(a, b history.Result) bool {
+	a.Detail, b.Detail = "", ""
+	a.Links, b.Links = history.DeadlockVictim(a.Links), history.DeadlockVictim(b.Links)
+	return a == b
+}
+
+// checkUnloggedRejection checks a rejection that a node made from its local state, without a log entry.
+//
+// A session may be reported as unknown or expired only if it has ended, predates the last restore, or
+// belongs to another principal and is hidden by the ACL. A request may be forbidden only if some ACL
+// that the node could have used denies it. For a linearizable read, that excludes ACLs that were
+// replaced before the read was sent.
+func (w *refModelChecker) checkUnloggedRejection(line history.Line, client string, req *sentRequest, rejection history.Result) {
+	session := getOrCreate(w.sessionsByID, req.command.Session)
+	w.countCheck()
+	isJustified := true
+	oldestACLIndex := uint64(0)
+	if req.command.MaxStaleness == 0 && req.command.Kind != history.CommandOpenSession {
+		oldestACLIndex = w.acls.lastACLIndexBefore(req.firstSentSeq)
+	}
+	switch rejection.Reason { //nolint:exhaustive // the other reasons are not checked here
+	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
+		isJustified = session.endedSeq != 0 || session.openedSeq < w.lastRestoreSeq ||
+			session.principal != w.acls.principals[client] && !w.acls.alwaysReadable(client, "/", oldestACLIndex, line.Seq)
+	case history.ReasonForbidden:
+		alwaysAllowed := w.acls.alwaysReadsAnyBelow
+		if req.command.Kind == history.CommandGetLock || req.command.Kind == history.CommandGetRun {
+			alwaysAllowed = w.acls.alwaysReadable // permission on a descendant is enough for list requests only
+		}
+		isJustified = !alwaysAllowed(client, req.command.Path, oldestACLIndex, line.Seq)
+	}
+	if !isJustified {
+		w.reportViolation([]uint64{req.firstSentSeq, line.Seq},
+			"%s was rejected with %v, which contradicts the log", req.command, rejection.Reason)
+	}
+}
+
+// checkFailedRequestsNotLogged runs after the replay. It checks that the log contains no session
+// request whose attempts were all reported as definitely not executed.
+func (w *refModelChecker) checkFailedRequestsNotLogged() {
+	for key, requests := range w.requestsByLogKey {
+		for _, req := range requests {
+			if req.allAttemptsNotExecuted() && key.sequence != 0 {
+				w.checkRequestNotLogged(key, req, requests)
+			}
+		}
+	}
+}
+
+// checkRequestNotLogged checks that the log has no execution of req. sameKey lists all requests with
+// its log key.
+func (w *refModelChecker) checkRequestNotLogged(key requestLogKey, req *sentRequest, sameKey []*sentRequest) {
+	if slices.ContainsFunc(sameKey, func(other *sentRequest) bool { return other != req && other.command == req.command }) {
+		return // the sequence number was reused, so the log may contain the later request
+	}
+	w.countCheck()
+	for _, execution := range w.executionsByLogKey[key] {
+		if req.matchesCommand(&execution.command) {
+			w.reportViolation([]uint64{req.firstSentSeq, execution.seq}, "%s was reported %d times as not executed, but appears in entry %d",
+				req.command, req.notExecutedCount, execution.index)
+			return
+		}
+	}
+}

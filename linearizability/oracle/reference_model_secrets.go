@@ -1,0 +1,36 @@
+package oracle
+
+import "lockstep/linearizability/history"
+
+// secretTracker tracks leases with gateway-generated secrets. Their request labels end with the
+// operation number.
+type secretTracker struct {
+	// unloggedByLabel holds the requests that have not reached the log, by label.
+	unloggedByLabel map[string]*sentRequest
+	// releaseOnlySecrets contains secrets that appear in the log only in a release.
+	releaseOnlySecrets map[string]bool
+}
+
+// recordGeneratedSecret records a request's secret when it first appears in the log, and allows the gateway to
+// release that lease.
+func (w *refModelChecker) recordGeneratedSecret(cmd *history.Command) {
+	req, op := w.generatedSecrets.unloggedByLabel[cmd.Label], w.operationsByID[parseOpNumber(cmd.Label)]
+	if req == nil || op == nil || cmd.Kind != history.CommandAcquireLease {
+		return
+	}
+	delete(w.generatedSecrets.unloggedByLabel, cmd.Label)
+	delete(w.generatedSecrets.releaseOnlySecrets, cmd.SecretHash)
+	req.command.SecretHash, op.call.SecretHash = cmd.SecretHash, cmd.SecretHash
+	withdrawal := &sentRequest{command: history.Command{Kind: history.CommandReleaseLease, SecretHash: cmd.SecretHash}, principal: req.principal}
+	w.requestsByLogKey[logKeyOf(cmd)] = []*sentRequest{req, withdrawal}
+}
+
+// allowGatewayWithdrawal reports whether c could be the gateway withdrawing a lease request that never reached
+// the log. At most one unknown secret may be released per such request.
+func (s *secretTracker) allowGatewayWithdrawal(c *history.Command) bool {
+	if c.Kind != history.CommandReleaseLease {
+		return false
+	}
+	s.releaseOnlySecrets[c.SecretHash] = true
+	return len(s.releaseOnlySecrets) <= len(s.unloggedByLabel)
+}

@@ -1,0 +1,219 @@
+package oracle
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// Retention checks that clients do not abandon sessions or grants early. On the client's clock, a session and its
+// grants are valid for TTL - grace after the last acknowledged heartbeat was sent. A grant with a hold limit is
+// valid for (1-2r) times its remaining time, measured from when the request was sent, where r is the clock drift
+// bound. Only a log entry, the application or a forward clock jump can shorten these periods. A client also waits
+// for the application or the stop margin before it acknowledges a revocation.
+var Retention = Oracle{history.OracleRetention, "Clients never abandon a session, grant or wait prematurely.", checkRetention}
+
+func checkRetention(log *history.Log) Assessment {
+	h := log.Header()
+	k := retentionChecker{
+		maxLag: maxRecordingLag(h), maxClockRate: 1 + maxClockDrift(h), validFraction: 1 - 2*h.MaxDriftPercent/100, requestTimeout: h.RequestTimeout,
+		wallClocks: map[string]*wallClock{}, serverSessions: map[uint64]*serverSession{}, clientSessions: map[clientSessionKey]*retainedSession{},
+		grants: map[uint64]*retainedGrant{}, originalTokens: map[uint64]uint64{}, leasesByWorker: map[string]*retainedLease{},
+		callsByOp: map[uint64]history.Line{}, firstAttempts: map[clientRequestID]firstAttempt{}, closeTimes: map[string][]time.Duration{},
+	}
+	for _, l := range log.Lines {
+		k.handleEvent(l)
+	}
+	k.reportEarlyTimeouts()
+	return k.Assessment
+}
+
+// maxRecordingLag returns the maximum delay before a client response is recorded.
+func maxRecordingLag(h history.Header) time.Duration {
+	if h.Target == history.TargetProcess {
+		return 250 * time.Millisecond
+	}
+	const delayPoints = 4 // places where a delay can be injected before a response is recorded
+	return 2*time.Millisecond + delayPoints*h.MutexDelay
+}
+
+// retentionChecker tracks the sessions and grants that each client is required to treat as valid.
+type retentionChecker struct {
+	Assessment
+	// maxLag is the maximum delay before a client response is recorded.
+	maxLag time.Duration
+	// maxClockRate is the rate of the fastest clock. validFraction is the fraction of a hold limit
+	// during which clients consider the grant valid.
+	maxClockRate, validFraction float64
+	// requestTimeout is how long clients wait for a response; 0 means forever.
+	requestTimeout time.Duration
+	wallClocks     map[string]*wallClock
+	// serverSessions tracks sessions as seen by the log, and clientSessions tracks them as seen by
+	// clients.
+	serverSessions map[uint64]*serverSession
+	clientSessions map[clientSessionKey]*retainedSession
+	// grants is keyed by each grant's original token. originalTokens maps the tokens issued by
+	// conversions to the original token.
+	grants         map[uint64]*retainedGrant
+	originalTokens map[uint64]uint64
+	callsByOp      map[uint64]history.Line
+	firstAttempts  map[clientRequestID]firstAttempt
+	stability      stabilityTracker
+	leasesByWorker map[string]*retainedLease
+	// earlyTimeouts lists calls that returned early. closeTimes records client shutdown times, which
+	// can explain such calls.
+	earlyTimeouts []earlyTimeout
+	closeTimes    map[string][]time.Duration
+}
+
+// serverSession is the state of a session according to the log.
+type serverSession struct {
+	ended bool
+	// minValidity is how long a heartbeat keeps the session valid, according to the service.
+	minValidity time.Duration
+	// stopMargin is how long work may continue after a grant becomes invalid. It equals the grace period.
+	stopMargin      time.Duration
+	grantsChangedAt time.Duration
+	// bindRequestedAt is when a client last asked to bind the session to another connection; 0 means never.
+	bindRequestedAt time.Duration
+}
+
+// clientSessionKey identifies a session within a client process.
+type clientSessionKey struct {
+	client  string
+	session uint64
+}
+
+// firstAttempt records a request's first attempt. queriesHoldTime is set if the request queries the
+// time left until a hold limit expires.
+type firstAttempt struct {
+	seq             uint64
+	sentAt          time.Duration
+	kind            history.CommandKind
+	queriesHoldTime bool
+}
+
+func (k *retentionChecker) handleEvent(l history.Line) {
+	k.stability.handleEvent(l)
+	k.checkLeaseEvent(l)
+	switch e := l.Event.(type) {
+	case history.ClockJump:
+		getOrCreate(k.wallClocks, e.Name).recordJump(l.At, e.Offset)
+	case history.Process:
+		if e.Transition == history.ProcessStarted {
+			k.dropClientSessions(e.Name)
+		}
+	case history.Call:
+		k.recordCall(l, e)
+	case history.Return:
+		k.checkReturn(l, e)
+	case history.Request:
+		id := clientRequestID{e.Client, e.Call}
+		if _, isRetry := k.firstAttempts[id]; !isRetry {
+			k.firstAttempts[id] = firstAttempt{l.Seq, l.At, e.Command.Kind, e.Command.ForHoldTime}
+		}
+		switch e.Command.Kind { //nolint:exhaustive // other commands do not affect retention
+		case history.CommandBindSession:
+			k.ensureServerSession(e.Command.Session).bindRequestedAt = l.At
+		case history.CommandAckRevocation:
+			k.recordRevocationAck(l, e)
+		}
+	case history.Response:
+		k.recordHoldLimits(l, e)
+	case history.HeartbeatAck:
+		k.recordHeartbeatAck(l, e)
+	case history.Entry:
+		k.applyEntry(l, e)
+	case history.Epoch:
+		k.endAllSessions()
+	case history.Session:
+		k.checkReportedSession(l, e)
+	case history.ValidityCheck:
+		k.checkReportedValidity(l, e)
+	}
+}
+
+// dropClientSessions discards the state left by a previous process with the same name.
+func (k *retentionChecker) dropClientSessions(client string) {
+	maps.DeleteFunc(k.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.client == client })
+}
+
+// recordCall records voluntary releases and session closes.
+func (k *retentionChecker) recordCall(l history.Line, c history.Call) {
+	k.callsByOp[c.Op] = l
+	switch c.Operation { //nolint:exhaustive // other operations release nothing
+	case history.OpEndSession, history.OpAbandonSession:
+		delete(k.clientSessions, clientSessionKey{c.Client, c.Session})
+	case history.OpCloseClient:
+		k.dropClientSessions(c.Client)
+		k.closeTimes[c.Client] = append(k.closeTimes[c.Client], l.At)
+	case history.OpRelease:
+		g := k.ensureGrant(c.Token)
+		g.isReleasing[c.Worker], g.isReleasing[baseWorkerName(c.Worker)] = true, true
+	}
+}
+
+// endAllSessions handles a restore, after which clients cannot resume their sessions.
+func (k *retentionChecker) endAllSessions() {
+	for id, s := range k.serverSessions {
+		s.ended = true
+		k.dropSession(id)
+	}
+	clear(k.clientSessions)
+}
+
+// applyEntry applies an entry's session and grant changes.
+func (k *retentionChecker) applyEntry(l history.Line, e history.Entry) {
+	if e.NotApplied {
+		clear(k.clientSessions)
+	}
+	for _, c := range e.Changes {
+		if c.Path != "" && c.Session != 0 {
+			k.ensureServerSession(c.Session).grantsChangedAt = l.At
+		}
+		switch c.Kind { //nolint:exhaustive // other changes do not affect retention
+		case history.ChangeSessionOpened:
+			k.ensureServerSession(c.Session) // track it now, since a restore may end it before the client gets the response
+		case history.ChangeSessionExpired, history.ChangeSessionEnded:
+			k.ensureServerSession(c.Session).ended = true
+			k.dropSession(c.Session)
+		case history.ChangeGranted:
+			g := k.ensureGrant(c.Token)
+			g.session = c.Session
+			g.hasHoldLimit = c.ExpiresAt != 0
+			g.owner = c.Owner
+			g.path = c.Path
+		case history.ChangeConverted:
+			k.originalTokens[c.Token] = k.originalToken(c.PreviousToken)
+		case history.ChangeGrantEnded, history.ChangeOrphaned:
+			k.ensureGrant(c.Token).endedAt = l.At
+		case history.ChangeRevoking:
+			g := k.ensureGrant(c.Token)
+			g.revokedAt, g.revocationID = cmp.Or(g.revokedAt, l.At), c.RevocationNumber
+		}
+	}
+}
+
+func (k *retentionChecker) ensureServerSession(session uint64) *serverSession {
+	return getOrCreate(k.serverSessions, session)
+}
+
+func getOrCreate[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
+	}
+	return m[key]
+}
+
+// dropSession discards the client-side state for a session and its grants.
+func (k *retentionChecker) dropSession(session uint64) {
+	maps.DeleteFunc(k.clientSessions, func(key clientSessionKey, _ *retainedSession) bool { return key.session == session })
+	for _, g := range k.grants {
+		if g.session == session {
+			clear(g.receivedAt)
+			clear(g.yieldDelays)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// retainedGrant is a grant that clients must consider valid.
+type retainedGrant struct {
+	// endedAt is when the grant ended and revokedAt is when its revocation started, or 0 if that has
+	// not happened.
+	endedAt, revokedAt time.Duration
+	hasHoldLimit       bool
+	// session, owner and path identify the holder and the lock.
+	session, owner uint64
+	path           string
+	// revocationID identifies the latest revocation. revocationAckedAt is when the client acknowledged
+	// it, or 0 if it has not.
+	revocationID      uint64
+	revocationAckedAt time.Duration
+	// lastValidAt is when the application last found the grant valid.
+	lastValidAt time.Duration
+	// holdLimits lists the hold limit deadlines reported to each client. A client uses whichever is earliest on its clock, which may jump
+	// between responses.
+	holdLimits map[string][]holdValidity
+	// extendedAt is when a client last received a successful extension. mayHaveLapsed is set if the
+	// hold limit may already have expired on the client's clock.
+	extendedAt    time.Duration
+	mayHaveLapsed bool
+	// These maps are keyed by worker. They record when each worker received the grant, whether it has
+	// started releasing the grant, and how long it waits before releasing after a revocation.
+	receivedAt  map[string]time.Duration
+	isReleasing map[string]bool
+	yieldDelays map[string]time.Duration
+}
+
+// holdValidity pairs a grant's client-side validity period with the log time at which its hold limit expires.
+type holdValidity struct {
+	validityPeriod
+	logDeadline time.Duration
+}
+
+// originalToken returns the token that a grant had before any conversions.
+func (k *retentionChecker) originalToken(token uint64) uint64 {
+	return cmp.Or(k.originalTokens[token], token)
+}
+
+func (k *retentionChecker) ensureGrant(token uint64) *retainedGrant {
+	token = k.originalToken(token)
+	g := k.grants[token]
+	if g == nil {
+		g = &retainedGrant{
+			holdLimits: map[string][]holdValidity{}, receivedAt: map[string]time.Duration{}, isReleasing: map[string]bool{}, yieldDelays: map[string]time.Duration{},
+		}
+		k.grants[token] = g
+	}
+	return g
+}
+
+// baseWorkerName strips the per-lock suffix that is added to a worker's name in a multi-lock release.
+func baseWorkerName(worker string) string {
+	if i := strings.LastIndexByte(worker, '.'); i >= 0 {
+		return worker[:i]
+	}
+	return worker
+}
+
+// recordHoldLimits records the hold limit deadlines that a response reports to a client.
+func (k *retentionChecker) recordHoldLimits(l history.Line, e history.Response) {
+	request := k.firstAttempts[clientRequestID{e.Client, e.Call}]
+	record := func(g history.Grant, remaining time.Duration) {
+		if g.ExpiresAt == 0 {
+			return
+		}
+		period := validityPeriod{seq: request.seq, receivedAt: l.At, sentAt: request.sentAt, duration: time.Duration(float64(remaining) * k.validFraction)}
+		retained := k.ensureGrant(g.Token)
+		if request.kind == history.CommandExtend {
+			k.dropSupersededHolds(retained, e.Client, period, g.ExpiresAt)
+		}
+		retained.holdLimits[e.Client] = append(retained.holdLimits[e.Client], holdValidity{period, g.ExpiresAt})
+	}
+	if r := e.Result; r.Kind == history.ResultOpened {
+		s := k.ensureServerSession(r.Session)
+		s.minValidity, s.stopMargin = r.TTL-r.Grace, r.Grace
+	}
+	if e.Result.Kind == history.ResultGranted {
+		for _, g := range e.Result.Grants() {
+			record(g, e.Result.HoldRemaining)
+		}
+	}
+	if request.kind == history.CommandGetSession || request.queriesHoldTime {
+		for i, g := range e.View.Grants {
+			record(g, e.View.Remaining[i])
+		}
+	}
+}
+
+// dropSupersededHolds discards expiry times superseded by an extension.
+func (k *retentionChecker) dropSupersededHolds(g *retainedGrant, client string, period validityPeriod, deadline time.Duration) {
+	g.holdLimits[client] = slices.DeleteFunc(g.holdLimits[client], func(old holdValidity) bool {
+		if old.logDeadline < deadline {
+			g.extendedAt, g.mayHaveLapsed = period.receivedAt, g.mayHaveLapsed || k.minValidityLeft(client, old.validityPeriod, period.receivedAt) <= k.maxLag
+		}
+		return old.logDeadline < deadline
+	})
+}
+
+// checkReportedValidity verifies the result of a client's validity check.
+func (k *retentionChecker) checkReportedValidity(l history.Line, e history.ValidityCheck) {
+	s := k.clientSessions[clientSessionKey{e.Client, e.Session}]
+	g := k.ensureGrant(e.Token)
+	worker := e.Worker
+	if e.Held {
+		g.lastValidAt = l.At
+	}
+	if s == nil || !s.isDelivered || g.endedAt != 0 || g.isReleasing[worker] {
+		return
+	}
+	if _, known := g.receivedAt[worker]; !known {
+		if !e.Held {
+			return // no call has returned the grant to this worker
+		}
+		g.receivedAt[worker] = l.At
+	}
+	period, remaining := k.guaranteedValidity(e.Client, s.grantPeriods, l.At)
+	if g.hasHoldLimit {
+		if len(g.holdLimits[e.Client]) == 0 || g.extendedAt != 0 && l.At <= g.extendedAt+k.maxLag {
+			return // the client may not have processed the response yet
+		}
+		for _, hold := range g.holdLimits[e.Client] {
+			if holdRemaining := k.minValidityLeft(e.Client, hold.validityPeriod, l.At); holdRemaining < remaining {
+				period, remaining = hold.validityPeriod, holdRemaining
+			}
+		}
+	}
+	if remaining <= k.maxLag || !e.Held && k.mayTreatGrantAsLost(l, e, s, g, worker) {
+		return
+	}
+	k.countCheck()
+	switch {
+	case e.Ended:
+		k.reportViolation([]uint64{period.seq, l.Seq},
+			"%s: the context for token %d was canceled in %s, but the grant never lapsed and is valid for another %v",
+			e.Path, e.Token, e.Worker, remaining)
+	case e.ValidFor < remaining-k.maxLag:
+		k.reportViolation([]uint64{period.seq, l.Seq},
+			"%s: %s considers token %d valid for %v at %v, expected %v (request sent at %v, valid for %v)",
+			e.Path, e.Worker, e.Token, e.ValidFor, l.At, remaining, period.sentAt, period.duration)
+	}
+}
+
+// mayTreatGrantAsLost reports whether a client may treat a grant as lost while its session is valid. This is allowed if the
+// grant was revoked, or if its validity lapsed earlier and the application is only being notified now.
+func (k *retentionChecker) mayTreatGrantAsLost(l history.Line, e history.ValidityCheck, s *retainedSession, g *retainedGrant, worker string) bool {
+	if e.Ended && (g.mayHaveLapsed || s.lapsedAt >= g.receivedAt[worker]-k.maxLag) {
+		return true
+	}
+	if g.revokedAt == 0 {
+		return false
+	}
+	yieldDelay := time.Duration(float64(g.yieldDelays[worker]) / k.maxClockRate)
+	return l.At >= g.revokedAt+yieldDelay-k.maxLag || s.lapsedAt >= g.revokedAt
+}
