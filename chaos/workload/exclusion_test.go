@@ -68,7 +68,7 @@ func TestSlowClockBreaksExclusion(t *testing.T) {
 		step c1/w1 acquire path=/a keep=20s
 		step c2/w1 think=1s acquire path=/a keep=1s
 	`, func(w *world) {
-		w.clocks["c1"] = clock.NewProcess(clock.NewTrue(), clock.Million/2, 0).Clocks(sandbox.New())
+		w.clocks["c1"] = clock.NewHost(clock.NewReference(), clock.NominalRatePPM/2, 0).Clocks(sandbox.New())
 		c1 := w.start("c1")
 		w.start("c2")
 		w.pass(2 * time.Second)

@@ -69,7 +69,7 @@ func (r *recorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 		return
 	}
 	r.applied = a.Entry.Index
-	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: historyconv.Entry(a)})
+	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: historyconv.ConvertEntry(a)})
 }
 
 // OnRestore implements replica.Sink. The snapshot's entries were already recorded from another node.

@@ -98,7 +98,7 @@ func measure(cmd *cobra.Command, play swarm.Simulate, runs int) (benchmark, erro
 		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measurement
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.Generate(seed+1), checker.Options{AllowSmall: true})
+			j, err := play(cmd.Context(), recipe.Generate(seed+1), checker.Options{AllowPartialWorkload: true})
 			if err != nil {
 				return b, err
 			}
@@ -121,15 +121,15 @@ func measure(cmd *cobra.Command, play swarm.Simulate, runs int) (benchmark, erro
 
 func figure(j *checker.Result, scene plan.Scene) measurement {
 	m := measurement{
-		Unit: "operations/s", Operations: j.Counts.Operations, VirtualTime: j.Result.World.VirtualTime, WallTime: j.Wall,
+		Unit: "operations/s", Operations: j.Counts.Operations, VirtualTime: j.RunnerResult.World.VirtualTime, WallTime: j.WallTime,
 		ShareByOracle: map[string]float64{},
 	}
-	m.Value = float64(m.Operations) / j.Wall.Seconds()
+	m.Value = float64(m.Operations) / j.WallTime.Seconds()
 	if scene == plan.SceneIdle {
-		m.Unit, m.Value = "virtual s/s", j.Result.World.VirtualTime.Seconds()/j.Wall.Seconds()
+		m.Unit, m.Value = "virtual s/s", j.RunnerResult.World.VirtualTime.Seconds()/j.WallTime.Seconds()
 	}
-	for name, o := range j.Oracles {
-		m.ShareByOracle[name] = o.WallTime.Seconds() / j.Wall.Seconds()
+	for name, o := range j.Assessments {
+		m.ShareByOracle[name] = o.WallTime.Seconds() / j.WallTime.Seconds()
 		m.OraclesShare += m.ShareByOracle[name]
 	}
 	return m

@@ -179,13 +179,13 @@ func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config
 	if err != nil {
 		known.SimulatorError = err.Error()
 	}
-	return checker.Check(played.History, p, known, checker.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
+	return checker.Check(played.History, p, known, checker.Options{Mutants: r.mutants, AllowPartialWorkload: r.plan != "" && !r.strict}), nil
 }
 
 // writeChaosReport prints which faults fired and what the oracles found.
 func writeChaosReport(w io.Writer, j *checker.Result) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	r := j.Result.World
+	r := j.RunnerResult.World
 	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.SettleTime.Round(100*time.Millisecond), r.Entries)
 	fmt.Fprintf(w, "clients acquired %d leases, %d of them over HTTP\n", j.Counts.Leases, j.Counts.OverHTTP)
 	fmt.Fprintf(w, "Redis clients acquired keys %d times\n\n", j.Counts.OverRedis)

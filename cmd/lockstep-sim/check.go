@@ -86,10 +86,10 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 	if err != nil {
 		return err
 	}
-	j := checker.Check(log, plan.Plan{}, runner.RunResult{}, checker.Options{Mutants: log.Header().Mutants, Steps: steps})
+	j := checker.Check(log, plan.Plan{}, runner.RunResult{}, checker.Options{Mutants: log.Header().Mutants, MaxSearchSteps: steps})
 	if page != "" {
 		var text bytes.Buffer
-		if err := timeline.Page(&text, j); err != nil {
+		if err := timeline.WritePage(&text, j); err != nil {
 			return err
 		}
 		if err := os.WriteFile(page, text.Bytes(), 0o644); err != nil {

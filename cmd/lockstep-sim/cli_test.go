@@ -73,8 +73,8 @@ func TestExitCodes(t *testing.T) {
 	}{
 		{"nothing", nil, 0},
 		{"ok", errorOf(checker.OK), 0},
-		{"safety", errorOf(checker.Safety), 10},
-		{"liveness", errorOf(checker.Liveness), 11},
+		{"safety", errorOf(checker.SafetyViolation), 10},
+		{"liveness", errorOf(checker.LivenessViolation), 11},
 		{"crash", errorOf(checker.Crash), 12},
 		{"nondeterminism", errorOf(checker.Nondeterminism), 13},
 		{"vacuous", errorOf(checker.Vacuous), 14},

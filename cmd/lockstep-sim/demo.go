@@ -71,7 +71,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 		return err
 	}
 	fmt.Fprint(a.stdout, swarm.Describe(swarm.RunOf(p.Seed, result), "" /* replay */))
-	if result.Verdict != checker.Safety || result.Counts.Overlaps == 0 {
+	if result.Verdict != checker.SafetyViolation || result.Counts.Overlaps == 0 {
 		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
 	}
 	const name = "demo"

@@ -15,7 +15,7 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// General exit codes. See checker.Verdict.Exit for the verdict exit codes.
+// General exit codes. See checker.Verdict.ExitCode for the verdict exit codes.
 const (
 	exitFailure     = 1
 	exitUsage       = 64
@@ -54,7 +54,7 @@ func report(w io.Writer, err error) int {
 	case err == nil:
 		return 0
 	case errors.As(err, &verdict):
-		return checker.Verdict(verdict).Exit()
+		return checker.Verdict(verdict).ExitCode()
 	case errors.As(err, &wrong):
 		fmt.Fprintln(w, err) // the message begins with the command
 		return exitUsage

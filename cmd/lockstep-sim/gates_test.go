@@ -140,13 +140,13 @@ func (m machine) simulate(t *testing.T) swarm.Simulate {
 }
 
 type changed struct {
-	checker.Machine
+	checker.Simulator
 	by machine
 }
 
 func (c changed) Run(ctx context.Context, r host.Run) (host.Outcome, error) {
 	c.by(&r)
-	return c.Machine.Run(ctx, r)
+	return c.Simulator.Run(ctx, r)
 }
 
 func TestNondeterministicRunFails(t *testing.T) {

@@ -58,13 +58,13 @@ If interrupted, the command saves the smallest failing plan found so far.`,
 		}
 		cfg.Workers = a.workers
 		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
-			opts := checker.Options{Mutants: o.Mutants, Disabled: o.Disabled, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: true}
+			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.Disabled, MaxSearchSteps: o.Steps, Timeout: cfg.Timeout, AllowPartialWorkload: true}
 			_, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err
 			}
 			fmt.Fprint(a.stdout, swarm.Describe(run, o.replay))
-			if run.Verdict.Shrinkable() {
+			if run.Verdict.IsShrinkable() {
 				_, err = swarm.Investigate(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
 			}
 			fmt.Fprintln(a.stdout, run.Line())

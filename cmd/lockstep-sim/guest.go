@@ -102,7 +102,7 @@ func (a *app) withGuest(ctx context.Context, do func(play swarm.Simulate) error)
 	return do(simulateOn(h))
 }
 
-func simulateOn(m checker.Machine) swarm.Simulate {
+func simulateOn(m checker.Simulator) swarm.Simulate {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		return checker.Simulate(ctx, m, p, opts)
 	}

@@ -66,10 +66,10 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 			assert.Nil(t, deps.Exact)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.says)
-			j, err := deps.Simulate(t.Context(), parsed(t, once), checker.Options{AllowSmall: true})
+			j, err := deps.Simulate(t.Context(), parsed(t, once), checker.Options{AllowPartialWorkload: true})
 			require.NoError(t, err)
 			assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
-			assert.NotZero(t, j.Digest, "only runs in the guest have a digest")
+			assert.NotZero(t, j.OutputDigest, "only runs in the guest have a digest")
 		})
 	}
 }

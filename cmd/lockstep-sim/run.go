@@ -93,7 +93,7 @@ func readPlan(file string) (plan.Plan, error) {
 
 // failure builds the swarm.Case for a failed run.
 func (o selection) failure(run swarm.Run, opts checker.Options) swarm.Case {
-	opts.Log, opts.History = nil, nil
+	opts.LogOutput, opts.HistoryOutput = nil, nil
 	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Findings), Replay: o.replay, Options: opts}
 }
 
@@ -137,12 +137,12 @@ client logs.`,
 			cfg.ShrinkRuns = 0
 		}
 		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
-			opts := checker.Options{Mutants: o.Mutants, Disabled: o.Disabled, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
+			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.Disabled, MaxSearchSteps: o.Steps, Timeout: cfg.Timeout, AllowPartialWorkload: o.fromFile}
 			if log {
-				opts.Log = a.stderr
+				opts.LogOutput = a.stderr
 			}
 			var kept bytes.Buffer
-			opts.History = &kept
+			opts.HistoryOutput = &kept
 			j, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
 			if err == nil && history != "" {
 				err = os.WriteFile(history, kept.Bytes(), 0o644)
@@ -156,7 +156,7 @@ client logs.`,
 			}
 			fmt.Fprint(out, swarm.Describe(run, o.replay))
 			var failure *swarm.Failure
-			if run.Verdict.Shrinkable() && !noShrink {
+			if run.Verdict.IsShrinkable() && !noShrink {
 				f, err := swarm.Investigate(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
 				if err != nil {
 					return err
@@ -180,11 +180,11 @@ type runOutput struct {
 }
 
 func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) error {
-	r.Faults, r.Checks, r.Marks = j.Result.World.Faults, map[string]uint64{}, map[string]uint64{}
-	for name, o := range j.Oracles {
+	r.Faults, r.Checks, r.Marks = j.RunnerResult.World.Faults, map[string]uint64{}, map[string]uint64{}
+	for name, o := range j.Assessments {
 		r.Checks[name] = o.Checks
 	}
-	for _, m := range j.Result.Marks {
+	for _, m := range j.RunnerResult.Marks {
 		if m.Hits > 0 {
 			r.Marks[m.Mark] = m.Hits
 		}

@@ -164,5 +164,5 @@ func swarmVerdict(ctx context.Context, r *swarm.Report, out io.Writer) error {
 }
 
 func (a *app) deps(play swarm.Simulate, out io.Writer) swarm.Deps {
-	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, Page: timeline.Page, Summary: timeline.Summary}
+	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, Page: timeline.WritePage, Summary: timeline.SummaryLines}
 }

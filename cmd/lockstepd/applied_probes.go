@@ -50,7 +50,7 @@ var _ replica.Sink = (*appliedFile)(nil)
 // OnApply implements replica.Sink.
 func (w *appliedFile) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	at := system.Common()
-	w.take(a.Entry.Index, at, historyconv.Entry(a))
+	w.take(a.Entry.Index, at, historyconv.ConvertEntry(a))
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken && tracker.Node == w.node {

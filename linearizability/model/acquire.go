@@ -8,218 +8,218 @@ import (
 )
 
 // acquire grants, queues or rejects a request.
-func (s *Service) acquire(x *session, c *history.Command) history.Result {
-	if x.waitOf(c.Owner) != nil {
+func (s *Service) acquire(sess *session, c *history.Command) history.Result {
+	if sess.waiterOfOwner(c.Owner) != nil {
 		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	w := &waiter{
-		session: x, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.LockDelay,
-		persistent: c.Persistent, priority: c.Priority, index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait),
-		requested: append([]history.LockRequest{
+		session: sess, ownerID: c.Owner, sequence: c.Sequence, holdLimit: c.Hold, lockDelay: c.LockDelay,
+		persistent: c.Persistent, priority: c.Priority, logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait),
+		requestedLocks: append([]history.LockRequest{
 			{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
 		}, c.AdditionalLocks.Items()...),
 	}
-	for _, want := range w.requested {
-		l := s.locks[want.Path]
+	for _, req := range w.requestedLocks {
+		l := s.locks[req.Path]
 		if l == nil {
 			continue
 		}
-		own := l.of(x, c.Owner)
+		ownGrant := l.grantOfOwner(sess, c.Owner)
 		switch {
-		case own == nil || own.until != 0 && own.until <= s.now: // an expired grant cannot be reentered
-		case len(w.requested) == 1 && own.revocation != 0:
+		case ownGrant == nil || ownGrant.expiresAt != 0 && ownGrant.expiresAt <= s.now: // an expired grant cannot be reentered
+		case len(w.requestedLocks) == 1 && ownGrant.revocationID != 0:
 			return s.reject(history.ReasonRevoked)
-		case len(w.requested) > 1 || own.mode != want.Mode || own.permits != want.Permits || own.of != want.TotalPermits:
+		case len(w.requestedLocks) > 1 || ownGrant.mode != req.Mode || ownGrant.permits != req.Permits || ownGrant.totalPermits != req.TotalPermits:
 			return s.reject(history.ReasonConversionRequired)
 		default:
-			return s.reenter(own)
+			return s.reenterGrant(ownGrant)
 		}
 	}
-	for _, want := range w.requested {
-		if l := s.locks[want.Path]; l != nil && l.requests() > 0 && l.permits() != want.TotalPermits {
+	for _, req := range w.requestedLocks {
+		if l := s.locks[req.Path]; l != nil && l.requestCount() > 0 && l.totalPermits() != req.TotalPermits {
 			return s.reject(history.ReasonPermitsMismatch)
 		}
-		if s.rulesOf(want.Path).scheme == history.Ordered && x.holdsBehind(c.Owner, want.Path) {
+		if s.rulesFor(req.Path).deadlockScheme == history.Ordered && sess.holdsLockAfter(c.Owner, req.Path) {
 			return s.reject(history.ReasonLockOrder)
 		}
 	}
-	w.age = s.ageOf(x, c)
-	w.places = s.places(w.requested...)
-	if len(w.places) > maxPlaces {
-		return s.overLimit(history.ReasonResourceExhausted, limitPlaces, 0) // retrying cannot help, so omit the retry delay
+	w.ownerAge = s.ownerAgeFor(sess, c)
+	w.pathModes = s.pathModesFor(w.requestedLocks...)
+	if len(w.pathModes) > maxPathsWithAncestors {
+		return s.rejectOverLimit(history.ReasonResourceExhausted, limitNameLocksPerRequest, 0) // retrying cannot help, so omit the retry delay
 	}
-	w.key = s.keyOf(w, s.lastWaiter+1)
-	now := s.free(w)
-	if !now && c.Wait == 0 {
-		return s.held(w)
+	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)
+	grantable := s.canGrantNow(w)
+	if !grantable && c.Wait == 0 {
+		return s.rejectHeld(w)
 	}
-	if r := s.limit(w, !now); r.Reason != 0 {
+	if r := s.checkLockLimits(w, !grantable); r.Reason != 0 {
 		return r
 	}
-	if now {
-		return s.granted(s.give(w)...)
+	if grantable {
+		return s.grantResult(s.issueGrants(w)...)
 	}
-	return s.enqueue(w)
+	return s.enqueueWaiter(w)
 }
 
-// endOf returns the log time d from now, or 0 (no deadline) if d is not positive.
-func (s *Service) endOf(d time.Duration) (end time.Duration) {
+// deadlineAfter returns the log time d from now, or 0 (no deadline) if d is not positive.
+func (s *Service) deadlineAfter(d time.Duration) (end time.Duration) {
 	if d > 0 {
 		end = s.now + d
 	}
 	return end
 }
 
-// ageOf returns the age used to rank an owner in deadlock handling. All of an owner's grants have the
+// ownerAgeFor returns the age used to rank an owner in deadlock handling. All of an owner's grants have the
 // same age, and an aborted owner keeps its age until it is next granted a lock.
-func (s *Service) ageOf(x *session, c *history.Command) uint64 {
-	if g := first(x.grants, func(g *grant) bool { return g.owner == c.Owner }); g != nil {
-		return g.age
+func (s *Service) ownerAgeFor(sess *session, c *history.Command) uint64 {
+	if g := findFirst(sess.grants, func(g *grant) bool { return g.ownerID == c.Owner }); g != nil {
+		return g.ownerAge
 	}
-	for _, kept := range x.ages {
-		if kept.owner == c.Owner {
-			return kept.age
+	for _, saved := range sess.savedAges {
+		if saved.owner == c.Owner {
+			return saved.age
 		}
 	}
-	s.lastAge++
-	return s.lastAge
+	s.lastOwnerAge++
+	return s.lastOwnerAge
 }
 
-// gaveWay saves the age of an owner that was aborted to prevent or resolve a deadlock.
-func (s *Service) gaveWay(x *session, owner, age uint64) {
-	x.forgetAge(owner)
-	x.ages = append(x.ages, ownerAge{owner, age})
-	x.ages = x.ages[max(0, len(x.ages)-s.limits.MaxOwnerAges):]
+// saveAbortedAge saves the age of an owner that was aborted to prevent or resolve a deadlock.
+func (s *Service) saveAbortedAge(sess *session, owner, age uint64) {
+	sess.clearSavedAge(owner)
+	sess.savedAges = append(sess.savedAges, savedOwnerAge{owner, age})
+	sess.savedAges = sess.savedAges[max(0, len(sess.savedAges)-s.limits.MaxOwnerAges):]
 }
 
-func (x *session) forgetAge(owner uint64) {
-	x.ages = slices.DeleteFunc(x.ages, func(kept ownerAge) bool { return kept.owner == owner })
+func (sess *session) clearSavedAge(owner uint64) {
+	sess.savedAges = slices.DeleteFunc(sess.savedAges, func(saved savedOwnerAge) bool { return saved.owner == owner })
 }
 
-// limit returns a rejection if w would exceed a limit or quota, and the zero Result otherwise.
-func (s *Service) limit(w *waiter, waits bool) history.Result {
-	x := w.session
-	missing, missingIn := 0, map[string]int{}
-	for _, p := range w.places {
+// checkLockLimits returns a rejection if w would exceed a limit or quota, and the zero Result otherwise.
+func (s *Service) checkLockLimits(w *waiter, mustWait bool) history.Result {
+	sess := w.session
+	newLocks, newByNamespace := 0, map[string]int{}
+	for _, p := range w.pathModes {
 		if s.locks[p.path] == nil {
-			missing++
-			missingIn[namespaceOf(p.path)]++
+			newLocks++
+			newByNamespace[namespaceOf(p.path)]++
 		}
 	}
-	if missing > 0 {
-		own := s.usageOf(x.principal).share + shareOf(w.requested)
-		if limit := s.exceeded(x.principal, limitLocks, uint64(s.limits.Locks), len(s.locks)+missing, own); limit != "" {
-			return s.exhausted(limit)
+	if newLocks > 0 {
+		ownWeight := s.principalUsage(sess.principal).lockWeight + lockWeightOf(w.requestedLocks)
+		if limit := s.exceededLimit(sess.principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+newLocks, ownWeight); limit != "" {
+			return s.rejectExhausted(limit)
 		}
 	}
-	for _, want := range w.requested {
-		if r := s.overNamespaceQuota(want.Path, missingIn[namespaceOf(want.Path)]); r.Reason != 0 {
+	for _, req := range w.requestedLocks {
+		if r := s.checkNamespaceQuota(req.Path, newByNamespace[namespaceOf(req.Path)]); r.Reason != 0 {
 			return r
 		}
-		if l := s.locks[want.Path]; l != nil && l.requests() >= int(s.limits.RequestsPerLock) {
-			return s.exhausted(limitRequests)
+		if l := s.locks[req.Path]; l != nil && l.requestCount() >= int(s.limits.RequestsPerLock) {
+			return s.rejectExhausted(limitNameRequestsPerLock)
 		}
 	}
-	holdings := len(x.grants) + len(w.requested)
-	for _, o := range x.waits {
-		holdings += len(o.requested)
+	holdings := len(sess.grants) + len(w.requestedLocks)
+	for _, other := range sess.waiters {
+		holdings += len(other.requestedLocks)
 	}
 	switch {
 	case holdings > int(s.limits.LocksPerSession):
-		return s.exhausted(limitHoldings)
-	case waits && len(x.waits)+len(x.outcomes) >= int(s.limits.WaitsPerSession):
-		return s.exhausted(limitWaits)
-	case waits && x.hasHotLock(w, int(s.limits.WaitsPerSession)-len(x.waits)-len(x.outcomes)):
-		return s.exhausted(limitWaitsOnLock)
-	case waits && x.lease != nil && 4*s.unclaimed(x.principal) >= int(s.limits.WaitsPerSession):
-		return s.exhausted(limitLeases)
+		return s.rejectExhausted(limitNameLocksPerSession)
+	case mustWait && len(sess.waiters)+len(sess.waitOutcomes) >= int(s.limits.WaitsPerSession):
+		return s.rejectExhausted(limitNameWaitsPerSession)
+	case mustWait && sess.exceedsWaitsPerLock(w, int(s.limits.WaitsPerSession)-len(sess.waiters)-len(sess.waitOutcomes)):
+		return s.rejectExhausted(limitNameWaitsPerLock)
+	case mustWait && sess.lease != nil && 4*s.countUnclaimedLeases(sess.principal) >= int(s.limits.WaitsPerSession):
+		return s.rejectExhausted(limitNameWaitingLeases)
 	}
-	if limit := s.memoryFor(w, waits); limit != "" {
-		return s.exhausted(limit)
+	if limit := s.memoryLimitExceededBy(w, mustWait); limit != "" {
+		return s.rejectExhausted(limit)
 	}
-	return s.overQuota(w, waits)
+	return s.checkPrincipalQuota(w, mustWait)
 }
 
-// hasHotLock reports whether the session already has at least limit waiters on one of w's locks.
-func (x *session) hasHotLock(w *waiter, limit int) bool {
-	return slices.ContainsFunc(w.requested, func(want history.LockRequest) bool {
-		sameLock := func(r history.LockRequest) bool { return r.Path == want.Path }
-		return len(those(x.waits, func(other *waiter) bool { return slices.ContainsFunc(other.requested, sameLock) })) >= limit
+// exceedsWaitsPerLock reports whether the session already has at least limit waiters on one of w's locks.
+func (sess *session) exceedsWaitsPerLock(w *waiter, limit int) bool {
+	return slices.ContainsFunc(w.requestedLocks, func(req history.LockRequest) bool {
+		sameLock := func(r history.LockRequest) bool { return r.Path == req.Path }
+		return len(filter(sess.waiters, func(other *waiter) bool { return slices.ContainsFunc(other.requestedLocks, sameLock) })) >= limit
 	})
 }
 
-func (s *Service) reenter(g *grant) history.Result {
-	if int(g.count) >= s.limits.MaxHoldCount {
-		return s.exhausted(limitCount)
+func (s *Service) reenterGrant(g *grant) history.Result {
+	if int(g.reentryCount) >= s.limits.MaxHoldCount {
+		return s.rejectExhausted(limitNameReentries)
 	}
-	g.count++
-	g.session.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeReentered, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode,
-		Token: g.token, HoldCount: g.count,
+	g.reentryCount++
+	g.session.lastGrantChange = s.emitChange(history.Change{
+		Kind: history.ChangeReentered, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode,
+		Token: g.token, HoldCount: g.reentryCount,
 	})
-	return s.granted(g)
+	return s.grantResult(g)
 }
 
-func (s *Service) granted(grants ...*grant) history.Result {
+func (s *Service) grantResult(grants ...*grant) history.Result {
 	return history.Result{
-		Kind: history.ResultGranted, Grant: grants[0].info(), AdditionalGrants: history.ListOf(infos(grants[1:])...),
-		HoldRemaining: s.remaining(grants[0].until), Position: s.position(),
+		Kind: history.ResultGranted, Grant: grants[0].info(), AdditionalGrants: history.ListOf(grantInfos(grants[1:])...),
+		HoldRemaining: s.holdRemaining(grants[0].expiresAt), Position: s.currentPosition(),
 	}
 }
 
-// held rejects a non-blocking request and reports a conflicting holder.
-func (s *Service) held(w *waiter) history.Result {
+// rejectHeld rejects a non-blocking request and reports a conflicting holder.
+func (s *Service) rejectHeld(w *waiter) history.Result {
 	r := s.reject(history.ReasonHeld)
-	for _, o := range s.obstacles(w) {
-		if o.grant != nil {
-			r.Grant = o.grant.info()
+	for _, b := range s.blockersOf(w) {
+		if b.grant != nil {
+			r.Grant = b.grant.info()
 			break
 		}
 	}
 	return r
 }
 
-// enqueue queues a request, unless the deadlock scheme rejects it.
-func (s *Service) enqueue(w *waiter) history.Result {
-	scheme, x := s.rulesOf(w.requested[0].Path).scheme, w.session
-	if scheme == history.WaitDie && s.blockedByOlder(w) {
-		s.gaveWay(x, w.owner, w.age)
+// enqueueWaiter queues a request, unless the deadlock scheme rejects it.
+func (s *Service) enqueueWaiter(w *waiter) history.Result {
+	scheme, sess := s.rulesFor(w.requestedLocks[0].Path).deadlockScheme, w.session
+	if scheme == history.WaitDie && s.isBlockedByOlder(w) {
+		s.saveAbortedAge(sess, w.ownerID, w.ownerAge)
 		r := s.reject(history.ReasonWaitDie)
-		r.OwnerAge = w.age
+		r.OwnerAge = w.ownerAge
 		return r
 	}
-	s.lastWaiter++
-	w.id = s.lastWaiter
-	w.since = s.changeWait(w, history.Change{Kind: history.ChangeQueued, ExpiresAt: w.deadline})
-	s.enterQueues(w)
-	x.waits = append(x.waits, w)
-	s.deadline(w.deadline)
-	if scheme == history.WoundWait && !s.wound(w) {
-		return s.decided(w, "")
+	s.lastWaiterID++
+	w.id = s.lastWaiterID
+	w.queuedPosition = s.emitWaitChanges(w, history.Change{Kind: history.ChangeQueued, ExpiresAt: w.deadline})
+	s.addToQueues(w)
+	sess.waiters = append(sess.waiters, w)
+	s.trackDeadline(w.deadline)
+	if scheme == history.WoundWait && !s.woundYoungerBlockers(w) {
+		return s.popImmediateOutcome(w, "")
 	}
-	if detects(scheme) {
-		if links, waits := s.searchInline(w); !waits {
-			return s.decided(w, links)
+	if detectsDeadlocks(scheme) {
+		if links, stillWaiting := s.checkOrDeferDeadlock(w); !stillWaiting {
+			return s.popImmediateOutcome(w, links)
 		}
 	}
-	ahead := len(s.locks[w.requested[0].Path].ahead(w))
-	return history.Result{Kind: history.ResultQueued, Waiter: w.id, WaitersAhead: uint32(ahead), Position: s.position()}
+	ahead := len(s.locks[w.requestedLocks[0].Path].waitersAhead(w))
+	return history.Result{Kind: history.ResultQueued, Waiter: w.id, WaitersAhead: uint32(ahead), Position: s.currentPosition()}
 }
 
-// decided returns the result of a request that was granted or rejected immediately after being queued.
+// popImmediateOutcome returns the result of a request that was granted or rejected immediately after being queued.
 // The response carries the outcome, so it is removed from the session's pending outcomes.
-func (s *Service) decided(w *waiter, links history.List[history.Link]) history.Result {
-	x := w.session
-	i := slices.IndexFunc(x.outcomes, func(o history.WaitOutcome) bool { return o.Waiter == w.id })
-	rejected := x.outcomes[i].Reason != 0
-	x.outcomes = slices.Delete(x.outcomes, i, i+1)
+func (s *Service) popImmediateOutcome(w *waiter, links history.List[history.Link]) history.Result {
+	sess := w.session
+	i := slices.IndexFunc(sess.waitOutcomes, func(o history.WaitOutcome) bool { return o.Waiter == w.id })
+	rejected := sess.waitOutcomes[i].Reason != 0
+	sess.waitOutcomes = slices.Delete(sess.waitOutcomes, i, i+1)
 	if rejected {
 		r := s.reject(history.ReasonDeadlock)
-		r.OwnerAge, r.Links = w.age, links
-		if len(x.outers) > 0 {
-			r.Grant = s.held(w).Grant // the holder may be an owner that this session is nested under
+		r.OwnerAge, r.Links = w.ownerAge, links
+		if len(sess.outerOwners) > 0 {
+			r.Grant = s.rejectHeld(w).Grant // the holder may be an owner that this session is nested under
 		}
 		return r
 	}
-	return s.granted(those(x.grants, func(g *grant) bool { return g.waiter == w.id })...)
+	return s.grantResult(filter(sess.grants, func(g *grant) bool { return g.waiterID == w.id })...)
 }

@@ -10,13 +10,13 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// invalid reports whether a command is malformed.
-func invalid(c *history.Command) bool {
+// isInvalidCommand reports whether a command is malformed.
+func isInvalidCommand(c *history.Command) bool {
 	switch c.Kind { //nolint:exhaustive // session commands are handled below
 	case history.CommandBecomeLeader:
-		return c.Node == "" || len(c.Node) > maxNodeBytes || c.Term == 0
+		return c.Node == "" || len(c.Node) > maxNodeNameBytes || c.Term == 0
 	case history.CommandRequireRoutes:
-		return invalidNames(c)
+		return lacksFederationOrCluster(c)
 	case history.CommandTick:
 		return c.Term == 0
 	case history.CommandRaiseClusterVersion:
@@ -26,97 +26,99 @@ func invalid(c *history.Command) bool {
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
-		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxOuters
+		return hasInvalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.EnclosingOwners.Items()) > maxOuterOwners
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
-		return invalidLease(c)
+		return isInvalidLeaseCommand(c)
 	case history.CommandTakePermits:
-		return invalidTake(c)
+		return isInvalidTakePermits(c)
 	case history.CommandResetLimiter:
-		return !validPath(c.Path) || c.PeriodMs == 0 || c.PeriodMs > uint64(tenYears.Milliseconds())
+		return !isValidPath(c.Path) || c.PeriodMs == 0 || c.PeriodMs > uint64(tenYears.Milliseconds())
 	case history.CommandStartRun, history.CommandFinishRun, history.CommandDeleteRun:
-		return invalidRun(c)
+		return isInvalidRunCommand(c)
 	}
 	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.AckedThrough >= c.Sequence {
 		return true
 	}
-	return requests[c.Kind].invalid != nil && requests[c.Kind].invalid(c)
+	return commandSpecs[c.Kind].isInvalid != nil && commandSpecs[c.Kind].isInvalid(c)
 }
 
-func invalidAcquire(c *history.Command) bool {
-	return c.Owner == 0 || !validLocks(c) || c.Priority > maxPriority || !validWait(c.Wait) ||
-		!within(c.Hold, minHold, maxHold) && c.Hold != 0 || !within(c.LockDelay, 0, maxDelay)
+func isInvalidAcquire(c *history.Command) bool {
+	return c.Owner == 0 || !hasValidLocks(c) || c.Priority > maxPriority || !isValidWait(c.Wait) ||
+		!isInRange(c.Hold, minHoldLimit, maxHoldLimit) && c.Hold != 0 || !isInRange(c.LockDelay, 0, maxLockDelay)
 }
 
-func invalidConvert(c *history.Command) bool {
-	return namesNoGrant(c) || !c.Mode.Valid() || c.Mode == history.Permit || !validWait(c.Wait)
+func isInvalidConvert(c *history.Command) bool {
+	return isInvalidGrantRef(c) || !c.Mode.Valid() || c.Mode == history.Permit || !isValidWait(c.Wait)
 }
 
-func invalidValue(c *history.Command) bool {
-	return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.IfVersion != 0 && !c.CheckVersion ||
+func isInvalidSetValue(c *history.Command) bool {
+	return !isValidPath(c.Path) || len(c.Data) > maxValueBytes || c.IfVersion != 0 && !c.CheckVersion ||
 		c.Ephemeral && (c.Token == 0 || c.Data == "")
 }
 
-func invalidRules(c *history.Command) bool {
-	others := c.Policy != 0 || c.DeadlockScheme != 0 || c.AgingStep != 0 || c.Seed != 0
-	return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.SwitchUnset || c.Policy > history.Random ||
-		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !within(c.AgingStep, minStep, maxStep) ||
-		c.Hierarchy == 0 && !others || c.Hierarchy == history.SwitchUnset && others
+func isInvalidSetRules(c *history.Command) bool {
+	setsOtherRules := c.Policy != 0 || c.DeadlockScheme != 0 || c.AgingStep != 0 || c.Seed != 0
+	return c.Path != rootPath && !isValidPath(c.Path) || c.Hierarchy > history.SwitchUnset || c.Policy > history.Random ||
+		c.DeadlockScheme > history.Ordered || c.AgingStep != 0 && !isInRange(c.AgingStep, minPriorityStep, maxPriorityStep) ||
+		c.Hierarchy == 0 && !setsOtherRules || c.Hierarchy == history.SwitchUnset && setsOtherRules
 }
 
-func invalidCancel(c *history.Command) bool {
+func isInvalidCancel(c *history.Command) bool {
 	return c.TargetSequence < 1 || c.TargetSequence > maxSequence || c.TargetSequence == c.Sequence
 }
 
-func namesNoGrant(c *history.Command) bool  { return c.Owner == 0 || !validPath(c.Path) || c.Token == 0 }
-func invalidRevoke(c *history.Command) bool { return !validPath(c.Path) || c.Token == 0 }
-func invalidRange(c *history.Command) bool  { return !validRange(c.Range) }
-func invalidNumber(c *history.Command) bool { return c.RevocationNumber == 0 }
-func invalidACL(c *history.Command) bool    { return !validACL(c.ACL) }
+func isInvalidGrantRef(c *history.Command) bool {
+	return c.Owner == 0 || !isValidPath(c.Path) || c.Token == 0
+}
+func isInvalidRevoke(c *history.Command) bool  { return !isValidPath(c.Path) || c.Token == 0 }
+func hasInvalidRange(c *history.Command) bool  { return !isValidRange(c.Range) }
+func lacksNumberField(c *history.Command) bool { return c.RevocationNumber == 0 }
+func isInvalidSetACL(c *history.Command) bool  { return !isValidACL(c.ACL) }
 
-// validLocks reports whether the requested locks are distinct, sorted by path and use valid modes.
-func validLocks(c *history.Command) bool {
+// hasValidLocks reports whether the requested locks are distinct, sorted by path and use valid modes.
+func hasValidLocks(c *history.Command) bool {
 	requested := append([]history.LockRequest{
 		{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
 	}, c.AdditionalLocks.Items()...)
-	for i, w := range requested {
-		counting := w.Permits > 0 && w.Permits <= w.TotalPermits && w.TotalPermits <= maxPermits
+	for i, req := range requested {
+		validPermits := req.Permits > 0 && req.Permits <= req.TotalPermits && req.TotalPermits <= maxPermits
 		switch {
-		case !validPath(w.Path) || !w.Mode.Valid():
+		case !isValidPath(req.Path) || !req.Mode.Valid():
 			return false
-		case w.Mode == history.Permit && !counting, w.Mode != history.Permit && (w.Permits != 0 || w.TotalPermits != 0):
+		case req.Mode == history.Permit && !validPermits, req.Mode != history.Permit && (req.Permits != 0 || req.TotalPermits != 0):
 			return false
-		case i > 0 && w.Path <= requested[i-1].Path:
+		case i > 0 && req.Path <= requested[i-1].Path:
 			return false
 		}
 	}
-	return len(requested) <= maxLocksAtOnce
+	return len(requested) <= maxLocksPerRequest
 }
 
-func invalidTTL(c *history.Command) bool {
-	return !within(c.TTL, minTTL, maxTTL) || c.Grace < minGrace(c.TTL) || c.Grace >= c.TTL
+func hasInvalidTTL(c *history.Command) bool {
+	return !isInRange(c.TTL, minTTL, maxTTL) || c.Grace < minGracePeriod(c.TTL) || c.Grace >= c.TTL
 }
 
-func validWait(wait time.Duration) bool {
-	return wait == 0 || wait == -1 || within(wait, minWait, maxWait)
+func isValidWait(wait time.Duration) bool {
+	return wait == 0 || wait == -1 || isInRange(wait, minWaitTimeout, maxWaitTimeout)
 }
 
-func within(d, low, high time.Duration) bool { return d >= low && d <= high }
+func isInRange(d, low, high time.Duration) bool { return d >= low && d <= high }
 
-// minGrace returns the minimum grace period for clock drift r: 2r TTL / (1+r), rounded up.
-func minGrace(ttl time.Duration) time.Duration {
-	return (ttl*2*ratePercent + 100 + ratePercent - 1) / (100 + ratePercent)
+// minGracePeriod returns the minimum grace period for clock drift r: 2r TTL / (1+r), rounded up.
+func minGracePeriod(ttl time.Duration) time.Duration {
+	return (ttl*2*maxClockDriftPercent + 100 + maxClockDriftPercent - 1) / (100 + maxClockDriftPercent)
 }
 
-func segments(path string) []string { return strings.Split(path[1:], "/") }
+func pathSegments(path string) []string { return strings.Split(path[1:], "/") }
 
-func validPath(path string) bool {
+func isValidPath(path string) bool {
 	if len(path) > maxPathBytes || !strings.HasPrefix(path, "/") || !utf8.ValidString(path) {
 		return false
 	}
-	if len(segments(path)) > maxPathSegments {
+	if len(pathSegments(path)) > maxPathSegments {
 		return false
 	}
-	return !slices.ContainsFunc(segments(path), func(s string) bool {
+	return !slices.ContainsFunc(pathSegments(path), func(s string) bool {
 		return s == "" || s == "." || s == ".." || strings.ContainsFunc(s, unicode.IsControl)
 	})
 }
@@ -124,28 +126,28 @@ func validPath(path string) bool {
 // The model assumes that routing tables and cluster lists are well formed. Package routes tests their
 // validation.
 
-func invalidNames(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
-func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" && !c.NewFederation }
+func lacksFederationOrCluster(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
+func lacksRouteTable(c *history.Command) bool          { return c.Table.Routes == "" && !c.NewFederation }
 
-func invalidSpread(c *history.Command) bool {
-	return c.Path == "/redis" || !validRange(history.Range{Prefix: c.Path, SlotCount: Slots})
+func isInvalidSpread(c *history.Command) bool {
+	return c.Path == "/redis" || !isValidRange(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace})
 }
 
-func invalidDrain(c *history.Command) bool {
-	return !validRange(c.Range) || c.TargetCluster == "" || !within(c.Timeout, 0, maxDrain)
+func isInvalidDrain(c *history.Command) bool {
+	return !isValidRange(c.Range) || c.TargetCluster == "" || !isInRange(c.Timeout, 0, maxDrainDuration)
 }
 
-func invalidCopy(c *history.Command) bool {
+func isInvalidCopyValues(c *history.Command) bool {
 	values := c.Values.Items()
 	for i, v := range values {
-		if !validPath(v.Path) || i > 0 && copyKey(v).compare(copyKey(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
+		if !isValidPath(v.Path) || i > 0 && recordKeyOfCopy(v).compare(recordKeyOfCopy(values[i-1])) <= 0 || v.Run.State == history.RunRunning ||
 			len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
 			return true
 		}
 	}
-	return !validRange(c.Range) || len(values) > maxCopiedValues
+	return !isValidRange(c.Range) || len(values) > maxCopiedValues
 }
 
-func validRange(r history.Range) bool {
-	return r == history.Range{Prefix: everything} || validPath(r.Prefix) && namespaceOf(r.Prefix) == r.Prefix && slotAfter(r) <= Slots
+func isValidRange(r history.Range) bool {
+	return r == history.Range{Prefix: rootPath} || isValidPath(r.Prefix) && namespaceOf(r.Prefix) == r.Prefix && rangeEndSlot(r) <= SlotsPerNamespace
 }

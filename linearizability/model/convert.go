@@ -6,118 +6,118 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// convert changes a grant's mode and issues a new token. Downgrades succeed immediately. Upgrades may
+// convertGrant changes a grant's mode and issues a new token. Downgrades succeed immediately. Upgrades may
 // have to wait, but are queued ahead of new acquires.
-func (s *Service) convert(x *session, c *history.Command) history.Result {
-	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
-	if g == nil || g.until != 0 && g.until <= s.now {
+func (s *Service) convertGrant(sess *session, c *history.Command) history.Result {
+	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
+	if g == nil || g.expiresAt != 0 && g.expiresAt <= s.now {
 		return s.reject(history.ReasonNotHolder)
 	}
-	if g.revocation != 0 {
+	if g.revocationID != 0 {
 		return s.reject(history.ReasonRevoked)
 	}
 	l := g.lock
-	if x.waitOf(c.Owner) != nil {
+	if sess.waiterOfOwner(c.Owner) != nil {
 		return s.reject(history.ReasonAlreadyWaiting)
 	}
 	if c.Mode == g.mode {
-		return s.granted(g)
+		return s.grantResult(g)
 	}
 	if g.mode == history.Permit {
 		return s.reject(history.ReasonPermitsMismatch)
 	}
-	if s.runningUnder(g.token) != nil {
+	if s.activeRunForToken(g.token) != nil {
 		return s.reject(history.ReasonRunActive)
 	}
 	w := &waiter{
-		session: x, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
-		index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait), requested: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
+		session: sess, ownerID: c.Owner, sequence: c.Sequence, ownerAge: g.ownerAge, convertingGrant: g,
+		logIndex: s.logIndex, queuedAt: s.now, deadline: s.deadlineAfter(c.Wait), requestedLocks: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
 	}
-	w.places = s.places(w.requested...)
-	w.key = s.keyOf(w, s.lastWaiter+1)
+	w.pathModes = s.pathModesFor(w.requestedLocks...)
+	w.queueKey = s.queueKeyFor(w, s.lastWaiterID+1)
 	switch {
-	case !history.AddsConflicts(c.Mode, g.mode) || s.free(w):
-		s.swap(g, c.Mode, nil)
-		s.settle()
-		return s.granted(g)
+	case !history.AddsConflicts(c.Mode, g.mode) || s.canGrantNow(w):
+		s.applyConversion(g, c.Mode, nil)
+		s.grantUnblockedWaiters()
+		return s.grantResult(g)
 	case c.Wait == 0:
-		return s.held(w)
+		return s.rejectHeld(w)
 	}
-	for _, o := range l.queue {
-		if o.converts != nil && o.converts.lock == l &&
-			!history.Compatible(o.requested[0].Mode, g.mode) && !history.Compatible(c.Mode, o.converts.mode) &&
-			!s.yields(obstacle{path: l.path, grant: o.converts}, g.seniority()) {
+	for _, queued := range l.queue {
+		if queued.convertingGrant != nil && queued.convertingGrant.lock == l &&
+			!history.Compatible(queued.requestedLocks[0].Mode, g.mode) && !history.Compatible(c.Mode, queued.convertingGrant.mode) &&
+			!s.canWound(blocker{path: l.path, grant: queued.convertingGrant}, g.seniority()) {
 			r := s.reject(history.ReasonUpgradeConflict)
-			r.Grant = o.converts.info()
+			r.Grant = queued.convertingGrant.info()
 			return r
 		}
 	}
-	if other := s.queueConflict(w); other != nil {
+	if other := s.conflictingConversion(w); other != nil {
 		r := s.reject(history.ReasonUpgradeConflict)
 		r.Grant = other.info()
 		return r
 	}
-	if r := s.limit(w, true); r.Reason != 0 {
+	if r := s.checkLockLimits(w, true); r.Reason != 0 {
 		return r
 	}
-	return s.enqueue(w)
+	return s.enqueueWaiter(w)
 }
 
-// queueConflict returns the first grant whose conversion is waiting for w's grant. It only applies to
+// conflictingConversion returns the first grant whose conversion is waiting for w's grant. It only applies to
 // namespaces without deadlock detection.
-func (s *Service) queueConflict(w *waiter) *grant {
-	l := w.converts.lock
-	if detects(s.rulesOf(l.path).scheme) {
+func (s *Service) conflictingConversion(w *waiter) *grant {
+	l := w.convertingGrant.lock
+	if detectsDeadlocks(s.rulesFor(l.path).deadlockScheme) {
 		return nil
 	}
-	for _, o := range l.queue {
-		if o.converts != nil && o.converts.lock == l && !history.Compatible(o.at(l.path), w.converts.mode) {
-			return o.converts
+	for _, queued := range l.queue {
+		if queued.convertingGrant != nil && queued.convertingGrant.lock == l && !history.Compatible(queued.modeAt(l.path), w.convertingGrant.mode) {
+			return queued.convertingGrant
 		}
 	}
 	return nil
 }
 
-// swap changes g's mode to m and assigns it a new token. w is the queued conversion request, or nil if
-// the conversion did not have to wait.
-func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
-	l, x := g.lock, g.session
-	s.unclaim(s.places(g.want()), g, nil)
-	places := s.places(history.LockRequest{Path: l.path, Mode: m})
+// applyConversion changes g's mode and assigns it a new token. w is the queued conversion request, or
+// nil if the conversion did not have to wait.
+func (s *Service) applyConversion(g *grant, mode history.Mode, w *waiter) {
+	l, sess := g.lock, g.session
+	s.removeHeldModes(s.pathModesFor(g.lockRequest()), g, nil)
+	pathModes := s.pathModesFor(history.LockRequest{Path: l.path, Mode: mode})
 	s.lastToken++
-	c := history.Change{
-		Kind: history.ChangeConverted, Path: l.path, Session: x.id, Owner: g.owner, Mode: m, Token: s.lastToken,
-		PreviousToken: g.token, Floor: s.floor(places), HoldCount: g.count, ExpiresAt: g.until,
+	change := history.Change{
+		Kind: history.ChangeConverted, Path: l.path, Session: sess.id, Owner: g.ownerID, Mode: mode, Token: s.lastToken,
+		PreviousToken: g.token, Floor: s.computeFloor(pathModes), HoldCount: g.reentryCount, ExpiresAt: g.expiresAt,
 	}
-	g.first = cmp.Or(g.first, g.token)
-	g.mode = m
-	g.token = c.Token
-	g.floor = c.Floor
-	g.waiter = 0
+	g.originalToken = cmp.Or(g.originalToken, g.token)
+	g.mode = mode
+	g.token = change.Token
+	g.fencingFloor = change.Floor
+	g.waiterID = 0
 	if w != nil {
-		g.waiter = w.id
-		c.Waiter = w.id
-		c.Sequence = w.sequence
+		g.waiterID = w.id
+		change.Waiter = w.id
+		change.Sequence = w.sequence
 	}
-	g.since, g.sinceTime = s.change(c), s.now
-	x.grantsChanged = g.since
-	s.count(g)
+	g.grantPosition, g.grantedAt = s.emitChange(change), s.now
+	sess.lastGrantChange = g.grantPosition
+	s.registerGrant(g)
 	// Holders and grants are ordered by token.
-	l.holders = append(remove(l.holders, g), g)
-	x.grants = append(remove(x.grants, g), g)
-	s.deadline(g.until)
-	s.deferNestedChecks(g)
+	l.holders = append(removeElement(l.holders, g), g)
+	sess.grants = append(removeElement(sess.grants, g), g)
+	s.trackDeadline(g.expiresAt)
+	s.deferNestedDeadlockCheck(g)
 	if w != nil {
-		x.outcomes = append(x.outcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Token: g.token, Position: g.since,
+		sess.waitOutcomes = append(sess.waitOutcomes, history.WaitOutcome{
+			Waiter: w.id, Sequence: w.sequence, Token: g.token, Position: g.grantPosition,
 		})
 	}
 }
 
-// convertsToken returns the token of the grant to convert, or 0 if the request is not a conversion.
-func (w *waiter) convertsToken() uint64 {
-	if w.converts == nil {
+// convertingToken returns the token of the grant to convert, or 0 if the request is not a conversion.
+func (w *waiter) convertingToken() uint64 {
+	if w.convertingGrant == nil {
 		return 0
 	}
-	return w.converts.token
+	return w.convertingGrant.token
 }

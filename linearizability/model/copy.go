@@ -10,71 +10,71 @@ import (
 
 // copyValues writes or deletes copied values in a range owned by another cluster.
 func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
-	if !s.table.isConfirmed() || s.outdated(c) {
+	if !s.routing.isConfirmed() || s.isStaleCopy(c) {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	locks, bytes := len(s.locks), s.usageBy(func(string) bool { return true }).Values
+	lockCount, valueBytes := len(s.locks), s.sumUsage(func(string) bool { return true }).ValueBytes
 	for _, v := range c.Values.Items() {
 		if v.Kind != 0 {
 			continue
 		}
 		if s.locks[v.Path] == nil && v.Data != "" {
-			locks++
+			lockCount++
 		}
-		bytes += len(v.Data) - len(cmp.Or(s.locks[v.Path], &lock{}).value.Data)
+		valueBytes += len(v.Data) - len(cmp.Or(s.locks[v.Path], &lock{}).value.Data)
 	}
 	switch {
-	case locks > int(s.limits.Locks):
-		return s.exhausted(limitLocks)
-	case bytes > int(s.limits.ValueBytes):
-		return s.exhausted(limitValues)
+	case lockCount > int(s.limits.Locks):
+		return s.rejectExhausted(limitNameLocks)
+	case valueBytes > int(s.limits.ValueBytes):
+		return s.rejectExhausted(limitNameValueBytes)
 	}
-	if limit := s.limitForCopies(c.Values.Items()); limit != "" {
-		return s.exhausted(limit)
+	if limit := s.limitExceededByCopies(c.Values.Items()); limit != "" {
+		return s.rejectExhausted(limit)
 	}
-	if s.table.awaits(c.Range, c.FencingNumber) {
-		s.table.recopies++
+	if s.routing.awaitsHandoff(c.Range, c.FencingNumber) {
+		s.routing.handoffCopyCount++
 	}
-	s.copies[c.Range] = c.FencingNumber
-	s.forgetCopies()
+	s.copyVersions[c.Range] = c.FencingNumber
+	s.pruneCopyVersions()
 	for _, v := range c.Values.Items() {
 		if v.Kind != 0 {
-			s.copyRecord(v)
+			s.storeCopiedRecord(v)
 			continue
 		}
-		l := s.lock(v.Path)
+		l := s.getOrCreateLock(v.Path)
 		l.value = history.Value{Data: v.Data, Version: v.Version}
-		l.writer = v.Principal
+		l.valueWriter = v.Principal
 		s.lastToken = max(s.lastToken, v.Version)
-		s.collect(l)
+		s.deleteLockIfUnused(l)
 	}
-	return s.done()
+	return s.doneResult()
 }
 
-// outdated reports whether a CopyValues command is stale, either because its range has since moved or
+// isStaleCopy reports whether a CopyValues command is stale, either because its range has since moved or
 // because a newer copy includes one of its paths.
-func (s *Service) outdated(c *history.Command) bool {
-	all := s.table.routes
-	if s.table.awaits(c.Range, c.FencingNumber) {
-		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !all.contains(c.Range, v.Path) })
+func (s *Service) isStaleCopy(c *history.Command) bool {
+	routes := s.routing.routes
+	if s.routing.awaitsHandoff(c.Range, c.FencingNumber) {
+		return slices.ContainsFunc(c.Values.Items(), func(v history.CopiedValue) bool { return !routes.rangeContains(c.Range, v.Path) })
 	}
 	for _, v := range c.Values.Items() {
-		if !all.contains(c.Range, v.Path) {
+		if !routes.rangeContains(c.Range, v.Path) {
 			return true
 		}
-		for r, number := range s.copies {
-			if number > c.FencingNumber && all.contains(r, v.Path) {
+		for r, version := range s.copyVersions {
+			if version > c.FencingNumber && routes.rangeContains(r, v.Path) {
 				return true
 			}
 		}
 	}
-	return s.copies[c.Range] > c.FencingNumber ||
-		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.stores(o) || o.Number > c.FencingNumber })
+	return s.copyVersions[c.Range] > c.FencingNumber ||
+		slices.ContainsFunc(routes.ownersInRange(c.Range), func(o SlotOwner) bool { return s.routing.storesRouteData(o) || o.Version > c.FencingNumber })
 }
 
-// forgetCopies stops tracking a range's copy once all routes in the range are at least as new as the copy.
-func (s *Service) forgetCopies() {
-	maps.DeleteFunc(s.copies, func(r history.Range, number uint64) bool {
-		return !slices.ContainsFunc(s.table.routes.in(r), func(o Owner) bool { return o.Number < number })
+// pruneCopyVersions stops tracking a range's copy once all routes in the range are at least as new as the copy.
+func (s *Service) pruneCopyVersions() {
+	maps.DeleteFunc(s.copyVersions, func(r history.Range, version uint64) bool {
+		return !slices.ContainsFunc(s.routing.routes.ownersInRange(r), func(o SlotOwner) bool { return o.Version < version })
 	})
 }

@@ -10,56 +10,56 @@ import (
 
 // breakDeadlock resolves a deadlock involving w by rejecting the youngest request that breaks all of
 // w's cycles. It returns the cycle and whether w is still waiting.
-func (s *Service) breakDeadlock(w *waiter) (links history.List[history.Link], waits bool) {
-	victim, broken := s.victim(w)
+func (s *Service) breakDeadlock(w *waiter) (links history.List[history.Link], stillWaiting bool) {
+	victim, deadlock := s.findDeadlockVictim(w)
 	if victim == nil {
 		return "", true
 	}
 	s.endWait(victim, history.EndDeadlock)
-	broken.Position = s.position()
-	s.deadlocks = append(s.deadlocks, broken)
-	if len(s.deadlocks) > s.limits.MaxDeadlocks {
-		s.forgetDeadlock()
+	deadlock.Position = s.currentPosition()
+	s.deadlockHistory = append(s.deadlockHistory, deadlock)
+	if len(s.deadlockHistory) > s.limits.MaxDeadlocks {
+		s.trimDeadlockHistory()
 	}
-	s.settle()
-	return broken.Links, s.waitsStill(w)
+	s.grantUnblockedWaiters()
+	return deadlock.Links, s.isStillWaiting(w)
 }
 
-// forgetDeadlock evicts the oldest record from the namespace with the most deadlocks.
-func (s *Service) forgetDeadlock() {
-	where, count := make([]string, len(s.deadlocks)), map[string]int{}
-	for i, d := range s.deadlocks {
-		where[i] = namespaceOf(d.Links.Items()[0].Path)
-		count[where[i]]++
+// trimDeadlockHistory evicts the oldest record from the namespace with the most deadlocks.
+func (s *Service) trimDeadlockHistory() {
+	namespaces, count := make([]string, len(s.deadlockHistory)), map[string]int{}
+	for i, d := range s.deadlockHistory {
+		namespaces[i] = namespaceOf(d.Links.Items()[0].Path)
+		count[namespaces[i]]++
 	}
-	most := slices.Max(slices.Collect(maps.Values(count)))
-	gone := slices.IndexFunc(where, func(namespace string) bool { return count[namespace] == most })
-	s.deadlocks = slices.Delete(slices.Clone(s.deadlocks), gone, gone+1)
+	maxCount := slices.Max(slices.Collect(maps.Values(count)))
+	oldest := slices.IndexFunc(namespaces, func(namespace string) bool { return count[namespace] == maxCount })
+	s.deadlockHistory = slices.Delete(slices.Clone(s.deadlockHistory), oldest, oldest+1)
 }
 
-// victim returns the youngest request whose removal breaks every wait cycle through w, along with a
+// findDeadlockVictim returns the youngest request whose removal breaks every wait cycle through w, along with a
 // shortest such cycle. It returns nil if w is not deadlocked.
-func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
+func (s *Service) findDeadlockVictim(w *waiter) (victim *waiter, deadlock history.Deadlock) {
 	if s.blocksNoWaiter(w) {
-		return nil, broken
+		return nil, deadlock
 	}
-	stuck := s.stuck()
-	cycle := s.cycle(w, stuck)
+	deadlocked := s.deadlockedWaiters()
+	cycle := s.shortestWaitCycle(w, deadlocked)
 	if len(cycle) == 0 {
-		return nil, broken
+		return nil, deadlock
 	}
-	for _, link := range cycle {
-		without := maps.Clone(stuck)
-		delete(without, link.at)
-		if len(s.cycle(w, without)) == 0 && (victim == nil || link.at.seniority().compare(victim.seniority()) > 0) {
-			victim = link.at
+	for _, edge := range cycle {
+		without := maps.Clone(deadlocked)
+		delete(without, edge.waiter)
+		if len(s.shortestWaitCycle(w, without)) == 0 && (victim == nil || edge.waiter.seniority().compare(victim.seniority()) > 0) {
+			victim = edge.waiter
 		}
 	}
-	first := slices.IndexFunc(cycle, func(l link) bool { return l.at == victim })
+	victimIndex := slices.IndexFunc(cycle, func(e cycleEdge) bool { return e.waiter == victim })
 	var links []history.Link
-	for _, l := range slices.Concat(cycle[first:], cycle[:first]) {
+	for _, e := range slices.Concat(cycle[victimIndex:], cycle[:victimIndex]) {
 		links = append(links, history.Link{
-			Session: l.at.session.id, Owner: l.at.owner, Path: l.at.requested[0].Path, Mode: l.at.requested[0].Mode, Token: l.token,
+			Session: e.waiter.session.id, Owner: e.waiter.ownerID, Path: e.waiter.requestedLocks[0].Path, Mode: e.waiter.requestedLocks[0].Mode, Token: e.blockingToken,
 		})
 	}
 	return victim, history.Deadlock{
@@ -67,135 +67,139 @@ func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 	}
 }
 
-// detects reports whether a scheme uses deadlock detection. Wait-die and wound-wait need it too,
+// detectsDeadlocks reports whether a scheme uses deadlock detection. Wait-die and wound-wait need it too,
 // because an older owner can move ahead of an existing waiter. Lock ordering needs it for upgrades.
-func detects(s history.Scheme) bool {
-	return s != history.Timeout
+func detectsDeadlocks(scheme history.Scheme) bool {
+	return scheme != history.Timeout
 }
 
-func (s *Service) waitsStill(w *waiter) bool { return slices.Contains(w.session.waits, w) }
+func (s *Service) isStillWaiting(w *waiter) bool { return slices.Contains(w.session.waiters, w) }
 
-// stuck returns the waiters that would remain blocked even if all other owners released their locks.
-func (s *Service) stuck() map[*waiter]bool {
-	stuck := make(map[*waiter]bool)
-	all := those(s.waiting(), s.fit)
-	for _, w := range all {
-		stuck[w] = true
+// deadlockedWaiters returns the waiters that would remain blocked even if all other owners released their locks.
+func (s *Service) deadlockedWaiters() map[*waiter]bool {
+	blocked := make(map[*waiter]bool)
+	eligible := filter(s.allWaiters(), s.isEligible)
+	for _, w := range eligible {
+		blocked[w] = true
 	}
 	// Sorting is only an optimization. Most requests wait for those ahead of them, so the loop converges
 	// faster in queue order.
-	slices.SortFunc(all, func(a, b *waiter) int { return a.key.compare(b.key) })
-	for again := true; again; {
-		again = false
-		for _, w := range all {
-			if stuck[w] && s.admits(w, func(g *grant, ahead *waiter) bool {
-				return stuck[ahead] || g != nil && g.revocation == 0 && slices.ContainsFunc(s.waitsOf(g), func(v *waiter) bool { return stuck[v] })
+	slices.SortFunc(eligible, func(a, b *waiter) int { return a.queueKey.compare(b.queueKey) })
+	for changed := true; changed; {
+		changed = false
+		for _, w := range eligible {
+			if blocked[w] && s.isGrantableGiven(w, func(g *grant, ahead *waiter) bool {
+				return blocked[ahead] || g != nil && g.revocationID == 0 && slices.ContainsFunc(s.waitsBlockingRelease(g), func(v *waiter) bool { return blocked[v] })
 			}) {
-				delete(stuck, w)
-				again = true
+				delete(blocked, w)
+				changed = true
 			}
 		}
 	}
-	return stuck
+	return blocked
 }
 
-// blockers returns the waiters that block a request, with the tokens of their blocking grants.
-func (s *Service) blockers(w *waiter) (next []*waiter, tokens []uint64) {
-	for _, o := range s.obstacles(w) {
-		if o.grant != nil && o.grant.revocation != 0 {
+// blockingWaiters returns the waiters that block a request, with the tokens of their blocking grants.
+func (s *Service) blockingWaiters(w *waiter) (waiters []*waiter, tokens []uint64) {
+	for _, b := range s.blockersOf(w) {
+		if b.grant != nil && b.grant.revocationID != 0 {
 			continue // the grant is being revoked, so it cannot block forever
 		}
-		if o.grant == nil {
-			next, tokens = append(next, o.ahead), append(tokens, 0)
+		if b.grant == nil {
+			waiters, tokens = append(waiters, b.waiterAhead), append(tokens, 0)
 			continue
 		}
-		for _, to := range s.waitsOf(o.grant) {
-			if to != w || !w.mine(o.grant) {
-				next, tokens = append(next, to), append(tokens, o.grant.token)
+		for _, other := range s.waitsBlockingRelease(b.grant) {
+			if other != w || !w.ownsGrant(b.grant) {
+				waiters, tokens = append(waiters, other), append(tokens, b.grant.token)
 			}
 		}
 	}
-	return next, tokens
+	return waiters, tokens
 }
 
-// waitsOf returns the pending requests that keep g from being released. These belong to its owner or
+// waitsBlockingRelease returns the pending requests that keep g from being released. These belong to its owner or
 // to sessions nested under that owner.
-func (s *Service) waitsOf(g *grant) (all []*waiter) {
-	if w := g.session.waitOf(g.owner); w != nil {
-		all = append(all, w)
+func (s *Service) waitsBlockingRelease(g *grant) (waits []*waiter) {
+	if w := g.session.waiterOfOwner(g.ownerID); w != nil {
+		waits = append(waits, w)
 	}
-	if !s.nested || g.session.over() {
-		return all
+	if !s.hasNestedSessions || g.session.hasEnded() {
+		return waits
 	}
-	for _, x := range s.sessions {
-		if slices.Contains(x.outers, history.EnclosingOwner{Session: g.session.id, Owner: g.owner}) {
-			all = append(all, x.waits...)
+	for _, sess := range s.sessions {
+		if slices.Contains(sess.outerOwners, history.EnclosingOwner{Session: g.session.id, Owner: g.ownerID}) {
+			waits = append(waits, sess.waiters...)
 		}
 	}
-	slices.SortFunc(all, func(v, w *waiter) int { return cmp.Compare(v.id, w.id) })
-	return all
+	slices.SortFunc(waits, func(v, w *waiter) int { return cmp.Compare(v.id, w.id) })
+	return waits
 }
 
 // blocksNoWaiter reports whether w and its owner's grants are certain not to block other requests.
 func (s *Service) blocksNoWaiter(w *waiter) bool {
-	return len(w.session.outers) == 0 && !slices.ContainsFunc(w.session.grants, w.mine) && !slices.ContainsFunc(w.places, func(p place) bool {
+	return len(w.session.outerOwners) == 0 && !slices.ContainsFunc(w.session.grants, w.ownsGrant) && !slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
 		queue := s.locks[p.path].queue
 		return queue[len(queue)-1] != w
 	})
 }
 
-// link is an edge in a deadlock cycle. It holds a waiting request and the token of the grant that
+// cycleEdge is an edge in a deadlock cycle. It holds a waiting request and the token of the grant that
 // blocks it, or 0 if it is blocked by another waiter.
-type link struct {
-	at    *waiter
-	token uint64
+type cycleEdge struct {
+	waiter        *waiter
+	blockingToken uint64
 }
 
-// cycle returns a shortest wait cycle that includes from and consists only of stuck requests, or nil
-// if there is none.
-func (s *Service) cycle(from *waiter, stuck map[*waiter]bool) []link {
-	ways := [][]link{{{at: from}}}
+// shortestWaitCycle returns a shortest wait cycle that includes start and consists only of deadlocked
+// requests, or nil if there is none.
+func (s *Service) shortestWaitCycle(start *waiter, deadlocked map[*waiter]bool) []cycleEdge {
+	chains := [][]cycleEdge{{{waiter: start}}}
 	seen := map[*waiter]bool{}
-	for ; len(ways) > 0 && stuck[from]; ways = ways[1:] {
-		last := len(ways[0]) - 1
-		next, tokens := s.blockers(ways[0][last].at)
-		for i, to := range next {
-			if !stuck[to] || seen[to] {
+	for ; len(chains) > 0 && deadlocked[start]; chains = chains[1:] {
+		last := len(chains[0]) - 1
+		blocking, tokens := s.blockingWaiters(chains[0][last].waiter)
+		for i, other := range blocking {
+			if !deadlocked[other] || seen[other] {
 				continue
 			}
-			seen[to] = true
-			way := slices.Clone(ways[0])
-			way[last].token = tokens[i]
-			if to == from {
-				return way
+			seen[other] = true
+			chain := slices.Clone(chains[0])
+			chain[last].blockingToken = tokens[i]
+			if other == start {
+				return chain
 			}
-			ways = append(ways, append(way, link{at: to}))
+			chains = append(chains, append(chain, cycleEdge{waiter: other}))
 		}
 	}
 	return nil
 }
 
-// seniority orders owners from oldest to youngest.
-type seniority struct{ age, session, owner uint64 }
+// ownerSeniority orders owners from oldest to youngest.
+type ownerSeniority struct{ age, session, owner uint64 }
 
-func (w *waiter) seniority() seniority { return seniority{w.age, w.session.id, w.owner} }
+func (w *waiter) seniority() ownerSeniority {
+	return ownerSeniority{w.ownerAge, w.session.id, w.ownerID}
+}
 
-func (a seniority) compare(b seniority) int {
+func (a ownerSeniority) compare(b ownerSeniority) int {
 	return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(a.session, b.session), cmp.Compare(a.owner, b.owner))
 }
 
-func (o obstacle) seniority() seniority {
+func (o blocker) seniority() ownerSeniority {
 	if o.grant != nil {
 		return o.grant.seniority()
 	}
-	return o.ahead.seniority()
+	return o.waiterAhead.seniority()
 }
 
-func (g *grant) seniority() seniority { return seniority{g.age, g.session.id, g.owner} }
+func (g *grant) seniority() ownerSeniority {
+	return ownerSeniority{g.ownerAge, g.session.id, g.ownerID}
+}
 
-// blockedByOlder reports whether w is blocked by an older owner that is allowed to preempt it.
-func (s *Service) blockedByOlder(w *waiter) bool {
-	return slices.ContainsFunc(s.obstacles(w), func(o obstacle) bool {
-		return o.seniority().compare(w.seniority()) < 0 && s.canPreempt(o.seniority(), w.seniority(), o.path)
+// isBlockedByOlder reports whether w is blocked by an older owner that is allowed to preempt it.
+func (s *Service) isBlockedByOlder(w *waiter) bool {
+	return slices.ContainsFunc(s.blockersOf(w), func(b blocker) bool {
+		return b.seniority().compare(w.seniority()) < 0 && s.canPreempt(b.seniority(), w.seniority(), b.path)
 	})
 }

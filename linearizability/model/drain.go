@@ -8,199 +8,204 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// drain blocks new requests to a range that is about to move. The zero value means no drain is active.
-type drain struct {
-	of     history.Range
-	to     string
-	number uint64
-	until  time.Duration
-	// frozen is set once the range also rejects writes that do not require a grant.
-	frozen bool
+// rangeDrain blocks new requests to a range that is about to move. The zero value means no drain is active.
+type rangeDrain struct {
+	pathRange     history.Range
+	targetCluster string
+	id            uint64
+	expiresAt     time.Duration
+	// blocksWrites is set once the range also rejects writes that do not require a grant.
+	blocksWrites bool
 }
 
-// use describes how a command accesses a path. A draining range rejects new acquires, and a frozen
+// pathAccess describes how a command accesses a path. A draining range rejects new acquires, and a frozen
 // range also rejects writes.
-type use struct {
-	path          string
-	isNew, writes bool
+type pathAccess struct {
+	path               string
+	isAcquire, isWrite bool
 }
 
-// misrouted returns a rejection if the cluster cannot currently serve the command's paths, and the
-// zero Result otherwise. x is nil for sessionless commands.
-func (s *Service) misrouted(x *session, c *history.Command) history.Result {
-	if s.table == nil {
+// checkRouting returns a rejection if the cluster cannot currently serve the command's paths, and the
+// zero Result otherwise. sess is nil for sessionless commands.
+func (s *Service) checkRouting(sess *session, c *history.Command) history.Result {
+	if s.routing == nil {
 		return history.Result{}
 	}
-	var uses []use
+	var accesses []pathAccess
 	switch c.Kind { //nolint:exhaustive // the others have no path, or need a grant, which never moves
 	case history.CommandAcquire:
-		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.AdditionalLocks.Items()...) {
-			uses = append(uses, use{path: want.Path, isNew: x == nil || !s.holdsUpDrain(x, c.Owner)})
+		for _, req := range append([]history.LockRequest{{Path: c.Path}}, c.AdditionalLocks.Items()...) {
+			accesses = append(accesses, pathAccess{path: req.Path, isAcquire: sess == nil || !s.holdsDrainingLock(sess, c.Owner)})
 		}
 	case history.CommandSetACL, history.CommandSetRules, history.CommandSetClusters, history.CommandSetRoutes,
 		history.CommandActivateCluster, history.CommandCopyValues:
-		if clusterStateOf(s.table.clusters[s.table.cluster]) == clusterRemoved {
+		if clusterStateOf(s.routing.clusters[s.routing.localCluster]) == clusterRemoved {
 			return s.reject(history.ReasonRouteConflict)
 		}
 	case history.CommandSetValue:
-		uses = append(uses, use{path: c.Path, writes: c.Token == 0})
+		accesses = append(accesses, pathAccess{path: c.Path, isWrite: c.Token == 0})
 	case history.CommandChangeKeys:
 		for _, k := range c.Keys.Items() {
-			uses = append(uses, use{path: k.Path, isNew: k.Action == history.KeyPut && k.ExpectedToken == 0})
+			accesses = append(accesses, pathAccess{path: k.Path, isAcquire: k.Action == history.KeyPut && k.ExpectedToken == 0})
 		}
 	case history.CommandRevoke:
 		if len(cmp.Or(s.locks[c.Path], &lock{}).holders) == 0 {
-			uses = append(uses, use{path: c.Path})
+			accesses = append(accesses, pathAccess{path: c.Path})
 		}
 	}
-	return s.rejectUses(uses...)
+	return s.checkPathsServed(accesses...)
 }
 
-// misroutedLease is like misrouted, but for a new lease. It does not reveal routes to unauthorized callers.
-func (s *Service) misroutedLease(c *history.Command) history.Result {
+// checkLeaseRouting is like checkRouting, but for a new lease. It does not reveal routes to
+// unauthorized callers.
+func (s *Service) checkLeaseRouting(c *history.Command) history.Result {
 	requested := append(c.AdditionalLocks.Items(), history.LockRequest{Path: c.Path})
-	if !s.mayWait(&waiter{session: &session{principal: c.Principal}, requested: requested}) {
+	if !s.isAllowedToWait(&waiter{session: &session{principal: c.Principal}, requestedLocks: requested}) {
 		return history.Result{}
 	}
-	return s.misrouted(nil, acquireOf(c))
+	return s.checkRouting(nil, leaseToAcquire(c))
 }
 
-func (s *Service) rejectUses(uses ...use) history.Result {
-	t := s.table
-	for i, u := range uses {
-		first := uses[0].path
-		slotted := t.routes.of(namespaceOf(first)).spread || t.routes.of(namespaceOf(u.path)).spread
-		switch owner := t.routes.Find(u.path).Cluster; {
-		case i == 0 && owner != "" && owner != t.cluster:
+func (s *Service) checkPathsServed(accesses ...pathAccess) history.Result {
+	t := s.routing
+	for i, a := range accesses {
+		firstPath := accesses[0].path
+		anySpread := t.routes.forNamespace(namespaceOf(firstPath)).isSpread || t.routes.forNamespace(namespaceOf(a.path)).isSpread
+		switch owner := t.routes.PathOwner(a.path).Cluster; {
+		case i == 0 && owner != "" && owner != t.localCluster:
 			r := s.reject(history.ReasonMoved)
 			r.Cluster = owner
 			return r
 		case !t.confirmed:
-			return s.moving(retryHint)
-		case !t.serves(first):
-			return s.moving(movingHint)
-		case t.routes.of(u.path).spread:
+			return s.rejectMoving(defaultRetryAfter)
+		case !t.servesPath(firstPath):
+			return s.rejectMoving(movingRetryAfter)
+		case t.routes.forNamespace(a.path).isSpread:
 			return s.reject(history.ReasonSpreadRoot)
-		case !t.serves(u.path), slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
+		case !t.servesPath(a.path), anySpread && (namespaceOf(firstPath) != namespaceOf(a.path) || HashSlot(firstPath) != HashSlot(a.path)):
 			return s.reject(history.ReasonCrossShard)
 		}
 	}
-	if slices.ContainsFunc(uses, func(u use) bool { return s.drains(u.path) && (u.isNew || u.writes && s.drain.frozen) }) {
-		return s.moving(movingHint)
+	if slices.ContainsFunc(accesses, func(a pathAccess) bool {
+		return s.isDraining(a.path) && (a.isAcquire || a.isWrite && s.drain.blocksWrites)
+	}) {
+		return s.rejectMoving(movingRetryAfter)
 	}
 	return history.Result{}
 }
 
-func (s *Service) moving(hint time.Duration) history.Result {
+func (s *Service) rejectMoving(retryAfter time.Duration) history.Result {
 	r := s.reject(history.ReasonMoving)
-	r.Inactive = !s.table.confirmed
-	r.RetryAfter = hint
+	r.Inactive = !s.routing.confirmed
+	r.RetryAfter = retryAfter
 	return r
 }
 
-// mayGive reports whether this cluster owns all of r and can transfer it to the target cluster.
-func (s *Service) mayGive(r history.Range, to string) bool {
-	t := s.table
-	if t == nil || to == t.cluster || t.routes.of(r.Prefix).spread != (r.SlotCount != 0) {
+// canTransferRange reports whether this cluster owns all of r and can transfer it to the target cluster.
+func (s *Service) canTransferRange(r history.Range, cluster string) bool {
+	t := s.routing
+	if t == nil || cluster == t.localCluster || t.routes.forNamespace(r.Prefix).isSpread != (r.SlotCount != 0) {
 		return false
 	}
-	target, known := t.clusters[to]
-	return known && clusterStateOf(target) == clusterActive && len(those(t.routes.in(r), t.owns)) == len(t.routes.in(r))
+	target, known := t.clusters[cluster]
+	return known && clusterStateOf(target) == clusterActive && len(filter(t.routes.ownersInRange(r), t.ownsRoute)) == len(t.routes.ownersInRange(r))
 }
 
-// keepDrain starts, renews or cancels a drain.
-func (s *Service) keepDrain(_ *session, c *history.Command) history.Result {
+// updateDrain starts, renews or cancels a drain.
+func (s *Service) updateDrain(_ *session, c *history.Command) history.Result {
 	rejection := s.reject(history.ReasonRouteConflict)
 	switch {
-	case c.DrainNumber != 0 && c.DrainNumber != s.drain.number, !s.mayGive(c.Range, c.TargetCluster):
+	case c.DrainNumber != 0 && c.DrainNumber != s.drain.id, !s.canTransferRange(c.Range, c.TargetCluster):
 		return rejection
-	case s.drain.number == 0:
+	case s.drain.id == 0:
 		s.lastToken++
-		s.drain = drain{of: c.Range, to: c.TargetCluster, number: s.lastToken}
-		s.reroute()
-	case s.drain.of != c.Range || s.drain.to != c.TargetCluster:
-		rejection.RetryAfter = s.drain.until - s.now
+		s.drain = rangeDrain{pathRange: c.Range, targetCluster: c.TargetCluster, id: s.lastToken}
+		s.requeueForRouteChange()
+	case s.drain.pathRange != c.Range || s.drain.targetCluster != c.TargetCluster:
+		rejection.RetryAfter = s.drain.expiresAt - s.now
 		return rejection
 	}
-	number := s.drain.number
-	s.drain.frozen = s.drain.frozen || !c.Writable
-	s.drain.until = s.now + c.Timeout
-	s.lapseDrain()
-	return history.Result{Kind: history.ResultDrained, DrainNumber: number, Position: s.position()}
+	drainID := s.drain.id
+	s.drain.blocksWrites = s.drain.blocksWrites || !c.Writable
+	s.drain.expiresAt = s.now + c.Timeout
+	s.expireDrainIfDue()
+	return history.Result{Kind: history.ResultDrained, DrainNumber: drainID, Position: s.currentPosition()}
 }
 
-func (s *Service) lapseDrain() {
-	if s.drain.number != 0 && s.drain.until <= s.now {
-		s.drain = drain{}
-		s.reroute()
+func (s *Service) expireDrainIfDue() {
+	if s.drain.id != 0 && s.drain.expiresAt <= s.now {
+		s.drain = rangeDrain{}
+		s.requeueForRouteChange()
 	}
 }
 
-func (s *Service) drains(path string) bool {
-	return s.drain.number != 0 && s.table.routes.contains(s.drain.of, path)
+func (s *Service) isDraining(path string) bool {
+	return s.drain.id != 0 && s.routing.routes.rangeContains(s.drain.pathRange, path)
 }
 
-// holdsUpDrain reports whether an owner or one of its outer owners holds a lock in the draining range.
+// holdsDrainingLock reports whether an owner or one of its outer owners holds a lock in the draining range.
 // The server checks only 256 grants, but no test workload holds more than that.
-func (s *Service) holdsUpDrain(x *session, owner uint64) bool {
-	return slices.ContainsFunc(append([]history.EnclosingOwner{{Session: x.id, Owner: owner}}, x.outers...),
-		func(o history.EnclosingOwner) bool {
-			holder := s.sessions[o.Session]
-			inRange := func(g *grant) bool { return g.owner == o.Owner && s.drains(g.lock.path) }
+func (s *Service) holdsDrainingLock(sess *session, owner uint64) bool {
+	return slices.ContainsFunc(append([]history.EnclosingOwner{{Session: sess.id, Owner: owner}}, sess.outerOwners...),
+		func(outer history.EnclosingOwner) bool {
+			holder := s.sessions[outer.Session]
+			inRange := func(g *grant) bool { return g.ownerID == outer.Owner && s.isDraining(g.lock.path) }
 			return holder != nil && slices.ContainsFunc(holder.grants, inRange)
 		})
 }
 
 func (s *Service) needsDrainingRange(w *waiter) bool {
-	return slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return s.drains(r.Path) })
+	return slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool { return s.isDraining(r.Path) })
 }
 
-// affectedByDrain reports whether w requests a draining lock or conflicts with a waiter that does.
-func (s *Service) affectedByDrain(w *waiter) bool {
-	return s.needsDrainingRange(w) || slices.ContainsFunc(those(s.waiting(), s.needsDrainingRange), func(o *waiter) bool {
-		return slices.ContainsFunc(w.places, func(p place) bool { return o.at(p.path) != 0 && goesFirst(p.mode, o.at(p.path)) })
+// isAffectedByDrain reports whether w requests a draining lock or conflicts with a waiter that does.
+func (s *Service) isAffectedByDrain(w *waiter) bool {
+	return s.needsDrainingRange(w) || slices.ContainsFunc(filter(s.allWaiters(), s.needsDrainingRange), func(other *waiter) bool {
+		return slices.ContainsFunc(w.pathModes, func(p pathMode) bool {
+			return other.modeAt(p.path) != 0 && isBlockedByMode(p.mode, other.modeAt(p.path))
+		})
 	})
 }
 
-// mustPark reports whether granting a request would give the draining range a new holder.
-func (s *Service) mustPark(w *waiter) bool {
-	return s.needsDrainingRange(w) && !s.holdsUpDrain(w.session, w.owner)
+// mustWaitForDrain reports whether granting a request would give the draining range a new holder.
+func (s *Service) mustWaitForDrain(w *waiter) bool {
+	return s.needsDrainingRange(w) && !s.holdsDrainingLock(w.session, w.ownerID)
 }
 
-// hasMoved reports whether w is waiting for a lock that this cluster no longer serves.
-func (s *Service) hasMoved(w *waiter) bool {
-	return s.table != nil && w.converts == nil && slices.ContainsFunc(w.requested, func(r history.LockRequest) bool {
-		return !s.table.owns(s.table.routes.Find(r.Path))
+// hasLockMoved reports whether w is waiting for a lock that this cluster no longer serves.
+func (s *Service) hasLockMoved(w *waiter) bool {
+	return s.routing != nil && w.convertingGrant == nil && slices.ContainsFunc(w.requestedLocks, func(r history.LockRequest) bool {
+		return !s.routing.ownsRoute(s.routing.routes.PathOwner(r.Path))
 	})
 }
 
-// reroute reevaluates all waiters after the drain or routing table changes.
-func (s *Service) reroute() {
-	if len(s.waiting()) > 0 {
-		s.requeueing.begin()
-		s.requeue(s.limits.RequeuedAtOnce)
+// requeueForRouteChange reevaluates all waiters after the drain or routing table changes.
+func (s *Service) requeueForRouteChange() {
+	if len(s.allWaiters()) > 0 {
+		s.requeueScan.start()
+		s.continueRequeue(s.limits.RequeuedAtOnce)
 	}
 }
 
 // transferRange routes the drained range to its target. The leader verifies that the range is idle
 // before proposing this command.
-func (s *Service) transferRange(x *session, c *history.Command) history.Result {
-	if c.DrainNumber != s.drain.number {
+func (s *Service) transferRange(sess *session, c *history.Command) history.Result {
+	if c.DrainNumber != s.drain.id {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.table.clone()
-	next.routes.put(s.drain.of, Owner{Cluster: s.drain.to, Number: s.lastToken + 1, Source: next.cluster, Digest: c.Digest})
-	return s.putTable(x, s.drain.of.Prefix, next, 0 /* counter */)
+	next := s.routing.clone()
+	next.routes.setOwner(s.drain.pathRange, SlotOwner{Cluster: s.drain.targetCluster, Version: s.lastToken + 1, SourceCluster: next.localCluster, HandoffDigest: c.Digest})
+	return s.installTable(sess, s.drain.pathRange.Prefix, next, 0 /* counter */)
 }
 
 // acceptRange starts serving a range that has been transferred to this cluster. The leader has already
 // verified the command against the copied data.
-func (s *Service) acceptRange(x *session, c *history.Command) history.Result {
-	t := s.table
-	if !t.awaits(c.Range, c.RouteVersion) || c.CopyRequests != t.recopies || c.Digest != t.routes.in(c.Range)[0].Digest && !c.AllowLoss {
+func (s *Service) acceptRange(sess *session, c *history.Command) history.Result {
+	t := s.routing
+	if !t.awaitsHandoff(c.Range, c.RouteVersion) || c.CopyRequests != t.handoffCopyCount || c.Digest != t.routes.ownersInRange(c.Range)[0].HandoffDigest && !c.AllowLoss {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	next := t.clone()
-	next.routes.put(c.Range, Owner{Cluster: t.cluster, Number: s.lastToken + 1, Arrival: s.lastToken + 1})
-	return s.putTable(x, c.Range.Prefix, next, 0 /* counter */)
+	next.routes.setOwner(c.Range, SlotOwner{Cluster: t.localCluster, Version: s.lastToken + 1, AcceptedVersion: s.lastToken + 1})
+	return s.installTable(sess, c.Range.Prefix, next, 0 /* counter */)
 }

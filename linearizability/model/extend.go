@@ -6,29 +6,29 @@ import (
 	"lockstep/linearizability/history"
 )
 
-func invalidExtend(c *history.Command) bool {
-	return namesNoGrant(c) || !within(c.Hold, minHold, maxHold)
+func isInvalidExtend(c *history.Command) bool {
+	return isInvalidGrantRef(c) || !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
 }
 
-// extend extends a grant's hold limit to at least c.Hold from now, unless the grant has expired or is
+// extendGrant extends a grant's hold limit to at least c.Hold from now, unless the grant has expired or is
 // being revoked.
-func (s *Service) extend(x *session, c *history.Command) history.Result {
-	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
+func (s *Service) extendGrant(sess *session, c *history.Command) history.Result {
+	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
 	switch {
-	case g == nil || g.until != 0 && g.until <= s.now:
+	case g == nil || g.expiresAt != 0 && g.expiresAt <= s.now:
 		return s.reject(history.ReasonNotHolder)
-	case g.revocation != 0:
+	case g.revocationID != 0:
 		return s.reject(history.ReasonRevoked)
-	case g.until != 0 && s.remaining(g.until) < c.Hold:
-		s.moveEnd(g, s.now+c.Hold)
+	case g.expiresAt != 0 && s.holdRemaining(g.expiresAt) < c.Hold:
+		s.setGrantExpiry(g, s.now+c.Hold)
 	}
-	return s.granted(g)
+	return s.grantResult(g)
 }
 
-func (s *Service) moveEnd(g *grant, until time.Duration) {
-	g.until = until
-	s.deadline(until)
-	g.session.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Token: g.token, ExpiresAt: until,
+func (s *Service) setGrantExpiry(g *grant, expiresAt time.Duration) {
+	g.expiresAt = expiresAt
+	s.trackDeadline(expiresAt)
+	g.session.lastGrantChange = s.emitChange(history.Change{
+		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode, Token: g.token, ExpiresAt: expiresAt,
 	})
 }

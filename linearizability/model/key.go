@@ -8,110 +8,112 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// isKey reports whether x is a Redis key. Keys are modeled as leases without a secret, whose original
+// isRedisKey reports whether x is a Redis key. Keys are modeled as leases without a secret, whose original
 // request is a ChangeKeys with the path and value.
 
-func (x *session) isKey() bool {
-	return x.lease != nil && x.lease.asked.Kind == history.CommandChangeKeys
+// isRedisKey reports whether the session is a Redis key. Keys are modeled as leases without a secret,
+// whose original request is a ChangeKeys with the path and value.
+func (sess *session) isRedisKey() bool {
+	return sess.lease != nil && sess.lease.request.Kind == history.CommandChangeKeys
 }
 
-func invalidKeys(c *history.Command) bool {
+func isInvalidChangeKeys(c *history.Command) bool {
 	keys := c.Keys.Items()
-	values := 0
+	valueCount := 0
 	for i, k := range keys {
 		if k.Action == history.KeyPut || len(k.Data) > 0 {
-			values++
+			valueCount++
 		}
 		switch {
-		case !validPath(k.Path) || len(segments(k.Path)) > maxKeySegments:
+		case !isValidPath(k.Path) || len(pathSegments(k.Path)) > maxKeyPathSegments:
 			return true
 		case i > 0 && (k.Path <= keys[i-1].Path || strings.Count(k.Path, "/") != strings.Count(keys[i-1].Path, "/")):
 			return true
-		case len(k.Data) > maxValueBytes || k.Hold != 0 && !within(k.Hold, minHold, maxKeyHold):
+		case len(k.Data) > maxValueBytes || k.Hold != 0 && !isInRange(k.Hold, minHoldLimit, maxKeyTTL):
 			return true
 		case k.Action != 0 && (k.ExpectedBlocked || k.ExpectedToken == 0 && k.Action != history.KeyPut):
 			return true
 		}
 	}
-	return len(keys) == 0 || len(keys) > maxKeysAtOnce || values > maxLocksAtOnce || len(c.Label) > maxLabelBytes
+	return len(keys) == 0 || len(keys) > maxKeysPerRequest || valueCount > maxLocksPerRequest || len(c.Label) > maxLabelBytes
 }
 
-// Key returns the state of the key at a path.
-func (s *Service) Key(path string) history.KeyState {
-	if g := s.keyGrant(path); g != nil {
-		return history.KeyState{Token: g.token, ExpiresAt: g.until, Data: g.session.lease.asked.Data}
+// KeyState returns the state of the key at a path.
+func (s *Service) KeyState(path string) history.KeyState {
+	if g := s.redisKeyGrant(path); g != nil {
+		return history.KeyState{Token: g.token, ExpiresAt: g.expiresAt, Data: g.session.lease.request.Data}
 	}
-	taken := !s.admits(s.requestFor("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
-	return history.KeyState{Blocked: taken || s.awaited(path)}
+	isHeld := !s.isGrantableGiven(s.newExclusiveRequest("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
+	return history.KeyState{Blocked: isHeld || s.hasConflictingWaiter(path)}
 }
 
-// keyGrant returns the grant of the key at a path, or nil.
-func (s *Service) keyGrant(path string) *grant {
-	return first(cmp.Or(s.locks[path], &lock{}).holders, func(g *grant) bool { return g.session.isKey() })
+// redisKeyGrant returns the grant of the key at a path, or nil.
+func (s *Service) redisKeyGrant(path string) *grant {
+	return findFirst(cmp.Or(s.locks[path], &lock{}).holders, func(g *grant) bool { return g.session.isRedisKey() })
 }
 
-// requestFor builds an exclusive lock request for a new owner.
-func (s *Service) requestFor(principal string, paths ...string) *waiter {
-	w := &waiter{session: &session{principal: principal}, owner: 1}
+// newExclusiveRequest builds an exclusive lock request for a new owner.
+func (s *Service) newExclusiveRequest(principal string, paths ...string) *waiter {
+	w := &waiter{session: &session{principal: principal}, ownerID: 1}
 	for _, path := range paths {
-		w.requested = append(w.requested, history.LockRequest{Path: path, Mode: history.Exclusive})
+		w.requestedLocks = append(w.requestedLocks, history.LockRequest{Path: path, Mode: history.Exclusive})
 	}
-	w.places = s.places(w.requested...)
+	w.pathModes = s.pathModesFor(w.requestedLocks...)
 	return w
 }
 
-// awaited reports whether any waiting request conflicts with a key.
-func (s *Service) awaited(path string) bool {
-	return slices.ContainsFunc(s.requestFor("", path).places, func(p place) bool {
-		return slices.ContainsFunc(s.waiting(), func(w *waiter) bool {
-			return w.at(p.path) != 0 && !history.Compatible(p.mode, w.at(p.path))
+// hasConflictingWaiter reports whether any waiting request conflicts with a key.
+func (s *Service) hasConflictingWaiter(path string) bool {
+	return slices.ContainsFunc(s.newExclusiveRequest("", path).pathModes, func(p pathMode) bool {
+		return slices.ContainsFunc(s.allWaiters(), func(w *waiter) bool {
+			return w.modeAt(p.path) != 0 && !history.Compatible(p.mode, w.modeAt(p.path))
 		})
 	})
 }
 
-// keys builds a response containing the current key states.
-func (s *Service) keys(c *history.Command, changed bool) history.Result {
+// keysResult builds a response containing the current key states.
+func (s *Service) keysResult(c *history.Command, changed bool) history.Result {
 	var states []history.KeyState
 	for _, k := range c.Keys.Items() {
-		state, g := s.Key(k.Path), s.keyGrant(k.Path)
-		state.Created = g != nil && g.session.lease.asked.SecretHash == c.SecretHash
+		state, g := s.KeyState(k.Path), s.redisKeyGrant(k.Path)
+		state.Created = g != nil && g.session.lease.request.SecretHash == c.SecretHash
 		states = append(states, state)
 	}
-	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.position()}
+	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.currentPosition()}
 }
 
-// ReadKeys returns the response to a valid ChangeKeys command if the command would have no effect, and
+// DryRunChangeKeys returns the response to a valid ChangeKeys command if the command would have no effect, and
 // the zero Result otherwise. It does not check whether the command is a retry.
-func (s *Service) ReadKeys(c *history.Command) history.Result {
-	if r := cmp.Or(s.unreadable(c), s.misrouted(nil, c)); r.Reason != 0 {
+func (s *Service) DryRunChangeKeys(c *history.Command) history.Result {
+	if r := cmp.Or(s.checkKeysReadable(c), s.checkRouting(nil, c)); r.Reason != 0 {
 		return r
 	}
-	changes := those(c.Keys.Items(), func(k history.KeyChange) bool { return k.Action != 0 })
-	if len(changes) == 0 || slices.ContainsFunc(c.Keys.Items(), s.unexpected) {
-		return s.keys(c, false /* changed */)
+	changes := filter(c.Keys.Items(), func(k history.KeyChange) bool { return k.Action != 0 })
+	if len(changes) == 0 || slices.ContainsFunc(c.Keys.Items(), s.isKeyStateMismatch) {
+		return s.keysResult(c, false /* changed */)
 	}
 	for _, k := range changes {
 		if r := s.checkKeyAction(c.Principal, k); r.Reason != 0 {
 			return r
 		}
 	}
-	return s.limitKeys(c.Principal, those(changes, func(k history.KeyChange) bool { return k.Action == history.KeyPut }))
+	return s.checkKeyLimits(c.Principal, filter(changes, func(k history.KeyChange) bool { return k.Action == history.KeyPut }))
 }
 
-func (s *Service) unexpected(k history.KeyChange) bool {
-	state := s.Key(k.Path)
+func (s *Service) isKeyStateMismatch(k history.KeyChange) bool {
+	state := s.KeyState(k.Path)
 	return state.Token != k.ExpectedToken || state.ExpiresAt != k.ExpectedExpiry || state.Blocked != k.ExpectedBlocked
 }
 
-// unreadable returns a rejection unless the principal can read every key.
-func (s *Service) unreadable(c *history.Command) history.Result {
+// checkKeysReadable returns a rejection unless the principal can read every key.
+func (s *Service) checkKeysReadable(c *history.Command) history.Result {
 	for _, k := range c.Keys.Items() {
 		switch {
-		case s.acl.May(c.Principal, history.PermissionRead, k.Path):
+		case s.acl.Allows(c.Principal, history.PermissionRead, k.Path):
 		case k.Action == history.KeyPut:
-			return s.permissionDenied(history.PermissionAcquire, k.Path)
+			return s.rejectForbidden(history.PermissionAcquire, k.Path)
 		default:
-			return s.permissionDenied(history.PermissionRead, k.Path)
+			return s.rejectForbidden(history.PermissionRead, k.Path)
 		}
 	}
 	return history.Result{}
@@ -120,37 +122,37 @@ func (s *Service) unreadable(c *history.Command) history.Result {
 // checkKeyAction returns a rejection if a change is not allowed. The key's preconditions must already
 // have been checked.
 func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.Result {
-	g := s.keyGrant(k.Path)
+	g := s.redisKeyGrant(k.Path)
 	switch {
-	case k.Action != history.KeyDelete && !s.acl.May(principal, history.PermissionAcquire, k.Path):
-		return s.permissionDenied(history.PermissionAcquire, k.Path)
+	case k.Action != history.KeyDelete && !s.acl.Allows(principal, history.PermissionAcquire, k.Path):
+		return s.rejectForbidden(history.PermissionAcquire, k.Path)
 	case g == nil:
-	case g.principal() != principal && !s.acl.May(principal, history.PermissionForce, k.Path):
-		return s.permissionDenied(history.PermissionForce, k.Path)
-	case k.Action == history.KeyPut && s.awaited(k.Path):
+	case g.chargedPrincipal() != principal && !s.acl.Allows(principal, history.PermissionForce, k.Path):
+		return s.rejectForbidden(history.PermissionForce, k.Path)
+	case k.Action == history.KeyPut && s.hasConflictingWaiter(k.Path):
 		return s.reject(history.ReasonHeld)
-	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):
-		return s.unreliable(g.session)
+	case k.Action == history.KeyPut, k.Action == history.KeySetExpiry && (k.Hold == 0 || g.expiresAt != 0 && s.deadlineAfter(k.Hold) > g.expiresAt):
+		return s.checkLeaseValid(g.session)
 	}
 	return history.Result{}
 }
 
-// limitKeys returns a rejection if the new keys would exceed a limit. Deletions in the same command do
+// checkKeyLimits returns a rejection if the new keys would exceed a limit. Deletions in the same command do
 // not free capacity, but replacing the principal's own key does not count as a new lock.
-func (s *Service) limitKeys(principal string, puts []history.KeyChange) history.Result {
-	var more []string
-	memory := receiptBytes
+func (s *Service) checkKeyLimits(principal string, puts []history.KeyChange) history.Result {
+	var newPaths []string
+	addedBytes := receiptMemoryBytes
 	for _, k := range puts {
-		memory += leaseBytes + 256 + len(k.Data)
-		if g := s.keyGrant(k.Path); g == nil || g.principal() != principal {
-			more = append(more, k.Path)
+		addedBytes += leaseMemoryBytes + 256 + len(k.Data)
+		if g := s.redisKeyGrant(k.Path); g == nil || g.chargedPrincipal() != principal {
+			newPaths = append(newPaths, k.Path)
 		}
 	}
-	switch limit := s.overMemory(principal, memory); {
+	switch limit := s.exceededMemoryLimit(principal, addedBytes); {
 	case len(puts) > 0 && limit != "":
-		return s.exhausted(limit)
-	case len(more) > 0:
-		return s.limit(s.requestFor(principal, more...), false /* waits */)
+		return s.rejectExhausted(limit)
+	case len(newPaths) > 0:
+		return s.checkLockLimits(s.newExclusiveRequest(principal, newPaths...), false /* waits */)
 	}
 	return history.Result{}
 }

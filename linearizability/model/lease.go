@@ -12,111 +12,111 @@ import (
 // lease is the extra state of a session that represents a lease. A lease has one owner and one
 // request, and is controlled through its secret.
 type lease struct {
-	// asked is the original request, minus the fields that may change on retry.
-	asked history.Command
-	// claimBy is the time by which the client must retry its request to keep the lease. It is 0 once the
+	// request is the original request, minus the fields that may change on retry.
+	request history.Command
+	// claimDeadline is the time by which the client must retry its request to keep the lease. It is 0 once the
 	// client has been sent its grants.
-	claimBy time.Duration
-	// longest is the longest hold limit that the lease has had, not counting the current TTL.
-	longest time.Duration
-	// adopter identifies the caller that has adopted the lease, or is 0 if none has. Only the adopter
+	claimDeadline time.Duration
+	// longestHold is the longest hold limit that the lease has had, not counting the current TTL.
+	longestHold time.Duration
+	// adopterID identifies the caller that has adopted the lease, or is 0 if none has. Only the adopter
 	// may extend or release an adopted lease.
-	adopter uint64
-	// lost is the reason that the lease first lost a grant or its queue position. It is 0 if the lease is intact.
-	lost history.EndReason
+	adopterID uint64
+	// lossReason is the reason that the lease first lost a grant or its queue position. It is 0 if the lease is intact.
+	lossReason history.EndReason
 }
 
-// leaseOf returns the lease with the given secret hash, or nil if there is none.
-func (s *Service) leaseOf(secretHash string) *session {
-	return first(s.leases, func(x *session) bool { return x.secretHash == secretHash })
+// findLease returns the lease with the given secret hash, or nil if there is none.
+func (s *Service) findLease(secretHash string) *session {
+	return findFirst(s.leases, func(sess *session) bool { return sess.secretHash == secretHash })
 }
 
-// acquireOf converts a lease request to an acquire command with sorted locks.
-func acquireOf(c *history.Command) *history.Command {
-	all := append([]history.LockRequest{
+// leaseToAcquire converts a lease request to an acquire command with sorted locks.
+func leaseToAcquire(c *history.Command) *history.Command {
+	locks := append([]history.LockRequest{
 		{Path: c.Path, Mode: c.Mode, Permits: c.Permits, TotalPermits: c.TotalPermits},
 	}, c.AdditionalLocks.Items()...)
-	slices.SortFunc(all, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
+	slices.SortFunc(locks, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	return &history.Command{
 		Kind: history.CommandAcquire, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, LockDelay: c.LockDelay,
-		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, TotalPermits: all[0].TotalPermits,
-		AdditionalLocks: history.ListOf(all[1:]...),
+		Path: locks[0].Path, Mode: locks[0].Mode, Permits: locks[0].Permits, TotalPermits: locks[0].TotalPermits,
+		AdditionalLocks: history.ListOf(locks[1:]...),
 	}
 }
 
-func invalidLease(c *history.Command) bool {
+func isInvalidLeaseCommand(c *history.Command) bool {
 	switch {
 	case strings.Trim(c.SecretHash, "0") == "" || len(c.Principal) > maxPrincipalBytes:
 		return true
 	case c.Kind == history.CommandChangeKeys:
-		return invalidKeys(c)
+		return isInvalidChangeKeys(c)
 	case c.Kind == history.CommandAcquireLease:
-		return invalidAcquire(acquireOf(c)) || invalidValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
+		return isInvalidAcquire(leaseToAcquire(c)) || isInvalidSetValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
 	}
-	return c.Path != "" && !validPath(c.Path) || c.Hold != 0 && !within(c.Hold, minHold, maxHold)
+	return c.Path != "" && !isValidPath(c.Path) || c.Hold != 0 && !isInRange(c.Hold, minHoldLimit, maxHoldLimit)
 }
 
 // acquireLease creates a lease, or returns its current status if the request is a retry.
 func (s *Service) acquireLease(c *history.Command) history.Result {
-	if r := s.receiptOf(c.SecretHash); r != nil {
-		return s.rejectionIn(r)
+	if r := s.findReceipt(c.SecretHash); r != nil {
+		return s.rejectionFromReceipt(r)
 	}
-	asked := *c
-	asked.Label, asked.Wait = "", 0
-	x := s.leaseOf(c.SecretHash)
+	request := *c
+	request.Label, request.Wait = "", 0
+	sess := s.findLease(c.SecretHash)
 	var r history.Result
 	switch {
-	case x == nil:
-		if rejection := s.misroutedLease(c); rejection.Reason != 0 {
+	case sess == nil:
+		if rejection := s.checkLeaseRouting(c); rejection.Reason != 0 {
 			return rejection // no receipt is stored
 		}
-		if limit := s.overMemory(c.Principal, leaseBytes); limit != "" {
-			return s.exhausted(limit)
+		if limit := s.exceededMemoryLimit(c.Principal, leaseMemoryBytes); limit != "" {
+			return s.rejectExhausted(limit)
 		}
-		x = s.beginLease(c, asked)
-		r = s.ask(x, c)
-	case x.lease.asked != asked:
+		sess = s.createLease(c, request)
+		r = s.acquireLeaseLocks(sess, c)
+	case sess.lease.request != request:
 		return s.reject(history.ReasonSecretReused)
-	case x.lease.claimBy == 0:
-		return cmp.Or(s.checkAdopter(x, c), s.unreliable(x), s.leased(x))
-	case len(x.grants) > 0:
-		r = cmp.Or(s.unreliable(x), s.checkLeaseValue(c))
+	case sess.lease.claimDeadline == 0:
+		return cmp.Or(s.checkLeaseAdopter(sess, c), s.checkLeaseValid(sess), s.leaseResult(sess))
+	case len(sess.grants) > 0:
+		r = cmp.Or(s.checkLeaseValid(sess), s.checkLeaseValue(c))
 	}
 	if r.Reason == 0 {
-		return s.claimLease(x, c)
+		return s.claimLease(sess, c)
 	}
-	s.empty(x, history.EndAbandoned, history.EndAbandoned)
-	s.endLease(x, r)
-	r.Position = s.position()
+	s.endLeaseWaitAndGrants(sess, history.EndAbandoned, history.EndAbandoned)
+	s.removeLease(sess, r)
+	r.Position = s.currentPosition()
 	return r
 }
 
-func (s *Service) beginLease(c *history.Command, asked history.Command) *session {
-	s.lastSession++
-	x := &session{
-		id: s.lastSession, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
-		label: c.Label, ttl: c.Hold, opened: s.position(), lease: &lease{asked: asked},
+func (s *Service) createLease(c *history.Command, request history.Command) *session {
+	s.lastSessionID++
+	sess := &session{
+		id: s.lastSessionID, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
+		label: c.Label, ttl: c.Hold, openPosition: s.currentPosition(), lease: &lease{request: request},
 	}
-	s.sessions[x.id], s.leases = x, append(s.leases, x)
-	return x
+	s.sessions[sess.id], s.leases = sess, append(s.leases, sess)
+	return sess
 }
 
-// ask grants, queues or rejects a new lease's lock request.
-func (s *Service) ask(x *session, c *history.Command) history.Result {
-	if denied := s.authorize(x, acquireOf(c)); denied.Reason != 0 {
+// acquireLeaseLocks grants, queues or rejects a new lease's lock request.
+func (s *Service) acquireLeaseLocks(sess *session, c *history.Command) history.Result {
+	if denied := s.authorize(sess, leaseToAcquire(c)); denied.Reason != 0 {
 		return denied
 	}
 	if r := s.checkLeaseValue(c); r.Reason != 0 {
 		return r
 	}
-	return s.acquire(x, acquireOf(c))
+	return s.acquire(sess, leaseToAcquire(c))
 }
 
 // checkLeaseValue returns a rejection if the version check fails or the value cannot be written.
 func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
-	case c.Data != "" && !s.acl.May(c.Principal, history.PermissionWrite, c.Path):
-		return s.permissionDenied(history.PermissionWrite, c.Path)
+	case c.Data != "" && !s.acl.Allows(c.Principal, history.PermissionWrite, c.Path):
+		return s.rejectForbidden(history.PermissionWrite, c.Path)
 	case c.CheckVersion && c.IfVersion != l.value.Version:
 		return s.reject(history.ReasonVersionMismatch)
 	case c.Data != "":
@@ -127,26 +127,26 @@ func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 
 // claimLease writes the value and returns the grants. If the lease is still waiting, it renews the
 // queue position instead.
-func (s *Service) claimLease(x *session, c *history.Command) history.Result {
-	x.lease.claimBy = 0
-	if len(x.waits) > 0 {
-		x.lease.claimBy = s.now + claimWithin
-		s.deadline(x.lease.claimBy)
+func (s *Service) claimLease(sess *session, c *history.Command) history.Result {
+	sess.lease.claimDeadline = 0
+	if len(sess.waiters) > 0 {
+		sess.lease.claimDeadline = s.now + leaseClaimTimeout
+		s.trackDeadline(sess.lease.claimDeadline)
 	} else if c.Data != "" {
-		s.writeValue(x, &history.Command{Path: c.Path, Token: s.leased(x).Grant.Token, Data: c.Data, Ephemeral: true})
+		s.writeValue(sess, &history.Command{Path: c.Path, Token: s.leaseResult(sess).Grant.Token, Data: c.Data, Ephemeral: true})
 	}
-	return s.leased(x)
+	return s.leaseResult(sess)
 }
 
-func (s *Service) leased(x *session) history.Result {
-	r := history.Result{Kind: history.ResultLeased, Session: x.id, Time: s.now, Position: s.position()}
-	for _, w := range x.waits {
-		r.Waiter, r.WaitersAhead = w.id, s.waiterInfo(w, w.requested).WaitersAhead
+func (s *Service) leaseResult(sess *session) history.Result {
+	r := history.Result{Kind: history.ResultLeased, Session: sess.id, Time: s.now, Position: s.currentPosition()}
+	for _, w := range sess.waiters {
+		r.Waiter, r.WaitersAhead = w.id, s.waiterInfo(w, w.requestedLocks).WaitersAhead
 	}
 	var others []history.Grant
-	for _, g := range x.grants {
-		if g.lock.path == x.lease.asked.Path {
-			r.Grant, r.HoldRemaining = g.info(), s.remaining(g.until)
+	for _, g := range sess.grants {
+		if g.lock.path == sess.lease.request.Path {
+			r.Grant, r.HoldRemaining = g.info(), s.holdRemaining(g.expiresAt)
 		} else {
 			others = append(others, g.info())
 		}
@@ -155,34 +155,34 @@ func (s *Service) leased(x *session) history.Result {
 	return r
 }
 
-// overdue reports whether a lease has expired but has not been cleaned up yet.
-func (s *Service) overdue(x *session) bool {
-	return slices.ContainsFunc(x.grants, func(g *grant) bool { return g.until != 0 && g.until <= s.now })
+// isLeaseExpired reports whether a lease has expired but has not been cleaned up yet.
+func (s *Service) isLeaseExpired(sess *session) bool {
+	return slices.ContainsFunc(sess.grants, func(g *grant) bool { return g.expiresAt != 0 && g.expiresAt <= s.now })
 }
 
-// unreliable returns a rejection if a lease is lost, expired or being revoked.
-func (s *Service) unreliable(x *session) history.Result {
+// checkLeaseValid returns a rejection if a lease is lost, expired or being revoked.
+func (s *Service) checkLeaseValid(sess *session) history.Result {
 	switch {
-	case x.lease.lost != 0:
-		return s.leaseEnded(x.lease.lost)
-	case s.overdue(x):
-		return s.leaseEnded(history.EndHoldExpired)
-	case slices.ContainsFunc(x.grants, func(g *grant) bool { return g.revocation != 0 }):
+	case sess.lease.lossReason != 0:
+		return s.rejectLeaseEnded(sess.lease.lossReason)
+	case s.isLeaseExpired(sess):
+		return s.rejectLeaseEnded(history.EndHoldExpired)
+	case slices.ContainsFunc(sess.grants, func(g *grant) bool { return g.revocationID != 0 }):
 		return s.reject(history.ReasonRevoked)
 	}
 	return history.Result{}
 }
 
-func (s *Service) leaseEnded(why history.EndReason) history.Result {
-	if why == history.EndWaitTimedOut {
+func (s *Service) rejectLeaseEnded(reason history.EndReason) history.Result {
+	if reason == history.EndWaitTimedOut {
 		return s.reject(history.ReasonTimedOut)
 	}
 	r := s.reject(history.ReasonLeaseEnded)
-	r.EndReason = why
+	r.EndReason = reason
 	return r
 }
 
-// unclaimed returns the number of a principal's leases whose grants have not yet been sent to the client.
-func (s *Service) unclaimed(principal string) int {
-	return len(those(s.leases, func(x *session) bool { return x.principal == principal && x.lease.claimBy != 0 }))
+// countUnclaimedLeases returns the number of a principal's leases whose grants have not yet been sent to the client.
+func (s *Service) countUnclaimedLeases(principal string) int {
+	return len(filter(s.leases, func(sess *session) bool { return sess.principal == principal && sess.lease.claimDeadline != 0 }))
 }

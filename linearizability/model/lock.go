@@ -12,104 +12,102 @@ import (
 // lock is the state of one path. It exists only while the lock or a descendant is in use.
 type lock struct {
 	path string
-	// base is the minimum fencing floor for new grants. It is the last token issued before this record
+	// baseFloor is the minimum fencing floor for new grants. It is the last token issued before this record
 	// was created, unless it was inherited from the parent.
-	base uint64
-	// last is the latest token granted in each mode, including intention modes from descendants.
-	last [history.Permit + 1]uint64
-	// claims lists the grants and lock delays on this lock and its descendants.
-	claims []claim
+	baseFloor uint64
+	// lastTokenByMode is the latest token granted in each mode, including intention modes from descendants.
+	lastTokenByMode [history.Permit + 1]uint64
+	// heldModes lists the grants and lock delays on this lock and its descendants.
+	heldModes []heldMode
 	// queue holds the waiting requests in the order in which they are served. It includes requests that
 	// only need an intention lock on this path.
 	queue []*waiter
 	// holders are ordered by token.
 	holders    []*grant
 	lockDelays []*lockDelay
-	// value is the lock's value, whose data is empty if it is unset. writer is the principal that is
+	// value is the lock's value, whose data is empty if it is unset. valueWriter is the principal that is
 	// charged for it.
-	value  history.Value
-	writer string
+	value       history.Value
+	valueWriter string
 }
 
 type grant struct {
-	lock    *lock
-	session *session
-	owner   uint64
-	mode    history.Mode
-	token   uint64
-	floor   uint64
-	count   uint32
-	since   history.Position
-	// sinceTime and until are log times. until is 0 if the grant has no hold limit.
-	sinceTime, until time.Duration
-	waiter           uint64
-	// first is the grant's original token, or 0 if the grant has never been converted.
-	first uint64
-	delay time.Duration
-	// permits is the number of semaphore permits held, and of is the semaphore size.
-	permits uint32
-	of      uint32
-	age     uint64
-	// revocation is the ID of the pending revocation, or 0 if the grant is not being revoked.
-	revocation uint64
+	lock          *lock
+	session       *session
+	ownerID       uint64
+	mode          history.Mode
+	token         uint64
+	fencingFloor  uint64
+	reentryCount  uint32
+	grantPosition history.Position
+	// grantedAt and expiresAt are log times. expiresAt is 0 if the grant has no hold limit.
+	grantedAt, expiresAt time.Duration
+	waiterID             uint64
+	// originalToken is the grant's original token, or 0 if the grant has never been converted.
+	originalToken uint64
+	lockDelay     time.Duration
+	// permits is the number of semaphore permits held, and totalPermits is the semaphore size.
+	permits      uint32
+	totalPermits uint32
+	ownerAge     uint64
+	// revocationID is the ID of the pending revocation, or 0 if the grant is not being revoked.
+	revocationID uint64
 	// revocationReason is reported when the revocation completes.
 	revocationReason history.EndReason
 	// persistent means that the grant outlives its session, and has no owner after that.
 	persistent bool
-	// maker is the principal that created a persistent grant, set once its session is gone.
-	maker string
+	// creatorPrincipal is the principal that created a persistent grant, set once its session is gone.
+	creatorPrincipal string
 }
 
 type waiter struct {
 	id      uint64
 	session *session
-	owner   uint64
-	// requested lists the requested locks in path order. places also includes the intention locks on
-	// their ancestors.
-	requested []history.LockRequest
-	places    []place
-	key       key
-	age       uint64
-	priority  uint32
-	sequence  uint64
-	// index is the index of the entry that queued the request.
-	index     uint64
-	since     history.Position
-	sinceTime time.Duration
+	ownerID uint64
+	// requestedLocks is in path order. pathModes also includes the intention locks on their ancestors.
+	requestedLocks []history.LockRequest
+	pathModes      []pathMode
+	queueKey       queueKey
+	ownerAge       uint64
+	priority       uint32
+	sequence       uint64
+	// logIndex is the index of the entry that queued the request.
+	logIndex       uint64
+	queuedPosition history.Position
+	queuedAt       time.Duration
 	// deadline is 0 for a request that waits forever.
-	deadline    time.Duration
-	hold, delay time.Duration
-	// converts is the grant to convert, or nil.
-	converts   *grant
-	persistent bool
+	deadline             time.Duration
+	holdLimit, lockDelay time.Duration
+	// convertingGrant is the grant to convert, or nil.
+	convertingGrant *grant
+	persistent      bool
 	// isRevoked is set if the principal was revoked while the request was queued.
 	isRevoked bool
-	// parked is set if the request could be granted but is held back by a drain.
-	parked bool
+	// blockedByDrain is set if the request could be granted but is held back by a drain.
+	blockedByDrain bool
 }
 
 type lockDelay struct {
-	lock    *lock
-	mode    history.Mode
-	permits uint32
-	of      uint32
-	token   uint64
-	until   time.Duration
-	since   history.Position
-	// maker is the principal that is charged for the lock delay.
-	maker string
+	lock             *lock
+	mode             history.Mode
+	permits          uint32
+	totalPermits     uint32
+	token            uint64
+	expiresAt        time.Duration
+	startPosition    history.Position
+	chargedPrincipal string
 }
 
-// lock returns the record for path, creating it if necessary. With hierarchical locking, a new record
-// inherits its parent's token history.
-func (s *Service) lock(path string) *lock {
+// getOrCreateLock returns the record for path. With hierarchical locking, a new record inherits its
+// parent's token history.
+func (s *Service) getOrCreateLock(path string) *lock {
 	l := s.locks[path]
 	if l == nil {
-		l = &lock{path: path, base: s.lastToken}
-		if up := s.locks[path[:strings.LastIndexByte(path, '/')]]; up != nil && s.rulesOf(path).hierarchy {
-			l.base = up.base
+		l = &lock{path: path, baseFloor: s.lastToken}
+		if parent := s.locks[path[:strings.LastIndexByte(path, '/')]]; parent != nil && s.rulesFor(path).isHierarchical {
+			l.baseFloor = parent.baseFloor
 			for m := history.IntentShared; m <= history.Permit; m++ {
-				l.last[m] = up.last[history.IntentMode(m)]
+				l.lastTokenByMode[m] = parent.lastTokenByMode[history.IntentMode(m)]
 			}
 		}
 		s.locks[path] = l
@@ -117,60 +115,58 @@ func (s *Service) lock(path string) *lock {
 	return l
 }
 
-// collect deletes the record of an unused lock.
-func (s *Service) collect(l *lock) {
-	if len(l.claims) == 0 && len(l.queue) == 0 && l.value.Data == "" {
+func (s *Service) deleteLockIfUnused(l *lock) {
+	if len(l.heldModes) == 0 && len(l.queue) == 0 && l.value.Data == "" {
 		delete(s.locks, l.path)
 	}
 }
 
-// waiting returns the requests that are waiting for this lock, excluding those that only want a descendant.
-func (l *lock) waiting() []*waiter {
-	return those(l.queue, func(w *waiter) bool { return w.wanted(l.path) != nil })
+// directWaiters returns the requests that are waiting for this lock, excluding those that only want a descendant.
+func (l *lock) directWaiters() []*waiter {
+	return filter(l.queue, func(w *waiter) bool { return w.requestForPath(l.path) != nil })
 }
 
-// requests returns the number of holders, waiters and lock delays of the lock itself.
-func (l *lock) requests() int { return len(l.holders) + len(l.waiting()) + len(l.lockDelays) }
+// requestCount returns the number of holders, waiters and lock delays of the lock itself.
+func (l *lock) requestCount() int { return len(l.holders) + len(l.directWaiters()) + len(l.lockDelays) }
 
-// permits returns the semaphore size, or 0 if the lock is not a semaphore.
-func (l *lock) permits() uint32 {
+// totalPermits returns the semaphore size, or 0 if the lock is not a semaphore.
+func (l *lock) totalPermits() uint32 {
 	for _, g := range l.holders {
-		return g.of
+		return g.totalPermits
 	}
-	for _, c := range l.lockDelays {
-		return c.of
+	for _, delay := range l.lockDelays {
+		return delay.totalPermits
 	}
-	for _, w := range l.waiting() {
-		return w.wanted(l.path).TotalPermits
+	for _, w := range l.directWaiters() {
+		return w.requestForPath(l.path).TotalPermits
 	}
 	return 0
 }
 
-// of returns an owner's grant, or nil.
-func (l *lock) of(x *session, owner uint64) *grant {
-	return first(l.holders, func(g *grant) bool { return g.session == x && g.owner == owner })
+func (l *lock) grantOfOwner(sess *session, owner uint64) *grant {
+	return findFirst(l.holders, func(g *grant) bool { return g.session == sess && g.ownerID == owner })
 }
 
-// holder looks up a grant by path and token. It returns nil if there is none.
-func (s *Service) holder(path string, token uint64) *grant {
+// grantByToken looks up a grant by path and token. It returns nil if there is none.
+func (s *Service) grantByToken(path string, token uint64) *grant {
 	if l := s.locks[path]; l != nil {
-		return first(l.holders, func(g *grant) bool { return g.token == token })
+		return findFirst(l.holders, func(g *grant) bool { return g.token == token })
 	}
 	return nil
 }
 
-// floor returns the highest token of any earlier grant that conflicts with the given paths and modes.
+// computeFloor returns the highest token of any earlier grant that conflicts with the given paths and modes.
 // It creates lock records as needed.
-func (s *Service) floor(places []place) uint64 {
+func (s *Service) computeFloor(pathModes []pathMode) uint64 {
 	floor := uint64(0)
-	if s.table != nil { // other clusters may have granted the lock
-		floor = s.table.routes.Find(places[len(places)-1].path).Number
+	if s.routing != nil { // other clusters may have granted the lock
+		floor = s.routing.routes.PathOwner(pathModes[len(pathModes)-1].path).Version
 	}
-	for _, p := range places {
-		l := s.lock(p.path)
-		floor = max(floor, l.base)
-		for other, token := range l.last {
-			if !history.Compatible(p.mode, history.Mode(other)) {
+	for _, p := range pathModes {
+		l := s.getOrCreateLock(p.path)
+		floor = max(floor, l.baseFloor)
+		for otherMode, token := range l.lastTokenByMode {
+			if !history.Compatible(p.mode, history.Mode(otherMode)) {
 				floor = max(floor, token)
 			}
 		}
@@ -178,161 +174,162 @@ func (s *Service) floor(places []place) uint64 {
 	return floor
 }
 
-// give grants all locks in a request. Floors are computed first so that the grants do not fence each other out.
-func (s *Service) give(w *waiter) []*grant {
+// issueGrants grants all locks in a request. Floors are computed first so that the grants do not fence each other out.
+func (s *Service) issueGrants(w *waiter) []*grant {
 	var grants []*grant
-	for _, want := range w.requested {
+	for _, req := range w.requestedLocks {
 		grants = append(grants, &grant{
-			session: w.session, owner: w.owner, mode: want.Mode, permits: want.Permits, of: want.TotalPermits, age: w.age,
-			floor: s.floor(s.places(want)), until: s.endOf(w.hold), delay: w.delay,
+			session: w.session, ownerID: w.ownerID, mode: req.Mode, permits: req.Permits, totalPermits: req.TotalPermits, ownerAge: w.ownerAge,
+			fencingFloor: s.computeFloor(s.pathModesFor(req)), expiresAt: s.deadlineAfter(w.holdLimit), lockDelay: w.lockDelay,
 			persistent: w.persistent,
 		})
 	}
 	for i, g := range grants {
-		g.lock = s.lock(w.requested[i].Path)
-		s.grant(g, w)
+		g.lock = s.getOrCreateLock(w.requestedLocks[i].Path)
+		s.addHolder(g, w)
 	}
-	w.session.forgetAge(w.owner)
+	w.session.clearSavedAge(w.ownerID)
 	if w.id != 0 {
-		w.session.outcomes = append(w.session.outcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Token: grants[0].token, Position: w.session.grantsChanged,
+		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
+			Waiter: w.id, Sequence: w.sequence, Token: grants[0].token, Position: w.session.lastGrantChange,
 		})
 	}
 	return grants
 }
 
-// count registers g and its token on its lock and, with hierarchical locking, on the lock's ancestors.
-func (s *Service) count(g *grant) {
-	places := s.places(g.want())
-	s.claim(places, g, nil)
-	for _, p := range places {
-		s.locks[p.path].last[p.mode] = g.token
+// registerGrant registers g and its token on its lock and, with hierarchical locking, on the lock's ancestors.
+func (s *Service) registerGrant(g *grant) {
+	pathModes := s.pathModesFor(g.lockRequest())
+	s.addHeldModes(pathModes, g, nil)
+	for _, p := range pathModes {
+		s.locks[p.path].lastTokenByMode[p.mode] = g.token
 	}
 }
 
-func (g *grant) want() history.LockRequest {
+func (g *grant) lockRequest() history.LockRequest {
 	return history.LockRequest{Path: g.lock.path, Mode: g.mode}
 }
 
-// grant assigns a token to g and adds it to the lock's holders.
-func (s *Service) grant(g *grant, w *waiter) {
+// addHolder assigns a token to g and adds it to the lock's holders.
+func (s *Service) addHolder(g *grant, w *waiter) {
 	l := g.lock
 	s.lastToken++
 	g.token = s.lastToken
-	g.count = 1
-	g.waiter = w.id
-	s.count(g)
-	c := history.Change{
-		Kind: history.ChangeGranted, Path: l.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
-		Token: g.token, Floor: g.floor, HoldCount: 1, ExpiresAt: g.until,
+	g.reentryCount = 1
+	g.waiterID = w.id
+	s.registerGrant(g)
+	change := history.Change{
+		Kind: history.ChangeGranted, Path: l.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode, Permits: g.permits,
+		Token: g.token, Floor: g.fencingFloor, HoldCount: 1, ExpiresAt: g.expiresAt,
 	}
 	if w.id != 0 {
-		c.Waiter, c.Sequence = w.id, w.sequence
+		change.Waiter, change.Sequence = w.id, w.sequence
 	}
-	g.since, g.sinceTime = s.change(c), s.now
-	g.session.grantsChanged = g.since
+	g.grantPosition, g.grantedAt = s.emitChange(change), s.now
+	g.session.lastGrantChange = g.grantPosition
 	l.holders = append(l.holders, g)
 	g.session.grants = append(g.session.grants, g)
-	s.deadline(g.until)
-	s.deferNestedChecks(g)
+	s.trackDeadline(g.expiresAt)
+	s.deferNestedDeadlockCheck(g)
 }
 
 // endGrant removes a grant and serves any waiters that it was blocking. An expiry or forced release
 // starts the requested lock delay.
-func (s *Service) endGrant(g *grant, why history.EndReason) {
-	l, x := g.lock, g.session
-	if w := x.waitOf(g.owner); w != nil && w.converts == g {
+func (s *Service) endGrant(g *grant, reason history.EndReason) {
+	l, sess := g.lock, g.session
+	if w := sess.waiterOfOwner(g.ownerID); w != nil && w.convertingGrant == g {
 		s.endWait(w, history.EndGrantGone)
 	}
-	l.holders = remove(l.holders, g)
-	x.grants = remove(x.grants, g)
-	x.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeGrantEnded, Path: l.path, Session: x.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
-		Token: g.token, Reason: why,
+	l.holders = removeElement(l.holders, g)
+	sess.grants = removeElement(sess.grants, g)
+	sess.lastGrantChange = s.emitChange(history.Change{
+		Kind: history.ChangeGrantEnded, Path: l.path, Session: sess.id, Owner: g.ownerID, Mode: g.mode, Permits: g.permits,
+		Token: g.token, Reason: reason,
 	})
-	x.loses(why)
-	s.dropValue(g, why)
-	s.unclaim(s.places(g.want()), g, nil)
-	if g.delay > 0 && (why == history.EndSessionExpired || why == history.EndHoldExpired || why == history.EndBroken) {
-		c := &lockDelay{
-			lock: l, mode: g.mode, permits: g.permits, of: g.of, token: g.token, until: s.now + g.delay, maker: g.principal(),
+	sess.recordLeaseLoss(reason)
+	s.clearEphemeralValue(g, reason)
+	s.removeHeldModes(s.pathModesFor(g.lockRequest()), g, nil)
+	if g.lockDelay > 0 && (reason == history.EndSessionExpired || reason == history.EndHoldExpired || reason == history.EndBroken) {
+		delay := &lockDelay{
+			lock: l, mode: g.mode, permits: g.permits, totalPermits: g.totalPermits, token: g.token, expiresAt: s.now + g.lockDelay, chargedPrincipal: g.chargedPrincipal(),
 		}
-		c.since = s.change(history.Change{
-			Kind: history.ChangeDelayStarted, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, ExpiresAt: c.until,
+		delay.startPosition = s.emitChange(history.Change{
+			Kind: history.ChangeDelayStarted, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, ExpiresAt: delay.expiresAt,
 		})
-		s.claim(s.places(g.want()), nil, c)
-		l.lockDelays = append(l.lockDelays, c)
-		s.deadline(c.until)
+		s.addHeldModes(s.pathModesFor(g.lockRequest()), nil, delay)
+		l.lockDelays = append(l.lockDelays, delay)
+		s.trackDeadline(delay.expiresAt)
 	}
-	s.settle()
+	s.grantUnblockedWaiters()
 	// The grant may have allowed the owner's pending request to bypass other waiters. They now block it,
 	// so check for a deadlock.
-	if w := x.waitOf(g.owner); w != nil && s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) &&
-		slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {
-		s.searchInline(w)
+	if w := sess.waiterOfOwner(g.ownerID); w != nil && s.isEligible(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) &&
+		slices.ContainsFunc(s.pathModesFor(g.lockRequest()), func(p pathMode) bool { return w.modeAt(p.path) != 0 }) {
+		s.checkOrDeferDeadlock(w)
 	}
 }
 
-// reopen ends a lock delay.
-func (s *Service) reopen(c *lockDelay) {
-	l := c.lock
-	l.lockDelays = remove(l.lockDelays, c)
-	s.change(history.Change{Kind: history.ChangeDelayEnded, Path: l.path, Mode: c.mode, Permits: c.permits, Token: c.token})
-	s.unclaim(s.places(history.LockRequest{Path: l.path, Mode: c.mode}), nil, c)
+func (s *Service) endLockDelay(delay *lockDelay) {
+	l := delay.lock
+	l.lockDelays = removeElement(l.lockDelays, delay)
+	s.emitChange(history.Change{Kind: history.ChangeDelayEnded, Path: l.path, Mode: delay.mode, Permits: delay.permits, Token: delay.token})
+	s.removeHeldModes(s.pathModesFor(history.LockRequest{Path: l.path, Mode: delay.mode}), nil, delay)
 }
 
-// changeWait emits a change for each lock in w and returns the first position.
-func (s *Service) changeWait(w *waiter, c history.Change) history.Position {
+// emitWaitChanges emits a change for each lock in w and returns the first position.
+func (s *Service) emitWaitChanges(w *waiter, change history.Change) history.Position {
 	var positions []history.Position
-	for _, r := range w.requested {
-		positions = append(positions, s.change(history.Change{
-			Kind: c.Kind, ExpiresAt: c.ExpiresAt, Reason: c.Reason, OwnerAge: c.OwnerAge, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
-			Session: w.session.id, Owner: w.owner, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence,
+	for _, r := range w.requestedLocks {
+		positions = append(positions, s.emitChange(history.Change{
+			Kind: change.Kind, ExpiresAt: change.ExpiresAt, Reason: change.Reason, OwnerAge: change.OwnerAge, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
+			Session: w.session.id, Owner: w.ownerID, Token: w.convertingToken(), Waiter: w.id, Sequence: w.sequence,
 		}))
 	}
 	return positions[0]
 }
 
 // endWait removes a waiter from the queues without a grant.
-func (s *Service) endWait(w *waiter, why history.EndReason) {
-	s.dequeue(w)
-	at := s.changeWait(w, history.Change{Kind: history.ChangeWaitEnded, Reason: why, OwnerAge: ageAfter(why, w.age)})
-	w.session.loses(why)
-	if !w.session.over() { // otherwise there is no client to notify
-		w.session.outcomes = append(w.session.outcomes, history.WaitOutcome{
-			Waiter: w.id, Sequence: w.sequence, Reason: why, Position: at, OwnerAge: ageAfter(why, w.age),
+func (s *Service) endWait(w *waiter, reason history.EndReason) {
+	s.dequeueWaiter(w)
+	position := s.emitWaitChanges(w, history.Change{Kind: history.ChangeWaitEnded, Reason: reason, OwnerAge: ageIfAborted(reason, w.ownerAge)})
+	w.session.recordLeaseLoss(reason)
+	if !w.session.hasEnded() { // otherwise there is no client to notify
+		w.session.waitOutcomes = append(w.session.waitOutcomes, history.WaitOutcome{
+			Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: position, OwnerAge: ageIfAborted(reason, w.ownerAge),
 		})
-		if ageAfter(why, w.age) != 0 {
-			s.gaveWay(w.session, w.owner, w.age)
+		if ageIfAborted(reason, w.ownerAge) != 0 {
+			s.saveAbortedAge(w.session, w.ownerID, w.ownerAge)
 		}
 	}
 }
 
-// ageAfter returns age if the owner was wounded or chosen as a deadlock victim, and 0 otherwise.
-func ageAfter(why history.EndReason, age uint64) uint64 {
-	if why == history.EndWounded || why == history.EndDeadlock {
+// ageIfAborted returns age if the owner was wounded or chosen as a deadlock victim, and 0 otherwise.
+func ageIfAborted(reason history.EndReason, age uint64) uint64 {
+	if reason == history.EndWounded || reason == history.EndDeadlock {
 		return age
 	}
 	return 0
 }
 
-func (s *Service) dequeue(w *waiter) {
-	s.leaveQueues(w)
-	w.session.waits = remove(w.session.waits, w)
-	maps.DeleteFunc(s.pendingChecks, func(o history.EnclosingOwner, _ *pendingCheck) bool { return len(s.waitingFor(o)) == 0 })
+func (s *Service) dequeueWaiter(w *waiter) {
+	s.removeFromQueues(w)
+	w.session.waiters = removeElement(w.session.waiters, w)
+	maps.DeleteFunc(s.deadlockChecks, func(outer history.EnclosingOwner, _ *deferredDeadlockCheck) bool {
+		return len(s.ownAndNestedWaiters(outer)) == 0
+	})
 }
 
-// settle grants unblocked requests in queue order until none remain or the log entry's work budget is
+// grantUnblockedWaiters grants unblocked requests in queue order until none remain or the log entry's work budget is
 // exhausted. It then deletes unused lock records.
-func (s *Service) settle() {
-	for s.moves > 0 {
+func (s *Service) grantUnblockedWaiters() {
+	for s.workBudget > 0 {
 		var next *waiter
-		for _, l := range s.touched {
+		for _, l := range s.dirtyLocks {
 			for _, w := range l.queue {
-				if next != nil && w.key.compare(next.key) >= 0 {
+				if next != nil && w.queueKey.compare(next.queueKey) >= 0 {
 					break
 				}
-				if !w.parked && s.fit(w) && s.free(w) {
+				if !w.blockedByDrain && s.isEligible(w) && s.canGrantNow(w) {
 					next = w
 				}
 			}
@@ -340,54 +337,54 @@ func (s *Service) settle() {
 		if next == nil {
 			break
 		}
-		s.spend(movesToServe + s.movesOf(next))
+		s.chargeWork(grantWorkCost + s.workCost(next))
 		switch {
-		case !s.mayWait(next):
+		case !s.isAllowedToWait(next):
 			s.endWait(next, history.EndForbidden)
-		case s.hasMoved(next):
+		case s.hasLockMoved(next):
 			s.endWait(next, history.EndMoved)
-		case s.mustPark(next):
-			next.parked = true
-			if next.key.class == classNested {
-				s.requeueing.begin()
+		case s.mustWaitForDrain(next):
+			next.blockedByDrain = true
+			if next.queueKey.requestClass == queueClassDrainHolder {
+				s.requeueScan.start()
 			}
-		case next.converts != nil:
-			s.dequeue(next)
-			s.swap(next.converts, next.requested[0].Mode, next)
+		case next.convertingGrant != nil:
+			s.dequeueWaiter(next)
+			s.applyConversion(next.convertingGrant, next.requestedLocks[0].Mode, next)
 		default:
-			s.dequeue(next)
-			s.give(next)
+			s.dequeueWaiter(next)
+			s.issueGrants(next)
 		}
 	}
-	for _, l := range s.touched {
-		s.collect(l)
+	for _, l := range s.dirtyLocks {
+		s.deleteLockIfUnused(l)
 	}
-	s.touched = slices.DeleteFunc(s.touched, func(l *lock) bool { return s.moves > 0 || len(l.queue) == 0 })
+	s.dirtyLocks = slices.DeleteFunc(s.dirtyLocks, func(l *lock) bool { return s.workBudget > 0 || len(l.queue) == 0 })
 }
 
-// fit reports whether a waiter is eligible for a grant. Waiters are skipped, but keep their position,
+// isEligible reports whether a waiter is eligible for a grant. Waiters are skipped, but keep their position,
 // if their deadline has passed, their session has ended or the grant being converted has expired.
-func (s *Service) fit(w *waiter) bool {
-	late := w.deadline != 0 && w.deadline <= s.now
-	if w.converts != nil {
-		late = late || w.converts.until != 0 && w.converts.until <= s.now
+func (s *Service) isEligible(w *waiter) bool {
+	expired := w.deadline != 0 && w.deadline <= s.now
+	if w.convertingGrant != nil {
+		expired = expired || w.convertingGrant.expiresAt != 0 && w.convertingGrant.expiresAt <= s.now
 	}
-	return !late && !w.session.over()
+	return !expired && !w.session.hasEnded()
 }
 
-func remove[T comparable](list []T, e T) []T {
+func removeElement[T comparable](list []T, e T) []T {
 	i := slices.Index(list, e)
 	return slices.Delete(list, i, i+1)
 }
 
-// those returns a filtered copy of list.
-func those[T any](list []T, meets func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(e T) bool { return !meets(e) })
+// filter returns a filtered copy of list.
+func filter[T any](list []T, match func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(e T) bool { return !match(e) })
 }
 
-// first returns the first element of a list that meets a condition, or nil.
-func first[T any](list []*T, meets func(*T) bool) *T {
-	if i := slices.IndexFunc(list, meets); i >= 0 {
+// findFirst returns the first element of a list that meets a condition, or nil.
+func findFirst[T any](list []*T, match func(*T) bool) *T {
+	if i := slices.IndexFunc(list, match); i >= 0 {
 		return list[i]
 	}
 	return nil

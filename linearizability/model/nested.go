@@ -9,93 +9,93 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// searchInterval is how often deferred deadlock detection runs, in log time.
-const searchInterval = time.Second
+// deadlockCheckInterval is how often deferred deadlock detection runs, in log time.
+const deadlockCheckInterval = time.Second
 
-// pendingCheck identifies an owner whose waiting requests, including those of its nested sessions,
+// deferredDeadlockCheck identifies an owner whose waiting requests, including those of its nested sessions,
 // have not yet been checked for deadlocks.
-type pendingCheck struct {
+type deferredDeadlockCheck struct {
 	history.EnclosingOwner
 	principal string
-	// next is the lowest unchecked waiter ID. again is the starting ID for another pass, or 0.
-	next, again uint64
+	// nextWaiterID is the lowest unchecked ID. rescanFromID is the starting ID for another scan, or 0.
+	nextWaiterID, rescanFromID uint64
 }
 
-// deferNestedChecks schedules deadlock detection if a session nested under g's owner is waiting.
+// deferNestedDeadlockCheck schedules deadlock detection if a session nested under g's owner is waiting.
 // Requests blocked by g now depend on that session too.
-func (s *Service) deferNestedChecks(g *grant) {
-	o := history.EnclosingOwner{Session: g.session.id, Owner: g.owner}
-	if s.nested && slices.ContainsFunc(s.waitingFor(o), func(w *waiter) bool { return !w.mine(g) }) {
-		s.deferChecksFrom(g.session, g.owner, 1)
+func (s *Service) deferNestedDeadlockCheck(g *grant) {
+	outer := history.EnclosingOwner{Session: g.session.id, Owner: g.ownerID}
+	if s.hasNestedSessions && slices.ContainsFunc(s.ownAndNestedWaiters(outer), func(w *waiter) bool { return !w.ownsGrant(g) }) {
+		s.deferDeadlockCheck(g.session, g.ownerID, 1)
 	}
 }
 
-// deferChecksFrom schedules deadlock detection for an owner's waiters, starting at id.
-func (s *Service) deferChecksFrom(x *session, owner, id uint64) {
-	o := history.EnclosingOwner{Session: x.id, Owner: owner}
-	d := cmp.Or(s.pendingChecks[o], &pendingCheck{EnclosingOwner: o, principal: x.principal, next: id})
-	s.pendingChecks[o] = d
-	if id < d.next {
-		d.again = min(cmp.Or(d.again, id), id)
+// deferDeadlockCheck schedules deadlock detection for an owner's waiters, starting at id.
+func (s *Service) deferDeadlockCheck(sess *session, owner, id uint64) {
+	outer := history.EnclosingOwner{Session: sess.id, Owner: owner}
+	check := cmp.Or(s.deadlockChecks[outer], &deferredDeadlockCheck{EnclosingOwner: outer, principal: sess.principal, nextWaiterID: id})
+	s.deadlockChecks[outer] = check
+	if id < check.nextWaiterID {
+		check.rescanFromID = min(cmp.Or(check.rescanFromID, id), id)
 	}
 }
 
-// searchInline checks whether w caused a deadlock. If DeferSearches is set, the check is deferred to
-// runPendingChecks.
-func (s *Service) searchInline(w *waiter) (links history.List[history.Link], waits bool) {
+// checkOrDeferDeadlock checks whether w caused a deadlock. If DeferSearches is set, the check is deferred to
+// runDeadlockChecks.
+func (s *Service) checkOrDeferDeadlock(w *waiter) (links history.List[history.Link], stillWaiting bool) {
 	if !s.limits.DeferDeadlockSearch {
 		return s.breakDeadlock(w)
 	}
-	s.deferChecksFrom(w.session, w.owner, w.id)
+	s.deferDeadlockCheck(w.session, w.ownerID, w.id)
 	return "", true
 }
 
-// waitingFor returns the requests of an owner and of the sessions nested in it, in log order.
-func (s *Service) waitingFor(o history.EnclosingOwner) []*waiter {
-	return those(s.waiting(), func(w *waiter) bool {
-		return slices.Contains(w.session.outers, o) || w.session.id == o.Session && w.owner == o.Owner
+// ownAndNestedWaiters returns the requests of an owner and of the sessions nested in it, in log order.
+func (s *Service) ownAndNestedWaiters(outer history.EnclosingOwner) []*waiter {
+	return filter(s.allWaiters(), func(w *waiter) bool {
+		return slices.Contains(w.session.outerOwners, outer) || w.session.id == outer.Session && w.ownerID == outer.Owner
 	})
 }
 
-// runPendingChecks runs deferred deadlock detection, rotating the starting principal for fairness.
-func (s *Service) runPendingChecks() {
+// runDeadlockChecks runs deferred deadlock detection, rotating the starting principal for fairness.
+func (s *Service) runDeadlockChecks() {
 	var principals []string
-	for _, d := range s.pendingChecks {
-		principals = append(principals, d.principal)
+	for _, check := range s.deadlockChecks {
+		principals = append(principals, check.principal)
 	}
 	principals = slices.Compact(slices.Sorted(slices.Values(principals)))
 	for i := range principals {
-		principal := principals[(i+int(s.now/searchInterval))%len(principals)]
-		for d := s.nextPendingCheck(principal); d != nil; d = s.nextPendingCheck(principal) {
-			s.examineNext(d)
+		principal := principals[(i+int(s.now/deadlockCheckInterval))%len(principals)]
+		for check := s.nextDeadlockCheck(principal); check != nil; check = s.nextDeadlockCheck(principal) {
+			s.advanceDeadlockCheck(check)
 		}
 	}
 }
 
-// nextPendingCheck returns the principal's pending check with the lowest waiter ID, or nil.
-func (s *Service) nextPendingCheck(principal string) *pendingCheck {
-	all := slices.DeleteFunc(slices.Collect(maps.Values(s.pendingChecks)), func(d *pendingCheck) bool { return d.principal != principal })
-	if len(all) == 0 {
+// nextDeadlockCheck returns the principal's pending check with the lowest waiter ID, or nil.
+func (s *Service) nextDeadlockCheck(principal string) *deferredDeadlockCheck {
+	checks := slices.DeleteFunc(slices.Collect(maps.Values(s.deadlockChecks)), func(check *deferredDeadlockCheck) bool { return check.principal != principal })
+	if len(checks) == 0 {
 		return nil
 	}
-	return slices.MinFunc(all, func(a, b *pendingCheck) int {
-		return cmp.Or(cmp.Compare(a.next, b.next), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Owner, b.Owner))
+	return slices.MinFunc(checks, func(a, b *deferredDeadlockCheck) int {
+		return cmp.Or(cmp.Compare(a.nextWaiterID, b.nextWaiterID), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Owner, b.Owner))
 	})
 }
 
-// examineNext checks the owner's next waiter for a deadlock.
-func (s *Service) examineNext(d *pendingCheck) {
-	rest := slices.DeleteFunc(s.waitingFor(d.EnclosingOwner), func(w *waiter) bool { return w.id < d.next })
+// advanceDeadlockCheck checks the owner's next waiter for a deadlock.
+func (s *Service) advanceDeadlockCheck(check *deferredDeadlockCheck) {
+	unchecked := slices.DeleteFunc(s.ownAndNestedWaiters(check.EnclosingOwner), func(w *waiter) bool { return w.id < check.nextWaiterID })
 	switch {
-	case len(rest) > 0:
-		w := rest[0]
-		d.next = w.id + 1
-		if s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) {
+	case len(unchecked) > 0:
+		w := unchecked[0]
+		check.nextWaiterID = w.id + 1
+		if s.isEligible(w) && detectsDeadlocks(s.rulesFor(w.requestedLocks[0].Path).deadlockScheme) {
 			s.breakDeadlock(w)
 		}
-	case d.again != 0:
-		d.next, d.again = d.again, 0
+	case check.rescanFromID != 0:
+		check.nextWaiterID, check.rescanFromID = check.rescanFromID, 0
 	default:
-		delete(s.pendingChecks, d.EnclosingOwner)
+		delete(s.deadlockChecks, check.EnclosingOwner)
 	}
 }

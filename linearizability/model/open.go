@@ -4,52 +4,52 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// open creates a session, or returns the existing session with the same secret.
-func (s *Service) open(c *history.Command) history.Result {
-	for _, x := range s.sessions {
-		if x.secretHash != c.SecretHash || x.lease != nil {
+// openSession creates a session, or returns the existing session with the same secret.
+func (s *Service) openSession(c *history.Command) history.Result {
+	for _, sess := range s.sessions {
+		if sess.secretHash != c.SecretHash || sess.lease != nil {
 			continue
 		}
 		switch {
-		case x.principal != c.Principal:
+		case sess.principal != c.Principal:
 			return s.reject(history.ReasonWrongCredential)
-		case x.over():
+		case sess.hasEnded():
 			return s.reject(history.ReasonSessionExpired)
 		}
-		return opened(x)
+		return openedResult(sess)
 	}
-	used, own := s.usageOf(c.Principal).Sessions, 0
-	if used > 0 {
-		own = used + 1 // a principal's first session is exempt from its share limit
+	sessionCount, ownUsage := s.principalUsage(c.Principal).Sessions, 0
+	if sessionCount > 0 {
+		ownUsage = sessionCount + 1 // a principal's first session is exempt from its share limit
 	}
-	quota := s.acl.quota(c.Principal, func(q history.Quota) uint32 { return q.Sessions })
+	quota := s.acl.principalQuota(c.Principal, func(q history.Quota) uint32 { return q.Sessions })
 	switch {
 	case s.acl.hasNoPermissions(c.Principal):
 		return s.reject(history.ReasonForbidden)
-	case quota > 0 && used >= quota:
-		return s.overLimit(history.ReasonQuota, "sessions of this principal", quota)
+	case quota > 0 && sessionCount >= quota:
+		return s.rejectOverLimit(history.ReasonQuota, "sessions of this principal", quota)
 	}
-	if limit := s.exceeded(c.Principal, limitSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, own); limit != "" {
-		return s.exhausted(limit)
+	if limit := s.exceededLimit(c.Principal, limitNameSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, ownUsage); limit != "" {
+		return s.rejectExhausted(limit)
 	}
-	s.lastSession++
-	x := &session{
-		id: s.lastSession, state: history.SessionAlive,
-		secretHash: c.SecretHash, principal: c.Principal, label: c.Label, ttl: c.TTL, grace: c.Grace,
-		responses: make(map[uint64]response),
+	s.lastSessionID++
+	sess := &session{
+		id: s.lastSessionID, state: history.SessionAlive,
+		secretHash: c.SecretHash, principal: c.Principal, label: c.Label, ttl: c.TTL, gracePeriod: c.Grace,
+		cachedResponses: make(map[uint64]cachedResponse),
 	}
 	for _, o := range c.EnclosingOwners.Items() {
 		if outer := s.sessions[o.Session]; outer != nil && outer.lease == nil && outer.principal == c.Principal {
-			x.outers, s.nested = append(x.outers, o), true
+			sess.outerOwners, s.hasNestedSessions = append(sess.outerOwners, o), true
 		}
 	}
-	s.sessions[x.id] = x
-	x.opened = s.change(history.Change{
-		Kind: history.ChangeSessionOpened, Session: x.id, Name: c.Principal,
+	s.sessions[sess.id] = sess
+	sess.openPosition = s.emitChange(history.Change{
+		Kind: history.ChangeSessionOpened, Session: sess.id, Name: c.Principal,
 	})
-	return opened(x)
+	return openedResult(sess)
 }
 
-func opened(x *session) history.Result {
-	return history.Result{Kind: history.ResultOpened, Session: x.id, TTL: x.ttl, Grace: x.grace, Position: x.opened}
+func openedResult(sess *session) history.Result {
+	return history.Result{Kind: history.ResultOpened, Session: sess.id, TTL: sess.ttl, Grace: sess.gracePeriod, Position: sess.openPosition}
 }

@@ -11,52 +11,52 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// receipt stores the rejection to return if a recently used secret is presented again.
-type receipt struct {
-	at   time.Duration
-	hash string
+// secretReceipt stores the rejection to return if a recently used secret is presented again.
+type secretReceipt struct {
+	createdAt  time.Duration
+	secretHash string
 	// principal is the principal that is charged for the receipt.
 	principal string
 	reason    history.Reason
 	// The remaining fields mirror history.Result.
-	limit, permission, path string
-	quota                   uint32
-	endReason               history.EndReason
+	limitName, permission, path string
+	quota                       uint32
+	endReason                   history.EndReason
 }
 
-func (s *Service) rejectionIn(r *receipt) history.Result {
+func (s *Service) rejectionFromReceipt(r *secretReceipt) history.Result {
 	rejection := s.reject(r.reason)
-	rejection.Limit, rejection.Quota = r.limit, r.quota
+	rejection.Limit, rejection.Quota = r.limitName, r.quota
 	rejection.Permission, rejection.Path = r.permission, r.path
 	rejection.EndReason = r.endReason
 	return rejection
 }
 
-func (s *Service) receiptOf(hash string) *receipt {
-	return first(s.receipts, func(r *receipt) bool { return r.hash == hash })
+func (s *Service) findReceipt(hash string) *secretReceipt {
+	return findFirst(s.receipts, func(r *secretReceipt) bool { return r.secretHash == hash })
 }
 
-func (s *Service) keepReceipt(hash, principal string, rejection history.Result) {
-	r := &receipt{
-		at: s.now, hash: hash, principal: principal, reason: rejection.Reason, endReason: rejection.EndReason,
-		limit: rejection.Limit, quota: rejection.Quota, permission: rejection.Permission, path: rejection.Path,
+func (s *Service) storeReceipt(hash, principal string, rejection history.Result) {
+	r := &secretReceipt{
+		createdAt: s.now, secretHash: hash, principal: principal, reason: rejection.Reason, endReason: rejection.EndReason,
+		limitName: rejection.Limit, quota: rejection.Quota, permission: rejection.Permission, path: rejection.Path,
 	}
-	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *receipt) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.hash, b.hash))
+	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *secretReceipt) int {
+		return cmp.Or(cmp.Compare(a.createdAt, b.createdAt), cmp.Compare(a.secretHash, b.secretHash))
 	})
 	s.receipts = slices.Insert(s.receipts, i, r)
 }
 
-// forgetReceipts drops expired receipts, up to the per-entry limit.
-func (s *Service) forgetReceipts() {
-	for n := 0; n < forgottenPerEntry && len(s.receipts) > 0 && s.receipts[0].at+receiptsKept <= s.now; n++ {
+// expireReceipts drops expired receipts, up to the per-entry limit.
+func (s *Service) expireReceipts() {
+	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.receipts) > 0 && s.receipts[0].createdAt+receiptRetention <= s.now; n++ {
 		s.receipts = s.receipts[1:]
 	}
 }
 
-// extensionHash returns the receipt key for an extension with a nonce. The exact value affects only
+// extensionReceiptHash returns the receipt key for an extension with a nonce. The exact value affects only
 // the eviction order.
-func extensionHash(c *history.Command) string {
+func extensionReceiptHash(c *history.Command) string {
 	secret, _ := hex.DecodeString(c.SecretHash)
 	hash := sha256.Sum256(binary.BigEndian.AppendUint64(secret, c.Nonce))
 	hash[0] ^= 1

@@ -15,20 +15,20 @@ type record struct {
 	kind history.RecordKind
 	// id has the same format as history.CopiedValue.ID. principal is the principal that is charged for the record.
 	path, id, principal string
-	// checkAt is when the service next checks whether the record has expired; 0 means never.
-	checkAt time.Duration
+	// expiryCheckAt is when the service next checks whether the record has expired; 0 means never.
+	expiryCheckAt time.Duration
 
-	limiter
-	attempt
-	floor string
+	tokenBucket
+	runAttempt
+	runFloor string
 }
 
 func (r *record) compare(other *record) int {
 	return cmp.Or(cmp.Compare(r.kind, other.kind), cmp.Compare(r.path, other.path), cmp.Compare(r.id, other.id))
 }
 
-func (s *Service) record(kind history.RecordKind, path, id string) *record {
-	return first(s.records, func(r *record) bool { return r.kind == kind && r.path == path && r.id == id })
+func (s *Service) findRecord(kind history.RecordKind, path, id string) *record {
+	return findFirst(s.records, func(r *record) bool { return r.kind == kind && r.path == path && r.id == id })
 }
 
 func (s *Service) addRecord(r *record) *record {
@@ -37,128 +37,130 @@ func (s *Service) addRecord(r *record) *record {
 	return r
 }
 
-// admit checks permissions and routing for a rate limit or run command.
-func (s *Service) admit(c *history.Command, permission history.Permissions, uses ...use) history.Result {
-	for _, u := range uses {
-		if !s.acl.May(c.Principal, permission, u.path) {
-			return s.permissionDenied(permission, u.path)
+// checkRecordAccess checks permissions and routing for a rate limit or run command.
+func (s *Service) checkRecordAccess(c *history.Command, permission history.Permissions, accesses ...pathAccess) history.Result {
+	for _, a := range accesses {
+		if !s.acl.Allows(c.Principal, permission, a.path) {
+			return s.rejectForbidden(permission, a.path)
 		}
 	}
-	if s.table == nil {
+	if s.routing == nil {
 		return history.Result{}
 	}
-	return s.rejectUses(uses...)
+	return s.checkPathsServed(accesses...)
 }
 
-// budget holds the limits and current usage for one category of records. Rate limiters have their own
+// recordBudget holds the limits and current usage for one category of records. Rate limiters have their own
 // budget, while runs and floors share one.
-type budget struct {
-	name  string
-	limit int
-	quota func(history.Quota) uint32
-	used  []*record
+type recordBudget struct {
+	limitName   string
+	maxRecords  int
+	selectQuota func(history.Quota) uint32
+	records     []*record
 }
 
-func (s *Service) budgetOf(kind history.RecordKind) budget {
-	used := those(s.records, func(r *record) bool { return (r.kind == history.RecordLimiter) == (kind == history.RecordLimiter) })
+func (s *Service) recordBudgetFor(kind history.RecordKind) recordBudget {
+	records := filter(s.records, func(r *record) bool { return (r.kind == history.RecordLimiter) == (kind == history.RecordLimiter) })
 	if kind == history.RecordLimiter {
-		return budget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, used}
+		return recordBudget{"rate limiters", max(4, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Limiters }, records}
 	}
-	return budget{"run records", max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, used}
+	return recordBudget{"run records", max(8, int(s.limits.Locks/2)), func(q history.Quota) uint32 { return q.Runs }, records}
 }
 
-// overBudget returns a rejection if the new records would exceed a limit or quota. They must all have
+// checkRecordBudget returns a rejection if the new records would exceed a limit or quota. They must all have
 // the same kind and principal.
-func (s *Service) overBudget(added ...*record) history.Result {
+func (s *Service) checkRecordBudget(added ...*record) history.Result {
 	if len(added) == 0 {
 		return history.Result{}
 	}
-	b, principal := s.budgetOf(added[0].kind), added[0].principal
-	hasKey := slices.ContainsFunc(added, (*record).hasKey)
+	b, principal := s.recordBudgetFor(added[0].kind), added[0].principal
+	hasKey := slices.ContainsFunc(added, (*record).isKeyedLimiter)
 	if hasKey {
-		b.name += " with keys"
+		b.limitName += " with keys"
 	}
-	share := func(limit int) int { return int(available(uint64(limit), hasKey)) }
-	own := len(added) + len(those(b.used, func(r *record) bool { return r.principal == principal }))
-	if limit := s.exceeded(principal, b.name, uint64(share(b.limit)), len(b.used)+len(added), own); limit != "" {
-		return s.exhausted(limit)
+	usable := func(limit int) int { return int(usableLimit(uint64(limit), hasKey)) }
+	ownCount := len(added) + len(filter(b.records, func(r *record) bool { return r.principal == principal }))
+	if limit := s.exceededLimit(principal, b.limitName, uint64(usable(b.maxRecords)), len(b.records)+len(added), ownCount); limit != "" {
+		return s.rejectExhausted(limit)
 	}
-	if quota := share(s.acl.quota(principal, b.quota)); quota > 0 && own > quota {
-		return s.overLimit(history.ReasonQuota, b.name+" of this principal", quota)
+	if quota := usable(s.acl.principalQuota(principal, b.selectQuota)); quota > 0 && ownCount > quota {
+		return s.rejectOverLimit(history.ReasonQuota, b.limitName+" of this principal", quota)
 	}
 	for _, next := range added {
-		b.used = append(b.used, next)
+		b.records = append(b.records, next)
 		namespace := namespaceOf(next.path)
-		inside := those(b.used, func(r *record) bool { return Below(r.path, namespace) })
-		if quota := share(s.acl.namespaceQuota(namespace, b.quota)); quota > 0 && len(inside) > quota {
-			return s.overLimit(history.ReasonQuota, b.name+" in "+namespace, quota)
+		inNamespace := filter(b.records, func(r *record) bool { return IsAtOrBelow(r.path, namespace) })
+		if quota := usable(s.acl.namespaceQuota(namespace, b.selectQuota)); quota > 0 && len(inNamespace) > quota {
+			return s.rejectOverLimit(history.ReasonQuota, b.limitName+" in "+namespace, quota)
 		}
 	}
 	return history.Result{}
 }
 
-// secondAfter returns the log time d from now, rounded up to a whole second. The result is always in the future.
-func (s *Service) secondAfter(d time.Duration) time.Duration {
-	const never = 10 * tenYears // prevents an overflow
-	return (s.now + min(max(d, 1), never) + time.Second - 1).Truncate(time.Second)
+// wholeSecondAfter returns the log time d from now, rounded up to a whole second. The result is always in the future.
+func (s *Service) wholeSecondAfter(d time.Duration) time.Duration {
+	const maxOffset = 10 * tenYears // prevents an overflow
+	return (s.now + min(max(d, 1), maxOffset) + time.Second - 1).Truncate(time.Second)
 }
 
 // expireRecords deletes expired receipts and records, up to the per-entry limits.
 func (s *Service) expireRecords() {
-	for n := 0; n < forgottenPerEntry && len(s.charges) > 0 && s.charges[0].at+receiptsKept <= s.now; n++ {
-		s.charges = s.charges[1:]
+	for n := 0; n < maxReceiptsExpiredPerEntry && len(s.rateReceipts) > 0 && s.rateReceipts[0].createdAt+receiptRetention <= s.now; n++ {
+		s.rateReceipts = s.rateReceipts[1:]
 	}
-	due := those(s.records, func(r *record) bool { return r.checkAt != 0 && r.checkAt <= s.now })
-	slices.SortStableFunc(due, func(a, b *record) int { return cmp.Compare(a.checkAt, b.checkAt) })
+	due := filter(s.records, func(r *record) bool { return r.expiryCheckAt != 0 && r.expiryCheckAt <= s.now })
+	slices.SortStableFunc(due, func(a, b *record) int { return cmp.Compare(a.expiryCheckAt, b.expiryCheckAt) })
 	for _, r := range due[:min(len(due), int(s.limits.DeadlinesPerEntry))] {
 		switch {
 		case r.kind == history.RecordLimiter:
-			s.checkLimiter(r)
-		case s.table != nil && s.rejectUses(use{path: r.path, writes: true}).Reason != 0:
-			r.checkAt = s.secondAfter(time.Minute) // postpone expiry while the path is being moved
+			s.deleteLimiterIfIdle(r)
+		case s.routing != nil && s.checkPathsServed(pathAccess{path: r.path, isWrite: true}).Reason != 0:
+			r.expiryCheckAt = s.wholeSecondAfter(time.Minute) // postpone expiry while the path is being moved
 		default:
-			s.forgetRun(r)
+			s.evictRun(r)
 		}
 	}
 }
 
-func copyKey(v history.CopiedValue) *record { return &record{kind: v.Kind, path: v.Path, id: v.ID} }
+func recordKeyOfCopy(v history.CopiedValue) *record {
+	return &record{kind: v.Kind, path: v.Path, id: v.ID}
+}
 
-func hasRecord(v history.CopiedValue) bool {
+func copyHasRecord(v history.CopiedValue) bool {
 	return v.Bucket.Rate != 0 || v.Run.State != 0 || v.Floor != ""
 }
 
-// limitForCopies returns the limit that copied records would exceed, or "".
-func (s *Service) limitForCopies(values []history.CopiedValue) string {
+// limitExceededByCopies returns the limit that copied records would exceed, or "".
+func (s *Service) limitExceededByCopies(values []history.CopiedValue) string {
 	added := map[string]int{}
 	for _, v := range values {
-		if hasRecord(v) && s.record(v.Kind, v.Path, v.ID) == nil {
-			b := s.budgetOf(v.Kind)
-			added[b.name]++
-			if len(b.used)+added[b.name] > b.limit {
-				return b.name
+		if copyHasRecord(v) && s.findRecord(v.Kind, v.Path, v.ID) == nil {
+			b := s.recordBudgetFor(v.Kind)
+			added[b.limitName]++
+			if len(b.records)+added[b.limitName] > b.maxRecords {
+				return b.limitName
 			}
 		}
 	}
 	return ""
 }
 
-func (s *Service) copyRecord(v history.CopiedValue) {
-	if old := s.record(v.Kind, v.Path, v.ID); old != nil {
-		s.records = remove(s.records, old)
+func (s *Service) storeCopiedRecord(v history.CopiedValue) {
+	if old := s.findRecord(v.Kind, v.Path, v.ID); old != nil {
+		s.records = removeElement(s.records, old)
 	}
-	if !hasRecord(v) {
+	if !copyHasRecord(v) {
 		return
 	}
-	r := s.addRecord(copyKey(v))
-	r.principal, r.floor = v.Principal, v.Floor
-	r.attempt = attempt{run: v.Run, nonce: v.NonceHash}
+	r := s.addRecord(recordKeyOfCopy(v))
+	r.principal, r.runFloor = v.Principal, v.Floor
+	r.runAttempt = runAttempt{run: v.Run, nonceHash: v.NonceHash}
 	if v.ExpiresIn != 0 {
-		r.checkAt = s.secondAfter(v.ExpiresIn)
+		r.expiryCheckAt = s.wholeSecondAfter(v.ExpiresIn)
 	}
 	if b := v.Bucket; v.Kind == history.RecordLimiter {
-		used := plus(big.NewRat(int64(b.Fraction), int64(b.Period)), int64(b.Used))
-		r.limiter = limiter{used: used, rate: big.NewRat(int64(b.Rate), int64(b.Period)), refilled: s.now}
-		s.scheduleCheck(r)
+		used := ratAddInt(big.NewRat(int64(b.Fraction), int64(b.Period)), int64(b.Used))
+		r.tokenBucket = tokenBucket{usedPermits: used, refillRate: big.NewRat(int64(b.Rate), int64(b.Period)), refilledAt: s.now}
+		s.scheduleLimiterCleanup(r)
 	}
 }

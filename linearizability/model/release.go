@@ -6,92 +6,92 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// release decrements a grant's reentrancy count and releases the lock when it reaches zero.
-func (s *Service) release(x *session, c *history.Command) history.Result {
-	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
+// releaseGrant decrements a grant's reentrancy count and releases the lock when it reaches zero.
+func (s *Service) releaseGrant(sess *session, c *history.Command) history.Result {
+	g := s.findOwnGrant(sess, c.Owner, c.Path, c.Token)
 	if g == nil {
 		return s.reject(history.ReasonNotHolder)
 	}
-	if g.count > 1 {
-		g.count--
-		x.grantsChanged = s.change(history.Change{
-			Kind: history.ChangeReentryReleased, Path: c.Path, Session: x.id, Owner: c.Owner, Mode: g.mode,
-			Token: g.token, HoldCount: g.count,
+	if g.reentryCount > 1 {
+		g.reentryCount--
+		sess.lastGrantChange = s.emitChange(history.Change{
+			Kind: history.ChangeReentryReleased, Path: c.Path, Session: sess.id, Owner: c.Owner, Mode: g.mode,
+			Token: g.token, HoldCount: g.reentryCount,
 		})
-		return history.Result{Kind: history.ResultReleased, RemainingHolds: g.count, Position: s.position()}
+		return history.Result{Kind: history.ResultReleased, RemainingHolds: g.reentryCount, Position: s.currentPosition()}
 	}
 	s.endGrant(g, history.EndReleased)
-	return history.Result{Kind: history.ResultReleased, Position: s.position()}
+	return history.Result{Kind: history.ResultReleased, Position: s.currentPosition()}
 }
 
-// grantNamed looks up an owner's grant by token. It returns nil if there is none.
-func (s *Service) grantNamed(x *session, owner uint64, path string, token uint64) *grant {
+// findOwnGrant looks up an owner's grant by token. It returns nil if there is none.
+func (s *Service) findOwnGrant(sess *session, owner uint64, path string, token uint64) *grant {
 	l := s.locks[path]
 	if l == nil {
 		return nil
 	}
-	g := l.of(x, owner)
-	if o := s.holder(path, token); o != nil && o != g {
+	g := l.grantOfOwner(sess, owner)
+	if byToken := s.grantByToken(path, token); byToken != nil && byToken != g {
 		return nil // it belongs to another owner
 	}
 	// The token may also be one from before a conversion.
-	if g == nil || g.token != token && (g.first == 0 || token < g.first || token > g.token) {
+	if g == nil || g.token != token && (g.originalToken == 0 || token < g.originalToken || token > g.token) {
 		return nil
 	}
 	return g
 }
 
-// cancel cancels the acquire request whose sequence number is c.Target, even if that request has not
+// cancelAcquire cancels the acquire request whose sequence number is c.Target, even if that request has not
 // arrived yet.
-func (s *Service) cancel(x *session, c *history.Command) history.Result {
-	if c.TargetSequence > x.acked+window {
+func (s *Service) cancelAcquire(sess *session, c *history.Command) history.Result {
+	if c.TargetSequence > sess.ackedSequence+sequenceWindow {
 		return s.reject(history.ReasonSequenceTooHigh)
 	}
-	if w := first(x.waits, func(w *waiter) bool { return w.sequence == c.TargetSequence }); w != nil {
+	if w := findFirst(sess.waiters, func(w *waiter) bool { return w.sequence == c.TargetSequence }); w != nil {
 		s.endWait(w, history.EndCancelled)
-		s.settle()
-		return s.cancelled(history.CancelWithdrawn)
+		s.grantUnblockedWaiters()
+		return s.cancelResult(history.CancelWithdrawn)
 	}
-	for _, o := range x.outcomes {
+	for _, o := range sess.waitOutcomes {
 		if o.Sequence == c.TargetSequence {
-			return s.cancelledLate(x, o.Token != 0, func(g *grant) bool { return g.waiter == o.Waiter })
+			return s.lateCancelResult(sess, o.Token != 0, func(g *grant) bool { return g.waiterID == o.Waiter })
 		}
 	}
-	kept, found := x.responses[c.TargetSequence]
+	cached, found := sess.cachedResponses[c.TargetSequence]
 	switch {
-	case found && kept.asked.Kind == 0:
-		return s.cancelled(history.CancelNeverExecuted)
-	case found && kept.result.Kind == history.ResultGranted:
-		return s.cancelledLate(x, true, func(g *grant) bool {
-			return g.token == kept.result.Grant.Token ||
-				slices.ContainsFunc(kept.result.AdditionalGrants.Items(), func(other history.Grant) bool { return g.token == other.Token })
+	case found && cached.request.Kind == 0:
+		return s.cancelResult(history.CancelNeverExecuted)
+	case found && cached.result.Kind == history.ResultGranted:
+		return s.lateCancelResult(sess, true, func(g *grant) bool {
+			return g.token == cached.result.Grant.Token ||
+				slices.ContainsFunc(cached.result.AdditionalGrants.Items(), func(other history.Grant) bool { return g.token == other.Token })
 		})
 	case found:
-		return s.cancelled(history.CancelWasEnded)
-	case c.TargetSequence <= x.acked:
+		return s.cancelResult(history.CancelWasEnded)
+	case c.TargetSequence <= sess.ackedSequence:
 		return s.reject(history.ReasonSequenceAcknowledged)
 	}
-	x.lastSequence = max(x.lastSequence, c.TargetSequence)
-	x.responses[c.TargetSequence] = response{result: s.reject(history.ReasonCancelled)}
-	return s.cancelled(history.CancelNeverExecuted)
+	sess.lastSequence = max(sess.lastSequence, c.TargetSequence)
+	sess.cachedResponses[c.TargetSequence] = cachedResponse{result: s.reject(history.ReasonCancelled)}
+	return s.cancelResult(history.CancelNeverExecuted)
 }
 
-// cancelledLate handles a cancellation that arrived after the acquire completed. The response includes
+// lateCancelResult handles a cancellation that arrived after the acquire completed. The response includes
 // any grants that are still held.
-func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) bool) history.Result {
-	r := s.cancelled(history.CancelWasEnded)
-	if granted {
+func (s *Service) lateCancelResult(sess *session, wasGranted bool, fromTarget func(g *grant) bool) history.Result {
+	r := s.cancelResult(history.CancelWasEnded)
+	if wasGranted {
 		r.Outcome = history.CancelWasLost
 	}
-	if left := those(x.grants, its); len(left) > 0 {
+	if stillHeld := filter(sess.grants, fromTarget); len(stillHeld) > 0 {
 		r.Outcome = history.CancelWasGranted
-		r.Grant = left[0].info()
-		r.AdditionalGrants = history.ListOf(infos(left[1:])...)
-		r.HoldRemaining = s.remaining(left[0].until)
+		r.Grant = stillHeld[0].info()
+		r.AdditionalGrants = history.ListOf(grantInfos(stillHeld[1:])...)
+		r.HoldRemaining = s.holdRemaining(stillHeld[0].expiresAt)
 	}
 	return r
 }
 
-func (s *Service) cancelled(outcome history.CancelOutcome) history.Result {
-	return history.Result{Kind: history.ResultCancelled, Outcome: outcome, Position: s.position()}
+func (s *Service) cancelResult(outcome history.CancelOutcome) history.Result {
+	return history.Result{Kind: history.ResultCancelled, Outcome: outcome, Position: s.currentPosition()}
 }

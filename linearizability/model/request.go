@@ -2,72 +2,72 @@ package model
 
 import "lockstep/linearizability/history"
 
-// requests maps session commands to their handlers.
-var requests = map[history.CommandKind]struct {
-	perform func(*Service, *session, *history.Command) history.Result
-	// invalid reports whether the command body is malformed. It is nil if no validation is needed.
-	invalid func(*history.Command) bool
+// commandSpecs maps session commands to their handlers.
+var commandSpecs = map[history.CommandKind]struct {
+	execute func(*Service, *session, *history.Command) history.Result
+	// isInvalid reports whether the command body is malformed. It is nil if no validation is needed.
+	isInvalid func(*history.Command) bool
 	// permission is required on the command's path. Releases and cancellations require none.
 	permission history.Permissions
 }{
-	history.CommandEndSession:      {perform: (*Service).endSession},
-	history.CommandAcquire:         {perform: (*Service).acquire, invalid: invalidAcquire, permission: history.PermissionAcquire},
-	history.CommandConvert:         {perform: (*Service).convert, invalid: invalidConvert, permission: history.PermissionAcquire},
-	history.CommandExtend:          {perform: (*Service).extend, invalid: invalidExtend, permission: history.PermissionAcquire},
-	history.CommandRelease:         {perform: (*Service).release, invalid: namesNoGrant},
-	history.CommandCancel:          {perform: (*Service).cancel, invalid: invalidCancel},
-	history.CommandSetValue:        {perform: (*Service).setValue, invalid: invalidValue, permission: history.PermissionWrite},
-	history.CommandSetRules:        {perform: (*Service).setRules, invalid: invalidRules, permission: history.PermissionAdmin},
-	history.CommandSetACL:          {perform: (*Service).setACL, invalid: invalidACL, permission: history.PermissionAdmin},
-	history.CommandRevoke:          {perform: (*Service).revoke, invalid: invalidRevoke, permission: history.PermissionForce},
-	history.CommandAckRevocation:   {perform: (*Service).revocationSeen, invalid: invalidNumber},
-	history.CommandInitRoutes:      {perform: (*Service).initRoutes, invalid: invalidNames, permission: history.PermissionAdmin},
-	history.CommandSetClusters:     {perform: (*Service).setClusters, permission: history.PermissionAdmin},
-	history.CommandActivateCluster: {perform: (*Service).activateCluster, invalid: lacksRoutes, permission: history.PermissionAdmin},
-	history.CommandSetRoutes:       {perform: (*Service).setRoutes, invalid: lacksRoutes, permission: history.PermissionAdmin},
-	history.CommandSpreadNamespace: {perform: (*Service).spread, invalid: invalidSpread, permission: history.PermissionAdmin},
-	history.CommandDrain:           {perform: (*Service).keepDrain, invalid: invalidDrain, permission: history.PermissionAdmin},
-	history.CommandCopyValues:      {perform: (*Service).copyValues, invalid: invalidCopy, permission: history.PermissionAdmin},
-	history.CommandAcceptRange:     {perform: (*Service).acceptRange, invalid: invalidRange, permission: history.PermissionAdmin},
-	history.CommandTransferRange:   {perform: (*Service).transferRange, invalid: invalidNumber, permission: history.PermissionAdmin},
+	history.CommandEndSession:      {execute: (*Service).closeSession},
+	history.CommandAcquire:         {execute: (*Service).acquire, isInvalid: isInvalidAcquire, permission: history.PermissionAcquire},
+	history.CommandConvert:         {execute: (*Service).convertGrant, isInvalid: isInvalidConvert, permission: history.PermissionAcquire},
+	history.CommandExtend:          {execute: (*Service).extendGrant, isInvalid: isInvalidExtend, permission: history.PermissionAcquire},
+	history.CommandRelease:         {execute: (*Service).releaseGrant, isInvalid: isInvalidGrantRef},
+	history.CommandCancel:          {execute: (*Service).cancelAcquire, isInvalid: isInvalidCancel},
+	history.CommandSetValue:        {execute: (*Service).setValue, isInvalid: isInvalidSetValue, permission: history.PermissionWrite},
+	history.CommandSetRules:        {execute: (*Service).setRules, isInvalid: isInvalidSetRules, permission: history.PermissionAdmin},
+	history.CommandSetACL:          {execute: (*Service).setACL, isInvalid: isInvalidSetACL, permission: history.PermissionAdmin},
+	history.CommandRevoke:          {execute: (*Service).revokeGrant, isInvalid: isInvalidRevoke, permission: history.PermissionForce},
+	history.CommandAckRevocation:   {execute: (*Service).acknowledgeRevocation, isInvalid: lacksNumberField},
+	history.CommandInitRoutes:      {execute: (*Service).initRoutes, isInvalid: lacksFederationOrCluster, permission: history.PermissionAdmin},
+	history.CommandSetClusters:     {execute: (*Service).setClusters, permission: history.PermissionAdmin},
+	history.CommandActivateCluster: {execute: (*Service).activateCluster, isInvalid: lacksRouteTable, permission: history.PermissionAdmin},
+	history.CommandSetRoutes:       {execute: (*Service).setRoutes, isInvalid: lacksRouteTable, permission: history.PermissionAdmin},
+	history.CommandSpreadNamespace: {execute: (*Service).spreadNamespace, isInvalid: isInvalidSpread, permission: history.PermissionAdmin},
+	history.CommandDrain:           {execute: (*Service).updateDrain, isInvalid: isInvalidDrain, permission: history.PermissionAdmin},
+	history.CommandCopyValues:      {execute: (*Service).copyValues, isInvalid: isInvalidCopyValues, permission: history.PermissionAdmin},
+	history.CommandAcceptRange:     {execute: (*Service).acceptRange, isInvalid: hasInvalidRange, permission: history.PermissionAdmin},
+	history.CommandTransferRange:   {execute: (*Service).transferRange, isInvalid: lacksNumberField, permission: history.PermissionAdmin},
 }
 
-// request executes a session command at most once. Retries with the same sequence number get the
+// executeSessionCommand executes a session command at most once. Retries with the same sequence number get the
 // cached response.
-func (s *Service) request(c *history.Command) history.Result {
-	x, rejection := s.living(c.Session)
-	if x == nil {
+func (s *Service) executeSessionCommand(c *history.Command) history.Result {
+	sess, rejection := s.findLiveSession(c.Session)
+	if sess == nil {
 		return rejection
 	}
-	x.acknowledge(c.AckedThrough, c.EventsSeenThrough)
+	sess.discardAcknowledged(c.AckedThrough, c.EventsSeenThrough)
 	switch {
-	case c.Sequence <= x.acked:
+	case c.Sequence <= sess.ackedSequence:
 		return s.reject(history.ReasonSequenceAcknowledged)
-	case c.Sequence > x.acked+window:
+	case c.Sequence > sess.ackedSequence+sequenceWindow:
 		return s.reject(history.ReasonSequenceTooHigh)
 	}
-	if kept, found := x.responses[c.Sequence]; found {
-		if kept.asked.Kind != 0 && kept.asked != body(c) {
+	if cached, found := sess.cachedResponses[c.Sequence]; found {
+		if cached.request.Kind != 0 && cached.request != commandBody(c) {
 			return s.reject(history.ReasonSequenceReused)
 		}
-		return kept.result
+		return cached.result
 	}
-	result := s.misrouted(x, c)
-	if denied := s.authorize(x, c); denied.Reason != 0 {
+	result := s.checkRouting(sess, c)
+	if denied := s.authorize(sess, c); denied.Reason != 0 {
 		result = denied
 	} else if result.Reason == 0 {
-		result = requests[c.Kind].perform(s, x, c)
+		result = commandSpecs[c.Kind].execute(s, sess, c)
 	}
 	if result.Kind == history.ResultRejected && result.Reason == history.ReasonInvalid {
 		return result
 	}
-	x.responses[c.Sequence] = response{asked: body(c), result: result}
-	x.lastSequence = max(x.lastSequence, c.Sequence)
+	sess.cachedResponses[c.Sequence] = cachedResponse{request: commandBody(c), result: result}
+	sess.lastSequence = max(sess.lastSequence, c.Sequence)
 	return result
 }
 
-// body strips the session header from a command so that a retry can be compared with the original.
-func body(c *history.Command) history.Command {
+// commandBody strips the session header from a command so that a retry can be compared with the original.
+func commandBody(c *history.Command) history.Command {
 	b := *c
 	b.Session = 0
 	b.Sequence = 0
@@ -79,8 +79,8 @@ func body(c *history.Command) history.Command {
 	return b
 }
 
-// endSession ends a session at the request of its client.
-func (s *Service) endSession(x *session, _ *history.Command) history.Result {
-	s.end(x, history.EndSessionEnded)
-	return s.done()
+// closeSession ends a session at the request of its client.
+func (s *Service) closeSession(sess *session, _ *history.Command) history.Result {
+	s.terminateSession(sess, history.EndSessionEnded)
+	return s.doneResult()
 }

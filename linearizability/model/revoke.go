@@ -2,66 +2,66 @@ package model
 
 import "lockstep/linearizability/history"
 
-// revoke asks a holder to release its grant. The grant is removed immediately if it has no session or
+// revokeGrant asks a holder to release its grant. The grant is removed immediately if it has no session or
 // c.Now is set.
-func (s *Service) revoke(_ *session, c *history.Command) history.Result {
-	g := s.holder(c.Path, c.Token)
+func (s *Service) revokeGrant(_ *session, c *history.Command) history.Result {
+	g := s.grantByToken(c.Path, c.Token)
 	switch {
 	case g == nil:
 		return s.reject(history.ReasonNoGrant)
-	case g.session == s.ownerless:
+	case g.session == s.orphanSession:
 		s.endGrant(g, history.EndRevoked)
 	case c.Immediate:
 		s.endGrant(g, history.EndBroken)
 	default:
-		if g.revocation == 0 {
-			s.revocation(g, history.EndRevoked)
+		if g.revocationID == 0 {
+			s.startRevocation(g, history.EndRevoked)
 		}
-		s.settle()
+		s.grantUnblockedWaiters()
 	}
-	r := history.Result{Kind: history.ResultRevoked, Position: s.position()}
+	r := history.Result{Kind: history.ResultRevoked, Position: s.currentPosition()}
 	if !c.Immediate {
-		r.RevocationNumber = g.revocation
+		r.RevocationNumber = g.revocationID
 	}
 	return r
 }
 
-// revocation starts revoking a grant and cancels any pending conversion.
-func (s *Service) revocation(g *grant, why history.EndReason) {
-	s.lastRevocation++
-	g.revocation, g.revocationReason = s.lastRevocation, why
-	g.session.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeRevoking, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode,
-		Token: g.token, RevocationNumber: g.revocation, Reason: why, OwnerAge: ageAfter(why, g.age),
+// startRevocation starts revoking a grant and cancels any pending conversion.
+func (s *Service) startRevocation(g *grant, reason history.EndReason) {
+	s.lastRevocationID++
+	g.revocationID, g.revocationReason = s.lastRevocationID, reason
+	g.session.lastGrantChange = s.emitChange(history.Change{
+		Kind: history.ChangeRevoking, Path: g.lock.path, Session: g.session.id, Owner: g.ownerID, Mode: g.mode,
+		Token: g.token, RevocationNumber: g.revocationID, Reason: reason, OwnerAge: ageIfAborted(reason, g.ownerAge),
 	})
-	if ageAfter(why, g.age) != 0 {
-		s.gaveWay(g.session, g.owner, g.age)
+	if ageIfAborted(reason, g.ownerAge) != 0 {
+		s.saveAbortedAge(g.session, g.ownerID, g.ownerAge)
 	}
-	if w := g.session.waitOf(g.owner); w != nil && w.converts == g {
+	if w := g.session.waiterOfOwner(g.ownerID); w != nil && w.convertingGrant == g {
 		s.endWait(w, history.EndRevoked)
 	}
 }
 
-// revocationSeen removes a revoked grant once the client has acknowledged the revocation.
-func (s *Service) revocationSeen(x *session, c *history.Command) history.Result {
-	g := first(x.grants, func(g *grant) bool { return g.revocation == c.RevocationNumber })
+// acknowledgeRevocation removes a revoked grant once the client has acknowledged the revocation.
+func (s *Service) acknowledgeRevocation(sess *session, c *history.Command) history.Result {
+	g := findFirst(sess.grants, func(g *grant) bool { return g.revocationID == c.RevocationNumber })
 	if g == nil {
-		return s.done()
+		return s.doneResult()
 	}
 	s.endGrant(g, g.revocationReason)
-	return s.done()
+	return s.doneResult()
 }
 
-// leaveBehind keeps a persistent grant without an owner after its session has ended.
-func (s *Service) leaveBehind(g *grant, why history.EndReason) {
-	x := g.session
-	x.grantsChanged = s.change(history.Change{
-		Kind: history.ChangeOrphaned, Path: g.lock.path, Session: x.id, Owner: g.owner, Mode: g.mode, Token: g.token,
-		Reason: why,
+// orphanGrant keeps a persistent grant without an owner after its session has ended.
+func (s *Service) orphanGrant(g *grant, reason history.EndReason) {
+	sess := g.session
+	sess.lastGrantChange = s.emitChange(history.Change{
+		Kind: history.ChangeOrphaned, Path: g.lock.path, Session: sess.id, Owner: g.ownerID, Mode: g.mode, Token: g.token,
+		Reason: reason,
 	})
-	x.grants = remove(x.grants, g)
-	g.session = s.ownerless
-	g.owner = 0
-	g.maker = x.principal
-	s.ownerless.grants = append(s.ownerless.grants, g)
+	sess.grants = removeElement(sess.grants, g)
+	g.session = s.orphanSession
+	g.ownerID = 0
+	g.creatorPrincipal = sess.principal
+	s.orphanSession.grants = append(s.orphanSession.grants, g)
 }

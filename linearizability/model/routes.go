@@ -8,99 +8,109 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Slots is the number of hash slots per namespace.
-const Slots = 256
+// SlotsPerNamespace is the number of hash slots per namespace.
+const SlotsPerNamespace = 256
 
 // Routes maps namespaces to slot owners. The "/" entry is the default for unlisted namespaces. The map
 // is empty if no owners are known.
-type Routes map[string]*division
+type Routes map[string]*namespaceRoutes
 
-// division lists the owner of each hash slot in a namespace. All slots have the same owner unless the
+// namespaceRoutes lists the owner of each hash slot in a namespace. All slots have the same owner unless the
 // namespace is spread across clusters.
-type division struct {
-	spread bool
-	slots  [Slots]Owner
+type namespaceRoutes struct {
+	isSpread   bool
+	slotOwners [SlotsPerNamespace]SlotOwner
 }
 
-// Owner identifies the cluster that a slot is routed to. Number is the route's version, which
+// SlotOwner identifies the cluster that a slot is routed to. Version is the route's version, which
 // increases when ownership changes.
-type Owner struct {
+type SlotOwner struct {
 	Cluster string
-	Number  uint64
-	// Source and Digest are set while the range is being handed over. They hold the previous owner and a
+	Version uint64
+	// SourceCluster and HandoffDigest are set while the range is being handed over. They hold the previous owner and a
 	// checksum of the transferred data.
-	Source string
-	Digest uint64
-	// Arrival is the value that Number had when Cluster accepted the range.
-	Arrival uint64
+	SourceCluster string
+	HandoffDigest uint64
+	// AcceptedVersion is the value that Version had when Cluster accepted the range.
+	AcceptedVersion uint64
 }
 
-// ServedBy reports whether the route points to cluster and no handover is in progress.
-func (o Owner) ServedBy(cluster string) bool { return o.Cluster == cluster && o.Source == "" }
+// IsServedBy reports whether the route points to cluster and no handover is in progress.
+func (o SlotOwner) IsServedBy(cluster string) bool {
+	return o.Cluster == cluster && o.SourceCluster == ""
+}
 
-// RoutesOf returns the routes of a valid table.
-func RoutesOf(t history.RouteTable) Routes {
-	all := Routes{}
+// RoutesFromTable returns the routes of a valid table.
+func RoutesFromTable(t history.RouteTable) Routes {
+	routes := Routes{}
 	for _, r := range t.Routes.Items() {
-		all.put(r.Range, Owner{r.Cluster, r.Version, r.SourceCluster, r.Digest, r.AcceptedVersion})
+		routes.setOwner(r.Range, SlotOwner{r.Cluster, r.Version, r.SourceCluster, r.Digest, r.AcceptedVersion})
 	}
-	return all
+	return routes
 }
 
-// Find returns the owner of a path.
-func (rs Routes) Find(path string) Owner { return rs.At(namespaceOf(path), Slot(path)) }
+// PathOwner returns the owner of a path.
+func (rs Routes) PathOwner(path string) SlotOwner {
+	return rs.SlotOwner(namespaceOf(path), HashSlot(path))
+}
 
-// At returns the owner of a slot in a namespace.
-func (rs Routes) At(namespace string, slot int) Owner { return rs.of(namespace).slots[slot] }
+// SlotOwner returns the owner of a slot in a namespace.
+func (rs Routes) SlotOwner(namespace string, slot int) SlotOwner {
+	return rs.forNamespace(namespace).slotOwners[slot]
+}
 
 // Equal reports whether rs and others contain the same routes.
 func (rs Routes) Equal(others Routes) bool {
-	return maps.EqualFunc(rs, others, func(a, b *division) bool { return *a == *b })
+	return maps.EqualFunc(rs, others, func(a, b *namespaceRoutes) bool { return *a == *b })
 }
 
-func (rs Routes) of(namespace string) *division {
+func (rs Routes) forNamespace(namespace string) *namespaceRoutes {
 	if len(rs) == 0 {
-		return new(division)
+		return new(namespaceRoutes)
 	}
-	return cmp.Or(rs[namespace], rs[everything])
+	return cmp.Or(rs[namespace], rs[rootPath])
 }
 
-// in returns the owner of each slot in r.
-func (rs Routes) in(r history.Range) []Owner { return rs.of(r.Prefix).slots[r.FirstSlot:slotAfter(r)] }
+// ownersInRange returns the owner of each slot in r.
+func (rs Routes) ownersInRange(r history.Range) []SlotOwner {
+	return rs.forNamespace(r.Prefix).slotOwners[r.FirstSlot:rangeEndSlot(r)]
+}
 
-func slotAfter(r history.Range) uint32 { return r.FirstSlot + cmp.Or(r.SlotCount, Slots) }
+func rangeEndSlot(r history.Range) uint32 {
+	return r.FirstSlot + cmp.Or(r.SlotCount, SlotsPerNamespace)
+}
 
-// put assigns a range to a new owner. It copies the namespace's slots first, because clones of the map
+// setOwner assigns a range to a new owner. It copies the namespace's slots first, because clones of the map
 // may share them.
-func (rs Routes) put(r history.Range, to Owner) {
-	d := *rs.of(r.Prefix)
-	d.spread = r.SlotCount != 0
-	for slot := r.FirstSlot; slot < slotAfter(r); slot++ {
-		d.slots[slot] = to
+func (rs Routes) setOwner(r history.Range, owner SlotOwner) {
+	ns := *rs.forNamespace(r.Prefix)
+	ns.isSpread = r.SlotCount != 0
+	for slot := r.FirstSlot; slot < rangeEndSlot(r); slot++ {
+		ns.slotOwners[slot] = owner
 	}
-	rs[r.Prefix] = &d
+	rs[r.Prefix] = &ns
 }
 
-// contains reports whether path is in r. The "/" range covers all namespaces without explicit routes.
-func (rs Routes) contains(r history.Range, path string) bool {
-	if r.Prefix == everything {
+// rangeContains reports whether path is in r. The "/" range covers all namespaces without explicit routes.
+func (rs Routes) rangeContains(r history.Range, path string) bool {
+	if r.Prefix == rootPath {
 		return rs[namespaceOf(path)] == nil
 	}
-	return namespaceOf(path) == r.Prefix && Slot(path) >= int(r.FirstSlot) && Slot(path) < int(slotAfter(r))
+	return namespaceOf(path) == r.Prefix && HashSlot(path) >= int(r.FirstSlot) && HashSlot(path) < int(rangeEndSlot(r))
 }
 
-func (rs Routes) highest() (number uint64) {
-	for _, d := range rs {
-		number = max(number, d.highest())
+func (rs Routes) maxVersion() (version uint64) {
+	for _, ns := range rs {
+		version = max(version, ns.maxVersion())
 	}
-	return number
+	return version
 }
 
-func (d *division) highest() (number uint64) {
-	for _, o := range d.slots {
-		number = max(number, o.Number)
+func (d *namespaceRoutes) maxVersion() (version uint64) {
+	for _, o := range d.slotOwners {
+		version = max(version, o.Version)
 	}
-	return number
+	return version
 }
 
 // Merge combines two routing tables, keeping the newer route for each slot. A namespace's newest route
@@ -109,38 +119,38 @@ func (rs Routes) Merge(others Routes) Routes {
 	merged := maps.Clone(rs)
 	maps.Copy(merged, others)
 	for namespace := range merged {
-		mine, theirs := rs.of(namespace), others.of(namespace)
-		d := *mine
-		d.spread = mine.spread && mine.highest() >= theirs.highest() || theirs.spread && theirs.highest() >= mine.highest()
-		for slot, o := range theirs.slots {
-			if len(rs) == 0 || o.Number > d.slots[slot].Number {
-				d.slots[slot] = o
+		ours, theirs := rs.forNamespace(namespace), others.forNamespace(namespace)
+		ns := *ours
+		ns.isSpread = ours.isSpread && ours.maxVersion() >= theirs.maxVersion() || theirs.isSpread && theirs.maxVersion() >= ours.maxVersion()
+		for slot, o := range theirs.slotOwners {
+			if len(rs) == 0 || o.Version > ns.slotOwners[slot].Version {
+				ns.slotOwners[slot] = o
 			}
-			if !d.spread {
-				d.slots[slot] = d.slots[0]
+			if !ns.isSpread {
+				ns.slotOwners[slot] = ns.slotOwners[0]
 			}
 		}
-		merged[namespace] = &d
+		merged[namespace] = &ns
 	}
 	return merged
 }
 
-// Slot returns the Redis Cluster hash slot of the path's second segment, divided by 64.
-func Slot(path string) int {
-	key := append(segments(path), "")[1]
-	if open := strings.IndexByte(key, '{'); open >= 0 {
-		if length := strings.IndexByte(key[open+1:], '}'); length > 0 {
-			key = key[open+1:][:length]
+// HashSlot returns the Redis Cluster hash slot of the path's second segment, divided by 64.
+func HashSlot(path string) int {
+	key := append(pathSegments(path), "")[1]
+	if brace := strings.IndexByte(key, '{'); brace >= 0 {
+		if length := strings.IndexByte(key[brace+1:], '}'); length > 0 {
+			key = key[brace+1:][:length]
 		}
 	}
-	rest := 0 // CRC-16/XMODEM remainder
+	crc := 0 // CRC-16/XMODEM remainder
 	for _, b := range []byte(key + "\x00\x00") {
 		for bit := 7; bit >= 0; bit-- {
-			rest = rest<<1 | int(b>>bit&1)
-			if rest >= 1<<16 {
-				rest ^= 0x11021
+			crc = crc<<1 | int(b>>bit&1)
+			if crc >= 1<<16 {
+				crc ^= 0x11021
 			}
 		}
 	}
-	return rest % 16384 / 64
+	return crc % 16384 / 64
 }

@@ -8,96 +8,96 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// attempt describes the most recent attempt to execute a run.
-type attempt struct {
-	run     history.Run
-	nonce   string
-	started time.Duration
+// runAttempt describes the most recent attempt to execute a run.
+type runAttempt struct {
+	run       history.Run
+	nonceHash string
+	startedAt time.Duration
 }
 
-// ScheduledTime parses a normalized run ID as a timestamp. It returns the zero time for named runs.
-func ScheduledTime(id string) time.Time {
+// ParseScheduledTime parses a normalized run ID as a timestamp. It returns the zero time for named runs.
+func ParseScheduledTime(id string) time.Time {
 	if at, err := time.Parse(time.RFC3339, id); err == nil && at.UTC().Format(time.RFC3339Nano) == id {
 		return at
 	}
 	return time.Time{}
 }
 
-func scheduled(id string) bool { return !ScheduledTime(id).IsZero() }
-func later(a, b string) bool   { return ScheduledTime(a).After(ScheduledTime(b)) }
+func isScheduledRun(id string) bool { return !ParseScheduledTime(id).IsZero() }
+func isLaterRun(a, b string) bool   { return ParseScheduledTime(a).After(ParseScheduledTime(b)) }
 
-func runKey(path, id string) *record {
-	if scheduled(id) {
+func runRecordKey(path, id string) *record {
+	if isScheduledRun(id) {
 		return &record{kind: history.RecordRun, path: path, id: "t" + strings.TrimSuffix(id, "Z")}
 	}
 	return &record{kind: history.RecordRun, path: path, id: "n" + id}
 }
 
-func (s *Service) run(path, id string) *record {
-	return first(s.records, func(r *record) bool { return r.path == path && r.run.ID == id })
+func (s *Service) findRun(path, id string) *record {
+	return findFirst(s.records, func(r *record) bool { return r.path == path && r.run.ID == id })
 }
 
-func (s *Service) runningUnder(token uint64) *record {
-	return first(s.records, func(r *record) bool { return r.run.State == history.RunRunning && r.run.Token == token })
+func (s *Service) activeRunForToken(token uint64) *record {
+	return findFirst(s.records, func(r *record) bool { return r.run.State == history.RunRunning && r.run.Token == token })
 }
 
-func invalidRun(c *history.Command) bool {
+func isInvalidRunCommand(c *history.Command) bool {
 	switch {
-	case !validPath(c.Path), c.ID == "", len(c.ID) > maxRunIDBytes:
+	case !isValidPath(c.Path), c.ID == "", len(c.ID) > maxRunIDBytes:
 		return true
 	case c.Kind == history.CommandFinishRun:
 		return c.Outcome != history.RunSucceeded && c.Outcome != history.RunFailed
 	case c.ClearFloor, c.Prune:
-		return !scheduled(c.ID) || c.ClearFloor && c.Prune
+		return !isScheduledRun(c.ID) || c.ClearFloor && c.Prune
 	}
 	return c.Token == 0 || c.RetentionMs > uint64(tenYears.Milliseconds())
 }
 
 func (s *Service) startRun(c *history.Command) history.Result {
-	if r := cmp.Or(s.admit(c, history.PermissionAcquire, use{path: c.Path}), s.checkRunGrant(c)); r.Reason != 0 {
+	if r := cmp.Or(s.checkRecordAccess(c, history.PermissionAcquire, pathAccess{path: c.Path}), s.checkRunGrant(c)); r.Reason != 0 {
 		return r
 	}
-	r := s.run(c.Path, c.ID)
+	r := s.findRun(c.Path, c.ID)
 	switch {
 	case r == nil:
-	case r.nonce == c.NonceHash && r.run.State == history.RunRunning:
-		return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.position()}
-	case r.nonce == c.NonceHash, r.run.Token == c.Token, !c.Rerun && (!c.Retry || r.run.State == history.RunSucceeded):
-		return s.alreadyRun(r)
+	case r.nonceHash == c.NonceHash && r.run.State == history.RunRunning:
+		return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.currentPosition()}
+	case r.nonceHash == c.NonceHash, r.run.Token == c.Token, !c.Rerun && (!c.Retry || r.run.State == history.RunSucceeded):
+		return s.rejectAlreadyRun(r)
 	}
-	if s.runningUnder(c.Token) != nil {
+	if s.activeRunForToken(c.Token) != nil {
 		return s.reject(history.ReasonRunActive)
 	}
 	if r == nil {
-		r = runKey(c.Path, c.ID)
+		r = runRecordKey(c.Path, c.ID)
 		r.principal, r.run.ID = c.Principal, c.ID
 		if rejection := s.addRun(r); rejection.Reason != 0 {
 			return rejection
 		}
 	}
-	r.checkAt = 0
-	r.attempt = attempt{nonce: c.NonceHash, started: s.now, run: history.Run{
+	r.expiryCheckAt = 0
+	r.runAttempt = runAttempt{nonceHash: c.NonceHash, startedAt: s.now, run: history.Run{
 		Path: c.Path, ID: c.ID, State: history.RunRunning, Attempts: r.run.Attempts + 1, Token: c.Token,
 		Principal: c.Principal, Host: c.Host, StartTime: c.StartTime, RetentionMs: c.RetentionMs,
 	}}
-	return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.position()}
+	return history.Result{Kind: history.ResultRunStarted, Run: r.run, Position: s.currentPosition()}
 }
 
 func (s *Service) checkRunGrant(c *history.Command) history.Result {
-	switch g := s.holder(c.Path, c.Token); {
-	case g == nil || g.session.over() || g.until != 0 && g.until <= s.now:
+	switch g := s.grantByToken(c.Path, c.Token); {
+	case g == nil || g.session.hasEnded() || g.expiresAt != 0 && g.expiresAt <= s.now:
 		return s.reject(history.ReasonNotHolder)
 	case g.mode != history.Exclusive:
 		return s.reject(history.ReasonNotExclusive)
-	case g.principal() != c.Principal, g.session.lease != nil && g.session.lease.lost != 0:
+	case g.chargedPrincipal() != c.Principal, g.session.lease != nil && g.session.lease.lossReason != 0:
 		return s.reject(history.ReasonNotHolder)
-	case g.revocation != 0:
+	case g.revocationID != 0:
 		return s.reject(history.ReasonRevoked)
 	}
 	return history.Result{}
 }
 
-func (s *Service) alreadyRun(r *record) history.Result {
+func (s *Service) rejectAlreadyRun(r *record) history.Result {
 	rejection := s.reject(history.ReasonAlreadyRun)
 	rejection.Run = r.run
 	return rejection
@@ -106,141 +106,141 @@ func (s *Service) alreadyRun(r *record) history.Result {
 // runHistory returns a job's floor record, if any, followed by its scheduled runs from oldest to newest.
 // The first record holds the floor.
 func (s *Service) runHistory(path string) []*record {
-	floors := those(s.records, func(r *record) bool { return r.path == path && r.kind == history.RecordFloor })
+	floors := filter(s.records, func(r *record) bool { return r.path == path && r.kind == history.RecordFloor })
 	return append(floors, s.scheduledRuns(path)...)
 }
 
 func (s *Service) scheduledRuns(path string) []*record {
-	return those(s.records, func(r *record) bool { return r.path == path && scheduled(r.run.ID) })
+	return filter(s.records, func(r *record) bool { return r.path == path && isScheduledRun(r.run.ID) })
 }
 
 // addRun adds a run record, evicting old scheduled runs if necessary, or returns a rejection.
 func (s *Service) addRun(next *record) history.Result {
-	id, old := next.run.ID, s.runHistory(next.path)
-	if !scheduled(id) {
-		old = nil
+	id, existing := next.run.ID, s.runHistory(next.path)
+	if !isScheduledRun(id) {
+		existing = nil
 	}
-	b := s.budgetOf(history.RecordRun)
-	window := max(3, b.limit/100)
-	if len(b.used) > b.limit/2 {
-		window = max(2, b.limit/1000)
+	b := s.recordBudgetFor(history.RecordRun)
+	maxRuns := max(3, b.maxRecords/100)
+	if len(b.records) > b.maxRecords/2 {
+		maxRuns = max(2, b.maxRecords/1000)
 	}
-	if s.nearRunLimit(next) {
-		window = max(2, b.limit/10_000)
+	if s.isNearRunLimit(next) {
+		maxRuns = max(2, b.maxRecords/10_000)
 	}
-	isFull := func() bool { return len(s.scheduledRuns(next.path)) >= window }
-	earlier := those(old, func(r *record) bool { return later(id, r.run.ID) })
-	if len(old) > 0 && (!later(id, old[0].floor) || len(earlier) == 0 && isFull()) {
+	isFull := func() bool { return len(s.scheduledRuns(next.path)) >= maxRuns }
+	earlier := filter(existing, func(r *record) bool { return isLaterRun(id, r.run.ID) })
+	if len(existing) > 0 && (!isLaterRun(id, existing[0].runFloor) || len(earlier) == 0 && isFull()) {
 		return s.reject(history.ReasonRunTooOld)
 	}
-	if r := s.overBudget(next); len(earlier) == 0 && r.Reason != 0 {
+	if r := s.checkRecordBudget(next); len(earlier) == 0 && r.Reason != 0 {
 		return r
 	}
-	var floor, payer string
-	if len(old) > 0 {
-		floor, old[0].floor = old[0].floor, ""
+	var floor, evictedPrincipal string
+	if len(existing) > 0 {
+		floor, existing[0].runFloor = existing[0].runFloor, ""
 	}
-	for _, r := range earlier[:min(len(earlier), maxEvictions)] {
-		if r.kind == history.RecordFloor || isFull() || s.overBudget(next).Reason != 0 {
-			s.records = remove(s.records, r)
-			floor, payer = latest(floor, latest(r.floor, r.run.ID)), r.principal
+	for _, r := range earlier[:min(len(earlier), maxRunEvictions)] {
+		if r.kind == history.RecordFloor || isFull() || s.checkRecordBudget(next).Reason != 0 {
+			s.records = removeElement(s.records, r)
+			floor, evictedPrincipal = laterRunID(floor, laterRunID(r.runFloor, r.run.ID)), r.principal
 		}
 	}
-	if s.overBudget(next).Reason != 0 {
-		next.principal = payer
+	if s.checkRecordBudget(next).Reason != 0 {
+		next.principal = evictedPrincipal
 	}
 	s.addRecord(next)
-	s.raiseFloor(next, floor)
+	s.raiseRunFloor(next, floor)
 	return history.Result{}
 }
 
-func latest(a, b string) string {
-	if later(a, b) {
+func laterRunID(a, b string) string {
+	if isLaterRun(a, b) {
 		return a
 	}
 	return b
 }
 
-// raiseFloor raises the floor of r's job. If that takes a new record, r's principal is charged for it.
-func (s *Service) raiseFloor(r *record, floor string) {
-	if all := s.runHistory(r.path); len(all) > 0 {
-		all[0].floor = latest(floor, all[0].floor)
+// raiseRunFloor raises the floor of r's job. If that takes a new record, r's principal is charged for it.
+func (s *Service) raiseRunFloor(r *record, floor string) {
+	if records := s.runHistory(r.path); len(records) > 0 {
+		records[0].runFloor = laterRunID(floor, records[0].runFloor)
 	} else if floor != "" {
-		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, floor: floor})
+		s.addRecord(&record{kind: history.RecordFloor, path: r.path, principal: r.principal, runFloor: floor})
 	}
 }
 
-// nearRunLimit reports whether a new run would exceed three quarters of a limit or quota.
-func (s *Service) nearRunLimit(next *record) bool {
-	b, namespace := s.budgetOf(history.RecordRun), namespaceOf(next.path)
-	padded := func(used []*record) int { return (len(used) + 1) * 4 / 3 }
-	over := func(n, quota int) bool { return quota > 0 && n > quota }
-	own := padded(those(b.used, func(r *record) bool { return r.principal == next.principal }))
-	inside := padded(those(b.used, func(r *record) bool { return Below(r.path, namespace) }))
-	return s.exceeded(next.principal, b.name, uint64(b.limit), padded(b.used), own) != "" ||
-		over(own, s.acl.quota(next.principal, b.quota)) || over(inside, s.acl.namespaceQuota(namespace, b.quota))
+// isNearRunLimit reports whether a new run would exceed three quarters of a limit or quota.
+func (s *Service) isNearRunLimit(next *record) bool {
+	b, namespace := s.recordBudgetFor(history.RecordRun), namespaceOf(next.path)
+	withHeadroom := func(records []*record) int { return (len(records) + 1) * 4 / 3 }
+	exceeds := func(n, quota int) bool { return quota > 0 && n > quota }
+	own := withHeadroom(filter(b.records, func(r *record) bool { return r.principal == next.principal }))
+	inNamespace := withHeadroom(filter(b.records, func(r *record) bool { return IsAtOrBelow(r.path, namespace) }))
+	return s.exceededLimit(next.principal, b.limitName, uint64(b.maxRecords), withHeadroom(b.records), own) != "" ||
+		exceeds(own, s.acl.principalQuota(next.principal, b.selectQuota)) || exceeds(inNamespace, s.acl.namespaceQuota(namespace, b.selectQuota))
 }
 
-// forgetRun deletes a run record. For scheduled runs, it raises the job's floor so that they cannot run again.
-func (s *Service) forgetRun(r *record) {
-	s.records = remove(s.records, r)
-	if scheduled(r.run.ID) {
-		s.raiseFloor(r, latest(r.floor, r.run.ID))
+// evictRun deletes a run record. For scheduled runs, it raises the job's floor so that they cannot run again.
+func (s *Service) evictRun(r *record) {
+	s.records = removeElement(s.records, r)
+	if isScheduledRun(r.run.ID) {
+		s.raiseRunFloor(r, laterRunID(r.runFloor, r.run.ID))
 	}
 }
 
 func (s *Service) finishRun(c *history.Command) history.Result {
-	r := s.run(c.Path, c.ID)
-	late := r != nil && r.run.State == history.RunUnfinished
-	if rejection := s.admit(c, history.PermissionAcquire, use{path: c.Path, writes: late}); rejection.Reason != 0 {
+	r := s.findRun(c.Path, c.ID)
+	isLate := r != nil && r.run.State == history.RunUnfinished
+	if rejection := s.checkRecordAccess(c, history.PermissionAcquire, pathAccess{path: c.Path, isWrite: isLate}); rejection.Reason != 0 {
 		return rejection
 	}
 	switch {
-	case r == nil || r.nonce != c.NonceHash || r.run.Principal != c.Principal:
+	case r == nil || r.nonceHash != c.NonceHash || r.run.Principal != c.Principal:
 		return s.reject(history.ReasonRunUnknown)
 	case r.run.State == history.RunRunning, r.run.State == history.RunUnfinished:
 		s.endRun(r, c.Outcome)
 	case r.run.State != c.Outcome:
-		return s.alreadyRun(r)
+		return s.rejectAlreadyRun(r)
 	}
-	return history.Result{Kind: history.ResultRunFinished, Run: r.run, Position: s.position()}
+	return history.Result{Kind: history.ResultRunFinished, Run: r.run, Position: s.currentPosition()}
 }
 
 func (s *Service) endRun(r *record, state history.RunState) {
 	if r.run.State == history.RunRunning {
-		r.run.DurationMs = uint64((s.now - r.started).Milliseconds())
+		r.run.DurationMs = uint64((s.now - r.startedAt).Milliseconds())
 	}
 	r.run.State = state
 	if r.run.RetentionMs != 0 {
-		r.checkAt = s.secondAfter(time.Duration(r.run.RetentionMs) * time.Millisecond)
+		r.expiryCheckAt = s.wholeSecondAfter(time.Duration(r.run.RetentionMs) * time.Millisecond)
 	}
 }
 
-// interruptRuns marks running jobs as unfinished if they have lost their lock.
-func (s *Service) interruptRuns() {
-	for _, r := range those(s.records, func(r *record) bool { return r.run.State == history.RunRunning }) {
-		if g := s.holder(r.path, r.run.Token); g == nil || g.session == s.ownerless {
+// markUnfinishedRuns marks running jobs as unfinished if they have lost their lock.
+func (s *Service) markUnfinishedRuns() {
+	for _, r := range filter(s.records, func(r *record) bool { return r.run.State == history.RunRunning }) {
+		if g := s.grantByToken(r.path, r.run.Token); g == nil || g.session == s.orphanSession {
 			s.endRun(r, history.RunUnfinished)
 		}
 	}
 }
 
 func (s *Service) deleteRun(c *history.Command) history.Result {
-	if rejection := s.admit(c, history.PermissionForce, use{path: c.Path, writes: true}); rejection.Reason != 0 {
+	if rejection := s.checkRecordAccess(c, history.PermissionForce, pathAccess{path: c.Path, isWrite: true}); rejection.Reason != 0 {
 		return rejection
 	}
-	switch r := s.run(c.Path, c.ID); {
+	switch r := s.findRun(c.Path, c.ID); {
 	case c.ClearFloor:
-		if all := s.runHistory(c.Path); len(all) > 0 && !later(all[0].floor, c.ID) {
-			all[0].floor = ""
-			if all[0].kind == history.RecordFloor {
-				s.records = remove(s.records, all[0])
+		if records := s.runHistory(c.Path); len(records) > 0 && !isLaterRun(records[0].runFloor, c.ID) {
+			records[0].runFloor = ""
+			if records[0].kind == history.RecordFloor {
+				s.records = removeElement(s.records, records[0])
 			}
 		}
 	case c.Prune:
-		ended := those(s.scheduledRuns(c.Path), func(r *record) bool { return r.run.State != history.RunRunning && !later(r.run.ID, c.ID) })
-		for _, r := range ended[:min(len(ended), maxPruned)] {
-			s.forgetRun(r)
+		ended := filter(s.scheduledRuns(c.Path), func(r *record) bool { return r.run.State != history.RunRunning && !isLaterRun(r.run.ID, c.ID) })
+		for _, r := range ended[:min(len(ended), maxPrunedRuns)] {
+			s.evictRun(r)
 		}
 	case r == nil:
 	case r.run.Token != c.Token:
@@ -248,20 +248,20 @@ func (s *Service) deleteRun(c *history.Command) history.Result {
 	case r.run.State == history.RunRunning:
 		return s.reject(history.ReasonRunActive)
 	default:
-		s.records = remove(s.records, r)
-		s.raiseFloor(r, r.floor)
+		s.records = removeElement(s.records, r)
+		s.raiseRunFloor(r, r.runFloor)
 	}
-	return s.done()
+	return s.doneResult()
 }
 
 // Runs returns the runs at or below prefix that sort after the given path and ID. If limit is nonzero,
 // it returns at most that many.
 func (v FilteredView) Runs(prefix, afterPath, afterID string, limit uint32) (runs []history.Run, more bool) {
-	after := runKey(afterPath, afterID)
+	after := runRecordKey(afterPath, afterID)
 	for _, r := range v.service.records {
-		if r.kind == history.RecordRun && r.compare(after) > 0 && Below(r.path, prefix) && v.Reads(r.path) && v.service.table.serves(r.path) {
+		if r.kind == history.RecordRun && r.compare(after) > 0 && IsAtOrBelow(r.path, prefix) && v.CanRead(r.path) && v.service.routing.servesPath(r.path) {
 			runs = append(runs, r.run)
 		}
 	}
-	return page(runs, limit)
+	return firstPage(runs, limit)
 }

@@ -10,136 +10,136 @@ import (
 // Service models the lock state machine. It is not safe for concurrent use.
 type Service struct {
 	limits history.Limits
-	// restored is set once the cluster has been restored from a backup.
-	restored bool
+	// wasRestored is set once the cluster has been restored from a backup.
+	wasRestored bool
 
-	// index, term and now are the latest entry's index, term and log time.
-	index uint64
-	term  uint64
-	now   time.Duration
-	// told counts changes emitted by this entry. freed counts its session cleanup steps.
-	told  uint32
-	freed uint32
-	// moves is the current log entry's remaining budget for queue processing.
-	moves int
-	// requeueing is the scan that reorders waiters after a rule change, and reviewing is the scan that
-	// rechecks their permissions after an ACL change. reordered is set if the new queue order has not
-	// been checked for deadlocks yet.
-	requeueing, reviewing pass
-	// revokedNames lists the revocations by name. isRevoking is set from such a revocation until reviewing completes.
-	revokedNames []history.RevokedCertificate
-	isRevoking   bool
-	reordered    bool
+	// logIndex, term and now are the latest entry's index, term and log time.
+	logIndex uint64
+	term     uint64
+	now      time.Duration
+	// changeCount and cleanupStepCount count this entry's changes and session cleanup steps.
+	changeCount      uint32
+	cleanupStepCount uint32
+	// workBudget is the current log entry's remaining budget for queue processing.
+	workBudget int
+	// requeueScan reorders waiters after a rule change, and permissionScan rechecks their permissions
+	// after an ACL change.
+	requeueScan, permissionScan waiterScan
+	// revokedPrincipals lists the revocations by name. isRevokingPrincipal is set from such a
+	// revocation until permissionScan completes.
+	revokedPrincipals         []history.RevokedCertificate
+	isRevokingPrincipal       bool
+	requeueNeedsDeadlockCheck bool
 
-	lastSession    uint64
-	lastWaiter     uint64
-	lastToken      uint64
-	lastRevocation uint64
-	sessions       map[uint64]*session
-	lastAge        uint64
-	// nested is set once any nested session has been opened.
-	nested        bool
-	locks         map[string]*lock
-	rules         map[string]rules
-	acl           ACL
-	deadlocks     []history.Deadlock
-	pendingChecks map[history.EnclosingOwner]*pendingCheck
-	// touched lists the locks whose queues need to be reevaluated.
-	touched []*lock
-	// ownerless holds persistent grants that have outlived their sessions.
-	ownerless *session
+	lastSessionID    uint64
+	lastWaiterID     uint64
+	lastToken        uint64
+	lastRevocationID uint64
+	sessions         map[uint64]*session
+	lastOwnerAge     uint64
+	// hasNestedSessions is set once any nested session has been opened.
+	hasNestedSessions bool
+	locks             map[string]*lock
+	rulesByPath       map[string]lockRules
+	acl               ACL
+	deadlockHistory   []history.Deadlock
+	deadlockChecks    map[history.EnclosingOwner]*deferredDeadlockCheck
+	// dirtyLocks lists the locks whose queues need to be reevaluated.
+	dirtyLocks []*lock
+	// orphanSession holds persistent grants that have outlived their sessions.
+	orphanSession *session
 	// leases holds the sessions that represent leases, sorted by ID. receipts is sorted by time and hash.
 	leases   []*session
-	receipts []*receipt
-	// ending lists closed or expired sessions awaiting cleanup, sorted by ID.
-	ending []*session
-	// soonest is a lower bound on the earliest deadline, or 0 if there are no deadlines.
-	soonest time.Duration
+	receipts []*secretReceipt
+	// endedSessions lists closed or expired sessions awaiting cleanup, sorted by ID.
+	endedSessions []*session
+	// earliestDeadline is a lower bound on the earliest deadline, or 0 if there are no deadlines.
+	earliestDeadline time.Duration
 
-	// records is sorted by kind, path and ID, and charges by time.
-	records     []*record
-	charges     []*charge
-	lastArrival uint64
+	// records is sorted by kind, path and ID, and rateReceipts by time.
+	records              []*record
+	rateReceipts         []*rateReceipt
+	lastRateArrivalOrder uint64
 
-	changes []history.Change
+	entryChanges []history.Change
 
-	// table is the routing table, or nil for a standalone cluster. copies maps each incoming range to
-	// the ID of the latest drain that copied data into it.
-	table  *table
-	drain  drain
-	copies map[history.Range]uint64
+	// routing is nil for a standalone cluster. copyVersions maps each incoming range to the ID of the
+	// latest drain that copied data into it.
+	routing      *routingTable
+	drain        rangeDrain
+	copyVersions map[history.Range]uint64
 }
 
 // New returns an empty Service. Zero limits select the defaults.
 func New(limits history.Limits) *Service {
 	return &Service{
-		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
-		rules: make(map[string]rules), pendingChecks: make(map[history.EnclosingOwner]*pendingCheck),
-		ownerless: &session{state: history.SessionExpired}, copies: make(map[history.Range]uint64),
+		limits: withDefaultLimits(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
+		rulesByPath: make(map[string]lockRules), deadlockChecks: make(map[history.EnclosingOwner]*deferredDeadlockCheck),
+		orphanSession: &session{state: history.SessionExpired}, copyVersions: make(map[history.Range]uint64),
 	}
 }
 
 // Apply executes an entry and returns one result per command, along with the state changes. It uses
 // only Index, Term, Time and Commands, and panics if Index does not increase.
 func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
-	if e.Index <= s.index {
-		panic(fmt.Sprintf("model: entry %d after %d", e.Index, s.index))
+	if e.Index <= s.logIndex {
+		panic(fmt.Sprintf("model: entry %d after %d", e.Index, s.logIndex))
 	}
-	before := s.now
-	s.index = e.Index
+	prevTime := s.now
+	s.logIndex = e.Index
 	s.term = e.Term
 	s.now = max(s.now, e.Time)
-	s.told = 0
-	s.freed = 0
-	s.changes = nil
-	s.moves = int(s.limits.WorkPerEntry)
-	s.lapseDrain()
-	s.step(s.settle)
-	s.step(s.fireDue)
-	s.step(s.freeEnded)
-	s.step(func() {
-		if before/requeueInterval < s.now/requeueInterval {
-			s.requeue(s.limits.RequeuedLater)
+	s.changeCount = 0
+	s.cleanupStepCount = 0
+	s.entryChanges = nil
+	s.workBudget = int(s.limits.WorkPerEntry)
+	s.expireDrainIfDue()
+	s.runApplyPhase(s.grantUnblockedWaiters)
+	s.runApplyPhase(s.fireDueDeadlines)
+	s.runApplyPhase(s.cleanUpEndedSessions)
+	s.runApplyPhase(func() {
+		if prevTime/requeueInterval < s.now/requeueInterval {
+			s.continueRequeue(s.limits.RequeuedLater)
 		}
 	})
-	s.step(s.review)
-	if before/searchInterval < s.now/searchInterval {
-		s.runPendingChecks()
-		s.searchReordered()
+	s.runApplyPhase(s.continuePermissionScan)
+	if prevTime/deadlockCheckInterval < s.now/deadlockCheckInterval {
+		s.runDeadlockChecks()
+		s.breakDeadlocksAfterRequeue()
 	}
-	s.endEmptyLeases()
-	s.forgetReceipts()
-	s.interruptRuns()
+	s.removeEmptyLeases()
+	s.expireReceipts()
+	s.markUnfinishedRuns()
 	s.expireRecords()
 	results := make([]history.Result, len(e.Commands))
-	s.step(func() {
+	s.runApplyPhase(func() {
 		for i := range e.Commands {
-			results[i] = s.execute(&e.Commands[i])
-			s.endEmptyLeases()
-			s.interruptRuns()
+			results[i] = s.executeCommand(&e.Commands[i])
+			s.removeEmptyLeases()
+			s.markUnfinishedRuns()
 		}
 	})
-	return results, s.changes
+	return results, s.entryChanges
 }
 
 // Now returns the log time.
 func (s *Service) Now() time.Duration { return s.now }
 
-// position returns the position of the last change.
-func (s *Service) position() history.Position {
-	return history.Position{Index: s.index, Ordinal: s.told}
+// currentPosition returns the position of the last change.
+func (s *Service) currentPosition() history.Position {
+	return history.Position{Index: s.logIndex, Ordinal: s.changeCount}
 }
 
-// change records a change and returns its position.
-func (s *Service) change(c history.Change) history.Position {
-	s.told++
-	c.Position, c.Time = s.position(), s.now
-	s.changes = append(s.changes, c)
+// emitChange records a change and returns its position.
+func (s *Service) emitChange(c history.Change) history.Position {
+	s.changeCount++
+	c.Position, c.Time = s.currentPosition(), s.now
+	s.entryChanges = append(s.entryChanges, c)
 	return c.Position
 }
 
-func (s *Service) execute(c *history.Command) history.Result {
-	if invalid(c) {
+func (s *Service) executeCommand(c *history.Command) history.Result {
+	if isInvalidCommand(c) {
 		return s.reject(history.ReasonInvalid)
 	}
 	switch c.Kind { //nolint:exhaustive // the other kinds are session commands
@@ -148,11 +148,11 @@ func (s *Service) execute(c *history.Command) history.Result {
 		if c.Term != s.term {
 			return s.reject(history.ReasonStaleTerm)
 		}
-		return s.decision(c)
+		return s.executeLeaderCommand(c)
 	case history.CommandRequireRoutes:
-		return s.putTable(s.ownerless, everything, s.tableFor(c), 0 /* counter */)
+		return s.installTable(s.orphanSession, rootPath, s.cloneOrNewTable(c), 0 /* counter */)
 	case history.CommandOpenSession:
-		return s.open(c)
+		return s.openSession(c)
 	case history.CommandAcquireLease:
 		return s.acquireLease(c)
 	case history.CommandExtendLease:
@@ -172,67 +172,67 @@ func (s *Service) execute(c *history.Command) history.Result {
 	case history.CommandDeleteRun:
 		return s.deleteRun(c)
 	default:
-		return s.request(c)
+		return s.executeSessionCommand(c)
 	}
 }
 
-// decision executes a command generated by the leader rather than by a client.
-func (s *Service) decision(c *history.Command) history.Result {
+// executeLeaderCommand executes a command generated by the leader rather than by a client.
+func (s *Service) executeLeaderCommand(c *history.Command) history.Result {
 	switch c.Kind { //nolint:exhaustive // only leader commands reach this point
 	case history.CommandBecomeLeader:
 		if s.lastToken == 0 { // a new cluster
 			s.lastToken = c.Token
 		}
-		s.change(history.Change{Kind: history.ChangeLeadershipBegan, Term: c.Term, Name: c.Node})
+		s.emitChange(history.Change{Kind: history.ChangeLeadershipBegan, Term: c.Term, Name: c.Node})
 		return history.Result{Kind: history.ResultBecameLeader, Time: s.now}
 	case history.CommandTick, history.CommandRaiseClusterVersion: // no rule depends on the cluster version yet
-		return s.done()
+		return s.doneResult()
 	}
-	x, rejection := s.living(c.Session)
-	if x == nil {
+	sess, rejection := s.findLiveSession(c.Session)
+	if sess == nil {
 		return rejection
 	}
 	switch c.Kind { //nolint:exhaustive // commands without a session are handled above
 	case history.CommandUnresponsive:
-		x.silence = min(x.silence+c.HeartbeatAge, x.ttl)
-		if x.state == history.SessionAlive {
-			x.state = history.SessionJeopardy
-			s.change(history.Change{Kind: history.ChangeSessionJeopardy, Session: x.id})
+		sess.unresponsiveTime = min(sess.unresponsiveTime+c.HeartbeatAge, sess.ttl)
+		if sess.state == history.SessionAlive {
+			sess.state = history.SessionJeopardy
+			s.emitChange(history.Change{Kind: history.ChangeSessionJeopardy, Session: sess.id})
 		}
 	case history.CommandAlive:
-		x.silence = 0
-		if x.state == history.SessionJeopardy {
-			x.state = history.SessionAlive
-			s.change(history.Change{Kind: history.ChangeSessionAlive, Session: x.id})
+		sess.unresponsiveTime = 0
+		if sess.state == history.SessionJeopardy {
+			sess.state = history.SessionAlive
+			s.emitChange(history.Change{Kind: history.ChangeSessionAlive, Session: sess.id})
 		}
 	default: // CommandExpireSession
-		s.end(x, history.EndSessionExpired)
+		s.terminateSession(sess, history.EndSessionExpired)
 	}
-	return s.done()
+	return s.doneResult()
 }
 
-func (s *Service) done() history.Result {
-	return history.Result{Kind: history.ResultDone, Position: s.position()}
+func (s *Service) doneResult() history.Result {
+	return history.Result{Kind: history.ResultDone, Position: s.currentPosition()}
 }
 
 func (s *Service) reject(reason history.Reason) history.Result {
-	return history.Result{Kind: history.ResultRejected, Reason: reason, Position: s.position()}
+	return history.Result{Kind: history.ResultRejected, Reason: reason, Position: s.currentPosition()}
 }
 
-func (s *Service) exhausted(limit string) history.Result {
+func (s *Service) rejectExhausted(limit string) history.Result {
 	r := s.reject(history.ReasonResourceExhausted)
-	r.Limit, r.RetryAfter = limit, retryHint
+	r.Limit, r.RetryAfter = limit, defaultRetryAfter
 	return r
 }
 
-// living returns the session with the given ID, or a rejection if it is unknown, expired or closed.
-func (s *Service) living(id uint64) (*session, history.Result) {
-	x := s.sessions[id]
+// findLiveSession returns the session with the given ID, or a rejection if it is unknown, expired or closed.
+func (s *Service) findLiveSession(id uint64) (*session, history.Result) {
+	sess := s.sessions[id]
 	switch {
-	case x == nil || x.lease != nil:
+	case sess == nil || sess.lease != nil:
 		return nil, s.reject(history.ReasonSessionUnknown)
-	case x.over():
+	case sess.hasEnded():
 		return nil, s.reject(history.ReasonSessionExpired)
 	}
-	return x, history.Result{}
+	return sess, history.Result{}
 }

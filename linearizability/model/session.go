@@ -12,112 +12,112 @@ import (
 type session struct {
 	id    uint64
 	state history.SessionState
-	// why distinguishes expiry from an explicit close when state is SessionExpired.
-	why        history.EndReason
-	secretHash string
-	principal  string
-	label      string
-	ttl, grace time.Duration
-	silence    time.Duration
-	opened     history.Position
-	// grantsChanged is the position of the last change to the session's grants.
-	grantsChanged history.Position
+	// endReason distinguishes expiry from an explicit close when state is SessionExpired.
+	endReason        history.EndReason
+	secretHash       string
+	principal        string
+	label            string
+	ttl, gracePeriod time.Duration
+	unresponsiveTime time.Duration
+	openPosition     history.Position
+	// lastGrantChange is the position of the last change to the session's grants.
+	lastGrantChange history.Position
 
-	// outers lists the owners that this session is nested under. They all have the same principal.
-	outers []history.EnclosingOwner
+	// outerOwners lists the owners that this session is nested under. They all have the same principal.
+	outerOwners []history.EnclosingOwner
 
-	lastSequence uint64
-	acked        uint64
-	responses    map[uint64]response
-	// outcomes holds the wait outcomes that the client has not acknowledged.
-	outcomes []history.WaitOutcome
-	// ages contains the ages of recently aborted owners that have not been granted a lock since.
-	ages []ownerAge
+	lastSequence    uint64
+	ackedSequence   uint64
+	cachedResponses map[uint64]cachedResponse
+	// waitOutcomes holds the wait outcomes that the client has not acknowledged.
+	waitOutcomes []history.WaitOutcome
+	// savedAges contains the ages of recently aborted owners that have not been granted a lock since.
+	savedAges []savedOwnerAge
 	// lease is set if this session represents a lease, in which case ttl is the requested hold limit.
 	lease *lease
 
-	// grants is sorted by token, and waits by arrival.
-	grants []*grant
-	waits  []*waiter
+	// grants is sorted by token, and waiters by arrival.
+	grants  []*grant
+	waiters []*waiter
 }
 
-type ownerAge struct{ owner, age uint64 }
+type savedOwnerAge struct{ owner, age uint64 }
 
-// response is a cached result and its request body. The body is empty if the request was canceled
+// cachedResponse is a cached result and its request body. The body is empty if the request was canceled
 // before it arrived.
-type response struct {
-	asked  history.Command
-	result history.Result
+type cachedResponse struct {
+	request history.Command
+	result  history.Result
 }
 
-func (x *session) over() bool { return x.state == history.SessionExpired }
+func (sess *session) hasEnded() bool { return sess.state == history.SessionExpired }
 
-// waitOf returns an owner's pending request, or nil. An owner can have at most one.
-func (x *session) waitOf(owner uint64) *waiter {
-	return first(x.waits, func(w *waiter) bool { return w.owner == owner })
+// waiterOfOwner returns an owner's pending request, or nil. An owner can have at most one.
+func (sess *session) waiterOfOwner(owner uint64) *waiter {
+	return findFirst(sess.waiters, func(w *waiter) bool { return w.ownerID == owner })
 }
 
-// holdsBehind reports whether an owner holds a lock that comes after path in the same namespace.
-func (x *session) holdsBehind(owner uint64, path string) bool {
-	return slices.ContainsFunc(x.grants, func(g *grant) bool {
-		return g.owner == owner && namespaceOf(g.lock.path) == namespaceOf(path) && g.lock.path > path
+// holdsLockAfter reports whether an owner holds a lock that comes after path in the same namespace.
+func (sess *session) holdsLockAfter(owner uint64, path string) bool {
+	return slices.ContainsFunc(sess.grants, func(g *grant) bool {
+		return g.ownerID == owner && namespaceOf(g.lock.path) == namespaceOf(path) && g.lock.path > path
 	})
 }
 
-// acknowledge discards acknowledged responses and wait outcomes.
-func (x *session) acknowledge(acked uint64, seen history.Position) {
-	if acked > x.acked {
-		x.acked = acked
-		maps.DeleteFunc(x.responses, func(sequence uint64, _ response) bool { return sequence <= acked })
+func (sess *session) discardAcknowledged(ackedThrough uint64, seenThrough history.Position) {
+	if ackedThrough > sess.ackedSequence {
+		sess.ackedSequence = ackedThrough
+		maps.DeleteFunc(sess.cachedResponses, func(sequence uint64, _ cachedResponse) bool { return sequence <= ackedThrough })
 	}
-	x.outcomes = slices.DeleteFunc(x.outcomes, func(o history.WaitOutcome) bool {
-		return o.Position.Compare(seen) <= 0
+	sess.waitOutcomes = slices.DeleteFunc(sess.waitOutcomes, func(o history.WaitOutcome) bool {
+		return o.Position.Compare(seenThrough) <= 0
 	})
 }
 
-// end terminates a session and starts cleaning up its grants and waiters.
-func (s *Service) end(x *session, why history.EndReason) {
-	x.state, x.why = history.SessionExpired, why
+// terminateSession terminates a session and starts cleaning up its grants and waiters.
+func (s *Service) terminateSession(sess *session, reason history.EndReason) {
+	sess.state, sess.endReason = history.SessionExpired, reason
 	kind := history.ChangeSessionExpired
-	if why == history.EndSessionEnded {
+	if reason == history.EndSessionEnded {
 		kind = history.ChangeSessionEnded
 	}
-	s.change(history.Change{Kind: kind, Session: x.id})
-	i, _ := slices.BinarySearchFunc(s.ending, x.id, func(e *session, id uint64) int { return cmp.Compare(e.id, id) })
-	s.ending = slices.Insert(s.ending, i, x)
-	for s.mayFree() && s.sessions[x.id] != nil {
-		s.freeNext(x)
+	s.emitChange(history.Change{Kind: kind, Session: sess.id})
+	i, _ := slices.BinarySearchFunc(s.endedSessions, sess.id, func(other *session, id uint64) int { return cmp.Compare(other.id, id) })
+	s.endedSessions = slices.Insert(s.endedSessions, i, sess)
+	for s.hasCleanupBudget() && s.sessions[sess.id] != nil {
+		s.runCleanupStep(sess)
 	}
 }
 
-// mayFree reports whether the entry has cleanup budget left.
-func (s *Service) mayFree() bool { return s.freed < s.limits.CleanupsPerEntry && s.moves > 0 }
+func (s *Service) hasCleanupBudget() bool {
+	return s.cleanupStepCount < s.limits.CleanupsPerEntry && s.workBudget > 0
+}
 
-// freeEnded cleans up terminated sessions in ID order, up to the per-entry limits.
-func (s *Service) freeEnded() {
-	for s.mayFree() && len(s.ending) > 0 {
-		s.freeNext(s.ending[0])
+// cleanUpEndedSessions cleans up terminated sessions in ID order, up to the per-entry limits.
+func (s *Service) cleanUpEndedSessions() {
+	for s.hasCleanupBudget() && len(s.endedSessions) > 0 {
+		s.runCleanupStep(s.endedSessions[0])
 	}
 }
 
-// freeNext performs one cleanup step. It removes waiters in arrival order, then grants in token order,
+// runCleanupStep performs one cleanup step. It removes waiters in arrival order, then grants in token order,
 // and finally the session itself.
-func (s *Service) freeNext(x *session) {
-	s.freed++
+func (s *Service) runCleanupStep(sess *session) {
+	s.cleanupStepCount++
 	switch {
-	case len(x.waits) > 0:
-		s.evictWaiter(x.waits[0], x.why)
-	case len(x.grants) > 0:
-		g := x.grants[0]
-		s.spend(g.lock.depth())
-		if g.persistent && g.revocation == 0 {
-			s.leaveBehind(g, x.why)
+	case len(sess.waiters) > 0:
+		s.evictWaiter(sess.waiters[0], sess.endReason)
+	case len(sess.grants) > 0:
+		g := sess.grants[0]
+		s.chargeWork(g.lock.pathDepth())
+		if g.persistent && g.revocationID == 0 {
+			s.orphanGrant(g, sess.endReason)
 			return
 		}
-		s.endGrant(g, x.why)
+		s.endGrant(g, sess.endReason)
 	default:
-		s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
-		delete(s.sessions, x.id)
-		s.change(history.Change{Kind: history.ChangeSessionDeleted, Session: x.id})
+		s.endedSessions = slices.DeleteFunc(s.endedSessions, func(other *session) bool { return other == sess })
+		delete(s.sessions, sess.id)
+		s.emitChange(history.Change{Kind: history.ChangeSessionDeleted, Session: sess.id})
 	}
 }

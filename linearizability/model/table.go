@@ -8,14 +8,14 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// table is a cluster's routing table. The model does not limit its size.
-type table struct {
-	federation, cluster string
-	confirmed           bool
-	clusters            map[string]history.FederatedCluster
-	routes              Routes
-	// recopies counts the CopyValues commands applied to ranges that have been transferred but not yet accepted.
-	recopies uint64
+// routingTable is a cluster's routing table. The model does not limit its size.
+type routingTable struct {
+	federationName, localCluster string
+	confirmed                    bool
+	clusters                     map[string]history.FederatedCluster
+	routes                       Routes
+	// handoffCopyCount counts the CopyValues commands applied to ranges that have been transferred but not yet accepted.
+	handoffCopyCount uint64
 }
 
 // clusterState is the state of a cluster in a federation. It cycles through these values in order.
@@ -34,55 +34,59 @@ func clusterStateOf(c history.FederatedCluster) clusterState {
 }
 
 // Routes returns the cluster's routes, and whether they are confirmed. The caller must not change them.
-func (s *Service) Routes() (all Routes, confirmed bool) {
-	if s.table == nil {
+func (s *Service) Routes() (routes Routes, confirmed bool) {
+	if s.routing == nil {
 		return nil, false
 	}
-	return s.table.routes, s.table.confirmed
+	return s.routing.routes, s.routing.confirmed
 }
 
-func (t *table) clone() *table {
+func (t *routingTable) clone() *routingTable {
 	next := *t
 	next.clusters = maps.Clone(t.clusters)
 	next.routes = maps.Clone(t.routes)
 	return &next
 }
 
-func (t *table) owns(o Owner) bool { return t != nil && t.confirmed && o.ServedBy(t.cluster) }
-
-// stores reports whether the cluster serves a route, or is on either side of its handoff.
-func (t *table) stores(o Owner) bool {
-	return t.owns(o) || o.Source == t.cluster || o.Source != "" && o.Cluster == t.cluster
+func (t *routingTable) ownsRoute(o SlotOwner) bool {
+	return t != nil && t.confirmed && o.IsServedBy(t.localCluster)
 }
 
-// awaits reports whether exactly the range r is waiting to be accepted by this cluster, at the given
+// storesRouteData reports whether the cluster serves a route, or is on either side of its handoff.
+func (t *routingTable) storesRouteData(o SlotOwner) bool {
+	return t.ownsRoute(o) || o.SourceCluster == t.localCluster || o.SourceCluster != "" && o.Cluster == t.localCluster
+}
+
+// awaitsHandoff reports whether exactly the range r is waiting to be accepted by this cluster, at the given
 // route version.
-func (t *table) awaits(r history.Range, number uint64) bool {
-	if !t.isConfirmed() || t.routes[r.Prefix] == nil || t.routes[r.Prefix].spread != (r.SlotCount != 0) {
+func (t *routingTable) awaitsHandoff(r history.Range, version uint64) bool {
+	if !t.isConfirmed() || t.routes[r.Prefix] == nil || t.routes[r.Prefix].isSpread != (r.SlotCount != 0) {
 		return false
 	}
-	slots, end := t.routes[r.Prefix].slots, slotAfter(r)
+	slots, end := t.routes[r.Prefix].slotOwners, rangeEndSlot(r)
 	o := slots[r.FirstSlot]
-	extends := r.FirstSlot > 0 && slots[r.FirstSlot-1] == o || end < Slots && slots[end] == o
-	divided := slices.ContainsFunc(t.routes.in(r), func(other Owner) bool { return other != o })
-	return !extends && !divided && o.Source != "" && o.Cluster == t.cluster && o.Number == number
+	extendsBeyond := r.FirstSlot > 0 && slots[r.FirstSlot-1] == o || end < SlotsPerNamespace && slots[end] == o
+	hasMixedOwners := slices.ContainsFunc(t.routes.ownersInRange(r), func(other SlotOwner) bool { return other != o })
+	return !extendsBeyond && !hasMixedOwners && o.SourceCluster != "" && o.Cluster == t.localCluster && o.Version == version
 }
 
-// serves reports whether the cluster serves path. A nil table serves every path.
-func (t *table) serves(path string) bool { return t == nil || t.owns(t.routes.Find(path)) }
+// servesPath reports whether the cluster serves path. A nil table serves every path.
+func (t *routingTable) servesPath(path string) bool {
+	return t == nil || t.ownsRoute(t.routes.PathOwner(path))
+}
 
-func (t *table) isConfirmed() bool { return t != nil && t.confirmed }
+func (t *routingTable) isConfirmed() bool { return t != nil && t.confirmed }
 
-// agrees reports whether two tables have the same clusters in the same epochs and stages.
-func (t *table) agrees(other *table) bool {
+// hasSameClusters reports whether two tables have the same clusters in the same epochs and stages.
+func (t *routingTable) hasSameClusters(other *routingTable) bool {
 	return maps.EqualFunc(t.clusters, other.clusters, func(a, b history.FederatedCluster) bool {
 		return a.Epoch == b.Epoch && a.StateChanges == b.StateChanges
 	})
 }
 
-// learn merges cluster metadata, keeping the newest values.
-func (t *table) learn(news ...history.FederatedCluster) {
-	for _, c := range news {
+// mergeClusters merges cluster metadata, keeping the newest values.
+func (t *routingTable) mergeClusters(updates ...history.FederatedCluster) {
+	for _, c := range updates {
 		old := t.clusters[c.Name]
 		c.Epoch = max(c.Epoch, old.Epoch)
 		c.StateChanges = max(c.StateChanges, old.StateChanges)
@@ -96,172 +100,172 @@ func (t *table) learn(news ...history.FederatedCluster) {
 	}
 }
 
-// tableFor returns a copy of the current table, or initializes one from c.
-func (s *Service) tableFor(c *history.Command) *table {
-	if s.table != nil {
-		return s.table.clone()
+// cloneOrNewTable returns a copy of the current table, or initializes one from c.
+func (s *Service) cloneOrNewTable(c *history.Command) *routingTable {
+	if s.routing != nil {
+		return s.routing.clone()
 	}
 	self := map[string]history.FederatedCluster{c.Cluster: {Name: c.Cluster, Epoch: s.lastToken + 1}}
-	return &table{federation: c.Federation, cluster: c.Cluster, clusters: self, routes: Routes{}}
+	return &routingTable{federationName: c.Federation, localCluster: c.Cluster, clusters: self, routes: Routes{}}
 }
 
-// listing returns a table that contains the given clusters and no routes.
-func listing(clusters history.List[history.FederatedCluster]) *table {
-	t := &table{clusters: map[string]history.FederatedCluster{}}
-	t.learn(clusters.Items()...)
+// tableWithClusters returns a table that contains the given clusters and no routes.
+func tableWithClusters(clusters history.List[history.FederatedCluster]) *routingTable {
+	t := &routingTable{clusters: map[string]history.FederatedCluster{}}
+	t.mergeClusters(clusters.Items()...)
 	return t
 }
 
-// matches reports whether the routes of another table may be merged into t.
-func (t *table) matches(other history.RouteTable) bool {
-	return t != nil && t.federation == other.Federation && t.agrees(listing(other.Clusters))
+// canMerge reports whether the routes of another table may be merged into t.
+func (t *routingTable) canMerge(other history.RouteTable) bool {
+	return t != nil && t.federationName == other.Federation && t.hasSameClusters(tableWithClusters(other.Clusters))
 }
 
 // initRoutes makes a standalone cluster the owner of all paths.
-func (s *Service) initRoutes(x *session, c *history.Command) history.Result {
-	if s.table != nil {
+func (s *Service) initRoutes(sess *session, c *history.Command) history.Result {
+	if s.routing != nil {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.ownEverything(x, s.tableFor(c))
+	return s.routeAllToSelf(sess, s.cloneOrNewTable(c))
 }
 
-func (s *Service) ownEverything(x *session, next *table) history.Result {
+func (s *Service) routeAllToSelf(sess *session, next *routingTable) history.Result {
 	next.confirmed = true
-	next.routes.put(history.Range{Prefix: everything}, Owner{Cluster: next.cluster})
-	return s.putTable(x, everything, next, 0 /* counter */)
+	next.routes.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: next.localCluster})
+	return s.installTable(sess, rootPath, next, 0 /* counter */)
 }
 
 // setClusters updates the cluster list. It deactivates this cluster if it has been replaced, and
 // rejects its removal while it still owns ranges.
-func (s *Service) setClusters(x *session, c *history.Command) history.Result {
-	if s.table == nil || s.table.federation != c.Federation {
+func (s *Service) setClusters(sess *session, c *history.Command) history.Result {
+	if s.routing == nil || s.routing.federationName != c.Federation {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.table.clone()
-	next.learn(c.Clusters.Items()...)
-	self, owner := next.clusters[next.cluster], false
-	for _, d := range next.routes {
-		owner = owner || slices.ContainsFunc(d.slots[:], next.stores)
+	next := s.routing.clone()
+	next.mergeClusters(c.Clusters.Items()...)
+	self, storesData := next.clusters[next.localCluster], false
+	for _, ns := range next.routes {
+		storesData = storesData || slices.ContainsFunc(ns.slotOwners[:], next.storesRouteData)
 	}
 	switch {
-	case c.ExpectedClusters != "" && !maps.Equal(listing(c.ExpectedClusters).clusters, s.table.clusters):
+	case c.ExpectedClusters != "" && !maps.Equal(tableWithClusters(c.ExpectedClusters).clusters, s.routing.clusters):
 		return s.reject(history.ReasonRouteConflict)
-	case self.Epoch != s.table.clusters[next.cluster].Epoch:
-		next = s.table.clone()
+	case self.Epoch != s.routing.clusters[next.localCluster].Epoch:
+		next = s.routing.clone()
 		next.confirmed = false
-	case owner && clusterStateOf(self) == clusterRemoved:
+	case storesData && clusterStateOf(self) == clusterRemoved:
 		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.putTable(x, everything, next, c.AboveToken)
+	return s.installTable(sess, rootPath, next, c.AboveToken)
 }
 
 // activateCluster confirms the routing table. If the cluster has a predecessor or existing data, the
 // operator must assert that the old cluster is stopped.
-func (s *Service) activateCluster(x *session, c *history.Command) history.Result {
-	old, told := s.table, RoutesOf(c.Table)
-	if !old.matches(c.Table) || c.Table.Cluster != old.cluster {
+func (s *Service) activateCluster(sess *session, c *history.Command) history.Result {
+	old, incoming := s.routing, RoutesFromTable(c.Table)
+	if !old.canMerge(c.Table) || c.Table.Cluster != old.localCluster {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	if old.confirmed {
-		return s.done()
+		return s.doneResult()
 	}
 	if c.NewFederation && (len(old.routes) > 0 || len(old.clusters) > 1) {
 		return s.reject(history.ReasonRouteConflict)
 	}
 	if c.OldClusterStopped {
 		if c.NewFederation {
-			told = Routes{}
-			told.put(history.Range{Prefix: everything}, Owner{Cluster: old.cluster})
+			incoming = Routes{}
+			incoming.setOwner(history.Range{Prefix: rootPath}, SlotOwner{Cluster: old.localCluster})
 		}
-		return s.mergeRoutes(x, told, max(c.Table.LastToken, c.Token))
+		return s.mergeRoutes(sess, incoming, max(c.Table.LastToken, c.Token))
 	}
-	inherits := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.cluster })
-	hasData := len(s.records) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).used)
+	hasPredecessor := slices.ContainsFunc(c.Table.Routes.Items(), func(r history.Route) bool { return r.Cluster == old.localCluster })
+	hasData := len(s.records) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(s.locks)), (*lock).isInUse)
 	switch {
-	case inherits, len(old.routes) > 0, c.NewFederation && s.restored, !c.NewFederation && hasData:
+	case hasPredecessor, len(old.routes) > 0, c.NewFederation && s.wasRestored, !c.NewFederation && hasData:
 		return s.reject(history.ReasonRouteConflict)
 	case c.NewFederation:
-		return s.ownEverything(x, old.clone())
+		return s.routeAllToSelf(sess, old.clone())
 	}
-	return s.mergeRoutes(x, told, c.Table.LastToken)
+	return s.mergeRoutes(sess, incoming, c.Table.LastToken)
 }
 
-func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
-	if !s.table.matches(c.Table) || !s.table.confirmed || !c.Table.Active {
+func (s *Service) setRoutes(sess *session, c *history.Command) history.Result {
+	if !s.routing.canMerge(c.Table) || !s.routing.confirmed || !c.Table.Active {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	return s.mergeRoutes(x, RoutesOf(c.Table), c.Table.LastToken)
+	return s.mergeRoutes(sess, RoutesFromTable(c.Table), c.Table.LastToken)
 }
 
 // mergeRoutes merges routes into the table and assigns a new version to each route that this cluster
 // gains. It rejects changes to routes that this cluster already owns.
-func (s *Service) mergeRoutes(x *session, told Routes, counter uint64) history.Result {
-	old, next := s.table, s.table.clone()
-	counter = max(s.lastToken, counter, told.highest())
+func (s *Service) mergeRoutes(sess *session, incoming Routes, counter uint64) history.Result {
+	old, next := s.routing, s.routing.clone()
+	counter = max(s.lastToken, counter, incoming.maxVersion())
 	next.confirmed = true
-	next.routes = old.routes.Merge(told)
-	for namespace, d := range next.routes {
-		for slot, o := range d.slots {
-			switch before := old.routes.At(namespace, slot); {
-			case old.owns(before) && o != before:
+	next.routes = old.routes.Merge(incoming)
+	for namespace, ns := range next.routes {
+		for slot, o := range ns.slotOwners {
+			switch before := old.routes.SlotOwner(namespace, slot); {
+			case old.ownsRoute(before) && o != before:
 				return s.reject(history.ReasonRouteConflict)
-			case !old.owns(before) && next.owns(o):
-				d.slots[slot].Number = counter + 1
+			case !old.ownsRoute(before) && next.ownsRoute(o):
+				ns.slotOwners[slot].Version = counter + 1
 			}
 		}
 	}
-	return s.putTable(x, everything, next, counter)
+	return s.installTable(sess, rootPath, next, counter)
 }
 
-// spread divides a namespace into slots, unless its root path is in use.
-func (s *Service) spread(x *session, c *history.Command) history.Result {
-	if !s.table.isConfirmed() {
+// spreadNamespace divides a namespace into slots, unless its root path is in use.
+func (s *Service) spreadNamespace(sess *session, c *history.Command) history.Result {
+	if !s.routing.isConfirmed() {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	if s.table.routes.of(c.Path).spread {
-		return s.done()
+	if s.routing.routes.forNamespace(c.Path).isSpread {
+		return s.doneResult()
 	}
-	if r := s.rejectUses(use{path: c.Path, isNew: true}); r.Reason != 0 {
+	if r := s.checkPathsServed(pathAccess{path: c.Path, isAcquire: true}); r.Reason != 0 {
 		return r
 	}
-	hasRuns := first(s.budgetOf(history.RecordRun).used, func(r *record) bool { return r.path == c.Path }) != nil
-	if _, used := s.Lock(c.Path); used || hasRuns {
+	hasRuns := findFirst(s.recordBudgetFor(history.RecordRun).records, func(r *record) bool { return r.path == c.Path }) != nil
+	if _, inUse := s.Lock(c.Path); inUse || hasRuns {
 		return s.reject(history.ReasonRouteConflict)
 	}
-	next := s.table.clone()
-	next.routes.put(history.Range{Prefix: c.Path, SlotCount: Slots}, next.routes.Find(c.Path))
-	return s.putTable(x, c.Path, next, 0 /* counter */)
+	next := s.routing.clone()
+	next.routes.setOwner(history.Range{Prefix: c.Path, SlotCount: SlotsPerNamespace}, next.routes.PathOwner(c.Path))
+	return s.installTable(sess, c.Path, next, 0 /* counter */)
 }
 
-// putTable installs a new routing table if it has changed. It also ensures that future fencing tokens
+// installTable installs a new routing table if it has changed. It also ensures that future fencing tokens
 // are greater than counter and every route version.
-func (s *Service) putTable(x *session, path string, next *table, counter uint64) history.Result {
-	maps.DeleteFunc(next.routes, func(namespace string, d *division) bool {
-		return namespace != everything && *d == *next.routes[everything]
+func (s *Service) installTable(sess *session, path string, next *routingTable, counter uint64) history.Result {
+	maps.DeleteFunc(next.routes, func(namespace string, ns *namespaceRoutes) bool {
+		return namespace != rootPath && *ns == *next.routes[rootPath]
 	})
-	s.lastToken = max(s.lastToken, counter, next.routes.highest())
-	old := s.table
+	s.lastToken = max(s.lastToken, counter, next.routes.maxVersion())
+	old := s.routing
 	if old != nil && old.confirmed == next.confirmed && maps.Equal(old.clusters, next.clusters) && old.routes.Equal(next.routes) {
-		return s.done()
+		return s.doneResult()
 	}
-	s.table = next
-	if s.drain.number != 0 && (!old.agrees(next) || !s.mayGive(s.drain.of, s.drain.to)) {
-		s.drain = drain{}
+	s.routing = next
+	if s.drain.id != 0 && (!old.hasSameClusters(next) || !s.canTransferRange(s.drain.pathRange, s.drain.targetCluster)) {
+		s.drain = rangeDrain{}
 	}
-	s.forgetCopies()
-	s.change(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: x.id, Name: x.principal})
-	s.reroute()
-	return s.done()
+	s.pruneCopyVersions()
+	s.emitChange(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: sess.id, Name: sess.principal})
+	s.requeueForRouteChange()
+	return s.doneResult()
 }
 
-// unconfirm stops a restored cluster from serving paths until it is reactivated.
-func (s *Service) unconfirm(e history.Epoch) {
-	if s.table == nil {
+// unconfirmRoutes stops a restored cluster from serving paths until it is reactivated.
+func (s *Service) unconfirmRoutes(e history.Epoch) {
+	if s.routing == nil {
 		return
 	}
-	s.table.confirmed = false
-	s.table.learn(history.FederatedCluster{Name: s.table.cluster, Epoch: e.FirstToken})
-	s.drain = drain{}
-	clear(s.copies)
-	s.table.recopies = 0
+	s.routing.confirmed = false
+	s.routing.mergeClusters(history.FederatedCluster{Name: s.routing.localCluster, Epoch: e.FirstToken})
+	s.drain = rangeDrain{}
+	clear(s.copyVersions)
+	s.routing.handoffCopyCount = 0
 }

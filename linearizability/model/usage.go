@@ -6,112 +6,110 @@ import "lockstep/linearizability/history"
 type Usage struct {
 	// Locks includes grants, pending requests, persistent grants and lock delays.
 	Sessions, Leases, Waiters, Locks, Rules, Limiters, Runs int
-	// Memory and Values are in bytes.
-	Memory, Values int
-	// share is the weighted lock count used for the per-principal limit.
-	share int
+	MemoryBytes, ValueBytes                                 int
+	// lockWeight is the weighted lock count used for the per-principal limit.
+	lockWeight int
 }
 
 // Usage returns a principal's current resource usage.
 func (s *Service) Usage(principal string) Usage {
-	u := s.usageOf(principal)
-	u.share = 0
+	u := s.principalUsage(principal)
+	u.lockWeight = 0
 	own := func(r *record) bool { return r.principal == principal }
-	u.Limiters = len(those(s.budgetOf(history.RecordLimiter).used, own))
-	u.Runs = len(those(s.budgetOf(history.RecordRun).used, own))
+	u.Limiters = len(filter(s.recordBudgetFor(history.RecordLimiter).records, own))
+	u.Runs = len(filter(s.recordBudgetFor(history.RecordRun).records, own))
 	return u
 }
 
-func (s *Service) usageOf(principal string) Usage {
-	return s.usageBy(func(who string) bool { return who == principal })
+func (s *Service) principalUsage(principal string) Usage {
+	return s.sumUsage(func(p string) bool { return p == principal })
 }
 
-// usageBy sums the usage of all matching principals.
-func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
-	for _, x := range s.sessions {
-		if !counts(x.principal) {
+// sumUsage sums the usage of all matching principals.
+func (s *Service) sumUsage(include func(principal string) bool) (u Usage) {
+	for _, sess := range s.sessions {
+		if !include(sess.principal) {
 			continue
 		}
-		if x.lease == nil {
+		if sess.lease == nil {
 			u.Sessions++
 		} else {
 			u.Leases++
-			u.Memory += leaseBytes
+			u.MemoryBytes += leaseMemoryBytes
 		}
-		if x.isKey() {
-			u.Memory += len(x.lease.asked.Data)
+		if sess.isRedisKey() {
+			u.MemoryBytes += len(sess.lease.request.Data)
 		}
-		u.Waiters += len(x.waits)
-		u.Memory += 128 * len(x.outcomes)
-		for _, w := range x.waits {
-			u.Locks += len(w.requested)
-			u.share += shareOf(w.requested)
-			u.Memory += w.memory()
+		u.Waiters += len(sess.waiters)
+		u.MemoryBytes += 128 * len(sess.waitOutcomes)
+		for _, w := range sess.waiters {
+			u.Locks += len(w.requestedLocks)
+			u.lockWeight += lockWeightOf(w.requestedLocks)
+			u.MemoryBytes += w.memoryBytes()
 		}
-		for _, a := range x.responses {
-			u.Memory += memoryOf(a.result)
+		for _, cached := range sess.cachedResponses {
+			u.MemoryBytes += responseMemoryBytes(cached.result)
 		}
 	}
 	for _, r := range s.receipts {
-		if counts(r.principal) {
-			u.Memory += receiptBytes * (1 + 2*(len(r.limit)+len(r.path))/receiptBytes)
+		if include(r.principal) {
+			u.MemoryBytes += receiptMemoryBytes * (1 + 2*(len(r.limitName)+len(r.path))/receiptMemoryBytes)
 		}
 	}
-	lock := func(path, who string) {
-		if counts(who) {
+	addLock := func(path, payer string) {
+		if include(payer) {
 			u.Locks++
-			u.share += shareOf([]history.LockRequest{{Path: path}})
-			u.Memory += 256
+			u.lockWeight += lockWeightOf([]history.LockRequest{{Path: path}})
+			u.MemoryBytes += 256
 		}
 	}
 	for path, l := range s.locks {
 		for _, g := range l.holders {
-			lock(path, g.principal())
+			addLock(path, g.chargedPrincipal())
 		}
-		for _, c := range l.lockDelays {
-			lock(path, c.maker)
+		for _, delay := range l.lockDelays {
+			addLock(path, delay.chargedPrincipal)
 		}
-		if l.value.Data != "" && counts(l.writer) {
-			u.share += shareOf([]history.LockRequest{{Path: path}})
-			u.Values += len(l.value.Data)
+		if l.value.Data != "" && include(l.valueWriter) {
+			u.lockWeight += lockWeightOf([]history.LockRequest{{Path: path}})
+			u.ValueBytes += len(l.value.Data)
 		}
 	}
-	for _, r := range s.rules {
-		if counts(r.maker) {
+	for _, r := range s.rulesByPath {
+		if include(r.chargedPrincipal) {
 			u.Rules++
 		}
 	}
 	return u
 }
 
-// principal returns the principal that is charged for g.
-func (g *grant) principal() string {
+func (g *grant) chargedPrincipal() string {
 	if g.session.id == 0 {
-		return g.maker
+		return g.creatorPrincipal
 	}
 	return g.session.principal
 }
 
-// shareOf returns how much the requested locks count toward the per-principal limit. Each lock counts
+// lockWeightOf returns how much the requested locks count toward the per-principal limit. Each lock counts
 // as one unit per four path segments, rounded up.
-func shareOf(requested []history.LockRequest) (share int) {
+func lockWeightOf(requested []history.LockRequest) (weight int) {
 	for _, r := range requested {
-		share += (len(segments(r.Path)) + 3) / 4
+		weight += (len(pathSegments(r.Path)) + 3) / 4
 	}
-	return share
+	return weight
 }
 
-// memory returns the bytes charged for a waiter.
-func (w *waiter) memory() int {
-	n := 1024 + 256*len(w.places)
-	for _, r := range w.requested {
+// memoryBytes returns the bytes charged for a waiter.
+func (w *waiter) memoryBytes() int {
+	n := 1024 + 256*len(w.pathModes)
+	for _, r := range w.requestedLocks {
 		n += len(r.Path)
 	}
 	return n
 }
 
-// memoryOf returns the bytes charged for an unacknowledged response.
-func memoryOf(r history.Result) (n int) {
+// responseMemoryBytes returns the bytes charged for an unacknowledged response.
+func responseMemoryBytes(r history.Result) (n int) {
 	if r.Reason == history.ReasonDeadlock {
 		return 8192
 	}
@@ -121,38 +119,38 @@ func memoryOf(r history.Result) (n int) {
 	return n
 }
 
-// exceeded returns the name of the limit if it is exceeded, either overall or by the principal, and ""
-// otherwise. used is the total usage and own is the principal's usage.
-func (s *Service) exceeded(principal, name string, limit uint64, used, own int) string {
-	operator := s.acl.operator(principal)
-	if !operator {
+// exceededLimit returns the name of the limit if it is exceeded, either overall or by the principal,
+// and "" otherwise. total is the overall usage and own is the principal's usage.
+func (s *Service) exceededLimit(principal, name string, limit uint64, total, own int) string {
+	isOperator := s.acl.isOperator(principal)
+	if !isOperator {
 		limit -= limit / 32 // reserve capacity for operators
 	}
-	left := int(limit) - used
+	remaining := int(limit) - total
 	switch {
-	case left < 0:
+	case remaining < 0:
 		return name
-	case !operator && own > 3*left:
+	case !isOperator && own > 3*remaining:
 		return name + " per principal"
 	}
 	return ""
 }
 
-// memoryFor returns the limit that a request would exceed, or "".
-func (s *Service) memoryFor(w *waiter, waits bool) string {
-	more := w.memory()
-	if !waits {
-		more = 256 * len(w.requested)
-		for _, r := range w.requested[1:] {
-			more += 256 + len(r.Path)
+// memoryLimitExceededBy returns the limit that a request would exceed, or "".
+func (s *Service) memoryLimitExceededBy(w *waiter, mustWait bool) string {
+	addedBytes := w.memoryBytes()
+	if !mustWait {
+		addedBytes = 256 * len(w.requestedLocks)
+		for _, r := range w.requestedLocks[1:] {
+			addedBytes += 256 + len(r.Path)
 		}
 	}
-	return s.overMemory(w.session.principal, more)
+	return s.exceededMemoryLimit(w.session.principal, addedBytes)
 }
 
-// overMemory returns the name of the limit that would be exceeded if the principal used the given
+// exceededMemoryLimit returns the name of the limit that would be exceeded if the principal used the given
 // number of additional bytes, or "" if they fit.
-func (s *Service) overMemory(principal string, more int) string {
-	all, own := s.usageBy(func(string) bool { return true }), s.usageOf(principal)
-	return s.exceeded(principal, limitMemory, 8<<10+512*uint64(s.limits.Locks), all.Memory+more, own.Memory+more)
+func (s *Service) exceededMemoryLimit(principal string, addedBytes int) string {
+	total, own := s.sumUsage(func(string) bool { return true }), s.principalUsage(principal)
+	return s.exceededLimit(principal, limitNameMemory, 8<<10+512*uint64(s.limits.Locks), total.MemoryBytes+addedBytes, own.MemoryBytes+addedBytes)
 }

@@ -4,26 +4,26 @@ import "lockstep/linearizability/history"
 
 // setValue writes a lock's value. If the command has a token, the matching exclusive grant must exist,
 // but it need not belong to the caller. Otherwise the lock must be free.
-func (s *Service) setValue(x *session, c *history.Command) history.Result {
+func (s *Service) setValue(sess *session, c *history.Command) history.Result {
 	l := s.locks[c.Path]
 	if l == nil {
 		l = &lock{path: c.Path}
 	}
 	if c.Token == 0 {
 		// The write is instantaneous, so it can bypass the queue.
-		w := &waiter{requested: []history.LockRequest{{Path: c.Path, Mode: history.Exclusive}}}
-		w.places = s.places(w.requested...)
-		if !s.admits(w, func(_ *grant, ahead *waiter) bool { return ahead == nil }) {
-			return s.held(w)
+		w := &waiter{requestedLocks: []history.LockRequest{{Path: c.Path, Mode: history.Exclusive}}}
+		w.pathModes = s.pathModesFor(w.requestedLocks...)
+		if !s.isGrantableGiven(w, func(_ *grant, ahead *waiter) bool { return ahead == nil }) {
+			return s.rejectHeld(w)
 		}
 	} else {
-		switch g := s.holder(c.Path, c.Token); {
-		case g == nil || g.session.over() || g.until != 0 && g.until <= s.now:
+		switch g := s.grantByToken(c.Path, c.Token); {
+		case g == nil || g.session.hasEnded() || g.expiresAt != 0 && g.expiresAt <= s.now:
 			return s.reject(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.reject(history.ReasonNotExclusive)
-		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.PermissionForce, c.Path):
-			return s.permissionDenied(history.PermissionForce, c.Path) // an ephemeral value belongs to the holder
+		case (c.Ephemeral || l.value.GrantToken != 0) && g.session.principal != sess.principal && !s.acl.Allows(sess.principal, history.PermissionForce, c.Path):
+			return s.rejectForbidden(history.PermissionForce, c.Path) // an ephemeral value belongs to the holder
 		}
 	}
 	if c.CheckVersion && c.IfVersion != l.value.Version {
@@ -31,61 +31,61 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 	}
 	if c.Data == "" {
 		if l.value.Data != "" {
-			s.clearValue(l, history.Change{Session: x.id, Token: c.Token})
-			s.collect(l)
+			s.clearValue(l, history.Change{Session: sess.id, Token: c.Token})
+			s.deleteLockIfUnused(l)
 		}
-		return history.Result{Kind: history.ResultValueSet, Position: s.position()}
+		return history.Result{Kind: history.ResultValueSet, Position: s.currentPosition()}
 	}
-	if r := s.checkValueCapacity(x.principal, l, c); r.Reason != 0 {
+	if r := s.checkValueCapacity(sess.principal, l, c); r.Reason != 0 {
 		return r
 	}
-	return s.writeValue(x, c)
+	return s.writeValue(sess, c)
 }
 
 // writeValue stores a non-empty value that has already been validated.
-func (s *Service) writeValue(x *session, c *history.Command) history.Result {
-	l := s.lock(c.Path)
-	l.writer = x.principal
+func (s *Service) writeValue(sess *session, c *history.Command) history.Result {
+	l := s.getOrCreateLock(c.Path)
+	l.valueWriter = sess.principal
 	// Tokens and versions share one counter.
 	s.lastToken++
 	l.value = history.Value{Data: c.Data, Version: s.lastToken}
 	if c.Ephemeral {
 		l.value.GrantToken = c.Token
 	}
-	s.change(history.Change{Kind: history.ChangeValueSet, Path: l.path, Session: x.id, Token: c.Token, Value: l.value})
-	return history.Result{Kind: history.ResultValueSet, Version: l.value.Version, Position: s.position()}
+	s.emitChange(history.Change{Kind: history.ChangeValueSet, Path: l.path, Session: sess.id, Token: c.Token, Value: l.value})
+	return history.Result{Kind: history.ResultValueSet, Version: l.value.Version, Position: s.currentPosition()}
 }
 
 // checkValueCapacity rejects a write that would exceed a limit.
 func (s *Service) checkValueCapacity(principal string, l *lock, c *history.Command) history.Result {
-	all := s.usageBy(func(string) bool { return true }).Values + len(c.Data) - len(l.value.Data)
-	used := s.usageOf(principal)
-	own, share := used.Values+len(c.Data), used.share+shareOf([]history.LockRequest{{Path: c.Path}})
-	if l.writer == principal {
-		own -= len(l.value.Data)
+	totalBytes := s.sumUsage(func(string) bool { return true }).ValueBytes + len(c.Data) - len(l.value.Data)
+	used := s.principalUsage(principal)
+	ownBytes, ownWeight := used.ValueBytes+len(c.Data), used.lockWeight+lockWeightOf([]history.LockRequest{{Path: c.Path}})
+	if l.valueWriter == principal {
+		ownBytes -= len(l.value.Data)
 	}
-	if limit := s.exceeded(principal, limitValues, uint64(s.limits.ValueBytes), all, own); limit != "" {
-		return s.exhausted(limit)
+	if limit := s.exceededLimit(principal, limitNameValueBytes, uint64(s.limits.ValueBytes), totalBytes, ownBytes); limit != "" {
+		return s.rejectExhausted(limit)
 	}
 	if s.locks[c.Path] != nil {
 		return history.Result{}
 	}
-	if limit := s.exceeded(principal, limitLocks, uint64(s.limits.Locks), len(s.locks)+1, share); limit != "" {
-		return s.exhausted(limit)
+	if limit := s.exceededLimit(principal, limitNameLocks, uint64(s.limits.Locks), len(s.locks)+1, ownWeight); limit != "" {
+		return s.rejectExhausted(limit)
 	}
-	return s.overNamespaceQuota(c.Path, 1)
+	return s.checkNamespaceQuota(c.Path, 1)
 }
 
-func (s *Service) clearValue(l *lock, c history.Change) {
+func (s *Service) clearValue(l *lock, change history.Change) {
 	l.value = history.Value{}
-	c.Kind, c.Path = history.ChangeValueCleared, l.path
-	s.change(c)
+	change.Kind, change.Path = history.ChangeValueCleared, l.path
+	s.emitChange(change)
 }
 
-// dropValue clears an ephemeral value tied to g, even if it was written before a conversion.
-func (s *Service) dropValue(g *grant, why history.EndReason) {
-	with := g.lock.value.GrantToken
-	if with == g.token && with != 0 || g.first != 0 && with >= g.first && with < g.token {
-		s.clearValue(g.lock, history.Change{Session: g.session.id, Token: g.token, Reason: why})
+// clearEphemeralValue clears an ephemeral value tied to g, even if it was written before a conversion.
+func (s *Service) clearEphemeralValue(g *grant, reason history.EndReason) {
+	valueToken := g.lock.value.GrantToken
+	if valueToken == g.token && valueToken != 0 || g.originalToken != 0 && valueToken >= g.originalToken && valueToken < g.token {
+		s.clearValue(g.lock, history.Change{Session: g.session.id, Token: g.token, Reason: reason})
 	}
 }

@@ -6,50 +6,50 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// wound applies wound-wait for a newly queued request. It revokes younger owners' conflicting grants
+// woundYoungerBlockers applies wound-wait for a newly queued request. It revokes younger owners' conflicting grants
 // and dequeues their conflicting requests, then reports whether w is still waiting.
-func (s *Service) wound(w *waiter) (waits bool) {
-	younger := those(s.obstacles(w), func(o obstacle) bool { return s.yields(o, w.seniority()) })
-	slices.SortStableFunc(younger, func(a, b obstacle) int { return b.seniority().compare(a.seniority()) })
-	for _, o := range younger {
+func (s *Service) woundYoungerBlockers(w *waiter) (stillWaiting bool) {
+	younger := filter(s.blockersOf(w), func(target blocker) bool { return s.canWound(target, w.seniority()) })
+	slices.SortStableFunc(younger, func(a, b blocker) int { return b.seniority().compare(a.seniority()) })
+	for _, target := range younger {
 		switch {
-		case o.ahead != nil:
-			if s.waitsStill(o.ahead) {
-				s.endWait(o.ahead, history.EndWounded)
+		case target.waiterAhead != nil:
+			if s.isStillWaiting(target.waiterAhead) {
+				s.endWait(target.waiterAhead, history.EndWounded)
 			}
-		case o.grant.revocation == 0 && (o.below || o.grant.mode != history.Permit || w.lacksPermits(o.grant.lock)):
-			s.revocation(o.grant, history.EndWounded)
+		case target.grant.revocationID == 0 && (target.isOnDescendant || target.grant.mode != history.Permit || w.lacksPermits(target.grant.lock)):
+			s.startRevocation(target.grant, history.EndWounded)
 		}
 	}
-	s.settle()
-	return s.waitsStill(w)
+	s.grantUnblockedWaiters()
+	return s.isStillWaiting(w)
 }
 
-// yields reports whether an owner with the given seniority can preempt o.
-func (s *Service) yields(o obstacle, to seniority) bool {
-	return s.rulesOf(o.path).scheme == history.WoundWait && to.compare(o.seniority()) < 0 &&
-		(o.grant == nil || !o.grant.persistent && o.grant.revocation == 0) && s.canPreempt(to, o.seniority(), o.path)
+// canWound reports whether an owner with the given seniority can preempt b.
+func (s *Service) canWound(b blocker, requester ownerSeniority) bool {
+	return s.rulesFor(b.path).deadlockScheme == history.WoundWait && requester.compare(b.seniority()) < 0 &&
+		(b.grant == nil || !b.grant.persistent && b.grant.revocationID == 0) && s.canPreempt(requester, b.seniority(), b.path)
 }
 
 // canPreempt reports whether elder takes precedence over younger at path. If their principals differ,
 // elder needs the force permission.
-func (s *Service) canPreempt(elder, younger seniority, path string) bool {
-	by, other := s.sessions[elder.session], s.sessions[younger.session]
-	return by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.PermissionForce, path))
+func (s *Service) canPreempt(elder, younger ownerSeniority, path string) bool {
+	elderSession, youngerSession := s.sessions[elder.session], s.sessions[younger.session]
+	return elderSession != nil && (elderSession.principal == youngerSession.principal || s.acl.Allows(elderSession.principal, history.PermissionForce, path))
 }
 
 // lacksPermits reports whether w would still be short of permits after pending revocations complete.
 // It is always true for non-semaphore requests.
 func (w *waiter) lacksPermits(l *lock) bool {
-	want := w.wanted(l.path)
-	if want == nil || want.Permits == 0 {
+	req := w.requestForPath(l.path)
+	if req == nil || req.Permits == 0 {
 		return true
 	}
-	needed := want.Permits
+	needed := req.Permits
 	for _, g := range l.holders {
-		if g.revocation == 0 {
+		if g.revocationID == 0 {
 			needed += g.permits
 		}
 	}
-	return needed > want.TotalPermits
+	return needed > req.TotalPermits
 }

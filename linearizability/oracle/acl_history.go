@@ -44,7 +44,7 @@ func (s *aclHistory) replayLog(log *history.Log) {
 	service, lastIndex := model.New(log.Header().Limits), uint64(0)
 	for _, l := range log.Lines {
 		if e, ok := l.Event.(history.Epoch); ok {
-			service.Renew(e) // frees the quota used by discarded sessions
+			service.StartEpoch(e) // frees the quota used by discarded sessions
 		}
 		e, ok := l.Event.(history.Entry)
 		if !ok || e.Index <= lastIndex {
@@ -77,7 +77,7 @@ func (s *aclHistory) aclsBetween(fromIndex, toSeq uint64) []model.ACL {
 // index and event.
 func (s *aclHistory) alwaysReadable(client, path string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return !acl.May(s.principals[client], history.PermissionRead, pathOrRoot(path))
+		return !acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
@@ -85,7 +85,7 @@ func (s *aclHistory) alwaysReadable(client, path string, fromIndex, toSeq uint64
 // index and event.
 func (s *aclHistory) everReadable(client, path string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return acl.May(s.principals[client], history.PermissionRead, pathOrRoot(path))
+		return acl.Allows(s.principals[client], history.PermissionRead, pathOrRoot(path))
 	})
 }
 
@@ -93,7 +93,7 @@ func (s *aclHistory) everReadable(client, path string, fromIndex, toSeq uint64) 
 // between the given log index and event.
 func (s *aclHistory) alwaysReadsAnyBelow(client, prefix string, fromIndex, toSeq uint64) bool {
 	return len(s.versions) == 0 || !slices.ContainsFunc(s.aclsBetween(fromIndex, toSeq), func(acl model.ACL) bool {
-		return !acl.ReadsAnyBelow(s.principals[client], pathOrRoot(prefix))
+		return !acl.CanReadAnyBelow(s.principals[client], pathOrRoot(prefix))
 	})
 }
 

@@ -268,7 +268,7 @@ func (p *testClient) validateGrant(g history.Grant) {
 	p.t.Helper()
 	op := p.recordCall(history.Call{Operation: history.OpValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token})
 	call := p.sendRequest(history.Command{Kind: history.CommandValidate, Session: p.session, Owner: g.Owner, Path: g.Path, Token: g.Token})
-	current, isHeld := p.model.Validate(p.session, g.Owner, g.Path, g.Token)
+	current, isHeld := p.model.ValidateGrant(p.session, g.Owner, g.Path, g.Token)
 	v := history.View{Position: history.Position{Index: p.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Held: isHeld}
 	e := history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld"}
 	if isHeld {
@@ -283,7 +283,7 @@ func (p *testClient) validateGrant(g history.Grant) {
 func (p *testClient) listLocks(prefix string) {
 	op := p.recordCall(history.Call{Operation: history.OpListLocks, Path: prefix})
 	call := p.sendRequest(history.Command{Kind: history.CommandListLocks, Path: prefix, Limit: 1000})
-	locks, more := p.model.For(p.name).Locks(prefix, "", 1000)
+	locks, more := p.model.ViewFor(p.name).Locks(prefix, "", 1000)
 	v := history.View{Position: history.Position{Index: p.lastIndex, Ordinal: ^uint32(0)}, Linearizable: true, Locks: locks, More: more}
 	p.record(history.Response{Client: p.name, Call: call, Attempt: 1, Result: history.Result{Kind: history.ResultView}, View: v})
 	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: v})

@@ -17,7 +17,7 @@ func (r *historyBuilder) restoreCluster(number uint64) {
 		Number: number, Node: "n1", Cluster: "sim-" + string(rune('0'+number)), Index: r.lastIndex, Term: r.term,
 		FirstToken: number * history.TokensPerEpoch,
 	}
-	r.model.Renew(e)
+	r.model.StartEpoch(e)
 	r.record(history.Process{Name: "n1", Transition: history.ProcessStopped})
 	r.record(e)
 	r.record(history.Process{Name: "n1", Transition: history.ProcessStarted})

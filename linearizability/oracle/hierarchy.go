@@ -87,9 +87,9 @@ func (h pathMode) conflictsWith(other pathMode) bool {
 	switch {
 	case h.path == other.path:
 		return !history.Compatible(h.mode, other.mode)
-	case model.Below(other.path, h.path):
+	case model.IsAtOrBelow(other.path, h.path):
 		return !history.Compatible(h.mode, history.IntentMode(other.mode))
-	case model.Below(h.path, other.path):
+	case model.IsAtOrBelow(h.path, other.path):
 		return !history.Compatible(history.IntentMode(h.mode), other.mode)
 	}
 	return false

@@ -16,7 +16,7 @@ func (p *testClient) callKeyOp(operation history.Operation, hold time.Duration) 
 
 // commitKeyAction commits a gateway request for op with the correct preconditions, and returns op.
 func (p *testClient) commitKeyAction(op uint64, action history.KeyAction, hold time.Duration) uint64 {
-	current := p.model.Key("/x")
+	current := p.model.KeyState("/x")
 	p.commitKeyChange(op, history.KeyChange{
 		Path: "/x", ExpectedToken: current.Token, ExpectedExpiry: current.ExpiresAt, Action: action, Data: p.name, Hold: hold,
 	})

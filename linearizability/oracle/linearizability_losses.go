@@ -21,10 +21,10 @@ type clusterLoss struct {
 // affectsPath reports whether the lost data could include path. A range that is being moved belongs to the
 // source cluster until the target accepts it.
 func (l clusterLoss) affectsPath(path string) bool {
-	if source := l.mergedRoutes.Find(path).Source; source != "" {
+	if source := l.mergedRoutes.PathOwner(path).SourceCluster; source != "" {
 		return source == l.cluster
 	}
-	return len(l.survivors.clustersServing(namespaceOf(path), model.Slot(path))) == 0
+	return len(l.survivors.clustersServing(namespaceOf(path), model.HashSlot(path))) == 0
 }
 
 // countLossesBetween counts the losses that affect a path between two events.

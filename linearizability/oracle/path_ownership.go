@@ -26,7 +26,7 @@ func (o clusterRoutes) updateRoutes(l history.Line) {
 		delete(o, l.Cluster)
 	case history.Entry:
 		if e.Table.Active {
-			o[l.Cluster] = model.RoutesOf(e.Table)
+			o[l.Cluster] = model.RoutesFromTable(e.Table)
 		} else if e.Table != (history.RouteTable{}) {
 			delete(o, l.Cluster)
 		}
@@ -34,13 +34,13 @@ func (o clusterRoutes) updateRoutes(l history.Line) {
 }
 
 func (o clusterRoutes) servesPath(cluster, path string) bool {
-	return o[cluster].Find(path).ServedBy(cluster)
+	return o[cluster].PathOwner(path).IsServedBy(cluster)
 }
 
 // clustersServing returns the clusters that serve a slot of a namespace.
 func (o clusterRoutes) clustersServing(namespace string, slot int) (names []string) {
 	for name, routes := range o {
-		if routes.At(namespace, slot).ServedBy(name) {
+		if routes.SlotOwner(namespace, slot).IsServedBy(name) {
 			names = append(names, name)
 		}
 	}
@@ -140,7 +140,7 @@ func (o *ownershipChecker) checkOwnerCounts(seq uint64, minOwners int) {
 	}
 	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
 		o.countCheck()
-		for slot := range model.Slots {
+		for slot := range model.SlotsPerNamespace {
 			if owners := o.clustersServing(namespace, slot); len(owners) > 1 || len(owners) < minOwners {
 				o.reportViolation([]uint64{seq}, "%d clusters %v serve slot %d of %s", len(owners), owners, slot, namespace)
 				break

@@ -182,7 +182,7 @@ func (r *permissionChecker) checkPrincipalMay(seq uint64, principal string, c hi
 	}
 	r.countCheck()
 	if !slices.ContainsFunc(r.acls.aclsBetween(c.Position.Index-1, seq), func(acl model.ACL) bool {
-		return acl.May(principal, permission, c.Path)
+		return acl.Allows(principal, permission, c.Path)
 	}) {
 		r.reportViolation([]uint64{seq},
 			"session %d of principal %q lacks the %v permission at %s: %s", c.Session, principal, permission, c.Path, c)

@@ -42,7 +42,7 @@ func (p *testClient) startWatch() (deliverEvents func()) {
 		for _, l := range p.log.Lines[from:] {
 			e, _ := l.Event.(history.Entry)
 			for _, c := range e.Changes {
-				if c.Path != "" && acl.May(p.name, history.PermissionRead, c.Path) {
+				if c.Path != "" && acl.Allows(p.name, history.PermissionRead, c.Path) {
 					p.record(history.Watch{Watcher: p.name + "/watch", Client: p.name, Step: history.WatchChange, Change: c})
 				}
 			}

@@ -224,7 +224,7 @@ func (w *refModelChecker) applyRestore(l history.Line, e history.Epoch) {
 	w.markPreRestoreSnapshots(e.Index)
 	w.lastRestoreSeq = l.Seq
 	w.restoreCount++
-	w.model.Renew(e)
+	w.model.StartEpoch(e)
 	w.recordKeyStates()
 }
 

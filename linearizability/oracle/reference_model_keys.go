@@ -62,7 +62,7 @@ func (w *refModelChecker) recordKeyStates() {
 	w.recordKeySnapshots()
 	for _, op := range w.keyOps.pending {
 		for _, call := range op.callsPerKey {
-			op.recordStates(w.model.Key(call.Path))
+			op.recordStates(w.model.KeyState(call.Path))
 		}
 	}
 }

@@ -34,7 +34,7 @@ type redisProgram struct {
 }
 
 type keySnapshot struct {
-	redismodel.Moment
+	redismodel.LinearizationPoint
 	// commit is the program's command that modified these states, or nil.
 	commit  *loggedExecution
 	changes []history.KeyChange
@@ -47,7 +47,7 @@ type programTracker struct {
 
 func (w *refModelChecker) recordProgramCall(op *clientOperation) {
 	p := &redisProgram{clientOperation: op, statements: op.call.Program.Items(), startLogTime: w.model.Now(), startTerm: w.lastEntryTerm()}
-	p.paths = redismodel.Paths(op.call.Path, p.statements)
+	p.paths = redismodel.AccessedPaths(op.call.Path, p.statements)
 	w.programs.byID[op.call.Op], w.programs.pendingByWorker[op.call.Worker] = p, p
 	w.recordKeySnapshots()
 }
@@ -60,7 +60,7 @@ func (w *refModelChecker) lastEntryTerm() uint64 {
 }
 
 func (p *redisProgram) newKeySnapshot() *keySnapshot {
-	return &keySnapshot{Moment: redismodel.Moment{States: map[string]history.KeyState{}, Earliest: p.startLogTime, Latest: math.MaxInt64}}
+	return &keySnapshot{LinearizationPoint: redismodel.LinearizationPoint{KeyStates: map[string]history.KeyState{}, MinLogTime: p.startLogTime, MaxLogTime: math.MaxInt64}}
 }
 
 // recordKeySnapshots records the current key states for each pending program.
@@ -68,7 +68,7 @@ func (w *refModelChecker) recordKeySnapshots() {
 	for _, p := range w.programs.pendingByWorker {
 		snapshot := p.newKeySnapshot()
 		for _, path := range p.paths {
-			snapshot.States[path] = w.model.Key(path)
+			snapshot.KeyStates[path] = w.model.KeyState(path)
 		}
 		if n := len(p.keySnapshots); n == 0 || !p.keySnapshots[n-1].subsumes(snapshot) {
 			p.keySnapshots = append(p.keySnapshots, snapshot)
@@ -80,7 +80,7 @@ func (w *refModelChecker) recordKeySnapshots() {
 // that was recorded for a log command ends at that command's time, so it does not cover later reads of
 // a TTL.
 func (m *keySnapshot) subsumes(next *keySnapshot) bool {
-	return m.commit == nil && m.Latest >= next.Latest && maps.Equal(m.States, next.States)
+	return m.commit == nil && m.MaxLogTime >= next.MaxLogTime && maps.Equal(m.KeyStates, next.KeyStates)
 }
 
 // recordProgramExecution records a log command that the gateway issued for a Redis program. Only the keys in the
@@ -93,19 +93,19 @@ func (w *refModelChecker) recordProgramExecution(p *redisProgram, execution *log
 		return
 	}
 	snapshot, changes := p.newKeySnapshot(), execution.command.Keys.Items()
-	snapshot.Tokens = map[string]uint64{}
+	snapshot.NewKeyTokens = map[string]uint64{}
 	for i, state := range execution.result.Keys.Items() {
 		change := changes[i]
-		snapshot.States[change.Path], snapshot.Tokens[change.Path] = state, state.Token
+		snapshot.KeyStates[change.Path], snapshot.NewKeyTokens[change.Path] = state, state.Token
 		if execution.result.Changed {
 			snapshot.commit, snapshot.changes = execution, changes
-			snapshot.States[change.Path] = history.KeyState{
+			snapshot.KeyStates[change.Path] = history.KeyState{
 				Token: change.ExpectedToken, ExpiresAt: change.ExpectedExpiry, Blocked: change.ExpectedBlocked, Data: w.keyOps.valuesByToken[change.ExpectedToken],
 			}
 		}
 	}
 	if w.lastEntryTerm() == p.startTerm { // the clock of an earlier leader may have been ahead
-		snapshot.Latest = execution.result.Time
+		snapshot.MaxLogTime = execution.result.Time
 	}
 	if execution.command.Principal != cmp.Or(w.acls.principals[p.call.Client], execution.command.Principal) {
 		w.reportViolation([]uint64{p.callSeq, execution.seq},
@@ -127,7 +127,7 @@ func (w *refModelChecker) checkProgramsSerializable() {
 		}
 		w.checkedResponseCount += len(search.replies)
 		w.countCheck()
-		if search.matchRemaining(0, 0, redismodel.Conn{DB: p.call.Path}) {
+		if search.matchRemaining(0, 0, redismodel.Conn{DBPath: p.call.Path}) {
 			continue
 		}
 		seqs := []uint64{p.callSeq, cmp.Or(p.returnSeq, p.callSeq)}
@@ -178,14 +178,14 @@ func (s *programSearch) matchRemaining(stmtIndex, snapIndex int, conn redismodel
 func (s *programSearch) matchWithoutCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	switch {
 	case stmtIndex >= len(s.replies):
-		conn.Skip(s.statements[stmtIndex])
+		conn.ApplyWithoutReply(s.statements[stmtIndex])
 	case nonKeyErrorPattern.MatchString(s.replies[stmtIndex].ErrorMessage()):
-		conn.Reject(s.statements[stmtIndex])
+		conn.ApplyRejected(s.statements[stmtIndex])
 	case snapIndex == len(s.keySnapshots) || s.keySnapshots[snapIndex].commit != nil:
 		return false
 	default:
-		keys := redismodel.At(&s.keySnapshots[snapIndex].Moment)
-		if !conn.Execute(keys, s.statements[stmtIndex]).Allows(s.replies[stmtIndex]) || !keys.Amount(nil) {
+		keys := redismodel.NewChangeSet(&s.keySnapshots[snapIndex].LinearizationPoint)
+		if !conn.Execute(keys, s.statements[stmtIndex]).Matches(s.replies[stmtIndex]) || !keys.NetEffectEquals(nil) {
 			return false
 		}
 	}
@@ -195,13 +195,13 @@ func (s *programSearch) matchWithoutCommit(stmtIndex, snapIndex int, conn redism
 // matchCommit matches a commit to one or more commands. Pipelined commands can share a commit.
 func (s *programSearch) matchCommit(stmtIndex, snapIndex int, conn redismodel.Conn) bool {
 	snapshot := s.keySnapshots[snapIndex]
-	keys := redismodel.At(&snapshot.Moment)
+	keys := redismodel.NewChangeSet(&snapshot.LinearizationPoint)
 	for i := stmtIndex; i < len(s.statements) && snapshot.commit != nil; i++ {
 		reply := conn.Execute(keys, s.statements[i])
-		if i < len(s.replies) && (!reply.Allows(s.replies[i]) || snapshot.commit.seq > s.returnSeq) {
+		if i < len(s.replies) && (!reply.Matches(s.replies[i]) || snapshot.commit.seq > s.returnSeq) {
 			return false
 		}
-		if keys.Amount(snapshot.changes) && s.matchRemaining(i+1, snapIndex+1, conn) {
+		if keys.NetEffectEquals(snapshot.changes) && s.matchRemaining(i+1, snapIndex+1, conn) {
 			return true
 		}
 	}

@@ -79,7 +79,7 @@ func (w *refModelChecker) checkErrNotHeld(l history.Line, op *clientOperation) {
 	}
 	w.countCheck()
 	c := op.call
-	g, isHeld := w.model.Validate(c.Session, c.Owner, c.Path, c.Token)
+	g, isHeld := w.model.ValidateGrant(c.Session, c.Owner, c.Path, c.Token)
 	if hasExpired := g.ExpiresAt != 0 && g.ExpiresAt <= w.model.Now(); isHeld && g.Token == c.Token && !hasExpired {
 		w.reportViolation([]uint64{op.callSeq, l.Seq}, "%s got ErrNotHeld for its %v of %s, but token %d is still held",
 			c.Worker, c.Operation, c.Path, c.Token)
@@ -110,7 +110,7 @@ func (w *refModelChecker) checkListLocksReturn(l history.Line, op *clientOperati
 			}
 		}
 	}
-	rows, _ := w.model.For(w.acls.principals[c.Client]).Locks(c.Path, c.AfterPath, effectivePageSize(c.Limit))
+	rows, _ := w.model.ViewFor(w.acls.principals[c.Client]).Locks(c.Path, c.AfterPath, effectivePageSize(c.Limit))
 	for _, row := range rows {
 		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
 		if onLaterPage || !w.acls.alwaysReadable(c.Client, row.Path, w.acls.lastACLIndexBefore(startSeq), l.Seq) {

@@ -10,13 +10,13 @@ import (
 // checkReadMatchesModel compares the rows returned by a read with the model.
 func (w *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 	w.checkedResponseCount++
-	filtered := w.model.For(w.acls.principals[r.client])
+	filtered := w.model.ViewFor(w.acls.principals[r.client])
 	switch cmd := &r.command; cmd.Kind { //nolint:exhaustive // the other reads show nothing
 	case history.CommandListLocks:
 		rows, more := w.expectedLocks(r)
 		compareRows(w, r, r.view.Locks, rows, more, equalLocks)
 	case history.CommandGetLock:
-		if !filtered.Reads(cmd.Path) {
+		if !filtered.CanRead(cmd.Path) {
 			w.reportViolation([]uint64{r.responseLine.Seq},
 				"%s: %s succeeds at %v without the read permission", r.client, r.command, r.view.Position)
 		}
@@ -37,7 +37,7 @@ func (w *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 		rows = slices.DeleteFunc(rows, func(run history.Run) bool { return run.Path != cmd.Path || run.ID != r.view.RunID })
 		compareRows(w, r, r.view.Runs, rows, false /* more */, equal)
 	case history.CommandValidate:
-		g, isHeld := w.model.Validate(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
+		g, isHeld := w.model.ValidateGrant(cmd.Session, cmd.Owner, cmd.Path, cmd.Token)
 		w.checkValidateRead(r, g, isHeld)
 	case history.CommandGetSession:
 		w.checkSessionRead(r)
@@ -46,7 +46,7 @@ func (w *refModelChecker) checkReadMatchesModel(r *recordedRead) {
 
 func (w *refModelChecker) expectedLocks(r *recordedRead) (rows []history.Lock, more bool) {
 	cmd := &r.command
-	rows, more = w.model.For(w.acls.principals[r.client]).Locks(cmd.Path, cmd.AfterPath, effectivePageSize(cmd.Limit))
+	rows, more = w.model.ViewFor(w.acls.principals[r.client]).Locks(cmd.Path, cmd.AfterPath, effectivePageSize(cmd.Limit))
 	if r.isExactPath {
 		rows = slices.DeleteFunc(rows, func(lock history.Lock) bool { return lock.Path != cmd.Path })
 	}

@@ -88,7 +88,7 @@ func (c *runCall) mayRunAgain(last *runCall, calls []*runCall, log *history.Log)
 	elapsed := log.Lines[c.job.callSeq-1].At - log.Lines[last.callSeq-1].At
 	expired := func(other *runCall) bool {
 		return other.call.TTL != 0 && float64(elapsed)*(1+maxClockDrift(log.Header())) >= float64(other.call.TTL) &&
-			model.ScheduledTime(c.call.Data).IsZero()
+			model.ParseScheduledTime(c.call.Data).IsZero()
 	}
 	return expired(last) || slices.ContainsFunc(calls, func(other *runCall) bool {
 		switch {

@@ -156,6 +156,6 @@ func (o *watchState) matchesChange(c history.Change) bool {
 	case o.isExactPath:
 		return c.Path == o.prefix
 	default:
-		return model.Below(c.Path, o.prefix)
+		return model.IsAtOrBelow(c.Path, o.prefix)
 	}
 }

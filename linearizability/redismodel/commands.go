@@ -9,127 +9,127 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// call is a command with its arguments.
-type call struct {
-	keys *Keys
-	db   string
-	args []string
+// commandCall is a command with its arguments.
+type commandCall struct {
+	changes *ChangeSet
+	dbPath  string
+	args    []string
 }
 
-var commands = map[string]func(call) Reply{
-	"PING":           func(call) Reply { return text("+PONG") },
-	"SELECT":         func(call) Reply { return ok },
-	"GET":            func(c call) Reply { return c.getMany()[1:] },
-	"MGET":           call.getMany,
-	"EXISTS":         call.exist,
-	"STRLEN":         func(c call) Reply { return integer(len(c.key(0).value)) },
-	"TYPE":           call.typeOf,
-	"TTL":            func(c call) Reply { return c.remaining(time.Second) },
-	"PTTL":           func(c call) Reply { return c.remaining(time.Millisecond) },
-	"LOCKSTEP.TOKEN": call.token,
+var commandHandlers = map[string]func(commandCall) ReplyPattern{
+	"PING":           func(commandCall) ReplyPattern { return textReply("+PONG") },
+	"SELECT":         func(commandCall) ReplyPattern { return okReply },
+	"GET":            func(c commandCall) ReplyPattern { return c.mget()[1:] },
+	"MGET":           commandCall.mget,
+	"EXISTS":         commandCall.exists,
+	"STRLEN":         func(c commandCall) ReplyPattern { return integerReply(len(c.argKey(0).value)) },
+	"TYPE":           commandCall.keyType,
+	"TTL":            func(c commandCall) ReplyPattern { return c.remainingTTL(time.Second) },
+	"PTTL":           func(c commandCall) ReplyPattern { return c.remainingTTL(time.Millisecond) },
+	"LOCKSTEP.TOKEN": commandCall.fencingToken,
 
-	"SET":    func(c call) Reply { return c.set(c.args[1], c.args[2:]...) },
-	"SETEX":  func(c call) Reply { return c.set(c.args[2], "EX", c.args[1]) },
-	"PSETEX": func(c call) Reply { return c.set(c.args[2], "PX", c.args[1]) },
-	"GETSET": func(c call) Reply { return c.set(c.args[1], "GET") },
-	"MSET":   call.setMany,
-	"SETNX":  call.setNew,
-	"MSETNX": call.setNew,
+	"SET":    func(c commandCall) ReplyPattern { return c.set(c.args[1], c.args[2:]...) },
+	"SETEX":  func(c commandCall) ReplyPattern { return c.set(c.args[2], "EX", c.args[1]) },
+	"PSETEX": func(c commandCall) ReplyPattern { return c.set(c.args[2], "PX", c.args[1]) },
+	"GETSET": func(c commandCall) ReplyPattern { return c.set(c.args[1], "GET") },
+	"MSET":   commandCall.mset,
+	"SETNX":  commandCall.msetnx,
+	"MSETNX": commandCall.msetnx,
 
-	"EXPIRE":  func(c call) Reply { return c.expire(time.Second) },
-	"PEXPIRE": func(c call) Reply { return c.expire(time.Millisecond) },
-	"PERSIST": call.persist,
+	"EXPIRE":  func(c commandCall) ReplyPattern { return c.expire(time.Second) },
+	"PEXPIRE": func(c commandCall) ReplyPattern { return c.expire(time.Millisecond) },
+	"PERSIST": commandCall.persist,
 
-	"DEL":     call.remove,
-	"UNLINK":  call.remove,
-	"DELEX":   func(c call) Reply { return c.removeIf(c.args[1:]...) },
-	"DELIFEQ": func(c call) Reply { return c.removeIf("IFEQ", c.args[1]) },
-	"GETDEL":  call.getAndRemove,
+	"DEL":     commandCall.del,
+	"UNLINK":  commandCall.del,
+	"DELEX":   func(c commandCall) ReplyPattern { return c.delIf(c.args[1:]...) },
+	"DELIFEQ": func(c commandCall) ReplyPattern { return c.delIf("IFEQ", c.args[1]) },
+	"GETDEL":  commandCall.getdel,
 }
 
-func (ks *Keys) command(db string, s history.RedisStatement) Reply {
+func (ks *ChangeSet) runCommand(db string, s history.RedisStatement) ReplyPattern {
 	words := strings.Fields(s.Command)
-	if commands[words[0]] == nil {
-		return failure
+	if commandHandlers[words[0]] == nil {
+		return errorReply
 	}
-	return ks.atomically(func() Reply { return commands[words[0]](call{ks, db, words[1:]}) })
+	return ks.runAtomically(func() ReplyPattern { return commandHandlers[words[0]](commandCall{ks, db, words[1:]}) })
 }
 
-func (c call) path(i int) string { return c.db + "/" + c.args[i] }
-func (c call) key(i int) *key    { return c.keys.key(c.path(i)) }
+func (c commandCall) argPath(i int) string     { return c.dbPath + "/" + c.args[i] }
+func (c commandCall) argKey(i int) *trackedKey { return c.changes.loadKey(c.argPath(i)) }
 
-func (c call) getMany() Reply {
-	var values []Reply
+func (c commandCall) mget() ReplyPattern {
+	var values []ReplyPattern
 	for i := range c.args {
-		c.key(i).compared = true
-		values = append(values, c.key(i).show())
+		c.argKey(i).valueRead = true
+		values = append(values, c.argKey(i).valueReply())
 	}
-	return array(values)
+	return arrayReply(values)
 }
 
-func (c call) exist() Reply {
+func (c commandCall) exists() ReplyPattern {
 	n := 0
 	for i := range c.args {
-		if c.key(i).exists {
+		if c.argKey(i).exists {
 			n++
 		}
 	}
-	return integer(n)
+	return integerReply(n)
 }
 
-func (c call) typeOf() Reply {
-	if c.key(0).exists {
-		return text("+string")
+func (c commandCall) keyType() ReplyPattern {
+	if c.argKey(0).exists {
+		return textReply("+string")
 	}
-	return text("+none")
+	return textReply("+none")
 }
 
-func (c call) remaining(unit time.Duration) Reply {
-	switch k := c.key(0); {
+func (c commandCall) remainingTTL(unit time.Duration) ReplyPattern {
+	switch k := c.argKey(0); {
 	case !k.exists:
-		return integer(-2)
-	case k.ttl == ttl{}:
-		return integer(-1)
+		return integerReply(-2)
+	case k.ttl == ttlRange{}:
+		return integerReply(-1)
 	default:
-		return Reply{{least: int64(k.ttl.least.Round(unit) / unit), most: int64(k.ttl.most.Round(unit) / unit)}}
+		return ReplyPattern{{minInt: int64(k.ttl.min.Round(unit) / unit), maxInt: int64(k.ttl.max.Round(unit) / unit)}}
 	}
 }
 
-func (c call) token() Reply {
-	k := c.key(0)
-	if !k.exists || k.was.Blocked || len(c.args) > 1 && !k.satisfies([]string{"IFEQ", c.args[1]}) {
-		return null
+func (c commandCall) fencingToken() ReplyPattern {
+	k := c.argKey(0)
+	if !k.exists || k.initialState.Blocked || len(c.args) > 1 && !k.satisfiesCondition([]string{"IFEQ", c.args[1]}) {
+		return nullReply
 	}
-	token := k.was.Token
+	token := k.initialState.Token
 	if k.created {
-		token = c.keys.at.Tokens[c.path(0)]
+		token = c.changes.point.NewKeyTokens[c.argPath(0)]
 	}
-	return text(":" + strconv.FormatUint(token, 10))
+	return textReply(":" + strconv.FormatUint(token, 10))
 }
 
-func exactly(amount string, unit time.Duration) ttl {
+func parseExactTTL(amount string, unit time.Duration) ttlRange {
 	n, _ := strconv.Atoi(amount) // a parse error yields 0, which is also an invalid TTL
-	return ttl{time.Duration(n) * unit, time.Duration(n) * unit}
+	return ttlRange{time.Duration(n) * unit, time.Duration(n) * unit}
 }
 
-func (c call) set(value string, options ...string) Reply {
-	var t ttl
+func (c commandCall) set(value string, options ...string) ReplyPattern {
+	var t ttlRange
 	for option, unit := range map[string]time.Duration{"EX": time.Second, "PX": time.Millisecond} {
 		if i := slices.Index(options, option); i >= 0 {
-			t = exactly(options[i+1], unit)
-			if t.most <= 0 {
-				return failure
+			t = parseExactTTL(options[i+1], unit)
+			if t.max <= 0 {
+				return errorReply
 			}
 		}
 	}
-	k := c.key(0)
+	k := c.argKey(0)
 	if slices.Contains(options, "KEEPTTL") {
 		t = k.ttl
 	}
-	old, reply := k.show(), null
-	if k.satisfies(options) {
+	old, reply := k.valueReply(), nullReply
+	if k.satisfiesCondition(options) {
 		k.set(value, t)
-		reply = ok
+		reply = okReply
 	}
 	if slices.Contains(options, "GET") {
 		return old
@@ -137,75 +137,75 @@ func (c call) set(value string, options ...string) Reply {
 	return reply
 }
 
-func (c call) setMany() Reply {
+func (c commandCall) mset() ReplyPattern {
 	for i := 0; i < len(c.args); i += 2 {
-		c.key(i).set(c.args[i+1], ttl{})
-		if c.key(i).was.Blocked {
-			return failure // the reply does not depend on the other keys
+		c.argKey(i).set(c.args[i+1], ttlRange{})
+		if c.argKey(i).initialState.Blocked {
+			return errorReply // the reply does not depend on the other keys
 		}
 	}
-	return ok
+	return okReply
 }
 
-func (c call) setNew() Reply {
+func (c commandCall) msetnx() ReplyPattern {
 	for i := 0; i < len(c.args); i += 2 {
-		if c.key(i).exists {
-			return integer(0)
+		if c.argKey(i).exists {
+			return integerReply(0)
 		}
 	}
-	c.setMany()
-	return integer(1)
+	c.mset()
+	return integerReply(1)
 }
 
-func (c call) expire(unit time.Duration) Reply {
-	k, t := c.key(0), exactly(c.args[1], unit)
-	endless := k.ttl == ttl{}
-	holds := map[string]bool{
-		"": true, "NX": endless, "XX": !endless, "GT": !endless && t.most > k.ttl.most, "LT": endless || t.most < k.ttl.least,
+func (c commandCall) expire(unit time.Duration) ReplyPattern {
+	k, t := c.argKey(0), parseExactTTL(c.args[1], unit)
+	noExpiry := k.ttl == ttlRange{}
+	conditionMet := map[string]bool{
+		"": true, "NX": noExpiry, "XX": !noExpiry, "GT": !noExpiry && t.max > k.ttl.max, "LT": noExpiry || t.max < k.ttl.min,
 	}
 	switch {
-	case !k.exists || !holds[strings.Join(c.args[2:], " ")]:
-		return integer(0)
-	case t.most <= 0:
+	case !k.exists || !conditionMet[strings.Join(c.args[2:], " ")]:
+		return integerReply(0)
+	case t.max <= 0:
 		k.remove()
 	default:
 		k.set(k.value, t)
 	}
-	return integer(1)
+	return integerReply(1)
 }
 
-func (c call) persist() Reply {
-	k := c.key(0)
-	if k.ttl == (ttl{}) {
-		return integer(0)
+func (c commandCall) persist() ReplyPattern {
+	k := c.argKey(0)
+	if k.ttl == (ttlRange{}) {
+		return integerReply(0)
 	}
-	k.set(k.value, ttl{})
-	return integer(1)
+	k.set(k.value, ttlRange{})
+	return integerReply(1)
 }
 
-func (c call) remove() Reply {
+func (c commandCall) del() ReplyPattern {
 	n := 0
 	for i := range c.args {
-		if k := c.key(i); k.was.Blocked {
-			return failure // the reply does not depend on the other keys
+		if k := c.argKey(i); k.initialState.Blocked {
+			return errorReply // the reply does not depend on the other keys
 		} else if k.exists {
 			k.remove()
 			n++
 		}
 	}
-	return integer(n)
+	return integerReply(n)
 }
 
-func (c call) removeIf(condition ...string) Reply {
-	k := c.key(0)
-	if !k.exists || !k.satisfies(condition) {
-		return integer(0)
+func (c commandCall) delIf(condition ...string) ReplyPattern {
+	k := c.argKey(0)
+	if !k.exists || !k.satisfiesCondition(condition) {
+		return integerReply(0)
 	}
 	k.remove()
-	return integer(1)
+	return integerReply(1)
 }
 
-func (c call) getAndRemove() Reply {
-	defer c.key(0).remove()
-	return c.key(0).show()
+func (c commandCall) getdel() ReplyPattern {
+	defer c.argKey(0).remove()
+	return c.argKey(0).valueReply()
 }

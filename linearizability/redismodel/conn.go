@@ -10,26 +10,26 @@ import (
 
 // Conn is the per-connection state. It is safe to copy.
 type Conn struct {
-	// DB is the path of the selected database.
-	DB string
-	// multi is set between MULTI and EXEC. aborted is set if the EXEC must fail.
-	multi, aborted bool
-	queued         []history.RedisStatement
-	watched        []watch
+	// DBPath is the path of the selected database.
+	DBPath string
+	// inMulti is set between MULTI and EXEC. txAborted is set if the EXEC must fail.
+	inMulti, txAborted bool
+	queuedCommands     []history.RedisStatement
+	watchedKeys        []watchedKey
 }
 
-// watch is the key state observed by WATCH. If blind is set, the state is unknown.
-type watch struct {
-	path  string
-	state history.KeyState
-	blind bool
+// watchedKey is the key state observed by WATCH.
+type watchedKey struct {
+	path           string
+	state          history.KeyState
+	isStateUnknown bool
 }
 
-// Paths returns the lock paths that a program may access when it starts in database db.
-func Paths(db string, program []history.RedisStatement) (paths []string) {
+// AccessedPaths returns the lock paths that a program may access when it starts in database db.
+func AccessedPaths(db string, program []history.RedisStatement) (paths []string) {
 	for _, s := range program {
-		db = selected(db, s)
-		paths = append(paths, Paths(db, s.Script)...)
+		db = selectedDBAfter(db, s)
+		paths = append(paths, AccessedPaths(db, s.Script)...)
 		for word := range strings.FieldsSeq(s.Command) {
 			if word[0] == 'k' {
 				paths = append(paths, db+"/"+word)
@@ -40,106 +40,106 @@ func Paths(db string, program []history.RedisStatement) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// selected returns the database that is selected after s runs.
-func selected(db string, s history.RedisStatement) string {
-	if number, selects := strings.CutPrefix(s.Command, "SELECT "); selects {
+// selectedDBAfter returns the database that is selected after s runs.
+func selectedDBAfter(db string, s history.RedisStatement) string {
+	if number, isSelect := strings.CutPrefix(s.Command, "SELECT "); isSelect {
 		return path.Dir(db) + "/" + number
 	}
 	return db
 }
 
 // Execute runs a client command.
-func (c *Conn) Execute(ks *Keys, s history.RedisStatement) Reply {
-	defer ks.endCommand()
+func (c *Conn) Execute(changes *ChangeSet, s history.RedisStatement) ReplyPattern {
+	defer changes.endCommand()
 	words := strings.Fields(s.Command)
 	if words[0] == "WATCH" || words[0] == "EXEC" { // both commands require earlier changes to be committed
-		ks.impossible = !ks.Amount(nil)
+		changes.isInfeasible = !changes.NetEffectEquals(nil)
 	}
 	switch {
 	case words[0] == "EXEC":
-		defer c.reset()
-		return c.exec(ks)
+		defer c.resetTransaction()
+		return c.execTransaction(changes)
 	case words[0] == "DISCARD", words[0] == "UNWATCH":
-		c.reset()
+		c.resetTransaction()
 	case words[0] == "MULTI":
-		c.multi = true
+		c.inMulti = true
 	case words[0] == "WATCH":
-		for _, path := range Paths(c.DB, []history.RedisStatement{s}) {
-			c.watch(watch{path: path, state: ks.key(path).was})
+		for _, path := range AccessedPaths(c.DBPath, []history.RedisStatement{s}) {
+			c.addWatch(watchedKey{path: path, state: changes.loadKey(path).initialState})
 		}
-	case c.multi && commands[words[0]] == nil:
-		c.aborted = true
-		return failure
-	case c.multi:
-		c.queued = append(slices.Clip(c.queued), s)
-		return text("+QUEUED")
+	case c.inMulti && commandHandlers[words[0]] == nil:
+		c.txAborted = true
+		return errorReply
+	case c.inMulti:
+		c.queuedCommands = append(slices.Clip(c.queuedCommands), s)
+		return textReply("+QUEUED")
 	case words[0] == "SCRIPT":
-		return Reply{{prefix: "$"}}
+		return ReplyPattern{{prefix: "$"}}
 	case s.Script != nil:
-		return ks.atomically(func() Reply { return ks.script(c.DB, s.Script) })
+		return changes.runAtomically(func() ReplyPattern { return changes.runScript(c.DBPath, s.Script) })
 	default:
-		return ks.command(c.DB, s)
+		return changes.runCommand(c.DBPath, s)
 	}
-	return ok
+	return okReply
 }
 
-// Reject updates the connection state for a command that the node rejected.
-func (c *Conn) Reject(s history.RedisStatement) {
+// ApplyRejected updates the connection state for a command that the node rejected.
+func (c *Conn) ApplyRejected(s history.RedisStatement) {
 	if s.Command == "EXEC" {
-		c.reset()
-	} else if c.multi || strings.HasPrefix(s.Command, "WATCH") {
-		c.aborted = true
+		c.resetTransaction()
+	} else if c.inMulti || strings.HasPrefix(s.Command, "WATCH") {
+		c.txAborted = true
 	}
 }
 
-// Skip updates the connection state for a command that changed no keys and whose reply is unknown.
-func (c *Conn) Skip(s history.RedisStatement) {
-	known := len(c.watched)
-	c.Execute(At(new(Moment)), s)
-	for i := known; i < len(c.watched); i++ {
-		c.watched[i].blind = true
+// ApplyWithoutReply updates the connection state for a command that changed no keys and whose reply is unknown.
+func (c *Conn) ApplyWithoutReply(s history.RedisStatement) {
+	oldCount := len(c.watchedKeys)
+	c.Execute(NewChangeSet(new(LinearizationPoint)), s)
+	for i := oldCount; i < len(c.watchedKeys); i++ {
+		c.watchedKeys[i].isStateUnknown = true
 	}
 }
 
-func (c *Conn) reset() { *c = Conn{DB: c.DB} }
+func (c *Conn) resetTransaction() { *c = Conn{DBPath: c.DBPath} }
 
-func (c *Conn) watch(next watch) {
-	if !slices.ContainsFunc(c.watched, func(w watch) bool { return w.path == next.path }) {
-		c.watched = append(slices.Clip(c.watched), next)
+func (c *Conn) addWatch(next watchedKey) {
+	if !slices.ContainsFunc(c.watchedKeys, func(w watchedKey) bool { return w.path == next.path }) {
+		c.watchedKeys = append(slices.Clip(c.watchedKeys), next)
 	}
 }
 
-func (c *Conn) exec(ks *Keys) Reply {
-	if c.aborted || !c.multi {
-		return failure
+func (c *Conn) execTransaction(changes *ChangeSet) ReplyPattern {
+	if c.txAborted || !c.inMulti {
+		return errorReply
 	}
-	for _, w := range c.watched {
-		k := ks.key(w.path)
-		k.compared = true
-		if k.was != w.state && !w.blind {
-			return null
+	for _, w := range c.watchedKeys {
+		k := changes.loadKey(w.path)
+		k.valueRead = true
+		if k.initialState != w.state && !w.isStateUnknown {
+			return nullReply
 		}
 	}
-	var replies []Reply
-	for _, s := range c.queued {
-		replies = append(replies, ks.command(c.DB, s))
+	var replies []ReplyPattern
+	for _, s := range c.queuedCommands {
+		replies = append(replies, changes.runCommand(c.DBPath, s))
 	}
-	return array(replies)
+	return arrayReply(replies)
 }
 
-func (ks *Keys) script(db string, script []history.RedisStatement) Reply {
-	var replies []Reply
-	last := null
+func (ks *ChangeSet) runScript(db string, script []history.RedisStatement) ReplyPattern {
+	var replies []ReplyPattern
+	last := nullReply
 	for _, s := range script {
-		if no := slices.Equal(last, null) || slices.Equal(last, integer(0)); s.IfPrevious && no || s.UnlessPrevious && !no {
+		if isFalsy := slices.Equal(last, nullReply) || slices.Equal(last, integerReply(0)); s.IfPrevious && isFalsy || s.UnlessPrevious && !isFalsy {
 			continue
 		}
-		db = selected(db, s)
-		last = ks.command(db, s)
-		if last.failed() && !s.Protected {
-			return failure
+		db = selectedDBAfter(db, s)
+		last = ks.runCommand(db, s)
+		if last.isError() && !s.Protected {
+			return errorReply
 		}
 		replies = append(replies, last)
 	}
-	return array(replies)
+	return arrayReply(replies)
 }

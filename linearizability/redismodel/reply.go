@@ -8,41 +8,41 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Reply is a pattern that matches the valid replies to a command.
-type Reply []element
+// ReplyPattern matches the valid replies to a command.
+type ReplyPattern []elementPattern
 
-// element matches an exact string, a prefix or an integer range.
-type element struct {
-	text, prefix string
-	least, most  int64
+// elementPattern matches an exact string, a prefix or an integer range.
+type elementPattern struct {
+	exactText, prefix string
+	minInt, maxInt    int64
 }
 
 var (
-	ok      = text("+OK")
-	null    = text(history.RedisNull)
-	failure = Reply{{prefix: "-"}}
+	okReply    = textReply("+OK")
+	nullReply  = textReply(history.RedisNull)
+	errorReply = ReplyPattern{{prefix: "-"}}
 )
 
-func text(s string) Reply { return Reply{{text: s}} }
-func integer(n int) Reply { return Reply{{least: int64(n), most: int64(n)}} }
+func textReply(s string) ReplyPattern { return ReplyPattern{{exactText: s}} }
+func integerReply(n int) ReplyPattern { return ReplyPattern{{minInt: int64(n), maxInt: int64(n)}} }
 
-func array(items []Reply) Reply {
-	return append(text("*"+strconv.Itoa(len(items))), slices.Concat(items...)...)
+func arrayReply(items []ReplyPattern) ReplyPattern {
+	return append(textReply("*"+strconv.Itoa(len(items))), slices.Concat(items...)...)
 }
 
-func (r Reply) failed() bool { return slices.Equal(r, failure) }
+func (r ReplyPattern) isError() bool { return slices.Equal(r, errorReply) }
 
-// Allows reports whether the actual reply matches r.
-func (r Reply) Allows(told history.RedisReply) bool {
-	return slices.EqualFunc(r, told, func(e element, got string) bool {
+// Matches reports whether the actual reply matches r.
+func (r ReplyPattern) Matches(actual history.RedisReply) bool {
+	return slices.EqualFunc(r, actual, func(e elementPattern, got string) bool {
 		switch {
-		case e.text != "":
-			return got == e.text
+		case e.exactText != "":
+			return got == e.exactText
 		case e.prefix != "":
 			return strings.HasPrefix(got, e.prefix)
 		}
-		digits, is := strings.CutPrefix(got, ":")
+		digits, isInteger := strings.CutPrefix(got, ":")
 		n, err := strconv.ParseInt(digits, 10, 64)
-		return is && err == nil && e.least <= n && n <= e.most
+		return isInteger && err == nil && e.minInt <= n && n <= e.maxInt
 	})
 }

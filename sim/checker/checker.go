@@ -18,133 +18,133 @@ import (
 
 // Options configures how a run is executed and checked.
 type Options struct {
-	// Mutants lists the mutants to enable. Disabled lists the oracles to skip.
-	Mutants, Disabled []string
-	// Steps is the maximum number of steps in each oracle search. A search that exceeds it is undecided. 0 means oracle.DefaultMaxSteps.
-	Steps int
-	// Log receives the logs of nodes and clients. It may be nil.
-	Log io.Writer
-	// History receives the history as the guest prints it. It may be nil.
-	History io.Writer
+	// Mutants lists the mutants to enable. DisabledOracles lists the oracles to skip.
+	Mutants, DisabledOracles []string
+	// MaxSearchSteps is the maximum number of steps in each oracle search. A search that exceeds it is undecided. 0 means oracle.DefaultMaxSteps.
+	MaxSearchSteps int
+	// LogOutput receives the logs of nodes and clients. It may be nil.
+	LogOutput io.Writer
+	// HistoryOutput receives the history as the guest prints it. It may be nil.
+	HistoryOutput io.Writer
 	// Timeout limits the guest's wall-clock time. Exceeding it is treated as a crash. 0 means no limit.
 	Timeout time.Duration
-	// AllowSmall accepts runs that do not exercise the whole planned workload, as is common with shrunk
+	// AllowPartialWorkload accepts runs that do not exercise the whole planned workload, as is common with shrunk
 	// or handwritten plans. A run with no activity is still vacuous.
-	AllowSmall bool
+	AllowPartialWorkload bool
 }
 
 // Finding is a problem reported by an oracle.
 type Finding = history.Finding
 
-// Program is used as the oracle name for crashes, nondeterminism and vacuous runs.
-const Program = "simulator"
+// SimulatorOracleName is used as the oracle name for crashes, nondeterminism and vacuous runs.
+const SimulatorOracleName = "simulator"
 
 // Result is a run with its verdict.
 type Result struct {
 	Plan    plan.Plan
 	Mutants []string
-	// Disabled lists the oracles that were skipped.
-	Disabled []string
-	Verdict  Verdict
+	// DisabledOracles lists the oracles that were skipped.
+	DisabledOracles []string
+	Verdict         Verdict
 	// Findings holds the oracle findings, most informative first, or the crash output. Inconclusive
 	// searches are only included if there are no other findings.
 	Findings []Finding
-	// Oracles holds the assessment from each oracle that ran.
-	Oracles map[string]oracle.Assessment
-	// Digest is the hash of the guest's output.
-	Digest [32]byte
-	// Stopped is set if the run timed out, in which case the result and digest are incomplete.
-	Stopped bool
+	// Assessments holds the assessment from each oracle that ran.
+	Assessments map[string]oracle.Assessment
+	// OutputDigest is the hash of the guest's output.
+	OutputDigest [32]byte
+	// TimedOut is set if the run timed out, in which case the result and digest are incomplete.
+	TimedOut bool
 	// History is the recorded history, up to the first unreadable event.
 	History *history.Log
-	// Result holds the results reported by the runner.
-	Result runner.RunResult
-	Counts Counts
-	// Wall is the wall-clock time spent running and checking the plan.
-	Wall time.Duration
+	// RunnerResult holds the results reported by the runner.
+	RunnerResult runner.RunResult
+	Counts       Counts
+	// WallTime is the wall-clock time spent running and checking the plan.
+	WallTime time.Duration
 }
 
-// Check computes the verdict for a history. Pass zero values for p and known if only the history is
+// Check computes the verdict for a history. Pass zero values for p and reported if only the history is
 // available. The oracles are skipped if the run itself is broken.
-func Check(log *history.Log, p plan.Plan, known runner.RunResult, opts Options) *Result {
-	began := time.Now() //nolint:forbidigo // measures wall-clock time
-	j := &Result{Plan: p, Mutants: opts.Mutants, Disabled: opts.Disabled, History: log, Result: known, Oracles: map[string]oracle.Assessment{}}
-	j.Counts = countEvents(log.Lines)
-	j.Counts.Overlaps = oracle.CountOverlaps(log)
-	j.Counts.FaultTime, j.Counts.CheckedTime = oracle.MeasureFaultTime(log)
-	if known.SimulatorError != "" {
-		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Message: known.SimulatorError}}
-		return j
+func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Options) *Result {
+	start := time.Now() //nolint:forbidigo // measures wall-clock time
+	res := &Result{Plan: p, Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, History: log, RunnerResult: reported, Assessments: map[string]oracle.Assessment{}}
+	res.Counts = countEvents(log.Lines)
+	res.Counts.Overlaps = oracle.CountOverlaps(log)
+	res.Counts.FaultTime, res.Counts.CheckedTime = oracle.MeasureFaultTime(log)
+	if reported.SimulatorError != "" {
+		res.Verdict, res.Findings = Crash, []Finding{{Oracle: SimulatorOracleName, Message: reported.SimulatorError}}
+		return res
 	}
-	for name, checks := range known.Monitors.Checks {
-		j.Oracles[name] = oracle.Assessment{Checks: checks}
+	for name, checks := range reported.Monitors.Checks {
+		res.Assessments[name] = oracle.Assessment{Checks: checks}
 	}
-	for _, f := range known.Monitors.Findings {
-		j.found(f.Oracle, oracle.Assessment{Broken: 1, Findings: []Finding{f}})
+	for _, f := range reported.Monitors.Findings {
+		res.addAssessment(f.Oracle, oracle.Assessment{Broken: 1, Findings: []Finding{f}})
 	}
-	for _, o := range oracle.ForHistory(log.Header(), opts.Steps) {
-		if slices.Contains(opts.Disabled, o.Name) {
+	for _, o := range oracle.ForHistory(log.Header(), opts.MaxSearchSteps) {
+		if slices.Contains(opts.DisabledOracles, o.Name) {
 			continue
 		}
-		asked := time.Now() //nolint:forbidigo // as above
-		found := o.Check(log)
-		found.WallTime = time.Since(asked) //nolint:forbidigo // as above
-		j.found(o.Name, found)
+		oracleStart := time.Now() //nolint:forbidigo // as above
+		assessment := o.Check(log)
+		assessment.WallTime = time.Since(oracleStart) //nolint:forbidigo // as above
+		res.addAssessment(o.Name, assessment)
 	}
-	j.conclude(opts.AllowSmall)
-	j.Wall = time.Since(began) //nolint:forbidigo // as above
-	return j
+	res.computeVerdict(opts.AllowPartialWorkload)
+	res.WallTime = time.Since(start) //nolint:forbidigo // as above
+	return res
 }
 
-// found merges in an oracle's assessment. The replica-state and single-history oracles report twice,
+// addAssessment merges in an oracle's assessment. The replica-state and single-history oracles report twice,
 // because they also have monitors inside the cluster.
-func (j *Result) found(name string, more oracle.Assessment) {
-	for i := range more.Findings {
-		f := &more.Findings[i]
+func (j *Result) addAssessment(name string, added oracle.Assessment) {
+	for i := range added.Findings {
+		f := &added.Findings[i]
 		f.Oracle, f.Liveness = name, name == history.OracleLiveness
 		if n := len(f.Seqs); n > 0 {
 			f.StartTime, f.EndTime = j.History.Lines[f.Seqs[0]-1].At, j.History.Lines[f.Seqs[n-1]-1].At
 		}
 	}
-	all := j.Oracles[name]
-	all.Checks += more.Checks
-	all.Broken += more.Broken
-	all.WallTime += more.WallTime
-	all.Findings = append(all.Findings, more.Findings...)
-	j.Oracles[name] = all
-	j.Findings = append(j.Findings, more.Findings...)
+	total := j.Assessments[name]
+	total.Checks += added.Checks
+	total.Broken += added.Broken
+	total.WallTime += added.WallTime
+	total.Findings = append(total.Findings, added.Findings...)
+	j.Assessments[name] = total
+	j.Findings = append(j.Findings, added.Findings...)
 }
 
-// conclude derives the verdict from the most severe finding.
-func (j *Result) conclude(small bool) {
-	j.Verdict = worst(j.Findings)
-	if j.Verdict.Proven() {
+// computeVerdict derives the verdict from the most severe finding.
+func (j *Result) computeVerdict(partial bool) {
+	j.Verdict = worstVerdict(j.Findings)
+	if j.Verdict.ProvesBug() {
 		// Drop inconclusive searches so that they are not mistaken for violations.
 		j.Findings = slices.DeleteFunc(j.Findings, func(f Finding) bool { return f.Undecided })
 	}
-	if err := j.checkNotVacuous(small); j.Verdict == OK && err != nil {
+	if err := j.checkNotVacuous(partial); j.Verdict == OK && err != nil {
 		j.Verdict = Vacuous
-		j.Findings = append(j.Findings, Finding{Oracle: Program, Message: err.Error()})
+		j.Findings = append(j.Findings, Finding{Oracle: SimulatorOracleName, Message: err.Error()})
 	}
 }
 
 // checkNotVacuous returns an error if a run did too little to be meaningful. Every run needs client
-// operations and oracle checks. Unless small is set, it must also exercise the planned workload and
+// operations and oracle checks. Unless partial is set, it must also exercise the planned workload and
 // faults, or use locks if there is no plan. Events after healing are ignored, because every client
 // acquires a lock in that phase.
-func (j *Result) checkNotVacuous(small bool) error {
+func (j *Result) checkNotVacuous(partial bool) error {
 	lines := j.History.Lines
 	var compared uint64
 	var idle []string
 	for _, o := range oracle.All() {
-		compared += j.Oracles[o.Name].Checks
-		if j.Oracles[o.Name].Checks == 0 {
+		compared += j.Assessments[o.Name].Checks
+		if j.Assessments[o.Name].Checks == 0 {
 			idle = append(idle, o.Name)
 		}
 	}
 	healed := slices.IndexFunc(lines, func(l history.Line) bool {
-		p, is := l.Event.(history.Phase)
-		return is && p.Name == history.PhaseHealed
+		p, ok := l.Event.(history.Phase)
+		return ok && p.Name == history.PhaseHealed
 	})
 	if healed < 0 {
 		healed = len(lines)
@@ -154,7 +154,7 @@ func (j *Result) checkNotVacuous(small bool) error {
 	switch {
 	case len(lines) == 0:
 		return errors.New("the history is empty")
-	case !j.complete():
+	case !j.isHistoryComplete():
 		return errors.New("the history is incomplete")
 	case j.Counts.Operations == 0:
 		return errors.New("no client sent a request")
@@ -162,7 +162,7 @@ func (j *Result) checkNotVacuous(small bool) error {
 		return errors.New("no oracle checked a client response")
 	case len(j.Plan.Workers) > 0 && onlyCalls:
 		return errors.New("the run recorded neither its log nor any client requests")
-	case small:
+	case partial:
 		return nil
 	case len(j.Plan.Workers) == 0 &&
 		(slices.Contains(idle, history.OracleLinearizability) || slices.Contains(idle, history.OracleReferenceModel) && !onlyCalls):
@@ -182,10 +182,10 @@ func (j *Result) checkNotVacuous(small bool) error {
 	return nil
 }
 
-// complete reports whether the history contains its final phase.
-func (j *Result) complete() bool {
+// isHistoryComplete reports whether the history contains its final phase.
+func (j *Result) isHistoryComplete() bool {
 	for _, l := range slices.Backward(j.History.Lines) {
-		if p, is := l.Event.(history.Phase); is {
+		if p, ok := l.Event.(history.Phase); ok {
 			return p.Name == history.PhaseEnd
 		}
 	}

@@ -26,41 +26,40 @@ import (
 	"lockstep/sim/simtest"
 )
 
-const short = "plan 2\nseed 7\nset duration=1s\n"
+const shortPlanHeader = "plan 2\nseed 7\nset duration=1s\n"
 
-// Checking a saved history gives the same verdict as the original run.
-func TestVerdictIsConsistent(t *testing.T) {
+func TestSavedHistoryGivesSameVerdict(t *testing.T) {
 	for _, c := range []struct {
 		name, steps string
 		opts        checker.Options
 		want        checker.Verdict
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
-		{"nothing", "", checker.Options{AllowSmall: true}, checker.Vacuous},
-		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Disabled: history.OracleNames()}, checker.Vacuous},
+		{"nothing", "", checker.Options{AllowPartialWorkload: true}, checker.Vacuous},
+		{"no oracles", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowPartialWorkload: true, DisabledOracles: history.OracleNames()}, checker.Vacuous},
 		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
-		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowSmall: true}, checker.OK},
+		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowPartialWorkload: true}, checker.OK},
 		{"no fault occurs", "step c1/w1 acquire keep=10ms\nfault 1 at=20s for=1s crash\n", checker.Options{}, checker.Vacuous},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, err := plan.Parse(short + c.steps)
+			p, err := plan.Parse(shortPlanHeader + c.steps)
 			require.NoError(t, err)
-			played, err := simtest.Simulate(t)(t.Context(), p, c.opts)
+			simulated, err := simtest.Simulate(t)(t.Context(), p, c.opts)
 			require.NoError(t, err)
-			assert.Equal(t, c.want, played.Verdict, "%v", played.Findings)
-			recorded := checker.Check(played.History, p, played.Result, c.opts)
+			assert.Equal(t, c.want, simulated.Verdict, "%v", simulated.Findings)
+			recorded := checker.Check(simulated.History, p, simulated.RunnerResult, c.opts)
 			assert.Equal(t, c.want, recorded.Verdict, "%v", recorded.Findings)
-			assert.Equal(t, played.Findings, recorded.Findings)
+			assert.Equal(t, simulated.Findings, recorded.Findings)
 		})
 	}
 }
 
-// fakeMachine produces a history that is too expensive to search exhaustively. It has many concurrent
+// fakeSimulator produces a history that is too expensive to search exhaustively. It has many concurrent
 // validations, followed by one more after the lock has changed hands.
-type fakeMachine struct{}
+type fakeSimulator struct{}
 
-func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
+func (fakeSimulator) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	now := time.Duration(0)
 	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
 	rec.Record(history.Header{Version: history.FormatVersion, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
@@ -98,20 +97,20 @@ func (fakeMachine) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 }
 
 // Cancellation must not wait for a slow linearizability search.
-func TestSlowOracleDoesNotBlock(t *testing.T) {
-	p, err := plan.Parse(short)
+func TestCancelDoesNotWaitForSlowOracle(t *testing.T) {
+	p, err := plan.Parse(shortPlanHeader)
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err = checker.Simulate(ctx, fakeMachine{}, p, checker.Options{})
+	_, err = checker.Simulate(ctx, fakeSimulator{}, p, checker.Options{})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 // Porcupine only needs calls and returns, but a run with a plan must record more.
-func TestHistoryWithoutALog(t *testing.T) {
-	only := func(kinds ...history.Kind) *history.Log {
+func TestHistoryWithoutLogEntries(t *testing.T) {
+	withKinds := func(kinds ...history.Kind) *history.Log {
 		var log history.Log
-		for _, l := range load(t).Lines {
+		for _, l := range loadSampleHistory(t).Lines {
 			if k := l.Kind(); k == history.KindHeader || k == history.KindPhase || slices.Contains(kinds, k) {
 				l.Seq = uint64(len(log.Lines)) + 1
 				log.Lines = append(log.Lines, l)
@@ -119,36 +118,36 @@ func TestHistoryWithoutALog(t *testing.T) {
 		}
 		return &log
 	}
-	calls := only(history.KindCall, history.KindReturn)
-	j := stored(calls)
-	assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
-	assert.NotZero(t, j.Oracles[history.OracleLinearizability].Checks)
+	calls := withKinds(history.KindCall, history.KindReturn)
+	res := checkHistoryOnly(calls)
+	assert.Equal(t, checker.OK, res.Verdict, "%v", res.Findings)
+	assert.NotZero(t, res.Assessments[history.OracleLinearizability].Checks)
 
-	p, err := plan.Parse(short + "step c1/w1 open\n")
+	p, err := plan.Parse(shortPlanHeader + "step c1/w1 open\n")
 	require.NoError(t, err)
-	assert.Equal(t, checker.Vacuous, checker.Check(calls, p, runner.RunResult{}, checker.Options{AllowSmall: true}).Verdict)
+	assert.Equal(t, checker.Vacuous, checker.Check(calls, p, runner.RunResult{}, checker.Options{AllowPartialWorkload: true}).Verdict)
 
-	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindResponse)
-	assert.Equal(t, checker.Safety, stored(lost).Verdict, "acknowledged requests are missing from the log")
+	lost := withKinds(history.KindCall, history.KindReturn, history.KindRequest, history.KindResponse)
+	assert.Equal(t, checker.SafetyViolation, checkHistoryOnly(lost).Verdict, "acknowledged requests are missing from the log")
 }
 
 func TestSeverityOrder(t *testing.T) {
-	worst := checker.Verdicts()
-	slices.Reverse(worst)
-	slices.SortFunc(worst, checker.Compare)
-	assert.Equal(t, checker.Verdicts(), worst)
-	assert.Equal(t, checker.Safety, worst[0])
-	assert.Equal(t, checker.OK, worst[len(worst)-1])
-	assert.Negative(t, checker.Compare(0, checker.Safety), "a run without a verdict never passes for a better one")
+	verdicts := checker.Verdicts()
+	slices.Reverse(verdicts)
+	slices.SortFunc(verdicts, checker.CompareSeverity)
+	assert.Equal(t, checker.Verdicts(), verdicts)
+	assert.Equal(t, checker.SafetyViolation, verdicts[0])
+	assert.Equal(t, checker.OK, verdicts[len(verdicts)-1])
+	assert.Negative(t, checker.CompareSeverity(0, checker.SafetyViolation), "a run without a verdict never passes for a better one")
 	exits := map[int]bool{}
-	for _, v := range worst {
-		exits[v.Exit()] = true
+	for _, v := range verdicts {
+		exits[v.ExitCode()] = true
 		assert.NotContains(t, v.String(), "(")
 	}
-	assert.Len(t, exits, len(worst))
+	assert.Len(t, exits, len(verdicts))
 }
 
-func load(t testing.TB) *history.Log {
+func loadSampleHistory(t testing.TB) *history.Log {
 	t.Helper()
 	file, err := os.Open("testdata/leader_crashes_while_clients_wait.jsonl")
 	require.NoError(t, err)
@@ -158,32 +157,31 @@ func load(t testing.TB) *history.Log {
 	return log
 }
 
-func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
-	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: &plan.Lease{HTTP: true}}}}}}
+func TestProcessRunWithoutHTTPLeaseIsVacuous(t *testing.T) {
+	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: &plan.Lease{HTTP: true}}}}}}
 	require.Equal(t, checker.OK, checker.Check(log, p, runner.RunResult{}, checker.Options{}).Verdict, "the simulator has no HTTP")
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
-	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
-	require.Equal(t, checker.Vacuous, j.Verdict)
-	assert.Contains(t, j.Findings[0].Message, "over HTTP")
+	res := checker.Check(log, p, runner.RunResult{}, checker.Options{})
+	require.Equal(t, checker.Vacuous, res.Verdict)
+	assert.Contains(t, res.Findings[0].Message, "over HTTP")
 }
 
-func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
-	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: new(plan.Keys)}}}}}
+func TestProcessRunWithoutRedisKeyIsVacuous(t *testing.T) {
+	log, p := loadSampleHistory(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: new(plan.Keys)}}}}}
 	mutateEvent(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
-	j := checker.Check(log, p, runner.RunResult{}, checker.Options{})
-	require.Equal(t, checker.Vacuous, j.Verdict)
-	assert.Contains(t, j.Findings[0].Message, "on a Redis port")
+	res := checker.Check(log, p, runner.RunResult{}, checker.Options{})
+	require.Equal(t, checker.Vacuous, res.Verdict)
+	assert.Contains(t, res.Findings[0].Message, "on a Redis port")
 }
 
-// stored checks a history without its plan or run result.
-func stored(log *history.Log) *checker.Result {
+func checkHistoryOnly(log *history.Log) *checker.Result {
 	return checker.Check(log, plan.Plan{}, runner.RunResult{}, checker.Options{})
 }
 
 // mutateEvent calls change on each event of type E until it returns true, and saves that modification.
 func mutateEvent[E history.Event](log *history.Log, change func(*E) bool) {
 	for i, l := range log.Lines {
-		if e, is := l.Event.(E); is && change(&e) {
+		if e, ok := l.Event.(E); ok && change(&e) {
 			log.Lines[i].Event = e
 			return
 		}
@@ -191,26 +189,26 @@ func mutateEvent[E history.Event](log *history.Log, change func(*E) bool) {
 	panic("there is nothing to spoil")
 }
 
-// spoilers holds functions that each introduce one violation into a valid history.
-var spoilers = map[string]func(log *history.Log){
+// historyMutations holds functions that each introduce one violation into a valid history.
+var historyMutations = map[string]func(log *history.Log){
 	"nothing": func(*history.Log) {},
 	"a lock that two hold": func(log *history.Log) {
 		mutateEvent(log, func(e *history.Return) bool {
-			was := e.Error == "ErrHeld"
-			if was {
+			matched := e.Error == "ErrHeld"
+			if matched {
 				*e = history.Return{Op: e.Op, Outcome: history.OutcomeOK, Session: 3, Token: 2, Floor: 1}
 			}
-			return was
+			return matched
 		})
 	},
 	"validity after the end": func(log *history.Log) {
 		mutateEvent(log, func(e *history.ValidityCheck) bool {
-			was := e.Token == 1 && !e.Held
-			e.Held = was
-			return was
+			matched := e.Token == 1 && !e.Held
+			e.Held = matched
+			return matched
 		})
 		for i, l := range log.Lines { // false claim after the grant has ended in the log
-			if e, is := l.Event.(history.ValidityCheck); is && e.Token == 2 {
+			if e, ok := l.Event.(history.ValidityCheck); ok && e.Token == 2 {
 				e.Client, e.Session, e.Owner, e.Token = "c1", 1, 1<<32, 1
 				log.Lines[i].Event = e
 				return
@@ -234,7 +232,7 @@ var spoilers = map[string]func(log *history.Log){
 	"states that differ": func(log *history.Log) {
 		digest := "a"
 		for i, l := range log.Lines {
-			if e, is := l.Event.(history.Applied); is {
+			if e, ok := l.Event.(history.Applied); ok {
 				digest += "b"
 				e.Index, e.Digest = 30, digest
 				log.Lines[i].Event = e
@@ -265,19 +263,19 @@ var spoilers = map[string]func(log *history.Log){
 	},
 }
 
-// took matches an oracle's duration, which varies.
-var took = regexp.MustCompile(`, took \S+`)
+// tookDurationRegexp matches an oracle's duration, which varies.
+var tookDurationRegexp = regexp.MustCompile(`, took \S+`)
 
-func TestReports(t *testing.T) {
+func TestTextReports(t *testing.T) {
 	datadriven.RunTest(t, "testdata/reports.txt", func(t *testing.T, d *datadriven.TestData) string {
-		what := strings.TrimSpace(d.Input)
-		spoiler := spoilers[what]
-		require.NotNil(t, spoiler, "%s: no such spoiler: %q", d.Pos, what)
-		log := load(t)
-		spoiler(log)
+		name := strings.TrimSpace(d.Input)
+		mutation := historyMutations[name]
+		require.NotNil(t, mutation, "%s: no such spoiler: %q", d.Pos, name)
+		log := loadSampleHistory(t)
+		mutation(log)
 		var b bytes.Buffer
-		require.NoError(t, stored(log).Report().WriteText(&b, "run.jsonl"))
-		text := took.ReplaceAllString(b.String(), ", took 1ms")
+		require.NoError(t, checkHistoryOnly(log).Report().WriteText(&b, "run.jsonl"))
+		text := tookDurationRegexp.ReplaceAllString(b.String(), ", took 1ms")
 		if d.Cmd == "conclusion" { // only findings and conclusions
 			var lines []string
 			for line := range strings.Lines(text) {
@@ -293,54 +291,53 @@ func TestReports(t *testing.T) {
 }
 
 func TestStoredHistoryVerdictMatchesRun(t *testing.T) {
-	for spoiler, want := range map[string]checker.Verdict{
+	for mutation, want := range map[string]checker.Verdict{
 		"nothing":                  checker.OK,
-		"a lock that two hold":     checker.Safety,
-		"validity after the end":   checker.Safety,
-		"states that differ":       checker.Safety,
-		"a client that never ends": checker.Liveness,
+		"a lock that two hold":     checker.SafetyViolation,
+		"validity after the end":   checker.SafetyViolation,
+		"states that differ":       checker.SafetyViolation,
+		"a client that never ends": checker.LivenessViolation,
 		"an end that is missing":   checker.Vacuous,
 		"nothing but a header":     checker.Vacuous,
 		"everything is missing":    checker.Vacuous,
 		"nobody is told of a lock": checker.Vacuous,
 	} {
-		t.Run(spoiler, func(t *testing.T) {
-			log := load(t)
-			spoilers[spoiler](log)
-			j := stored(log)
-			assert.Equal(t, want, j.Verdict, "%v", j.Findings)
-			assert.Equal(t, want == checker.OK, len(j.Report().Reasons) == 0)
+		t.Run(mutation, func(t *testing.T) {
+			log := loadSampleHistory(t)
+			historyMutations[mutation](log)
+			res := checkHistoryOnly(log)
+			assert.Equal(t, want, res.Verdict, "%v", res.Findings)
+			assert.Equal(t, want == checker.OK, len(res.Report().Reasons) == 0)
 		})
 	}
 }
 
-// Violations are reported even if the history is incomplete.
-func TestBrokenOutweighsIncomplete(t *testing.T) {
-	log := load(t)
-	spoilers["a lock that two hold"](log)
+func TestIncompleteHistoryStillReportsViolation(t *testing.T) {
+	log := loadSampleHistory(t)
+	historyMutations["a lock that two hold"](log)
 	log.Lines = log.Lines[:200]
-	j := stored(log)
-	assert.Equal(t, checker.Safety, j.Verdict)
-	assert.False(t, j.Report().Run.Complete)
+	res := checkHistoryOnly(log)
+	assert.Equal(t, checker.SafetyViolation, res.Verdict)
+	assert.False(t, res.Report().Run.Complete)
 }
 
 // Truncating a valid history must not produce findings.
 func TestPartialHistoriesHaveNoViolations(t *testing.T) {
-	log := load(t)
+	log := loadSampleHistory(t)
 	whole := log.Lines
 	for n := range whole {
 		log.Lines = whole[:n]
-		j := stored(log)
-		require.Equal(t, checker.Vacuous, j.Verdict, "the first %d events: %+v", n, j.Findings)
+		res := checkHistoryOnly(log)
+		require.Equal(t, checker.Vacuous, res.Verdict, "the first %d events: %+v", n, res.Findings)
 	}
 }
 
-func TestReportAsDocument(t *testing.T) {
-	log := load(t)
-	spoilers["validity after the end"](log)
-	text, err := json.Marshal(stored(log).Report())
+func TestReportAsJSON(t *testing.T) {
+	log := loadSampleHistory(t)
+	historyMutations["validity after the end"](log)
+	text, err := json.Marshal(checkHistoryOnly(log).Report())
 	require.NoError(t, err)
-	var back struct {
+	var decoded struct {
 		Outcome string
 		Because []string
 		Run     struct {
@@ -353,20 +350,19 @@ func TestReportAsDocument(t *testing.T) {
 		}
 		NotChecked []struct{ Oracle, Why string } `json:"not_checked"`
 	}
-	require.NoError(t, json.Unmarshal(text, &back))
-	assert.Equal(t, "safety", back.Outcome)
-	assert.Equal(t, len(log.Lines), back.Run.Events)
-	assert.Equal(t, 39, back.Run.Operations)
-	require.Len(t, back.Oracles, len(oracle.All())-4, "the run has no recovery phase, permissions, rate limits or jobs")
-	for _, o := range back.Oracles {
+	require.NoError(t, json.Unmarshal(text, &decoded))
+	assert.Equal(t, "safety", decoded.Outcome)
+	assert.Equal(t, len(log.Lines), decoded.Run.Events)
+	assert.Equal(t, 39, decoded.Run.Operations)
+	require.Len(t, decoded.Oracles, len(oracle.All())-4, "the run has no recovery phase, permissions, rate limits or jobs")
+	for _, o := range decoded.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)
 	}
-	assert.Len(t, back.NotChecked, 7)
+	assert.Len(t, decoded.NotChecked, 7)
 }
 
-// The documentation quotes the guarantee that each oracle checks.
-func TestDocumentationQuotesTheClaims(t *testing.T) {
+func TestDocsQuoteEveryOracleGuarantee(t *testing.T) {
 	text, err := os.ReadFile("../../docs/internals/verification.md")
 	require.NoError(t, err)
 	page := strings.ReplaceAll(string(text), "\n> ", " ")

@@ -58,24 +58,24 @@ func (c *Counts) Add(o Counts) {
 
 // countEvents counts the events of a history.
 func countEvents(lines []history.Line) (c Counts) {
-	asking := map[uint64]history.Call{} // lease and Redis key acquisitions
+	acquireCalls := map[uint64]history.Call{} // lease and Redis key acquisitions
 	for _, l := range lines {
 		switch e := l.Event.(type) {
 		case history.Call:
 			c.Operations++
 			c.UnknownOutcomes++ // decremented if the call returns with a known outcome
 			if e.Operation == history.OpAcquireLease || e.Operation == history.OpAcquireKeys {
-				asking[e.Op] = e
+				acquireCalls[e.Op] = e
 			}
 		case history.Return:
-			if call, asked := asking[e.Op]; asked && e.Outcome == history.OutcomeOK {
-				c.leased(call)
+			if call, ok := acquireCalls[e.Op]; ok && e.Outcome == history.OutcomeOK {
+				c.countLeaseOrKey(call)
 			}
 			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRejected {
 				c.UnknownOutcomes--
 			}
 		case history.Entry:
-			c.changes(e.Changes)
+			c.countChanges(e.Changes)
 		case history.Watch:
 			if e.Step == history.WatchChange {
 				c.WatchedEvents++
@@ -94,7 +94,7 @@ func countEvents(lines []history.Line) (c Counts) {
 	return c
 }
 
-func (c *Counts) leased(call history.Call) {
+func (c *Counts) countLeaseOrKey(call history.Call) {
 	if call.Operation == history.OpAcquireKeys {
 		c.OverRedis++
 		return
@@ -105,8 +105,8 @@ func (c *Counts) leased(call history.Call) {
 	}
 }
 
-func (c *Counts) changes(changes []history.Change) {
-	var queued uint64
+func (c *Counts) countChanges(changes []history.Change) {
+	var lastWaiter uint64
 	for _, ch := range changes {
 		switch ch.Kind { //nolint:exhaustive // the rest is not counted
 		case history.ChangeGranted:
@@ -116,10 +116,10 @@ func (c *Counts) changes(changes []history.Change) {
 		case history.ChangeLeadershipBegan:
 			c.Leaderships++
 		case history.ChangeQueued:
-			if ch.Waiter != queued { // count a multi-lock request only once
+			if ch.Waiter != lastWaiter { // count a multi-lock request only once
 				c.Waits++
 			}
-			queued = ch.Waiter
+			lastWaiter = ch.Waiter
 		}
 	}
 }

@@ -16,14 +16,14 @@ type Report struct {
 	Outcome Verdict `json:"outcome"`
 	// Reasons lists the reasons why the outcome is not OK.
 	Reasons []string       `json:"reasons,omitempty"`
-	Run     Run            `json:"run"`
+	Run     RunInfo        `json:"run"`
 	Oracles []OracleResult `json:"oracles"`
 	// NotChecked lists the guarantees that this history cannot confirm.
-	NotChecked []NotChecked `json:"not_checked,omitempty"`
+	NotChecked []UncheckedGuarantee `json:"not_checked,omitempty"`
 }
 
-// Run holds the run metadata recorded in a history.
-type Run struct {
+// RunInfo holds the run metadata recorded in a history.
+type RunInfo struct {
 	history.Header
 	// Complete is set if the history is complete.
 	Complete bool          `json:"complete"`
@@ -40,8 +40,8 @@ type OracleResult struct {
 	oracle.Assessment
 }
 
-// NotChecked is a guarantee that the history did not exercise.
-type NotChecked struct {
+// UncheckedGuarantee is a guarantee that the history did not exercise.
+type UncheckedGuarantee struct {
 	Oracle string `json:"oracle"`
 	Reason string `json:"reason"`
 }
@@ -59,40 +59,40 @@ var notCheckedReasons = map[string]string{
 // Report returns the result in serializable form.
 func (j *Result) Report() Report {
 	r := Report{
-		Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Complete: j.complete(), Events: len(j.History.Lines), Counts: j.Counts},
+		Outcome: j.Verdict, Run: RunInfo{Header: j.History.Header(), Complete: j.isHistoryComplete(), Events: len(j.History.Lines), Counts: j.Counts},
 	}
 	r.Run.Plan = "" // the plan is long and is already in the history
 	if n := r.Run.Events; n > 0 {
 		r.Run.Duration = j.History.Lines[n-1].At
 	}
-	names := map[Verdict][]string{}
+	namesByVerdict := map[Verdict][]string{}
 	for _, o := range oracle.ForHistory(j.History.Header(), 0 /* steps */) {
-		found, asked := j.Oracles[o.Name]
-		a := OracleResult{o.Name, o.Claim, worst(found.Findings), found}
+		assessment, ran := j.Assessments[o.Name]
+		result := OracleResult{o.Name, o.Claim, worstVerdict(assessment.Findings), assessment}
 		switch {
-		case !asked:
+		case !ran:
 			continue
-		case !found.Vacuous():
-		case notCheckedReasons[a.Oracle] != "":
-			r.NotChecked = append(r.NotChecked, NotChecked{a.Oracle, notCheckedReasons[a.Oracle]})
+		case !assessment.Vacuous():
+		case notCheckedReasons[result.Oracle] != "":
+			r.NotChecked = append(r.NotChecked, UncheckedGuarantee{result.Oracle, notCheckedReasons[result.Oracle]})
 			continue
 		default:
-			a.Outcome = Vacuous
+			result.Outcome = Vacuous
 		}
-		r.Oracles = append(r.Oracles, a)
-		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
+		r.Oracles = append(r.Oracles, result)
+		namesByVerdict[result.Outcome] = append(namesByVerdict[result.Outcome], result.Oracle)
 	}
 	r.NotChecked = append(r.NotChecked,
-		NotChecked{history.OracleProtocolRules, "histories do not record node messages or disk contents"},
-		NotChecked{history.OracleAuditLog, "histories do not record audit logs"})
-	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
-		r.Reasons = append(r.Reasons, strings.Join(broken, ", ")+" found violations")
+		UncheckedGuarantee{history.OracleProtocolRules, "histories do not record node messages or disk contents"},
+		UncheckedGuarantee{history.OracleAuditLog, "histories do not record audit logs"})
+	if violated := append(namesByVerdict[SafetyViolation], namesByVerdict[LivenessViolation]...); len(violated) > 0 {
+		r.Reasons = append(r.Reasons, strings.Join(violated, ", ")+" found violations")
 	}
-	if undecided := names[Undecided]; len(undecided) > 0 {
+	if undecided := namesByVerdict[Undecided]; len(undecided) > 0 {
 		r.Reasons = append(r.Reasons, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
 	}
 	for _, f := range j.Findings {
-		if f.Oracle == Program {
+		if f.Oracle == SimulatorOracleName {
 			r.Reasons = append(r.Reasons, f.Message)
 		}
 	}
@@ -101,20 +101,20 @@ func (j *Result) Report() Report {
 
 // width is the width of the text in columns. indent is the indentation below an oracle's name.
 const (
-	width  = 100
-	indent = 17
+	reportWidth  = 100
+	reportIndent = 17
 )
 
 // WriteText writes the report as text. name identifies the history.
 func (r Report) WriteText(w io.Writer, name string) error {
 	var b strings.Builder
-	r.Run.text(&b, name)
+	r.Run.writeText(&b, name)
 	for _, a := range r.Oracles {
-		a.text(&b)
+		a.writeText(&b)
 	}
 	b.WriteByte('\n')
 	for _, n := range r.NotChecked {
-		fmt.Fprintf(&b, "%-*snot checked: %s\n", indent, n.Oracle, n.Reason)
+		fmt.Fprintf(&b, "%-*snot checked: %s\n", reportIndent, n.Oracle, n.Reason)
 	}
 	fmt.Fprintf(&b, "\n%s", strings.ToUpper(r.Outcome.String()))
 	if len(r.Reasons) > 0 {
@@ -125,60 +125,60 @@ func (r Report) WriteText(w io.Writer, name string) error {
 	return err
 }
 
-func (r Run) text(b *strings.Builder, name string) {
-	fmt.Fprintf(b, "%s: %s in %s", name, number(r.Events, "event"), seconds(r.Duration))
+func (r RunInfo) writeText(b *strings.Builder, name string) {
+	fmt.Fprintf(b, "%s: %s in %s", name, formatCount(r.Events, "event"), formatSeconds(r.Duration))
 	if r.Target != "" {
-		fmt.Fprintf(b, ", recorded on %s", targets[r.Target])
+		fmt.Fprintf(b, ", recorded on %s", targetDescriptions[r.Target])
 	}
 	if !r.Complete {
 		b.WriteString(", incomplete")
 	}
 	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d rejected)\n",
-		number(r.Operations, "operation"), r.UnknownOutcomes, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
-		number(r.Leaderships, "leadership"), number(r.Faults, "fault"), number(r.Writes, "guarded write"), r.RejectedWrites)
+		formatCount(r.Operations, "operation"), r.UnknownOutcomes, formatCount(r.Grants, "grant"), formatCount(r.Waits, "wait"), formatCount(r.Expiries, "expiry"),
+		formatCount(r.Leaderships, "leadership"), formatCount(r.Faults, "fault"), formatCount(r.Writes, "guarded write"), r.RejectedWrites)
 	if len(r.Mutants) > 0 {
 		fmt.Fprintf(b, "mutants: %s\n", strings.Join(r.Mutants, ", "))
 	}
 }
 
-var targets = map[string]string{
+var targetDescriptions = map[string]string{
 	history.TargetSim:     "the simulator",
 	history.TargetProcess: "real processes",
 }
 
-func (a OracleResult) text(b *strings.Builder) {
+func (a OracleResult) writeText(b *strings.Builder) {
 	outcome := a.Outcome.String()
 	if a.Broken > 0 {
 		outcome = strings.ToUpper(outcome)
 	}
-	fmt.Fprintf(b, "\n%-*s%-11s%s", indent, a.Oracle, outcome, number(a.Checks, "check"))
+	fmt.Fprintf(b, "\n%-*s%-11s%s", reportIndent, a.Oracle, outcome, formatCount(a.Checks, "check"))
 	if a.Broken > 0 {
 		fmt.Fprintf(b, ", %d broken", a.Broken)
 	}
 	fmt.Fprintf(b, ", took %v\n", a.WallTime.Round(time.Microsecond))
-	wrapped(b, strings.Repeat(" ", indent), a.Claim)
+	writeWrapped(b, strings.Repeat(" ", reportIndent), a.Claim)
 	for _, f := range a.Findings {
-		says := f.Message
+		message := f.Message
 		if len(f.Seqs) > 0 {
-			when := seconds(f.EndTime)
-			if from := seconds(f.StartTime); from != when {
+			when := formatSeconds(f.EndTime)
+			if from := formatSeconds(f.StartTime); from != when {
 				when = strings.TrimSuffix(from, " s") + " to " + when
 			}
-			says = fmt.Sprintf("%s: %s [events %s]", when, f.Message, strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Seqs), "[]"), " ", ", "))
+			message = fmt.Sprintf("%s: %s [events %s]", when, f.Message, strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Seqs), "[]"), " ", ", "))
 		}
-		wrapped(b, strings.Repeat(" ", indent-2)+"- ", says)
+		writeWrapped(b, strings.Repeat(" ", reportIndent-2)+"- ", message)
 	}
-	if more := a.Broken - min(a.Broken, uint64(len(a.Findings))); more > 0 {
-		fmt.Fprintf(b, "%*s%d more\n", indent, "", more)
+	if omitted := a.Broken - min(a.Broken, uint64(len(a.Findings))); omitted > 0 {
+		fmt.Fprintf(b, "%*s%d more\n", reportIndent, "", omitted)
 	}
 }
 
-// wrapped writes text, wrapping it at the report width. It prefixes the first line with head and
+// writeWrapped writes text, wrapping it at the report width. It prefixes the first line with head and
 // indents the remaining lines to match.
-func wrapped(b *strings.Builder, head, text string) {
+func writeWrapped(b *strings.Builder, head, text string) {
 	line, gap := head, ""
 	for _, word := range strings.Fields(text) {
-		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
+		if gap != "" && utf8.RuneCountInString(line+gap+word) > reportWidth {
 			fmt.Fprintln(b, line)
 			line, gap = strings.Repeat(" ", len(head)), ""
 		}
@@ -187,15 +187,14 @@ func wrapped(b *strings.Builder, head, text string) {
 	fmt.Fprintln(b, line)
 }
 
-func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
 
-// number formats a count with its noun.
-func number[T int | uint64](n T, what string) string {
+func formatCount[T int | uint64](n T, noun string) string {
 	switch {
 	case n == 1:
-		return "1 " + what
-	case strings.HasSuffix(what, "y"):
-		return fmt.Sprintf("%d %sies", n, strings.TrimSuffix(what, "y"))
+		return "1 " + noun
+	case strings.HasSuffix(noun, "y"):
+		return fmt.Sprintf("%d %sies", n, strings.TrimSuffix(noun, "y"))
 	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return fmt.Sprintf("%d %ss", n, noun)
 }

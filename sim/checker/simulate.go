@@ -17,61 +17,61 @@ import (
 	"lockstep/sim/runner"
 )
 
-// Machine runs a simulation. It is implemented by wasm.Host and host.Native.
-type Machine interface {
+// Simulator runs a simulation. It is implemented by wasm.Host and host.Native.
+type Simulator interface {
 	Run(ctx context.Context, r host.Run) (host.Outcome, error)
 }
 
-var _ Machine = host.Native{}
+var _ Simulator = host.Native{}
 
 // Simulate runs a plan in a guest and checks the history. It returns an error only if the plan could
 // not be run or ctx was canceled.
-func Simulate(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Result, error) {
-	began := time.Now() //nolint:forbidigo // measures wall-clock time
-	playing := ctx
+func Simulate(ctx context.Context, simulator Simulator, p plan.Plan, opts Options) (*Result, error) {
+	start := time.Now() //nolint:forbidigo // measures wall-clock time
+	runCtx := ctx
 	if opts.Timeout > 0 {
 		var cancel context.CancelFunc
-		playing, cancel = context.WithTimeout(ctx, opts.Timeout)
+		runCtx, cancel = context.WithTimeout(ctx, opts.Timeout)
 		defer cancel()
 	}
 	var printed, logged bytes.Buffer
-	stderr := io.MultiWriter(&logged, cmp.Or(opts.Log, io.Discard))
-	args := []string{"-mutants=" + strings.Join(opts.Mutants, ","), "-disable-oracles=" + strings.Join(opts.Disabled, ",")}
-	outcome, err := m.Run(playing, host.Run{
+	stderr := io.MultiWriter(&logged, cmp.Or(opts.LogOutput, io.Discard))
+	args := []string{"-mutants=" + strings.Join(opts.Mutants, ","), "-disable-oracles=" + strings.Join(opts.DisabledOracles, ",")}
+	outcome, err := simulator.Run(runCtx, host.Run{
 		Seed: p.Seed, Args: args, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: stderr,
 	})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	text, report := splitOutput(printed.Bytes())
-	if _, err := cmp.Or(opts.History, io.Discard).Write(text); err != nil {
+	historyText, resultLine := splitGuestOutput(printed.Bytes())
+	if _, err := cmp.Or(opts.HistoryOutput, io.Discard).Write(historyText); err != nil {
 		return nil, fmt.Errorf("checker: failed to write history: %w", err)
 	}
-	log, known, broken := read(text, report)
-	stopped := errors.Is(err, host.ErrStopped)
+	log, reported, parseErr := parseGuestOutput(historyText, resultLine)
+	timedOut := errors.Is(err, host.ErrStopped)
 	switch {
-	case stopped:
-		known.SimulatorError = fmt.Sprintf("the run took longer than %v", opts.Timeout)
+	case timedOut:
+		reported.SimulatorError = fmt.Sprintf("the run took longer than %v", opts.Timeout)
 	case err != nil:
-		known.SimulatorError = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
-	case broken != nil:
-		known.SimulatorError = broken.Error()
+		reported.SimulatorError = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
+	case parseErr != nil:
+		reported.SimulatorError = parseErr.Error()
 	}
-	judged := make(chan *Result, 1)
-	go func() { judged <- Check(log, p, known, opts) }()
+	resultCh := make(chan *Result, 1)
+	go func() { resultCh <- Check(log, p, reported, opts) }()
 	select {
-	case j := <-judged:
-		j.Digest, j.Stopped = outcome.Digest, stopped
-		j.Wall = time.Since(began) //nolint:forbidigo // as above
-		return j, nil
+	case res := <-resultCh:
+		res.OutputDigest, res.TimedOut = outcome.Digest, timedOut
+		res.WallTime = time.Since(start) //nolint:forbidigo // as above
+		return res, nil
 	case <-ctx.Done():
 		// An oracle may search for minutes and cannot be stopped, so Simulate does not wait for it.
 		return nil, context.Cause(ctx)
 	}
 }
 
-// splitOutput splits the guest output into the history and the final result line.
-func splitOutput(printed []byte) (text, report []byte) {
+// splitGuestOutput splits the guest output into the history and the final result line.
+func splitGuestOutput(printed []byte) (historyText, resultLine []byte) {
 	end := bytes.LastIndex(printed, []byte("\n"+runner.ResultWord+" "))
 	if end < 0 {
 		end = bytes.LastIndexByte(printed, '\n')
@@ -79,22 +79,22 @@ func splitOutput(printed []byte) (text, report []byte) {
 	return printed[:end+1], printed[end+1:]
 }
 
-// read parses a guest's output. It returns the readable part of the history even if there is an
+// parseGuestOutput parses a guest's output. It returns the readable part of the history even if there is an
 // error.
-func read(text, report []byte) (*history.Log, runner.RunResult, error) {
-	var known runner.RunResult
-	log, err := history.ReadAll(bytes.NewReader(text))
+func parseGuestOutput(historyText, resultLine []byte) (*history.Log, runner.RunResult, error) {
+	var reported runner.RunResult
+	log, err := history.ReadAll(bytes.NewReader(historyText))
 	if err != nil {
-		return log, known, fmt.Errorf("failed to read history: %w", err)
+		return log, reported, fmt.Errorf("failed to read history: %w", err)
 	}
-	body, found := bytes.CutPrefix(report, []byte(runner.ResultWord+" "))
+	body, found := bytes.CutPrefix(resultLine, []byte(runner.ResultWord+" "))
 	if !found {
-		return log, known, errors.New("the guest exited without a result")
+		return log, reported, errors.New("the guest exited without a result")
 	}
-	if err := json.Unmarshal(body, &known); err != nil {
-		return log, known, fmt.Errorf("failed to read guest result: %w", err)
+	if err := json.Unmarshal(body, &reported); err != nil {
+		return log, reported, fmt.Errorf("failed to read guest result: %w", err)
 	}
-	return log, known, nil
+	return log, reported, nil
 }
 
 // crashMessage extracts the panic from a log, or the last few lines if there is none.

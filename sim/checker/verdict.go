@@ -7,16 +7,16 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Verdict is the outcome of a run. Use Compare to order verdicts by severity.
+// Verdict is the outcome of a run. Use CompareSeverity to order verdicts.
 type Verdict uint8
 
 const (
 	// OK means that all applicable checks passed.
 	OK Verdict = 1
-	// Safety means that a safety property was violated.
-	Safety Verdict = 2
-	// Liveness means that the system failed to make required progress.
-	Liveness Verdict = 3
+	// SafetyViolation means that a safety property was violated.
+	SafetyViolation Verdict = 2
+	// LivenessViolation means that the system failed to make required progress.
+	LivenessViolation Verdict = 3
 	// Crash means that the code under test or the simulator crashed.
 	Crash Verdict = 4
 	// Nondeterminism means that rerunning the plan produced different output.
@@ -27,67 +27,69 @@ const (
 	Undecided Verdict = 7
 )
 
-// verdicts holds the name and exit code for each verdict. Exit codes 1 and 64 are reserved for startup
+// verdictSpecs holds the name and exit code for each verdict. Exit codes 1 and 64 are reserved for startup
 // and usage errors.
-var verdicts = [...]struct {
-	name string
-	exit int
+var verdictSpecs = [...]struct {
+	name     string
+	exitCode int
 }{
-	OK: {"ok", 0}, Safety: {"safety", 10}, Liveness: {"liveness", 11}, Crash: {"crash", 12},
+	OK: {"ok", 0}, SafetyViolation: {"safety", 10}, LivenessViolation: {"liveness", 11}, Crash: {"crash", 12},
 	Nondeterminism: {"nondeterminism", 13}, Vacuous: {"vacuous", 14}, Undecided: {"undecided", 15},
 }
 
-// bySeverity lists the verdicts from most to least severe. Undecided ranks above Vacuous because it is
+// verdictsBySeverity lists the verdicts from most to least severe. Undecided ranks above Vacuous because it is
 // more likely to hide a violation.
-var bySeverity = []Verdict{Safety, Liveness, Crash, Nondeterminism, Undecided, Vacuous, OK}
+var verdictsBySeverity = []Verdict{SafetyViolation, LivenessViolation, Crash, Nondeterminism, Undecided, Vacuous, OK}
 
 // Verdicts returns all verdicts, the worst first.
-func Verdicts() []Verdict { return slices.Clone(bySeverity) }
+func Verdicts() []Verdict { return slices.Clone(verdictsBySeverity) }
 
-// Compare orders verdicts by severity. It is negative if a is worse than b. The zero Verdict is
+// CompareSeverity orders verdicts by severity. It is negative if a is worse than b. The zero Verdict is
 // worse than any other.
-func Compare(a, b Verdict) int { return slices.Index(bySeverity, a) - slices.Index(bySeverity, b) }
+func CompareSeverity(a, b Verdict) int {
+	return slices.Index(verdictsBySeverity, a) - slices.Index(verdictsBySeverity, b)
+}
 
-// worst returns the verdict for the most severe finding.
-func worst(findings []history.Finding) Verdict {
+// worstVerdict returns the verdict for the most severe finding.
+func worstVerdict(findings []history.Finding) Verdict {
 	worst := OK
 	for _, f := range findings {
-		v := Safety
+		v := SafetyViolation
 		switch {
 		case f.Undecided:
 			v = Undecided
 		case f.Liveness:
-			v = Liveness
+			v = LivenessViolation
 		}
-		if Compare(v, worst) < 0 {
+		if CompareSeverity(v, worst) < 0 {
 			worst = v
 		}
 	}
 	return worst
 }
 
-// Proven reports whether the verdict demonstrates a bug. Undecided and vacuous runs also fail, but are
+// ProvesBug reports whether the verdict demonstrates a bug. Undecided and vacuous runs also fail, but are
 // inconclusive.
-func (v Verdict) Proven() bool { return v != 0 && Compare(v, Undecided) < 0 }
+func (v Verdict) ProvesBug() bool { return v != 0 && CompareSeverity(v, Undecided) < 0 }
 
-// Shrinkable reports whether the run is worth investigating and shrinking.
-func (v Verdict) Shrinkable() bool { return v.Proven() || v == Undecided }
+// IsShrinkable reports whether the run is worth investigating and shrinking.
+func (v Verdict) IsShrinkable() bool { return v.ProvesBug() || v == Undecided }
 
 // String returns the verdict's name, as printed in the result line.
 func (v Verdict) String() string {
-	if v == 0 || int(v) >= len(verdicts) {
+	if v == 0 || int(v) >= len(verdictSpecs) {
 		return fmt.Sprintf("verdict(%d)", uint8(v))
 	}
-	return verdicts[v].name
+	return verdictSpecs[v].name
 }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
 
-// Exit returns the process exit code for the verdict.
-func (v Verdict) Exit() int {
-	if v == 0 || int(v) >= len(verdicts) {
+// ExitCode returns the process exit code for the verdict.
+func (v Verdict) ExitCode() int {
+	if v == 0 || int(v) >= len(verdictSpecs) {
 		return 1
 	}
-	return verdicts[v].exit
+	return verdictSpecs[v].exitCode
 }

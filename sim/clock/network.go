@@ -9,8 +9,8 @@ import (
 	"lockstep/transport"
 )
 
-// OnClock wraps net so that stream deadlines are interpreted on clock instead of the system clock.
-func OnClock(net transport.Network, clock clockwork.Clock) transport.Network {
+// WithDeadlinesOnClock wraps net so that stream deadlines are interpreted on clock instead of the system clock.
+func WithDeadlinesOnClock(net transport.Network, clock clockwork.Clock) transport.Network {
 	return sandbox.Deadlines(net, func(t time.Time) time.Time {
 		if t.IsZero() {
 			return t

@@ -9,138 +9,138 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// timer is a timer or ticker of one process. The machine's mutex guards its fields.
+// timer is a timer or ticker of one process. The host's mutex guards its fields.
 type timer struct {
-	machine *Process
-	gate    *sandbox.Sandbox
-	every   time.Duration // repeat interval, or 0 to fire once
-	f       func()        // if nil, the timer sends on c instead
-	c       chan time.Time
+	host     *Host
+	sandbox  *sandbox.Sandbox
+	period   time.Duration // repeat interval, or 0 to fire once
+	callback func()        // if nil, the timer sends on ch instead
+	ch       chan time.Time
 
-	// due is the deadline on the monotonic clock. live is true while the timer is pending.
-	due  time.Time
-	live bool
-	// alarm is the underlying timer, which runs on true time. It is ignored once this timer is stopped.
-	alarm *time.Timer
-	// pending is this timer's element in machine.timers. It is only valid while live is true.
-	pending *list.Element
+	// deadline is on the monotonic clock.
+	deadline  time.Time
+	isPending bool
+	// trueTimer is the underlying timer, which runs on true time. It is ignored once this timer is stopped.
+	trueTimer *time.Timer
+	// pendingElement is this timer's element in host.pendingTimers. It is only valid while isPending is
+	// true.
+	pendingElement *list.Element
 }
 
 var _ clockwork.Timer = (*timer)(nil)
 
-// start creates a timer in sandbox g that fires after d, and then periodically if every is nonzero.
-// The timer calls f in a new goroutine, or sends on its channel if f is nil.
-func (p *Process) start(g *sandbox.Sandbox, d, every time.Duration, f func()) clockwork.Timer {
+// startTimer creates a timer in sandbox g that fires after d, and then periodically if period is
+// nonzero. The timer calls f in a new goroutine, or sends on its channel if f is nil.
+func (p *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func()) clockwork.Timer {
 	g.Pass()
-	t := &timer{machine: p, gate: g, every: every, f: f, c: make(chan time.Time, 1)}
+	t := &timer{host: p, sandbox: g, period: period, callback: f, ch: make(chan time.Time, 1)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.set(d)
+	t.scheduleLocked(d)
 	return t
 }
 
 // Chan implements clockwork.Timer.
-func (t *timer) Chan() <-chan time.Time { return t.c }
+func (t *timer) Chan() <-chan time.Time { return t.ch }
 
 // Reset implements clockwork.Timer.
 func (t *timer) Reset(d time.Duration) bool {
-	t.gate.Pass()
-	p := t.machine
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	was := t.stop()
-	if t.every > 0 {
-		t.every = d
+	t.sandbox.Pass()
+	h := t.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	wasPending := t.stopLocked()
+	if t.period > 0 {
+		t.period = d
 	}
-	t.set(d)
-	return was
+	t.scheduleLocked(d)
+	return wasPending
 }
 
 // Stop implements clockwork.Timer.
 func (t *timer) Stop() bool {
-	t.gate.Pass()
-	p := t.machine
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return t.stop()
+	t.sandbox.Pass()
+	h := t.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return t.stopLocked()
 }
 
-func (t *timer) set(d time.Duration) {
-	p := t.machine
-	t.due, t.live = p.now().Add(max(d, 0)), true
-	t.pending = p.timers.PushBack(t)
-	t.arm()
+func (t *timer) scheduleLocked(d time.Duration) {
+	h := t.host
+	t.deadline, t.isPending = h.monoNowLocked().Add(max(d, 0)), true
+	t.pendingElement = h.pendingTimers.PushBack(t)
+	t.armTrueTimer()
 }
 
-// stop also drains a value that was sent but not received, as the time package does.
-func (t *timer) stop() bool {
-	was := t.live
-	if t.live {
-		t.live = false
-		t.machine.timers.Remove(t.pending)
-		t.alarm.Stop()
+// stopLocked also drains a value that was sent but not received, as the time package does.
+func (t *timer) stopLocked() bool {
+	wasPending := t.isPending
+	if t.isPending {
+		t.isPending = false
+		t.host.pendingTimers.Remove(t.pendingElement)
+		t.trueTimer.Stop()
 	}
-	if t.f == nil {
+	if t.callback == nil {
 		select {
-		case <-t.c:
-			was = true
+		case <-t.ch:
+			wasPending = true
 		default:
 		}
 	}
-	return was
+	return wasPending
 }
 
-// arm schedules the alarm for when the monotonic clock reaches due.
-func (t *timer) arm() {
-	wait := t.machine.setting.wait(t.machine.world.Now(), t.due)
-	if t.alarm == nil {
-		t.alarm = time.AfterFunc(wait, t.expire) //nolint:forbidigo // runs in virtual time
+// armTrueTimer schedules trueTimer for when the monotonic clock reaches the deadline.
+func (t *timer) armTrueTimer() {
+	wait := t.host.setting.trueTimeUntil(t.host.reference.Now(), t.deadline)
+	if t.trueTimer == nil {
+		t.trueTimer = time.AfterFunc(wait, t.onTrueTimerFired) //nolint:forbidigo // runs in virtual time
 		return
 	}
-	t.alarm.Reset(wait)
+	t.trueTimer.Reset(wait)
 }
 
-// expire is called when the alarm fires.
-func (t *timer) expire() {
-	if t.gate.Closed() {
-		t.forget()
+func (t *timer) onTrueTimerFired() {
+	if t.sandbox.Closed() {
+		t.discard()
 		return
 	}
-	t.gate.Defer(t.fire)
+	t.sandbox.Defer(t.fire)
 }
 
-func (t *timer) forget() {
-	p := t.machine
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	t.stop()
+func (t *timer) discard() {
+	h := t.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t.stopLocked()
 }
 
 func (t *timer) fire() {
-	p := t.machine
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !t.live || p.now().Before(t.due) {
+	h := t.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !t.isPending || h.monoNowLocked().Before(t.deadline) {
 		return // stopped or reset in the meantime
 	}
-	if t.every > 0 {
+	if t.period > 0 {
 		// Skip any ticks that were missed while the process was paused.
-		next, now := t.due.Add(t.every), p.now()
+		next, now := t.deadline.Add(t.period), h.monoNowLocked()
 		if !next.After(now) {
 			next = now.Add(1)
 		}
-		t.due = next
-		t.arm()
+		t.deadline = next
+		t.armTrueTimer()
 	} else {
-		t.live = false
-		p.timers.Remove(t.pending)
+		t.isPending = false
+		h.pendingTimers.Remove(t.pendingElement)
 	}
-	if t.f != nil {
-		go t.f()
+	if t.callback != nil {
+		go t.callback()
 		return
 	}
 	select {
-	case t.c <- p.now():
+	case t.ch <- h.monoNowLocked():
 	default:
 	}
 }

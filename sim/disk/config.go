@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	defaultSegment = 64 << 10
-	minSegment     = 4 << 10
+	defaultSegmentSize = 64 << 10
+	minSegmentSize     = 4 << 10
 )
 
 // Config configures a disk. The zero value is a disk whose syncs take no time.
@@ -30,7 +30,7 @@ func (c Config) Validate() error {
 			problems = append(problems, fmt.Errorf("disk: "+format, args...))
 		}
 	}
-	reject(c.SegmentSize != 0 && c.SegmentSize < minSegment, "SegmentSize %d is below %d", c.SegmentSize, minSegment)
+	reject(c.SegmentSize != 0 && c.SegmentSize < minSegmentSize, "SegmentSize %d is below %d", c.SegmentSize, minSegmentSize)
 	reject(c.SyncTime < 0, "SyncTime %v is negative", c.SyncTime)
 	reject(c.SyncJitter < 0, "SyncJitter %v is negative", c.SyncJitter)
 	reject(c.Capacity < 0, "Capacity %d is negative", c.Capacity)

@@ -9,22 +9,22 @@ import (
 	"lockstep/nodes/group/raftwire/storetest"
 )
 
-func TestContract(t *testing.T) {
-	for _, kind := range []Crash{CrashLoses, CrashTears, CrashKeeps} {
+func TestStoresSatisfyContract(t *testing.T) {
+	for _, kind := range []CrashKind{CrashLosesWrites, CrashTearsWrites, CrashKeepsWrites} {
 		t.Run(kind.String(), func(t *testing.T) {
 			storetest.Run(t, func(t *testing.T) storetest.Fixture {
 				t.Helper()
 				b := newFixture(t, Config{SegmentSize: 8 << 10})
-				b.OnCrash(kind)
-				var l *Life
+				b.SetCrashKind(kind)
+				var h *Handle
 				return storetest.Fixture{
 					Open: func(*testing.T) raftwire.Stores {
-						l = b.open()
-						return l.Stores()
+						h = b.open()
+						return h.Stores()
 					},
 					Close: func(t *testing.T) {
 						t.Helper()
-						require.NoError(t, l.Close())
+						require.NoError(t, h.Close())
 					},
 					Crash: func(*testing.T) { b.Crash() },
 				}

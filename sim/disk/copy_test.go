@@ -7,37 +7,37 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Later writes do not affect a copy, and Exchange replaces all of the disk's data.
-func TestCopiesAndExchanges(t *testing.T) {
+// Later writes do not affect a copy, and ReplaceContents replaces all of the disk's data.
+func TestCopyAndReplaceContents(t *testing.T) {
 	b := newFixture(t, Config{})
 	put := func(value string, from, to uint64) {
-		l := b.open()
-		require.NoError(t, l.Stores().Log.StoreLogs(entries(from, to)))
-		require.NoError(t, l.Stores().Stable.Set([]byte("key"), []byte(value)))
-		require.NoError(t, l.Close())
+		h := b.open()
+		require.NoError(t, h.Stores().Log.StoreLogs(newLogEntries(from, to)))
+		require.NoError(t, h.Stores().Stable.Set([]byte("key"), []byte(value)))
+		require.NoError(t, h.Close())
 	}
-	has := func(value string, last uint64) {
+	requireContents := func(value string, last uint64) {
 		t.Helper()
-		b.OnCrash(CrashLoses)
+		b.SetCrashKind(CrashLosesWrites)
 		b.Crash()
-		l := b.open()
-		assert.Equal(t, last, lastIndex(t, l))
-		have, _ := l.Stores().Stable.Get([]byte("key")) // stores return different errors for a missing key
-		assert.Equal(t, value, string(have))
-		require.NoError(t, l.Close())
+		h := b.open()
+		assert.Equal(t, last, lastIndex(t, h))
+		got, _ := h.Stores().Stable.Get([]byte("key")) // stores return different errors for a missing key
+		assert.Equal(t, value, string(got))
+		require.NoError(t, h.Close())
 	}
 	put("old", 1, 5)
-	old := b.Copy()
+	old := b.CopyContents()
 	put("new", 6, 9)
-	own := b.Copy()
-	b.Exchange(Contents{})
-	has("", 0)
+	own := b.CopyContents()
+	b.ReplaceContents(Contents{})
+	requireContents("", 0)
 	put("another", 1, 3)
-	b.Exchange(old)
-	has("old", 5)
+	b.ReplaceContents(old)
+	requireContents("old", 5)
 	put("written to the copy", 6, 6)
-	b.Exchange(old)
-	has("old", 5)
-	b.Exchange(own)
-	has("new", 9)
+	b.ReplaceContents(old)
+	requireContents("old", 5)
+	b.ReplaceContents(own)
+	requireContents("new", 9)
 }

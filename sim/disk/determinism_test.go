@@ -23,62 +23,62 @@ func TestDiskIsDeterministic(t *testing.T) {
 	}
 	different := map[string]bool{}
 	for seed := range uint64(8) {
-		first, second := record(t, seed), record(t, seed)
+		first, second := runAndHashWorkload(t, seed), runAndHashWorkload(t, seed)
 		require.Equal(t, first, second)
 		different[first] = true
 	}
 	require.Len(t, different, 8, "the seed decides")
 }
 
-func record(t *testing.T, seed uint64) string {
+func runAndHashWorkload(t *testing.T, seed uint64) string {
 	t.Helper()
 	sum := sha256.New()
 	synctest.Test(t, func(t *testing.T) {
-		b := seeded(t, Config{SegmentSize: 4 << 10, SyncTime: time.Millisecond, SyncJitter: 5 * time.Millisecond}, seed)
-		plan := rand.New(rand.NewPCG(seed, 99))
-		begun := mono.Now()
-		for life := range 10 {
-			b.OnCrash(Crash(plan.IntN(3)))
-			ended := outcome(func() error { return live(b, rand.New(rand.NewPCG(seed, uint64(life))), life) })
-			mono.Sleep(time.Duration(5+plan.IntN(60)) * time.Millisecond)
+		b := newSeededFixture(t, Config{SegmentSize: 4 << 10, SyncTime: time.Millisecond, SyncJitter: 5 * time.Millisecond}, seed)
+		rng := rand.New(rand.NewPCG(seed, 99))
+		start := realClock.Now()
+		for generation := range 10 {
+			b.SetCrashKind(CrashKind(rng.IntN(3)))
+			errCh := runAsync(func() error { return writeUntilCrash(b, rand.New(rand.NewPCG(seed, uint64(generation))), generation) })
+			realClock.Sleep(time.Duration(5+rng.IntN(60)) * time.Millisecond)
 			b.Crash()
-			fmt.Fprintln(sum, <-ended, b.Stats(), b.Used())
-			l := b.open()
-			last := lastIndex(t, l)
+			fmt.Fprintln(sum, <-errCh, b.Stats(), b.UsedBytes())
+			h := b.open()
+			last := lastIndex(t, h)
 			fmt.Fprintln(sum, last)
 			if last > 0 {
 				var e raft.Log
-				fmt.Fprintln(sum, l.Stores().Log.GetLog(last, &e), e.Term, string(e.Data))
+				fmt.Fprintln(sum, h.Stores().Log.GetLog(last, &e), e.Term, string(e.Data))
 			}
-			fmt.Fprintln(sum, mono.Since(begun))
-			require.NoError(t, l.Close())
+			fmt.Fprintln(sum, realClock.Since(start))
+			require.NoError(t, h.Close())
 		}
-		fmt.Fprintln(sum, b.Rot(PartAny))
+		fmt.Fprintln(sum, b.CorruptByte(CorruptAny))
 	})
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-func live(b *fixture, plan *rand.Rand, life int) error {
-	l, err := b.Open(Process{})
+func writeUntilCrash(b *diskFixture, rng *rand.Rand, generation int) error {
+	h, err := b.Open(ProcessHooks{})
 	if err != nil {
 		return err
 	}
-	s := l.Stores()
+	s := h.Stores()
 	last, err := s.Log.LastIndex()
 	if err != nil {
 		return err
 	}
 	for {
-		if last > 20 && plan.IntN(4) == 0 {
+		if last > 20 && rng.IntN(4) == 0 {
 			if err := s.Log.DeleteRange(last-5, last); err != nil {
 				return err
 			}
 			last -= 6
 		}
-		n := uint64(1 + plan.IntN(9))
-		batch := entries(last+1, last+n)
+		n := uint64(1 + rng.IntN(9))
+		batch := newLogEntries(last+1, last+n)
 		for _, e := range batch {
-			e.Term = uint64(life)
+			e.Term = uint64(generation)
 		}
 		if err := s.Log.StoreLogs(batch); err != nil {
 			return err

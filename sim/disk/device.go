@@ -15,42 +15,42 @@ type device struct {
 	cfg   Config
 	clock clockwork.Clock
 
-	mu     sync.Mutex
-	chance *rand.Rand
-	// slow is added to the duration of each sync.
-	slow    time.Duration
-	failing bool
-	// used and limit are in bytes. A limit of 0 means unlimited.
-	used, limit int64
-	// stalled is closed when the stall ends. It is nil if the disk is not stalled.
-	stalled chan struct{}
-	kind    Crash
-	stats   Stats
+	mu  sync.Mutex
+	rng *rand.Rand
+	// extraSyncLatency is added to the duration of each sync.
+	extraSyncLatency time.Duration
+	failSyncs        bool
+	// A maxBytes of 0 means unlimited.
+	usedBytes, maxBytes int64
+	// stallEndedCh is closed when the stall ends. It is nil if the disk is not stalled.
+	stallEndedCh chan struct{}
+	crashKind    CrashKind
+	stats        Stats
 }
 
 // Stats counts events since the disk was created.
 type Stats struct {
 	// Syncs counts all completed syncs, including SlowSyncs and FailedSyncs.
 	Syncs, SlowSyncs, FailedSyncs uint64
-	// Rejected counts writes that failed because the disk was full. Stalled counts calls blocked by a stall.
-	Rejected, Stalled uint64
-	// Crashes counts all crashes. Lost, Torn and Survived count the unsynced writes that were discarded,
+	// RejectedWrites counts writes that failed because the disk was full. StalledCalls counts calls
+	// blocked by a stall.
+	RejectedWrites, StalledCalls uint64
+	// Crashes counts all crashes. The other three count the unsynced writes that were discarded,
 	// partially preserved and fully preserved.
-	Crashes, Lost, Torn, Survived uint64
-	// Rotten counts the damaged bytes.
-	Rotten uint64
+	Crashes, LostWrites, TornWrites, SurvivedWrites uint64
+	CorruptedBytes                                  uint64
 }
 
 // waitWhileStalled blocks until the disk is no longer stalled.
-func (d *device) waitWhileStalled(l *Life) error {
+func (d *device) waitWhileStalled(h *Handle) error {
 	for counted := false; ; counted = true {
-		if l.over() {
-			return errEnded
+		if h.hasExited() {
+			return errProcessExited
 		}
 		d.mu.Lock()
-		stalled := d.stalled
+		stalled := d.stallEndedCh
 		if stalled != nil && !counted {
-			d.stats.Stalled++
+			d.stats.StalledCalls++
 		}
 		d.mu.Unlock()
 		if stalled == nil {
@@ -58,80 +58,80 @@ func (d *device) waitWhileStalled(l *Life) error {
 		}
 		select {
 		case <-stalled:
-		case <-l.ended:
-			return errEnded
+		case <-h.exitedCh:
+			return errProcessExited
 		}
 	}
 }
 
 // sleep blocks for the given duration, or longer if the disk is stalled.
-func (d *device) sleep(l *Life, time time.Duration) error {
-	if time > 0 {
-		timer := d.clock.NewTimer(time)
+func (d *device) sleep(h *Handle, duration time.Duration) error {
+	if duration > 0 {
+		timer := d.clock.NewTimer(duration)
 		select {
 		case <-timer.Chan():
-		case <-l.ended:
+		case <-h.exitedCh:
 			timer.Stop()
-			return errEnded
+			return errProcessExited
 		}
 	}
-	return d.waitWhileStalled(l)
+	return d.waitWhileStalled(h)
 }
 
-// sync simulates the sync latency and then calls either durable or failed with mu held. The durable
-// callback persists everything written before the sync started.
-func (d *device) sync(l *Life, durable, failed func()) error {
-	if err := d.waitWhileStalled(l); err != nil {
+// sync simulates the sync latency and then calls either onSuccess or onFailure with mu held. onSuccess
+// persists everything written before the sync started.
+func (d *device) sync(h *Handle, onSuccess, onFailure func()) error {
+	if err := d.waitWhileStalled(h); err != nil {
 		return err
 	}
 	d.mu.Lock()
-	time, slow := d.syncTime()
+	duration, slow := d.nextSyncDuration()
 	d.mu.Unlock()
-	if err := d.sleep(l, time); err != nil {
+	if err := d.sleep(h, duration); err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if l.over() {
-		return errEnded
+	if h.hasExited() {
+		return errProcessExited
 	}
 	d.stats.Syncs++
 	if slow {
 		d.stats.SlowSyncs++
 	}
-	if d.failing {
+	if d.failSyncs {
 		d.stats.FailedSyncs++
-		failed()
+		onFailure()
 		return ErrSync
 	}
-	durable()
+	onSuccess()
 	return nil
 }
 
-func (d *device) syncTime() (total time.Duration, slow bool) {
-	total = d.cfg.SyncTime + d.slow
+func (d *device) nextSyncDuration() (total time.Duration, slow bool) {
+	total = d.cfg.SyncTime + d.extraSyncLatency
 	if d.cfg.SyncJitter > 0 {
-		total += time.Duration(d.chance.Int64N(int64(d.cfg.SyncJitter) + 1))
+		total += time.Duration(d.rng.Int64N(int64(d.cfg.SyncJitter) + 1))
 	}
-	return total, d.slow > 0
+	return total, d.extraSyncLatency > 0
 }
 
-// reserve allocates more bytes, or returns ErrNoSpace if they do not fit. The caller holds mu.
-func (d *device) reserve(more int64) error {
-	limit := d.limit
+// reserveSpace allocates n bytes, or returns ErrNoSpace if they do not fit. The caller holds mu.
+func (d *device) reserveSpace(n int64) error {
+	limit := d.maxBytes
 	if c := d.cfg.Capacity; c > 0 && (limit == 0 || c < limit) {
 		limit = c
 	}
-	if limit > 0 && more > 0 && d.used+more > limit {
-		d.stats.Rejected++
-		return fmt.Errorf("%w: %d of %d bytes are used, %d more are needed", ErrNoSpace, d.used, limit, more)
+	if limit > 0 && n > 0 && d.usedBytes+n > limit {
+		d.stats.RejectedWrites++
+		return fmt.Errorf("%w: %d of %d bytes are used, %d more are needed", ErrNoSpace, d.usedBytes, limit, n)
 	}
-	d.used += more
+	d.usedBytes += n
 	return nil
 }
 
-func (d *device) crashKind() Crash {
+func (d *device) currentCrashKind() CrashKind {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.kind
+	return d.crashKind
 }

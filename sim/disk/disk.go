@@ -15,79 +15,79 @@ import (
 type Disk struct {
 	device *device
 
-	mu     sync.Mutex
-	medium *medium
-	// life is the process that has the disk open, or nil.
-	life *Life
+	mu      sync.Mutex
+	storage *fileStorage
+	// handle belongs to the process that has the disk open, or is nil.
+	handle *Handle
 }
 
-// lifeStores holds a process's open stores and the function that closes them.
-type lifeStores struct {
+// openedStores holds a process's open stores and the function that closes them.
+type openedStores struct {
 	raftwire.Stores
-	close func() error
+	closeFunc func() error
 }
 
-// Process is the process that opens a disk.
-type Process struct {
-	// Pass, if set, is called before and after each disk operation. It blocks while the process is
+// ProcessHooks connects a disk to the process that opens it.
+type ProcessHooks struct {
+	// WaitWhilePaused, if set, is called before and after each disk operation. It blocks while the process is
 	// paused and may terminate the calling goroutine.
-	Pass func()
+	WaitWhilePaused func()
 }
 
-// New returns an empty disk. clock must report true simulation time, and chance must not be shared.
-func New(cfg Config, clock clockwork.Clock, chance *rand.Rand) (*Disk, error) {
+// New returns an empty disk. clock must report true simulation time, and rng must not be shared.
+func New(cfg Config, clock clockwork.Clock, rng *rand.Rand) (*Disk, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg.SegmentSize = cmp.Or(cfg.SegmentSize, defaultSegment)
-	dev := &device{cfg: cfg, clock: clock, chance: chance}
-	return &Disk{device: dev, medium: newMedium(dev)}, nil
+	cfg.SegmentSize = cmp.Or(cfg.SegmentSize, defaultSegmentSize)
+	dev := &device{cfg: cfg, clock: clock, rng: rng}
+	return &Disk{device: dev, storage: newFileStorage(dev)}, nil
 }
 
 // Open opens the disk for a process. Call it from one of that process's goroutines, because it blocks
 // while the disk is stalled and never returns if the process crashes. It returns ErrInUse if the disk
 // is already open, and fails if the data is corrupt.
-func (d *Disk) Open(p Process) (*Life, error) {
-	l := &Life{disk: d, pass: p.Pass, ended: make(chan struct{})}
+func (d *Disk) Open(hooks ProcessHooks) (*Handle, error) {
+	h := &Handle{disk: d, waitWhilePaused: hooks.WaitWhilePaused, exitedCh: make(chan struct{})}
 	d.mu.Lock()
-	if d.life != nil {
+	if d.handle != nil {
 		d.mu.Unlock()
 		return nil, ErrInUse
 	}
-	d.life = l
-	medium := d.medium
+	d.handle = h
+	storage := d.storage
 	d.mu.Unlock()
 
-	l.check()
-	inner, err := medium.open(l)
+	h.waitOrExitGoroutine()
+	opened, err := storage.openStores(h)
 	if err == nil {
-		l.adopt(inner)
+		h.setStores(opened)
 	} else {
-		l.end()
+		h.markExited()
 	}
-	if !errors.Is(err, errEnded) && err != nil {
+	if !errors.Is(err, errProcessExited) && err != nil {
 		return nil, err
 	}
-	l.check()
-	return l, nil
+	h.waitOrExitGoroutine()
+	return h, nil
 }
 
 // Crash simulates a crash of the process that has the disk open, if any. Goroutines with calls in
-// progress exit. Use OnCrash to choose which unsynced writes survive.
+// progress exit. Use SetCrashKind to choose which unsynced writes survive.
 func (d *Disk) Crash() {
 	d.mu.Lock()
-	l := d.life
+	h := d.handle
 	d.mu.Unlock()
-	if l != nil {
-		l.end()
+	if h != nil {
+		h.markExited()
 	}
-	d.on().crash(d.device.crashKind())
+	d.currentStorage().applyCrash(d.device.currentCrashKind())
 }
 
-func (d *Disk) detach(l *Life) {
+func (d *Disk) detachHandle(h *Handle) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.life == l {
-		d.life = nil
+	if d.handle == h {
+		d.handle = nil
 	}
 }

@@ -9,15 +9,15 @@ import (
 
 // BenchmarkAppend appends 1 kB entries and periodically compacts the log.
 func BenchmarkAppend(b *testing.B) {
-	d, err := New(Config{SegmentSize: 1 << 20}, mono, rand.New(rand.NewPCG(1, 2)))
+	d, err := New(Config{SegmentSize: 1 << 20}, realClock, rand.New(rand.NewPCG(1, 2)))
 	if err != nil {
 		b.Fatal(err)
 	}
-	l, err := d.Open(Process{})
+	h, err := d.Open(ProcessHooks{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	log, data := l.Stores().Log, make([]byte, 1000)
+	log, data := h.Stores().Log, make([]byte, 1000)
 	b.ReportAllocs()
 	index := uint64(0)
 	for b.Loop() {

@@ -6,49 +6,51 @@ import (
 	"strings"
 )
 
-// Durable is a view of the data that would survive a power failure. Its methods return immediately and
+// DurableView is a view of the data that would survive a power failure. Its methods return immediately and
 // are not affected by faults.
-type Durable struct{ medium *medium }
+type DurableView struct{ storage *fileStorage }
 
-// Durable returns a view of the disk's durable data. The view is valid until the next Exchange.
-func (d *Disk) Durable() Durable { return Durable{d.on()} }
+// DurableView returns a view of the disk's durable data. The view is valid until the next ReplaceContents.
+func (d *Disk) DurableView() DurableView { return DurableView{d.currentStorage()} }
 
-// Value returns the durable value for a stable store key, or nil. The caller must not modify it.
-func (d Durable) Value(key string) []byte {
-	d.medium.mu.Lock()
-	defer d.medium.mu.Unlock()
-	return d.medium.meta.durable.values[key]
+// StableValue returns the durable value for a stable store key, or nil. The caller must not modify it.
+func (d DurableView) StableValue(key string) []byte {
+	d.storage.mu.Lock()
+	defer d.storage.mu.Unlock()
+	return d.storage.metaFile.durable.stableValues[key]
 }
 
-// UnsyncedLog returns the name of a nonempty log segment with unsynced data or an unsynced directory
+// UnsyncedLogSegment returns the name of a nonempty log segment with unsynced data or an unsynced directory
 // entry, or "" if there is none.
-func (d Durable) UnsyncedLog() string { return d.unsynced(logDir, "") }
+func (d DurableView) UnsyncedLogSegment() string { return d.findUnsyncedFile(logDir, "") }
 
-// UnsyncedSnapshot is like UnsyncedLog, but checks the snapshot with the given ID.
-func (d Durable) UnsyncedSnapshot(id string) string { return d.unsynced(snapshotDir, id+".") }
+// UnsyncedSnapshot is like UnsyncedLogSegment, but checks the snapshot with the given ID.
+func (d DurableView) UnsyncedSnapshot(id string) string {
+	return d.findUnsyncedFile(snapshotDir, id+".")
+}
 
-func (d Durable) unsynced(dir, prefix string) (last string) {
-	m := d.medium
+func (d DurableView) findUnsyncedFile(dir, prefix string) (last string) {
+	m := d.storage
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for at, file := range m.names.seen {
-		if at.dir != dir || !strings.HasPrefix(at.name, prefix) {
+	for loc, file := range m.dirTable.visible {
+		if loc.dir != dir || !strings.HasPrefix(loc.name, prefix) {
 			continue
 		}
-		unnamed := slices.ContainsFunc(m.names.changes, func(r *renaming) bool { return r.file == file })
-		if file.unsynced() || unnamed && len(file.durable) > 0 {
-			last = max(last, dir+"/"+at.name)
+		entryUnsynced := slices.ContainsFunc(m.dirTable.pendingChanges, func(r *dirChange) bool { return r.file == file })
+		if file.hasUnsyncedData() || entryUnsynced && len(file.durableData) > 0 {
+			last = max(last, dir+"/"+loc.name)
 		}
 	}
 	return last
 }
 
-// unsynced reports whether a power failure would change the file. It compares the bytes only if they can differ.
-func (f *inode) unsynced() bool {
-	if len(f.flushes) == 0 && !f.failed {
+// hasUnsyncedData reports whether a power failure would change the file. It compares the bytes only if they can differ.
+func (f *inode) hasUnsyncedData() bool {
+	if len(f.dirtyBatches) == 0 && !f.hadFailedSync {
 		return false
 	}
-	differs := !bytes.Equal(bytes.TrimRight(f.seen, "\x00"), bytes.TrimRight(f.durable, "\x00"))
-	f.failed = f.failed && differs
+	differs := !bytes.Equal(bytes.TrimRight(f.visibleData, "\x00"), bytes.TrimRight(f.durableData, "\x00"))
+	f.hadFailedSync = f.hadFailedSync && differs
 	return differs
 }

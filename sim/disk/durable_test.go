@@ -12,7 +12,7 @@ import (
 
 func TestAcknowledgedEntriesSurviveAPowerFailure(t *testing.T) {
 	b := newFixture(t, Config{})
-	require.NoError(t, b.open().Stores().Log.StoreLogs(entries(1, 5)))
+	require.NoError(t, b.open().Stores().Log.StoreLogs(newLogEntries(1, 5)))
 	b.Crash()
 	require.Equal(t, uint64(5), lastIndex(t, b.open()))
 }
@@ -23,13 +23,13 @@ func TestEntriesThatWereReadSurviveAPowerFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t, Config{SyncTime: time.Second})
 		log := b.open().Stores().Log
-		require.NoError(t, log.StoreLogs(entries(1, 5)))
-		outcome(func() error { return log.StoreLogs(entries(6, 9)) })
-		mono.Sleep(500 * time.Millisecond)
-		b.OnCrash(CrashKeeps)
+		require.NoError(t, log.StoreLogs(newLogEntries(1, 5)))
+		runAsync(func() error { return log.StoreLogs(newLogEntries(6, 9)) })
+		realClock.Sleep(500 * time.Millisecond)
+		b.SetCrashKind(CrashKeepsWrites)
 		b.Crash()
 		read := lastIndex(t, b.open())
-		b.OnCrash(CrashLoses)
+		b.SetCrashKind(CrashLosesWrites)
 		b.Crash()
 		require.Equal(t, read, lastIndex(t, b.open()))
 		b.Crash()
@@ -38,7 +38,7 @@ func TestEntriesThatWereReadSurviveAPowerFailure(t *testing.T) {
 
 func TestReadableSnapshotIsComplete(t *testing.T) {
 	for seed := range uint64(50) {
-		b := seeded(t, Config{}, seed)
+		b := newSeededFixture(t, Config{}, seed)
 		sink, err := b.open().Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		_, err = sink.Write(make([]byte, 1000))
@@ -46,12 +46,12 @@ func TestReadableSnapshotIsComplete(t *testing.T) {
 		_, err = io.WriteString(sink, "the end")
 		require.NoError(t, err)
 		require.NoError(t, sink.Close())
-		b.OnCrash(CrashTears)
+		b.SetCrashKind(CrashTearsWrites)
 		b.Crash()
 		kept, err := b.open().Stores().Snapshots.List()
 		require.NoError(t, err)
 		require.NotEmpty(t, kept)
-		_, source, err := b.life.Stores().Snapshots.Open(kept[0].ID)
+		_, source, err := b.handle.Stores().Snapshots.Open(kept[0].ID)
 		require.NoError(t, err)
 		data, err := io.ReadAll(source)
 		require.NoError(t, err)
@@ -66,9 +66,9 @@ func TestAppendAfterDeletionAtSegmentEnd(t *testing.T) {
 	for range 200 {
 		b := newFixture(t, Config{SegmentSize: 4 << 10})
 		log := b.open().Stores().Log
-		require.NoError(t, log.StoreLogs(entries(1, 40)))
+		require.NoError(t, log.StoreLogs(newLogEntries(1, 40)))
 		require.NoError(t, log.DeleteRange(35, 40))
-		require.NoError(t, log.StoreLogs(entries(35, 36)))
+		require.NoError(t, log.StoreLogs(newLogEntries(35, 36)))
 		last, err := log.LastIndex()
 		require.NoError(t, err)
 		require.Equal(t, uint64(36), last)

@@ -9,6 +9,6 @@ var (
 	ErrNoSpace = errors.New("disk: no space left")
 	// ErrSync is returned by a write whose sync failed. Any part of the write may be durable.
 	ErrSync = errors.New("disk: input/output error during sync")
-	// errEnded is returned after the process exits. The wrappers never expose it to callers.
-	errEnded = errors.New("disk: process exited")
+	// errProcessExited is returned after the process exits. The wrappers never expose it to callers.
+	errProcessExited = errors.New("disk: process exited")
 )

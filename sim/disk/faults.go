@@ -5,48 +5,48 @@ import (
 	"time"
 )
 
-// Crash specifies what happens to unsynced writes in a crash.
-type Crash uint8
+// CrashKind specifies what happens to unsynced writes in a crash.
+type CrashKind uint8
 
 const (
-	// CrashLoses is a power failure that destroys all unsynced writes.
-	CrashLoses Crash = iota
-	// CrashTears is a power failure that preserves a random subset of the unsynced data, including partial writes.
-	CrashTears
-	// CrashKeeps is a process crash. All writes survive, but unsynced data can still be lost in a later
+	// CrashLosesWrites is a power failure that destroys all unsynced writes.
+	CrashLosesWrites CrashKind = iota
+	// CrashTearsWrites is a power failure that preserves a random subset of the unsynced data, including partial writes.
+	CrashTearsWrites
+	// CrashKeepsWrites is a process crash. All writes survive, but unsynced data can still be lost in a later
 	// power failure.
-	CrashKeeps
+	CrashKeepsWrites
 )
 
-var crashNames = [...]string{CrashLoses: "loses", CrashTears: "tears", CrashKeeps: "keeps"}
+var crashKindNames = [...]string{CrashLosesWrites: "loses", CrashTearsWrites: "tears", CrashKeepsWrites: "keeps"}
 
 // String returns the name of the crash kind.
-func (c Crash) String() string {
-	if int(c) < len(crashNames) {
-		return crashNames[c]
+func (c CrashKind) String() string {
+	if int(c) < len(crashKindNames) {
+		return crashKindNames[c]
 	}
 	return fmt.Sprintf("crash(%d)", uint8(c))
 }
 
-// Part selects the type of data to corrupt.
-type Part uint8
+// CorruptTarget selects the type of data to corrupt.
+type CorruptTarget uint8
 
 const (
-	// PartAny selects a part at random.
-	PartAny Part = iota
-	// PartLog selects the log entries.
-	PartLog
-	// PartStable selects the term and vote.
-	PartStable
-	// PartSnapshots selects the snapshots.
-	PartSnapshots
+	// CorruptAny selects a target at random.
+	CorruptAny CorruptTarget = iota
+	// CorruptLog selects the log entries.
+	CorruptLog
+	// CorruptStableStore selects the term and vote.
+	CorruptStableStore
+	// CorruptSnapshots selects the snapshots.
+	CorruptSnapshots
 )
 
-// SlowSync adds latency to all subsequent syncs.
-func (d *Disk) SlowSync(more time.Duration) {
+// SlowDownSyncs adds latency to all subsequent syncs.
+func (d *Disk) SlowDownSyncs(latency time.Duration) {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.slow = more
+	d.device.extraSyncLatency = latency
 }
 
 // FailSyncs makes all subsequent syncs fail. As on Linux, the affected data remains readable but may
@@ -54,55 +54,55 @@ func (d *Disk) SlowSync(more time.Duration) {
 func (d *Disk) FailSyncs() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.failing = true
+	d.device.failSyncs = true
 }
 
-// Full fills the disk. Space that is freed later can be reused.
-func (d *Disk) Full() {
+// Fill fills the disk. Space that is freed later can be reused.
+func (d *Disk) Fill() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.limit = max(1, d.device.used)
+	d.device.maxBytes = max(1, d.device.usedBytes)
 }
 
-// Stall blocks all calls until Restore.
+// Stall blocks all calls until ClearFaults.
 func (d *Disk) Stall() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	if d.device.stalled == nil {
-		d.device.stalled = make(chan struct{})
+	if d.device.stallEndedCh == nil {
+		d.device.stallEndedCh = make(chan struct{})
 	}
 }
 
-// Rot permanently corrupts one byte and returns its location, or "" if there is no data.
-func (d *Disk) Rot(part Part) string {
-	on := d.on()
+// CorruptByte permanently corrupts one byte and returns its location, or "" if there is no data.
+func (d *Disk) CorruptByte(target CorruptTarget) string {
+	storage := d.currentStorage()
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	what := on.rot(part)
-	if what != "" {
-		d.device.stats.Rotten++
+	location := storage.corruptByte(target)
+	if location != "" {
+		d.device.stats.CorruptedBytes++
 	}
-	return what
+	return location
 }
 
-// OnCrash sets what a crash does to unsynced writes.
-func (d *Disk) OnCrash(kind Crash) {
+// SetCrashKind sets what a crash does to unsynced writes.
+func (d *Disk) SetCrashKind(kind CrashKind) {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.kind = kind
+	d.device.crashKind = kind
 }
 
-// Restore clears all faults. It does not repair corruption caused by Rot.
-func (d *Disk) Restore() {
+// ClearFaults clears all faults. It does not repair the damage done by CorruptByte.
+func (d *Disk) ClearFaults() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.slow = 0
-	d.device.failing = false
-	d.device.limit = 0
-	d.device.kind = CrashLoses
-	if d.device.stalled != nil {
-		close(d.device.stalled)
-		d.device.stalled = nil
+	d.device.extraSyncLatency = 0
+	d.device.failSyncs = false
+	d.device.maxBytes = 0
+	d.device.crashKind = CrashLosesWrites
+	if d.device.stallEndedCh != nil {
+		close(d.device.stallEndedCh)
+		d.device.stallEndedCh = nil
 	}
 }
 
@@ -113,9 +113,9 @@ func (d *Disk) Stats() Stats {
 	return d.device.stats
 }
 
-// Used returns the number of occupied bytes.
-func (d *Disk) Used() int64 {
+// UsedBytes returns the number of occupied bytes.
+func (d *Disk) UsedBytes() int64 {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	return d.device.used
+	return d.device.usedBytes
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// onDisk runs a test on a disk with small segments, in virtual time.
-func onDisk(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
+// runWithDisk runs a test on a disk with small segments, in virtual time.
+func runWithDisk(t *testing.T, cfg Config, test func(t *testing.T, b *diskFixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cfg.SegmentSize = 8 << 10
@@ -23,73 +23,73 @@ func onDisk(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 	})
 }
 
-func took(t *testing.T, call func() error) time.Duration {
+func timeCall(t *testing.T, call func() error) time.Duration {
 	t.Helper()
-	begun := mono.Now()
+	start := realClock.Now()
 	require.NoError(t, call())
-	return mono.Since(begun)
+	return realClock.Since(start)
 }
 
 func TestSlowSyncDelaysAck(t *testing.T) {
-	onDisk(t, Config{SyncTime: time.Millisecond}, func(t *testing.T, b *fixture) {
+	runWithDisk(t, Config{SyncTime: time.Millisecond}, func(t *testing.T, b *diskFixture) {
 		log := b.open().Stores().Log
-		require.NoError(t, log.StoreLogs(entries(1, 1))) // also makes the file name durable
-		require.Equal(t, time.Millisecond, took(t, func() error { return log.StoreLogs(entries(2, 4)) }))
-		b.SlowSync(time.Second)
-		require.Equal(t, time.Second+time.Millisecond, took(t, func() error { return log.StoreLogs(entries(5, 6)) }))
+		require.NoError(t, log.StoreLogs(newLogEntries(1, 1))) // also makes the file name durable
+		require.Equal(t, time.Millisecond, timeCall(t, func() error { return log.StoreLogs(newLogEntries(2, 4)) }))
+		b.SlowDownSyncs(time.Second)
+		require.Equal(t, time.Second+time.Millisecond, timeCall(t, func() error { return log.StoreLogs(newLogEntries(5, 6)) }))
 		require.NotZero(t, b.Stats().SlowSyncs)
-		b.Restore()
-		require.Equal(t, time.Millisecond, took(t, func() error { return log.StoreLogs(entries(7, 8)) }))
+		b.ClearFaults()
+		require.Equal(t, time.Millisecond, timeCall(t, func() error { return log.StoreLogs(newLogEntries(7, 8)) }))
 	})
 }
 
 func TestStallBlocksAllCalls(t *testing.T) {
-	onDisk(t, Config{}, func(t *testing.T, b *fixture) {
-		l := b.open()
-		stores := l.Stores()
-		require.NoError(t, stores.Log.StoreLogs(entries(1, 3)))
+	runWithDisk(t, Config{}, func(t *testing.T, b *diskFixture) {
+		h := b.open()
+		stores := h.Stores()
+		require.NoError(t, stores.Log.StoreLogs(newLogEntries(1, 3)))
 		b.Stall()
 		calls := map[string]<-chan error{
-			"append": outcome(func() error { return stores.Log.StoreLogs(entries(4, 4)) }),
-			"read":   outcome(func() error { return stores.Log.GetLog(2, new(raft.Log)) }),
-			"vote":   outcome(func() error { return stores.Stable.Set([]byte("vote"), []byte("n2")) }),
-			"create": outcome(func() error {
+			"append": runAsync(func() error { return stores.Log.StoreLogs(newLogEntries(4, 4)) }),
+			"read":   runAsync(func() error { return stores.Log.GetLog(2, new(raft.Log)) }),
+			"vote":   runAsync(func() error { return stores.Stable.Set([]byte("vote"), []byte("n2")) }),
+			"create": runAsync(func() error {
 				_, err := stores.Snapshots.Create(1, 3, 1, raft.Configuration{}, 1, nil)
 				return err
 			}),
 		}
-		mono.Sleep(time.Hour)
-		for name, ended := range calls {
-			require.Empty(t, ended, name)
+		realClock.Sleep(time.Hour)
+		for name, errCh := range calls {
+			require.Empty(t, errCh, name)
 		}
-		require.EqualValues(t, len(calls), b.Stats().Stalled)
-		b.Restore()
-		for name, ended := range calls {
-			require.NoError(t, <-ended, name)
+		require.EqualValues(t, len(calls), b.Stats().StalledCalls)
+		b.ClearFaults()
+		for name, errCh := range calls {
+			require.NoError(t, <-errCh, name)
 		}
 		b.Stall()
-		lost := outcome(func() error { return stores.Log.StoreLogs(entries(5, 5)) })
-		mono.Sleep(time.Hour)
+		lost := runAsync(func() error { return stores.Log.StoreLogs(newLogEntries(5, 5)) })
+		realClock.Sleep(time.Hour)
 		b.Crash()
-		require.Equal(t, errEnded, <-lost, "a stalled process can be killed")
-		b.Restore()
+		require.Equal(t, errProcessExited, <-lost, "a stalled process can be killed")
+		b.ClearFaults()
 		require.EqualValues(t, 4, lastIndex(t, b.open()))
 	})
 }
 
 func TestFullDiskRejectsWrites(t *testing.T) {
-	onDisk(t, Config{}, func(t *testing.T, b *fixture) {
+	runWithDisk(t, Config{}, func(t *testing.T, b *diskFixture) {
 		stores := b.open().Stores()
-		require.NoError(t, stores.Log.StoreLogs(entries(1, 100)))
+		require.NoError(t, stores.Log.StoreLogs(newLogEntries(1, 100)))
 		require.NoError(t, stores.Stable.Set([]byte("vote"), []byte("n2")))
-		b.Full()
+		b.Fill()
 		var err error
 		next := uint64(101)
 		for ; err == nil && next < 300; next++ {
-			err = stores.Log.StoreLogs(entries(next, next))
+			err = stores.Log.StoreLogs(newLogEntries(next, next))
 		}
 		require.ErrorIs(t, err, ErrNoSpace)
-		require.NotZero(t, b.Stats().Rejected)
+		require.NotZero(t, b.Stats().RejectedWrites)
 		sink, err := stores.Snapshots.Create(1, 90, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		_, err = sink.Write(make([]byte, 300<<10))
@@ -98,25 +98,25 @@ func TestFullDiskRejectsWrites(t *testing.T) {
 		require.NoError(t, stores.Stable.Set([]byte("vote"), []byte("n3")), "it takes an old one's place")
 
 		b.Crash()
-		l, err := b.Open(Process{})
+		h, err := b.Open(ProcessHooks{})
 		if err != nil { // opening may need a new segment
 			require.ErrorIs(t, err, ErrNoSpace)
-			b.Restore()
-			l = b.open()
+			b.ClearFaults()
+			h = b.open()
 		}
-		stores = l.Stores()
-		last := lastIndex(t, l)
+		stores = h.Stores()
+		last := lastIndex(t, h)
 		require.GreaterOrEqual(t, last, next-2, "what was acknowledged is there")
 		require.NoError(t, stores.Log.DeleteRange(1, 95))
-		b.Restore()
-		require.NoError(t, stores.Log.StoreLogs(entries(last+1, last+40)))
+		b.ClearFaults()
+		require.NoError(t, stores.Log.StoreLogs(newLogEntries(last+1, last+40)))
 	})
 }
 
 func TestCapacityLimit(t *testing.T) {
 	b := newFixture(t, Config{Capacity: 64 << 10, SegmentSize: 4 << 10})
 	snapshot := func(size int) error {
-		sink, err := b.life.Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		sink, err := b.handle.Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
 		_, err = sink.Write(make([]byte, size))
 		if err != nil {
@@ -133,13 +133,13 @@ func TestCapacityLimit(t *testing.T) {
 func TestFailedSyncMayLoseWrite(t *testing.T) {
 	lost, kept := 0, 0
 	for seed := range uint64(40) {
-		b := seeded(t, Config{SegmentSize: 8 << 10}, seed)
+		b := newSeededFixture(t, Config{SegmentSize: 8 << 10}, seed)
 		log := b.open().Stores().Log
-		require.NoError(t, log.StoreLogs(entries(1, 3)))
+		require.NoError(t, log.StoreLogs(newLogEntries(1, 3)))
 		b.FailSyncs()
-		require.ErrorIs(t, log.StoreLogs(entries(4, 4)), ErrSync)
+		require.ErrorIs(t, log.StoreLogs(newLogEntries(4, 4)), ErrSync)
 		require.NotZero(t, b.Stats().FailedSyncs)
-		b.Restore()
+		b.ClearFaults()
 		b.Crash()
 		switch last := lastIndex(t, b.open()); last {
 		case 3:
@@ -155,10 +155,10 @@ func TestFailedSyncMayLoseWrite(t *testing.T) {
 }
 
 func TestReadCorruptData(t *testing.T) {
-	onDisk(t, Config{}, func(t *testing.T, b *fixture) {
+	runWithDisk(t, Config{}, func(t *testing.T, b *diskFixture) {
 		stores := b.open().Stores()
-		require.Empty(t, b.Rot(PartSnapshots), "there are none")
-		require.NoError(t, stores.Log.StoreLogs(entries(1, 20)))
+		require.Empty(t, b.CorruptByte(CorruptSnapshots), "there are none")
+		require.NoError(t, stores.Log.StoreLogs(newLogEntries(1, 20)))
 		require.NoError(t, stores.Stable.Set([]byte("vote"), []byte("for n2")))
 		sink, err := stores.Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
 		require.NoError(t, err)
@@ -166,12 +166,12 @@ func TestReadCorruptData(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, sink.Close())
 
-		require.NotEmpty(t, b.Rot(PartStable))
+		require.NotEmpty(t, b.CorruptByte(CorruptStableStore))
 		vote, err := stores.Stable.Get([]byte("vote"))
 		require.NoError(t, err)
 		require.NotEqual(t, "for n2", string(vote))
 
-		require.NotEmpty(t, b.Rot(PartSnapshots))
+		require.NotEmpty(t, b.CorruptByte(CorruptSnapshots))
 		kept, err := stores.Snapshots.List()
 		if err == nil {
 			_, _, err = stores.Snapshots.Open(kept[0].ID)
@@ -180,15 +180,15 @@ func TestReadCorruptData(t *testing.T) {
 
 		damaged := 0
 		for damaged == 0 {
-			require.NotEmpty(t, b.Rot(PartLog))
+			require.NotEmpty(t, b.CorruptByte(CorruptLog))
 			for index := uint64(1); index <= 20; index++ {
 				var e raft.Log
-				if err := stores.Log.GetLog(index, &e); err != nil || !bytes.Equal(e.Data, entry(index).Data) {
+				if err := stores.Log.GetLog(index, &e); err != nil || !bytes.Equal(e.Data, newLogEntry(index).Data) {
 					damaged++
 				}
 			}
 		}
-		require.NotZero(t, b.Stats().Rotten)
+		require.NotZero(t, b.Stats().CorruptedBytes)
 	})
 }
 
@@ -196,23 +196,23 @@ func TestReadCorruptData(t *testing.T) {
 // simulation.
 func TestLogCorruptionDoesNotCrash(t *testing.T) {
 	b := newFixture(t, Config{SegmentSize: 4 << 10})
-	l := b.open()
+	h := b.open()
 	for index := uint64(1); index <= 30; index++ {
-		require.NoError(t, l.Stores().Log.StoreLogs(entries(index, index)))
+		require.NoError(t, h.Stores().Log.StoreLogs(newLogEntries(index, index)))
 	}
-	require.NoError(t, l.Close())
-	m := b.medium
-	for _, name := range m.names.list(logDir) {
-		file := m.names.seen[fileLocation{logDir, name}]
-		for at := range file.written() {
-			file.seen[at] ^= 0x84
-			if l, err := b.Open(Process{}); err == nil {
+	require.NoError(t, h.Close())
+	m := b.storage
+	for _, name := range m.dirTable.list(logDir) {
+		file := m.dirTable.visible[fileLocation{logDir, name}]
+		for offset := range file.writtenLength() {
+			file.visibleData[offset] ^= 0x84
+			if h, err := b.Open(ProcessHooks{}); err == nil {
 				for index := uint64(0); index <= 31; index++ {
-					l.Stores().Log.GetLog(index, new(raft.Log)) //nolint:errcheck // only checking for panics
+					h.Stores().Log.GetLog(index, new(raft.Log)) //nolint:errcheck // only checking for panics
 				}
-				require.NoError(t, l.Close())
+				require.NoError(t, h.Close())
 			}
-			file.seen[at] ^= 0x84
+			file.visibleData[offset] ^= 0x84
 		}
 	}
 }

@@ -11,31 +11,31 @@ import (
 )
 
 var (
-	_ stores.Files       = (*files)(nil)
-	_ types.WritableFile = (*file)(nil)
+	_ stores.Files       = (*fileSystem)(nil)
+	_ types.WritableFile = (*openFile)(nil)
 )
 
-// files is a process's view of the simulated file system.
-type files struct {
-	*medium
-	life *Life
+// fileSystem is a process's view of the simulated file system.
+type fileSystem struct {
+	*fileStorage
+	handle *Handle
 }
 
 // ListDir returns the names in a directory, sorted.
-func (f *files) ListDir(dir string) (all []string, err error) {
-	err = f.do(func() error {
-		all = f.names.list(dir)
+func (f *fileSystem) ListDir(dir string) (names []string, err error) {
+	err = f.runOperation(func() error {
+		names = f.dirTable.list(dir)
 		return nil
 	})
-	return all, err
+	return names, err
 }
 
 // Size returns the length of a file.
-func (f *files) Size(dir, name string) (size int64, err error) {
-	err = f.do(func() error {
-		one, err := f.names.find(dir, name)
+func (f *fileSystem) Size(dir, name string) (size int64, err error) {
+	err = f.runOperation(func() error {
+		node, err := f.dirTable.find(dir, name)
 		if err == nil {
-			size = int64(len(one.seen))
+			size = int64(len(node.visibleData))
 		}
 		return err
 	})
@@ -43,34 +43,34 @@ func (f *files) Size(dir, name string) (size int64, err error) {
 }
 
 // Create creates a file and reserves space for its full size.
-func (f *files) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	one := &inode{seen: make([]byte, size), allocated: int64(size)}
-	err := f.do(func() error {
-		if _, err := f.names.find(dir, name); err == nil {
+func (f *fileSystem) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	node := &inode{visibleData: make([]byte, size), allocatedBytes: int64(size)}
+	err := f.runOperation(func() error {
+		if _, err := f.dirTable.find(dir, name); err == nil {
 			return fmt.Errorf("disk: %s/%s: %w", dir, name, fs.ErrExist)
 		}
-		if err := f.reserve(one.allocated); err != nil {
+		if err := f.reserveSpace(node.allocatedBytes); err != nil {
 			return err
 		}
-		f.names.change(&renaming{dir: dir, is: name, file: one})
+		f.dirTable.applyChange(&dirChange{dir: dir, newName: name, file: node})
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &file{files: f, dir: dir, inode: one, created: true}, nil
+	return &openFile{fs: f, dir: dir, inode: node, needsDirSync: true}, nil
 }
 
 // OpenReader opens a file for reading.
-func (f *files) OpenReader(dir, name string) (types.ReadableFile, error) {
+func (f *fileSystem) OpenReader(dir, name string) (types.ReadableFile, error) {
 	return f.OpenWriter(dir, name)
 }
 
 // OpenWriter opens a file for reading and writing.
-func (f *files) OpenWriter(dir, name string) (types.WritableFile, error) {
-	opened := &file{files: f, dir: dir}
-	err := f.do(func() (err error) {
-		opened.inode, err = f.names.find(dir, name)
+func (f *fileSystem) OpenWriter(dir, name string) (types.WritableFile, error) {
+	opened := &openFile{fs: f, dir: dir}
+	err := f.runOperation(func() (err error) {
+		opened.inode, err = f.dirTable.find(dir, name)
 		return err
 	})
 	if err != nil {
@@ -80,14 +80,14 @@ func (f *files) OpenWriter(dir, name string) (types.WritableFile, error) {
 }
 
 // Delete durably removes a file. Open handles stay usable.
-func (f *files) Delete(dir, name string) error {
-	err := f.do(func() error {
-		gone, err := f.names.find(dir, name)
+func (f *fileSystem) Delete(dir, name string) error {
+	err := f.runOperation(func() error {
+		removed, err := f.dirTable.find(dir, name)
 		if err != nil {
 			return err
 		}
-		f.names.change(&renaming{dir: dir, was: name})
-		return f.reserve(-gone.allocated)
+		f.dirTable.applyChange(&dirChange{dir: dir, oldName: name})
+		return f.reserveSpace(-removed.allocatedBytes)
 	})
 	if err != nil {
 		return err
@@ -96,64 +96,63 @@ func (f *files) Delete(dir, name string) error {
 }
 
 // Rename renames a file.
-func (f *files) Rename(dir, from, to string) error {
-	return f.do(func() error {
-		moved, err := f.names.find(dir, from)
+func (f *fileSystem) Rename(dir, from, to string) error {
+	return f.runOperation(func() error {
+		moved, err := f.dirTable.find(dir, from)
 		if err != nil {
 			return err
 		}
-		if gone, err := f.names.find(dir, to); err == nil {
-			if err := f.reserve(-gone.allocated); err != nil {
+		if replaced, err := f.dirTable.find(dir, to); err == nil {
+			if err := f.reserveSpace(-replaced.allocatedBytes); err != nil {
 				return err
 			}
 		}
-		f.names.change(&renaming{dir: dir, was: from, is: to, file: moved})
+		f.dirTable.applyChange(&dirChange{dir: dir, oldName: from, newName: to, file: moved})
 		return nil
 	})
 }
 
 // SyncDir makes the entries of a directory durable.
-func (f *files) SyncDir(dir string) error {
-	var begun []*renaming
-	if err := f.do(func() error {
-		begun = f.names.unsynced(dir)
+func (f *fileSystem) SyncDir(dir string) error {
+	var pending []*dirChange
+	if err := f.runOperation(func() error {
+		pending = f.dirTable.unsyncedChanges(dir)
 		return nil
 	}); err != nil {
 		return err
 	}
-	return f.sync(f.life,
-		func() { f.names.settle(begun, f.chance, false /* failed */) },
-		func() { f.names.settle(begun, f.chance, true /* failed */) })
+	return f.sync(f.handle,
+		func() { f.dirTable.persistChanges(pending, f.rng, false /* failed */) },
+		func() { f.dirTable.persistChanges(pending, f.rng, true /* failed */) })
 }
 
-// do runs a disk operation unless the process has exited.
-func (f *files) do(call func() error) error {
-	if err := f.waitWhileStalled(f.life); err != nil {
+// runOperation runs a disk operation unless the process has exited.
+func (f *fileSystem) runOperation(call func() error) error {
+	if err := f.waitWhileStalled(f.handle); err != nil {
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.life.over() {
-		return errEnded
+	if f.handle.hasExited() {
+		return errProcessExited
 	}
 	return call()
 }
 
-// file is an open file.
-type file struct {
-	files *files
-	dir   string
+type openFile struct {
+	fs  *fileSystem
+	dir string
 	*inode
-	// created is set until the file's first sync. That sync also syncs the directory, as raft-wal
+	// needsDirSync is set until the file's first sync. That sync also syncs the directory, as raft-wal
 	// does for files that it created.
-	created bool
+	needsDirSync bool
 }
 
 // ReadAt reads the file's current contents, including unsynced writes.
-func (f *file) ReadAt(p []byte, at int64) (n int, err error) {
-	err = f.files.do(func() error {
-		if at < int64(len(f.seen)) {
-			n = copy(p, f.seen[at:])
+func (f *openFile) ReadAt(p []byte, offset int64) (n int, err error) {
+	err = f.fs.runOperation(func() error {
+		if offset < int64(len(f.visibleData)) {
+			n = copy(p, f.visibleData[offset:])
 		}
 		if n < len(p) {
 			return io.EOF
@@ -164,45 +163,45 @@ func (f *file) ReadAt(p []byte, at int64) (n int, err error) {
 }
 
 // WriteAt writes without syncing. On a full disk it writes as much as fits.
-func (f *file) WriteAt(p []byte, at int64) (n int, err error) {
-	err = f.files.do(func() error {
-		short := error(nil)
-		if more := at + int64(len(p)) - f.allocated; more > 0 {
-			short = f.files.reserve(more)
-			if short == nil {
-				f.allocated += more
+func (f *openFile) WriteAt(p []byte, offset int64) (n int, err error) {
+	err = f.fs.runOperation(func() error {
+		spaceErr := error(nil)
+		if extra := offset + int64(len(p)) - f.allocatedBytes; extra > 0 {
+			spaceErr = f.fs.reserveSpace(extra)
+			if spaceErr == nil {
+				f.allocatedBytes += extra
 			} else {
-				p = p[:max(0, int64(len(p))-more)]
+				p = p[:max(0, int64(len(p))-extra)]
 			}
 		}
 		n = len(p)
 		if n > 0 {
-			f.write(p, at)
+			f.write(p, offset)
 		}
-		return short
+		return spaceErr
 	})
 	return n, err
 }
 
 // Sync makes the written data durable.
-func (f *file) Sync() error {
-	var begun []*flush
-	if err := f.files.do(func() error {
-		begun = f.beginSync()
+func (f *openFile) Sync() error {
+	var pending []*dirtyBatch
+	if err := f.fs.runOperation(func() error {
+		pending = f.beginSync()
 		return nil
 	}); err != nil {
 		return err
 	}
-	d := f.files.device
-	err := d.sync(f.files.life,
-		func() { f.endSync(begun, d.chance, false /* failed */) },
-		func() { f.endSync(begun, d.chance, true /* failed */) })
-	if err != nil || !f.created {
+	d := f.fs.device
+	err := d.sync(f.fs.handle,
+		func() { f.endSync(pending, d.rng, false /* failed */) },
+		func() { f.endSync(pending, d.rng, true /* failed */) })
+	if err != nil || !f.needsDirSync {
 		return err
 	}
-	f.created = false
-	return f.files.SyncDir(f.dir)
+	f.needsDirSync = false
+	return f.fs.SyncDir(f.dir)
 }
 
 // Close closes the file. It has no effect on the disk.
-func (f *file) Close() error { return nil }
+func (f *openFile) Close() error { return nil }

@@ -6,116 +6,115 @@ import (
 	"slices"
 )
 
-// sector is the number of bytes that a disk writes atomically.
-const sector = 512
+// sectorSize is the number of bytes that a disk writes atomically.
+const sectorSize = 512
 
-// inode holds a file's visible and durable contents. flushes tracks the dirty ranges. New writes are
-// added to the last flush while earlier ones are being synced.
+// inode holds a file's visible and durable contents. dirtyBatches tracks the dirty ranges. New writes
+// are added to the last batch while earlier ones are being synced.
 type inode struct {
-	seen, durable []byte
-	flushes       []*flush
-	// allocated is the number of bytes that the file occupies.
-	allocated int64
-	// failed is set if a failed sync may have marked ranges clean without persisting them.
-	failed bool
+	visibleData, durableData []byte
+	dirtyBatches             []*dirtyBatch
+	allocatedBytes           int64
+	// hadFailedSync is set if a failed sync may have marked ranges clean without persisting them.
+	hadFailedSync bool
 }
 
-// flush is the set of byte ranges covered by one sync.
-type flush struct {
-	places []span
-	// syncing is set once the sync has begun. Later writes belong to the next flush.
+// dirtyBatch is the set of byte ranges covered by one sync.
+type dirtyBatch struct {
+	ranges []byteRange
+	// syncing is set once the sync has begun. Later writes belong to the next batch.
 	syncing bool
 }
 
-type span struct{ from, to int64 }
+type byteRange struct{ start, end int64 }
 
 // write writes p at an offset.
-func (f *inode) write(p []byte, at int64) {
-	if end := at + int64(len(p)); end > int64(len(f.seen)) {
-		f.seen = append(f.seen, make([]byte, end-int64(len(f.seen)))...)
+func (f *inode) write(p []byte, offset int64) {
+	if end := offset + int64(len(p)); end > int64(len(f.visibleData)) {
+		f.visibleData = append(f.visibleData, make([]byte, end-int64(len(f.visibleData)))...)
 	}
-	copy(f.seen[at:], p)
-	if n := len(f.flushes); n == 0 || f.flushes[n-1].syncing {
-		f.flushes = append(f.flushes, new(flush))
+	copy(f.visibleData[offset:], p)
+	if n := len(f.dirtyBatches); n == 0 || f.dirtyBatches[n-1].syncing {
+		f.dirtyBatches = append(f.dirtyBatches, new(dirtyBatch))
 	}
-	open := f.flushes[len(f.flushes)-1]
-	next := span{at, at + int64(len(p))}
-	if n := len(open.places); n > 0 && open.places[n-1].to == next.from {
-		open.places[n-1].to = next.to
+	batch := f.dirtyBatches[len(f.dirtyBatches)-1]
+	next := byteRange{offset, offset + int64(len(p))}
+	if n := len(batch.ranges); n > 0 && batch.ranges[n-1].end == next.start {
+		batch.ranges[n-1].end = next.end
 		return
 	}
-	open.places = append(open.places, next)
+	batch.ranges = append(batch.ranges, next)
 }
 
-// beginSync starts a sync and returns the flushes it will persist.
-func (f *inode) beginSync() []*flush {
-	for _, one := range f.flushes {
-		one.syncing = true
+// beginSync starts a sync and returns the batches it will persist.
+func (f *inode) beginSync() []*dirtyBatch {
+	for _, batch := range f.dirtyBatches {
+		batch.syncing = true
 	}
-	return append([]*flush(nil), f.flushes...)
+	return append([]*dirtyBatch(nil), f.dirtyBatches...)
 }
 
-// endSync persists the flushes, or a random subset if the sync failed. It marks all ranges clean either way.
-func (f *inode) endSync(done []*flush, chance *rand.Rand, failed bool) {
-	for _, one := range done {
+// endSync persists the batches, or a random subset if the sync failed. It marks all ranges clean either
+// way.
+func (f *inode) endSync(batches []*dirtyBatch, rng *rand.Rand, failed bool) {
+	for _, batch := range batches {
 		if failed {
-			f.tear(one, chance)
-			f.failed = true
+			f.persistRandomSectors(batch, rng)
+			f.hadFailedSync = true
 		} else {
-			f.keep(one)
+			f.persistBatch(batch)
 		}
-		f.flushes = slices.DeleteFunc(f.flushes, func(have *flush) bool { return have == one })
+		f.dirtyBatches = slices.DeleteFunc(f.dirtyBatches, func(b *dirtyBatch) bool { return b == batch })
 	}
 	if !failed {
-		f.makeDurable(span{int64(len(f.seen)), int64(len(f.seen))}) // makes the length durable
+		f.persistRange(byteRange{int64(len(f.visibleData)), int64(len(f.visibleData))}) // makes the length durable
 	}
 }
 
-func (f *inode) keep(one *flush) {
-	for _, place := range one.places {
-		f.makeDurable(place)
+func (f *inode) persistBatch(batch *dirtyBatch) {
+	for _, r := range batch.ranges {
+		f.persistRange(r)
 	}
 }
 
-func (f *inode) makeDurable(place span) {
-	if more := place.to - int64(len(f.durable)); more > 0 {
-		f.durable = append(f.durable, make([]byte, more)...)
+func (f *inode) persistRange(r byteRange) {
+	if extra := r.end - int64(len(f.durableData)); extra > 0 {
+		f.durableData = append(f.durableData, make([]byte, extra)...)
 	}
-	copy(f.durable[place.from:place.to], f.seen[place.from:place.to])
+	copy(f.durableData[r.start:r.end], f.visibleData[r.start:r.end])
 }
 
-// tear persists a random subset of the dirty sectors. It returns the total count and the number persisted.
-func (f *inode) tear(one *flush, chance *rand.Rand) (all, kept int) {
-	for _, place := range one.places {
-		for from := place.from; from < place.to; {
-			to := min(place.to, (from/sector+1)*sector)
-			all++
-			if chance.IntN(2) == 1 {
-				f.makeDurable(span{from, to})
+// persistRandomSectors persists a random subset of the dirty sectors. It returns the total count and the number persisted.
+func (f *inode) persistRandomSectors(batch *dirtyBatch, rng *rand.Rand) (total, kept int) {
+	for _, r := range batch.ranges {
+		for from := r.start; from < r.end; {
+			to := min(r.end, (from/sectorSize+1)*sectorSize)
+			total++
+			if rng.IntN(2) == 1 {
+				f.persistRange(byteRange{from, to})
 				kept++
 			}
 			from = to
 		}
 	}
-	return all, kept
+	return total, kept
 }
 
-// loseUnsynced discards all unsynced writes.
-func (f *inode) loseUnsynced() {
-	f.seen, f.flushes = bytes.Clone(f.durable), nil
-	f.allocated = max(f.allocated, int64(len(f.seen)))
+func (f *inode) discardUnsynced() {
+	f.visibleData, f.dirtyBatches = bytes.Clone(f.durableData), nil
+	f.allocatedBytes = max(f.allocatedBytes, int64(len(f.visibleData)))
 }
 
-// written returns the length of the file without trailing zeros.
-func (f *inode) written() int {
-	return len(bytes.TrimRight(f.seen, "\x00"))
+// writtenLength returns the length of the file without trailing zeros.
+func (f *inode) writtenLength() int {
+	return len(bytes.TrimRight(f.visibleData, "\x00"))
 }
 
-// flip inverts a random bit of a byte.
-func (f *inode) flip(at int, chance *rand.Rand) {
-	bit := byte(1) << chance.IntN(8)
-	f.seen[at] ^= bit
-	if at < len(f.durable) {
-		f.durable[at] ^= bit
+// flipRandomBit inverts a random bit of a byte.
+func (f *inode) flipRandomBit(offset int, rng *rand.Rand) {
+	bit := byte(1) << rng.IntN(8)
+	f.visibleData[offset] ^= bit
+	if offset < len(f.durableData) {
+		f.durableData[offset] ^= bit
 	}
 }

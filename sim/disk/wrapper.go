@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// These wrappers keep store calls from returning to a dead process. The wrapped code sees errEnded and
+// These wrappers keep store calls from returning to a dead process. The wrapped code sees errProcessExited and
 // releases its locks, and the wrapper then terminates the goroutine.
 
 var (
@@ -23,117 +23,119 @@ type logStore interface {
 	raft.MonotonicLogStore
 }
 
-func through[T any](l *Life, call func() (T, error)) (T, error) {
-	l.check()
+func guardValueCall[T any](h *Handle, call func() (T, error)) (T, error) {
+	h.waitOrExitGoroutine()
 	value, err := call()
-	l.check()
+	h.waitOrExitGoroutine()
 	return value, err
 }
 
-func (l *Life) do(call func() error) error {
-	l.check()
+func (h *Handle) guardCall(call func() error) error {
+	h.waitOrExitGoroutine()
 	err := call()
-	l.check()
+	h.waitOrExitGoroutine()
 	return err
 }
 
 type logWrapper struct {
-	life  *Life
-	inner logStore
+	handle *Handle
+	inner  logStore
 }
 
-func (d *logWrapper) IsMonotonic() bool           { return d.inner.IsMonotonic() }
-func (d *logWrapper) FirstIndex() (uint64, error) { return through(d.life, d.inner.FirstIndex) }
-func (d *logWrapper) LastIndex() (uint64, error)  { return through(d.life, d.inner.LastIndex) }
+func (d *logWrapper) IsMonotonic() bool { return d.inner.IsMonotonic() }
+func (d *logWrapper) FirstIndex() (uint64, error) {
+	return guardValueCall(d.handle, d.inner.FirstIndex)
+}
+func (d *logWrapper) LastIndex() (uint64, error) { return guardValueCall(d.handle, d.inner.LastIndex) }
 
 func (d *logWrapper) GetLog(index uint64, e *raft.Log) error {
-	return d.life.do(func() error { return d.inner.GetLog(index, e) })
+	return d.handle.guardCall(func() error { return d.inner.GetLog(index, e) })
 }
 
 func (d *logWrapper) StoreLog(e *raft.Log) error {
-	return d.life.do(func() error { return d.inner.StoreLog(e) })
+	return d.handle.guardCall(func() error { return d.inner.StoreLog(e) })
 }
 
 func (d *logWrapper) StoreLogs(entries []*raft.Log) error {
-	return d.life.do(func() error { return d.inner.StoreLogs(entries) })
+	return d.handle.guardCall(func() error { return d.inner.StoreLogs(entries) })
 }
 
 func (d *logWrapper) DeleteRange(first, last uint64) error {
-	return d.life.do(func() error { return d.inner.DeleteRange(first, last) })
+	return d.handle.guardCall(func() error { return d.inner.DeleteRange(first, last) })
 }
 
 type stableWrapper struct {
-	life  *Life
-	inner raft.StableStore
+	handle *Handle
+	inner  raft.StableStore
 }
 
 func (d *stableWrapper) Set(key, value []byte) error {
-	return d.life.do(func() error { return d.inner.Set(key, value) })
+	return d.handle.guardCall(func() error { return d.inner.Set(key, value) })
 }
 
 func (d *stableWrapper) Get(key []byte) ([]byte, error) {
-	return through(d.life, func() ([]byte, error) { return d.inner.Get(key) })
+	return guardValueCall(d.handle, func() ([]byte, error) { return d.inner.Get(key) })
 }
 
 func (d *stableWrapper) SetUint64(key []byte, value uint64) error {
-	return d.life.do(func() error { return d.inner.SetUint64(key, value) })
+	return d.handle.guardCall(func() error { return d.inner.SetUint64(key, value) })
 }
 
 func (d *stableWrapper) GetUint64(key []byte) (uint64, error) {
-	return through(d.life, func() (uint64, error) { return d.inner.GetUint64(key) })
+	return guardValueCall(d.handle, func() (uint64, error) { return d.inner.GetUint64(key) })
 }
 
 type snapshotWrapper struct {
-	life  *Life
-	inner raft.SnapshotStore
+	handle *Handle
+	inner  raft.SnapshotStore
 }
 
 func (d *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	return through(d.life, func() (raft.SnapshotSink, error) {
+	return guardValueCall(d.handle, func() (raft.SnapshotSink, error) {
 		sink, err := d.inner.Create(version, index, term, configuration, configurationIndex, trans)
 		if err != nil {
 			return nil, err
 		}
-		return &sinkWrapper{d.life, sink}, nil
+		return &sinkWrapper{d.handle, sink}, nil
 	})
 }
 
 func (d *snapshotWrapper) List() ([]*raft.SnapshotMeta, error) {
-	return through(d.life, d.inner.List)
+	return guardValueCall(d.handle, d.inner.List)
 }
 
 func (d *snapshotWrapper) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
-	d.life.check()
+	d.handle.waitOrExitGoroutine()
 	meta, data, err = d.inner.Open(id)
-	d.life.check()
+	d.handle.waitOrExitGoroutine()
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, &readerWrapper{d.life, data}, nil
+	return meta, &readerWrapper{d.handle, data}, nil
 }
 
 type sinkWrapper struct {
-	life  *Life
-	inner raft.SnapshotSink
+	handle *Handle
+	inner  raft.SnapshotSink
 }
 
 func (d *sinkWrapper) ID() string    { return d.inner.ID() }
-func (d *sinkWrapper) Close() error  { return d.life.do(d.inner.Close) }
-func (d *sinkWrapper) Cancel() error { return d.life.do(d.inner.Cancel) }
+func (d *sinkWrapper) Close() error  { return d.handle.guardCall(d.inner.Close) }
+func (d *sinkWrapper) Cancel() error { return d.handle.guardCall(d.inner.Cancel) }
 
 func (d *sinkWrapper) Write(p []byte) (int, error) {
-	return through(d.life, func() (int, error) { return d.inner.Write(p) })
+	return guardValueCall(d.handle, func() (int, error) { return d.inner.Write(p) })
 }
 
 type readerWrapper struct {
-	life  *Life
-	inner io.ReadCloser
+	handle *Handle
+	inner  io.ReadCloser
 }
 
-func (d *readerWrapper) Close() error { return d.life.do(d.inner.Close) }
+func (d *readerWrapper) Close() error { return d.handle.guardCall(d.inner.Close) }
 
 func (d *readerWrapper) Read(p []byte) (int, error) {
-	return through(d.life, func() (int, error) { return d.inner.Read(p) })
+	return guardValueCall(d.handle, func() (int, error) { return d.inner.Read(p) })
 }

@@ -11,94 +11,94 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// list is a history.List of any type.
-type list interface{ Fill(fill func(items any)) }
+// fillableList is a history.List of any type.
+type fillableList interface{ Fill(fill func(items any)) }
 
-// assign copies an engine value into a zeroed history value.
-func assign(to, from reflect.Value) {
-	switch kind := from.Kind(); {
+// assignValue copies an engine value into a zeroed history value.
+func assignValue(dst, src reflect.Value) {
+	switch kind := src.Kind(); {
 	case kind == reflect.Pointer || kind == reflect.Interface:
-		if !from.IsNil() {
-			assign(to, from.Elem())
+		if !src.IsNil() {
+			assignValue(dst, src.Elem())
 		}
 	case kind == reflect.Struct:
-		m := matchOf(to.Type(), from.Type())
-		if m.kind != 0 {
-			to.Field(0).SetUint(uint64(m.kind))
+		m := structMappingFor(dst.Type(), src.Type())
+		if m.commandOrResultKind != 0 {
+			dst.Field(0).SetUint(uint64(m.commandOrResultKind))
 		}
 		for _, f := range m.fields {
-			assign(to.FieldByIndex(f.to), from.FieldByIndex(f.from))
+			assignValue(dst.FieldByIndex(f.dstIndex), src.FieldByIndex(f.srcIndex))
 		}
 	case kind == reflect.Slice:
-		assignAll(to, from)
+		assignSlice(dst, src)
 	case kind == reflect.Array: // a hash
-		hash := from.Interface().([32]byte)
-		to.SetString(hex.EncodeToString(hash[:]))
-	case from.CanUint() && to.CanUint():
-		to.SetUint(from.Uint())
-	case from.CanUint() && to.Kind() == reflect.String: // a permission
-		to.SetString(from.Interface().(fmt.Stringer).String())
-	case from.CanUint():
-		to.SetInt(int64(from.Uint()))
-	case from.CanInt():
-		to.SetInt(from.Int())
+		hash := src.Interface().([32]byte)
+		dst.SetString(hex.EncodeToString(hash[:]))
+	case src.CanUint() && dst.CanUint():
+		dst.SetUint(src.Uint())
+	case src.CanUint() && dst.Kind() == reflect.String: // a permission
+		dst.SetString(src.Interface().(fmt.Stringer).String())
+	case src.CanUint():
+		dst.SetInt(int64(src.Uint()))
+	case src.CanInt():
+		dst.SetInt(src.Int())
 	default:
-		to.Set(from)
+		dst.Set(src)
 	}
 }
 
-// assignAll copies a slice to a slice or to a list.
-func assignAll(to, from reflect.Value) {
-	if from.Len() == 0 {
+// assignSlice copies a slice to a slice or to a list.
+func assignSlice(dst, src reflect.Value) {
+	if src.Len() == 0 {
 		return
 	}
-	if l, isList := to.Addr().Interface().(list); isList {
-		l.Fill(func(items any) { assignAll(reflect.ValueOf(items).Elem(), from) })
+	if l, isList := dst.Addr().Interface().(fillableList); isList {
+		l.Fill(func(items any) { assignSlice(reflect.ValueOf(items).Elem(), src) })
 		return
 	}
-	to.Grow(from.Len())
-	to.SetLen(from.Len())
-	for i := range from.Len() {
-		assign(to.Index(i), from.Index(i))
+	dst.Grow(src.Len())
+	dst.SetLen(src.Len())
+	for i := range src.Len() {
+		assignValue(dst.Index(i), src.Index(i))
 	}
 }
 
-// match is the field mapping between two struct types.
-type match struct {
-	// kind is the command or result kind to store in the first field, or 0 for other types.
-	kind   uint8
-	fields []pair
+// structMapping is the field mapping between two struct types.
+type structMapping struct {
+	// commandOrResultKind is the command or result kind to store in the first field, or 0 for other types.
+	commandOrResultKind uint8
+	fields              []fieldMapping
 }
 
-// pair holds the indexes of two fields with the same name.
-type pair struct{ to, from []int }
+// fieldMapping holds the indexes of two fields with the same name.
+type fieldMapping struct{ dstIndex, srcIndex []int }
 
-// matches caches a *match per type pair, because looking up fields by name is slow.
-var matches sync.Map
+// structMappingCache holds a *structMapping per type pair, because looking up fields by name is slow.
+var structMappingCache sync.Map
 
-func matchOf(to, from reflect.Type) *match {
-	types := [2]reflect.Type{to, from}
-	if m, found := matches.Load(types); found {
-		return m.(*match)
+func structMappingFor(dst, src reflect.Type) *structMapping {
+	types := [2]reflect.Type{dst, src}
+	if m, found := structMappingCache.Load(types); found {
+		return m.(*structMapping)
 	}
-	m := new(match)
-	switch to {
+	m := new(structMapping)
+	switch dst {
 	case reflect.TypeFor[history.Command]():
-		m.kind = kindOf[history.CommandKind](from)
+		m.commandOrResultKind = kindForType[history.CommandKind](src)
 	case reflect.TypeFor[history.Result]():
-		m.kind = kindOf[history.ResultKind](from)
+		m.commandOrResultKind = kindForType[history.ResultKind](src)
 	}
-	for _, f := range reflect.VisibleFields(from) {
-		if same, found := to.FieldByName(cmp.Or(renamed[from.Name()+"."+f.Name], f.Name)); found {
-			m.fields = append(m.fields, pair{same.Index, f.Index})
+	for _, f := range reflect.VisibleFields(src) {
+		if dstField, found := dst.FieldByName(cmp.Or(engineToHistoryNames[src.Name()+"."+f.Name], f.Name)); found {
+			m.fields = append(m.fields, fieldMapping{dstField.Index, f.Index})
 		}
 	}
-	matches.Store(types, m)
+	structMappingCache.Store(types, m)
 	return m
 }
 
-// kindOf maps a type to its kind by name, such as SetACL to "set-acl".
-func kindOf[K history.CommandKind | history.ResultKind](t reflect.Type) uint8 {
+// kindForType maps a type to its kind by name, such as SetACL to "set-acl".
+func kindForType[K history.CommandKind | history.ResultKind](t reflect.Type) uint8 {
 	for k := K(1); k != 0; k++ {
 		if strings.EqualFold(strings.ReplaceAll(fmt.Sprint(k), "-", ""), t.Name()) {
 			return uint8(k)

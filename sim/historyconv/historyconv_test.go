@@ -19,7 +19,7 @@ func TestCommandsKeepTheirFields(t *testing.T) {
 		{Kind: history.CommandRaiseClusterVersion, Term: 2, Version: 1},
 		{Kind: history.CommandOpenSession, SecretHash: "ab" + strings.Repeat("00", 31)},
 		{Kind: history.CommandSetACL, Sequence: 4, ACL: history.ACL{Rules: history.ListOf(history.AccessRule{Path: "/", Permissions: 3})}},
-	}, To[[]history.Command]([]engine.Command{
+	}, Convert[[]history.Command]([]engine.Command{
 		&engine.BecomeLeader{Node: "n1", Term: 2},
 		&engine.RaiseClusterVersion{Term: 2, Version: 1},
 		&engine.OpenSession{SecretHash: [32]byte{0xab}},
@@ -29,7 +29,7 @@ func TestCommandsKeepTheirFields(t *testing.T) {
 
 func TestUnsupportedValuePanics(t *testing.T) {
 	type Mystery struct{}
-	require.Panics(t, func() { To[history.Command](Mystery{}) })
-	require.Panics(t, func() { To[history.Result](Mystery{}) })
-	require.Panics(t, func() { To[history.Grant](struct{ Path uint64 }{}) })
+	require.Panics(t, func() { Convert[history.Command](Mystery{}) })
+	require.Panics(t, func() { Convert[history.Result](Mystery{}) })
+	require.Panics(t, func() { Convert[history.Grant](struct{ Path uint64 }{}) })
 }

@@ -21,37 +21,37 @@ func TestProp_ModelMatchesEngine(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: a long search of a single goroutine")
 	}
-	happened := make(map[string]int)
+	coverage := make(map[string]int)
 	for seed := range uint64(400) {
-		agree(t, seed, mix{}, happened)
+		checkModelMatchesEngine(t, seed, commandMix{}, coverage)
 	}
-	agree(t, 1977, mix{}, happened) // has a wait cycle through a namespace without deadlock detection
+	checkModelMatchesEngine(t, 1977, commandMix{}, coverage) // has a wait cycle through a namespace without deadlock detection
 	// Kind values are not contiguous, so skip the unnamed ones.
 	for k := history.ChangeLeadershipBegan; k != 0; k++ {
 		elsewhere := k == history.ChangeACLSet || k == history.ChangeRoutesSet
-		require.True(t, unnamed(k) || elsewhere || happened[k.String()] > 0, "no %v in all the worlds", k)
+		require.True(t, isUnnamedEnumValue(k) || elsewhere || coverage[k.String()] > 0, "no %v in all the worlds", k)
 	}
 	for r := history.ReasonSessionUnknown; r != 0; r++ {
-		require.True(t, unnamed(r) || r >= history.ReasonForbidden || happened[r.String()] > 0, "nothing was rejected for %v", r)
+		require.True(t, isUnnamedEnumValue(r) || r >= history.ReasonForbidden || coverage[r.String()] > 0, "nothing was rejected for %v", r)
 	}
 	for r := history.ReasonDeadlock; r <= history.ReasonNamespaceOnlyRule; r++ {
-		require.Positive(t, happened[r.String()], "nothing was rejected for %v", r)
+		require.Positive(t, coverage[r.String()], "nothing was rejected for %v", r)
 	}
-	require.Positive(t, happened[history.ChangeRulesSet.String()])
-	require.Positive(t, happened["epoch"])
-	require.Positive(t, happened["revoking for wounded"], "no older owner wounded a younger one")
-	require.Positive(t, happened["wait-ended for wounded"], "no younger owner lost its place")
+	require.Positive(t, coverage[history.ChangeRulesSet.String()])
+	require.Positive(t, coverage["epoch"])
+	require.Positive(t, coverage["revoking for wounded"], "no older owner wounded a younger one")
+	require.Positive(t, coverage["wait-ended for wounded"], "no younger owner lost its place")
 	for o := history.CancelNeverExecuted; o <= history.CancelWasLost; o++ {
-		require.Positive(t, happened[o.String()], "no cancellation came out as %v", o)
+		require.Positive(t, coverage[o.String()], "no cancellation came out as %v", o)
 	}
 }
 
-func unnamed(v encoding.TextMarshaler) bool {
+func isUnnamedEnumValue(v encoding.TextMarshaler) bool {
 	_, err := v.MarshalText()
 	return err != nil
 }
 
-func limitsOf(rng *rand.Rand) (engine.Limits, history.Limits) {
+func randomLimits(rng *rand.Rand) (engine.Limits, history.Limits) {
 	l := engine.DefaultLimits()
 	if rng.IntN(2) == 0 {
 		l = engine.Limits{
@@ -63,10 +63,10 @@ func limitsOf(rng *rand.Rand) (engine.Limits, history.Limits) {
 	if rng.IntN(2) == 0 {
 		l.WorkPerEntry = 8 + rng.Uint32N(24)
 	}
-	return l, historyLimits(l)
+	return l, toHistoryLimits(l)
 }
 
-func historyLimits(l engine.Limits) history.Limits {
+func toHistoryLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		LocksPerSession: l.LocksPerSession, WaitsPerSession: l.WaitsPerSession,
@@ -75,130 +75,129 @@ func historyLimits(l engine.Limits) history.Limits {
 	}
 }
 
-// mix controls how often optional commands are generated. A value of n means one in n, and 0 disables that kind.
-type mix struct {
-	acls, leases, keys, moves int
-	// records controls how often rate limit and run-once commands are generated.
-	records int
+// commandMix controls how often optional commands are generated. A value of n means one in n, and 0 disables that kind.
+type commandMix struct {
+	aclOneIn, leaseOneIn, keyOneIn, rangeMoveOneIn int
+	// recordOneIn controls how often rate limit and run-once commands are generated.
+	recordOneIn int
 	// lowMemory makes clients hoard locks under a memory limit that one principal can exhaust.
 	lowMemory bool
-	// onlyDrains restricts range moves to the commands that drainStep generates, so that wait queues can build up.
-	onlyDrains bool
+	// onlyDrainCommands restricts range moves to the commands that drainCommand generates, so that wait queues can build up.
+	onlyDrainCommands bool
 }
 
-// agree applies a random log to both the engine and the model, and checks that they behave the same.
-func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
+// checkModelMatchesEngine applies a random log to both the engine and the model, and checks that they behave the same.
+func checkModelMatchesEngine(t *testing.T, seed uint64, mix commandMix, coverage map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
-	limits, same := limitsOf(rng)
-	limits.DeferDeadlockSearch, same.DeferDeadlockSearch = seed%3 == 0, seed%3 == 0
+	limits, modelLimits := randomLimits(rng)
+	limits.DeferDeadlockSearch, modelLimits.DeferDeadlockSearch = seed%3 == 0, seed%3 == 0
 	e := engine.New(engine.Config{Limits: limits, Epoch: 1})
-	m := model.New(same)
-	w := newWorld(rng)
-	renewals := rand.New(rand.NewPCG(seed, 2)) // a separate stream keeps the generated logs stable
-	w.acls, w.leases, w.hoards = with.acls, with.leases, with.lowMemory || with.acls > 0 && seed%5 == 2
-	if w.hoards {
+	m := model.New(modelLimits)
+	g := newLogGenerator(rng)
+	epochRNG := rand.New(rand.NewPCG(seed, 2)) // a separate stream keeps the generated logs stable
+	g.aclOneIn, g.leaseOneIn, g.exhaustResources = mix.aclOneIn, mix.leaseOneIn, mix.lowMemory || mix.aclOneIn > 0 && seed%5 == 2
+	if g.exhaustResources {
 		limits.Sessions, limits.Locks, limits.RequestsPerLock, limits.LocksPerSession, limits.WaitsPerSession = 16, 32, 64, 64, 64
 		limits.ValueBytes = 128
-		if with.lowMemory {
+		if mix.lowMemory {
 			limits.Locks = 16 // this also lowers the memory limit
 		}
-		same = historyLimits(limits)
-		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(same)
+		modelLimits = toHistoryLimits(limits)
+		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(modelLimits)
 	}
-	w.keys, w.key = with.keys, m.Key
-	w.records, w.engine = with.records, func() *engine.Engine { return e }
-	if with.moves > 0 {
-		w.federate(with.moves)
-		w.onlyDrains = with.onlyDrains
+	g.keyOneIn, g.keyState = mix.keyOneIn, m.KeyState
+	g.recordOneIn, g.currentEngine = mix.recordOneIn, func() *engine.Engine { return e }
+	if mix.rangeMoveOneIn > 0 {
+		g.enableFederation(mix.rangeMoveOneIn)
+		g.onlyDrainCommands = mix.onlyDrainCommands
 	}
 	for index := uint64(1); index < 400; index++ {
-		entry := w.entry(index)
+		entry := g.nextEntry(index)
 		out := e.Apply(entry)
-		n := history.Entry{Index: entry.Index, Term: entry.Term, Time: time.Duration(entry.Time)}
+		modelEntry := history.Entry{Index: entry.Index, Term: entry.Term, Time: time.Duration(entry.Time)}
 		for _, c := range entry.Commands {
-			n.Commands = append(n.Commands, historyconv.To[history.Command](c))
+			modelEntry.Commands = append(modelEntry.Commands, historyconv.Convert[history.Command](c))
 		}
-		results, changes := m.Apply(n)
+		results, changes := m.Apply(modelEntry)
 		where := func(what string, i int) string {
 			s := fmt.Sprintf("seed %d entry %d %s %d", seed, index, what, i)
 			if what == "answer" {
-				s += fmt.Sprintf("\ncommand %+v\nlimits %+v", n.Commands[i], limits)
+				s += fmt.Sprintf("\ncommand %+v\nlimits %+v", modelEntry.Commands[i], limits)
 			}
 			return s
 		}
 		for i, r := range out.Results {
-			want := historyconv.To[history.Result](r)
+			want := historyconv.Convert[history.Result](r)
 			want.Detail = "" // the model does not produce error messages
 			want.Links, results[i].Links = history.DeadlockVictim(want.Links), history.DeadlockVictim(results[i].Links)
 			if want != results[i] {
 				require.Equal(t, want, results[i], where("answer", i))
 			}
-			happened[n.Commands[i].Kind.String()+" "+want.Kind.String()]++
+			coverage[modelEntry.Commands[i].Kind.String()+" "+want.Kind.String()]++
 			if results[i].Reason != 0 {
-				happened[n.Commands[i].Kind.String()+" "+want.Reason.String()]++
-				happened[results[i].Reason.String()]++
-				happened["limit "+want.Limit]++
-				happened[fmt.Sprintf("quota %d %s", want.Quota, want.Limit)]++
-				happened["permission "+want.Permission+" at "+want.Path]++
-				happened["lease ended for "+want.EndReason.String()]++
+				coverage[modelEntry.Commands[i].Kind.String()+" "+want.Reason.String()]++
+				coverage[results[i].Reason.String()]++
+				coverage["limit "+want.Limit]++
+				coverage[fmt.Sprintf("quota %d %s", want.Quota, want.Limit)]++
+				coverage["permission "+want.Permission+" at "+want.Path]++
+				coverage["lease ended for "+want.EndReason.String()]++
 			}
 			if results[i].Outcome != 0 {
-				happened[results[i].Outcome.String()]++
+				coverage[results[i].Outcome.String()]++
 			}
 		}
 		for i := range max(len(out.Events), len(changes)) {
-			if i >= len(out.Events) || i >= len(changes) || historyconv.To[history.Change](out.Events[i]) != changes[i] {
-				require.Equal(t, historyconv.To[[]history.Change](out.Events), changes, where("change", i))
+			if i >= len(out.Events) || i >= len(changes) || historyconv.Convert[history.Change](out.Events[i]) != changes[i] {
+				require.Equal(t, historyconv.Convert[[]history.Change](out.Events), changes, where("change", i))
 			}
-			happened[changes[i].Kind.String()]++
-			happened[changes[i].Kind.String()+" for "+changes[i].Reason.String()]++
+			coverage[changes[i].Kind.String()]++
+			coverage[changes[i].Kind.String()+" for "+changes[i].Reason.String()]++
 		}
-		w.note(entry.Commands, out.Results)
-		w.recordEvents(out.Events)
-		routesAgree(t, where("table", 0), e, m)
-		if with.keys > 0 {
-			dryRunAgrees(t, where("foresight", 0), w.changeKeys(pick(w, w.people...)), e, m)
+		g.recordResults(entry.Commands, out.Results)
+		g.recordEvents(out.Events)
+		requireSameRoutes(t, where("table", 0), e, m)
+		if mix.keyOneIn > 0 {
+			requireSameDryRun(t, where("foresight", 0), g.changeKeys(pickOne(g, g.clients...)), e, m)
 		}
 		if rng.IntN(40) == 0 {
-			e = restored(t, e, limits)
+			e = roundTripSnapshot(t, e, limits)
 		}
-		if renewals.IntN(100) == 0 {
-			number := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + renewals.Uint64N(3)
-			e = renewed(t, e, limits, number)
-			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), MinLeaseHold: time.Second})
-			readsAgree(t, fmt.Sprintf("seed %d epoch %d", seed, number), renewals, e, m)
-			happened["epoch"]++
+		if epochRNG.IntN(100) == 0 {
+			epoch := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + epochRNG.Uint64N(3)
+			e = startNewEpoch(t, e, limits, epoch)
+			m.StartEpoch(history.Epoch{Number: epoch, FirstToken: uint64(engine.FirstToken(epoch)), MinLeaseHold: time.Second})
+			requireSameReads(t, fmt.Sprintf("seed %d epoch %d", seed, epoch), epochRNG, e, m)
+			coverage["epoch"]++
 		}
 		if rng.IntN(10) == 0 {
 			require.NoError(t, e.CheckInvariants(), where("entry", 0))
-			readsAgree(t, fmt.Sprintf("seed %d entry %d", seed, index), rng, e, m)
+			requireSameReads(t, fmt.Sprintf("seed %d entry %d", seed, index), rng, e, m)
 		}
 	}
 }
 
-// renewed returns the initial engine for a new epoch.
-func renewed(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64) *engine.Engine {
+// startNewEpoch returns the initial engine for a new epoch.
+func startNewEpoch(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64) *engine.Engine {
 	t.Helper()
 	_, err := e.StartEpoch(number, time.Second)
 	require.NoError(t, err)
-	return restored(t, e, limits)
+	return roundTripSnapshot(t, e, limits)
 }
 
-// restored round-trips the engine through a snapshot.
-func restored(t *testing.T, e *engine.Engine, limits engine.Limits) *engine.Engine {
+func roundTripSnapshot(t *testing.T, e *engine.Engine, limits engine.Limits) *engine.Engine {
 	t.Helper()
 	var snapshot bytes.Buffer
 	require.NoError(t, e.View().WriteSnapshot(&snapshot))
-	again, err := engine.Restore(&snapshot, engine.Config{Limits: limits, Epoch: e.Epoch()})
+	restored, err := engine.Restore(&snapshot, engine.Config{Limits: limits, Epoch: e.Epoch()})
 	require.NoError(t, err)
-	return again
+	return restored
 }
 
-func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m *model.Service) {
+func requireSameReads(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m *model.Service) {
 	t.Helper()
 	v := e.View()
-	filteredViewsAgree(t, where, rng, v, m)
+	requireSameFilteredViews(t, where, rng, v, m)
 	prefixes := []string{"/", "/a", "/a/b", "/b", "/c"}
 	prefix, after := prefixes[rng.IntN(len(prefixes))], prefixes[rng.IntN(len(prefixes))]
 	if after == "/" {
@@ -206,10 +205,10 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var locks []history.Lock
 	for l := range v.Locks(prefix, after) {
-		locks = append(locks, historyconv.To[history.Lock](l))
+		locks = append(locks, historyconv.Convert[history.Lock](l))
 	}
-	seen, _ := m.Locks(prefix, after, 0)
-	require.Equal(t, locks, seen, where)
+	modelLocks, _ := m.Locks(prefix, after, 0)
+	require.Equal(t, locks, modelLocks, where)
 
 	afterWaiter := uint64(rng.IntN(20))
 	if after < prefix {
@@ -217,34 +216,34 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var waiters []history.Waiter
 	for x := range v.Waiters(prefix, after, engine.WaiterID(afterWaiter)) {
-		waiters = append(waiters, historyconv.To[history.Waiter](x))
+		waiters = append(waiters, historyconv.Convert[history.Waiter](x))
 	}
-	seenWaiters, _ := m.Waiters(prefix, after, afterWaiter, 0)
-	require.Equal(t, waiters, seenWaiters, where)
+	modelWaiters, _ := m.Waiters(prefix, after, afterWaiter, 0)
+	require.Equal(t, waiters, modelWaiters, where)
 
 	var sessions []history.SessionInfo
 	for s := range v.Sessions(0) {
-		sessions = append(sessions, historyconv.To[history.SessionInfo](s))
+		sessions = append(sessions, historyconv.Convert[history.SessionInfo](s))
 		info, grants, waits, ended, found := m.Session(uint64(s.ID))
 		require.True(t, found)
-		require.Equal(t, historyconv.To[history.SessionInfo](s), info, where)
-		require.Equal(t, historyconv.To[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
-		require.Equal(t, historyconv.To[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
-		require.Equal(t, historyconv.To[[]history.WaitOutcome](e.SessionWaitOutcomes(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
+		require.Equal(t, historyconv.Convert[history.SessionInfo](s), info, where)
+		require.Equal(t, historyconv.Convert[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
+		require.Equal(t, historyconv.Convert[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
+		require.Equal(t, historyconv.Convert[[]history.WaitOutcome](e.SessionWaitOutcomes(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
 	}
-	seenSessions, _ := m.Sessions(0, 0)
-	require.Equal(t, sessions, seenSessions, where)
-	deadlocks, seenDeadlocks := historyconv.To[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
-	for _, all := range [][]history.Deadlock{deadlocks, seenDeadlocks} {
+	modelSessions, _ := m.Sessions(0, 0)
+	require.Equal(t, sessions, modelSessions, where)
+	deadlocks, modelDeadlocks := historyconv.Convert[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
+	for _, all := range [][]history.Deadlock{deadlocks, modelDeadlocks} {
 		for i := range all {
 			all[i].Links = history.DeadlockVictim(all[i].Links)
 		}
 	}
-	require.Equal(t, deadlocks, seenDeadlocks, where)
+	require.Equal(t, deadlocks, modelDeadlocks, where)
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
 			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.RequestedLocks + u.OrphanedLocks), Rules: int(u.Rules),
-			Memory: u.MemoryBytes, Values: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
+			MemoryBytes: u.MemoryBytes, ValueBytes: u.ValueBytes, Leases: int(u.Leases), Limiters: int(u.Limiters), Runs: int(u.Runs),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}
 	c := e.Counts()

@@ -31,11 +31,11 @@ func TestProp_ConversionsDoNotDeadlock(t *testing.T) {
 		apply := func(c engine.Command) {
 			entry := engine.Entry{Index: e.Index() + 1, Term: 1}
 			entry.Commands = []engine.Command{c}
-			_, changes := m.Apply(history.Entry{Index: entry.Index, Term: 1, Commands: historyconv.To[[]history.Command](entry.Commands)})
-			require.Equal(t, historyconv.To[[]history.Change](e.Apply(entry).Events), changes, "seed %d entry %d", seed, entry.Index)
+			_, changes := m.Apply(history.Entry{Index: entry.Index, Term: 1, Commands: historyconv.Convert[[]history.Command](entry.Commands)})
+			require.Equal(t, historyconv.Convert[[]history.Change](e.Apply(entry).Events), changes, "seed %d entry %d", seed, entry.Index)
 		}
 		for i := range sessions {
-			apply(&engine.OpenSession{SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute})
+			apply(&engine.OpenSession{SecretHash: secretHash(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute})
 		}
 		apply(&engine.SetRules{Request: request(1), Path: "/", DeadlockScheme: engine.SchemeTimeout})
 		for range 300 {

@@ -8,74 +8,74 @@ import (
 	"lockstep/engine/mode"
 )
 
-// nonsense generates commands that a correct client never sends.
-func (w *world) nonsense(p *testClient) engine.Command {
-	r := w.header(p)
-	if w.acls > 0 && w.chance(5) {
-		return w.malformedACL(r)
+// invalidCommand generates commands that a correct client never sends.
+func (g *logGenerator) invalidCommand(client *testClient) engine.Command {
+	r := g.nextRequestHeader(client)
+	if g.aclOneIn > 0 && g.oneIn(5) {
+		return g.malformedACL(r)
 	}
-	odd := func() time.Duration {
-		return pick(w, -2, 1, time.Microsecond, 31*24*time.Hour, 2*time.Hour, 500*time.Millisecond)
+	oddDuration := func() time.Duration {
+		return pickOne(g, -2, 1, time.Microsecond, 31*24*time.Hour, 2*time.Hour, 500*time.Millisecond)
 	}
-	switch w.rng.IntN(14) {
+	switch g.rng.IntN(14) {
 	case 11:
 		return &engine.SetRules{
-			Request: r, Path: w.oddPath(), Hierarchy: engine.RuleSwitch(w.rng.IntN(4)), Policy: engine.QueuePolicy(w.rng.IntN(7)),
-			DeadlockScheme: engine.DeadlockScheme(w.rng.IntN(7)), AgingStep: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
+			Request: r, Path: g.edgeCasePath(), Hierarchy: engine.RuleSwitch(g.rng.IntN(4)), Policy: engine.QueuePolicy(g.rng.IntN(7)),
+			DeadlockScheme: engine.DeadlockScheme(g.rng.IntN(7)), AgingStep: pickOne(g, 0, 0, oddDuration()), Seed: g.rng.Uint64N(2),
 		}
 	case 10:
 		requested := []engine.LockRequest{
-			{Path: "/a", Mode: engine.Shared}, {Path: "/b", Mode: engine.Mode(w.rng.IntN(7))}, {Path: "/a", Mode: mode.Permit},
+			{Path: "/a", Mode: engine.Shared}, {Path: "/b", Mode: engine.Mode(g.rng.IntN(7))}, {Path: "/a", Mode: mode.Permit},
 		}
 		for i := range requested {
-			requested[i].Permits, requested[i].TotalPermits = pick(w, 0, 0, w.rng.Uint32N(3)), pick[uint32](w, 0, 0, 2, 1<<30+1)
+			requested[i].Permits, requested[i].TotalPermits = pickOne(g, 0, 0, g.rng.Uint32N(3)), pickOne[uint32](g, 0, 0, 2, 1<<30+1)
 		}
 		return &engine.Acquire{
-			Request: r, Owner: 1, Path: "/a", Mode: engine.Mode(w.rng.IntN(8)), Permits: requested[0].Permits,
+			Request: r, Owner: 1, Path: "/a", Mode: engine.Mode(g.rng.IntN(8)), Permits: requested[0].Permits,
 			TotalPermits:    requested[0].TotalPermits,
-			AdditionalLocks: requested[1:][:w.rng.IntN(3)], Priority: pick[uint32](w, 0, 0, 1000, 1001),
+			AdditionalLocks: requested[1:][:g.rng.IntN(3)], Priority: pickOne[uint32](g, 0, 0, 1000, 1001),
 		}
 	case 9:
-		return pick[engine.Command](w,
-			&engine.Revoke{Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20))},
-			&engine.AckRevocation{Request: r, RevocationNumber: uint64(w.rng.IntN(2))})
+		return pickOne[engine.Command](g,
+			&engine.Revoke{Request: r, Path: g.edgeCasePath(), Token: engine.Token(g.rng.IntN(20))},
+			&engine.AckRevocation{Request: r, RevocationNumber: uint64(g.rng.IntN(2))})
 	case 12, 13:
 		return &engine.SetValue{
-			Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)), Data: strings.Repeat("x", pick(w, 0, 1, 4096, 4097)),
-			CheckVersion: w.chance(2), IfVersion: engine.Version(w.rng.IntN(2)), Ephemeral: w.chance(2),
+			Request: r, Path: g.edgeCasePath(), Token: engine.Token(g.rng.IntN(20)), Data: strings.Repeat("x", pickOne(g, 0, 1, 4096, 4097)),
+			CheckVersion: g.oneIn(2), IfVersion: engine.Version(g.rng.IntN(2)), Ephemeral: g.oneIn(2),
 		}
 	case 8:
 		return &engine.Convert{
-			Request: r, Owner: engine.OwnerID(w.rng.IntN(2)), Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)),
-			Mode: engine.Mode(w.rng.IntN(8)), Wait: engine.WaitTimeout(odd()),
+			Request: r, Owner: engine.OwnerID(g.rng.IntN(2)), Path: g.edgeCasePath(), Token: engine.Token(g.rng.IntN(20)),
+			Mode: engine.Mode(g.rng.IntN(8)), Wait: engine.WaitTimeout(oddDuration()),
 		}
 	case 0:
 		return &engine.OpenSession{
-			SecretHash: secret(p.name), TTL: pick(w, 0, time.Second, 10*time.Second, 25*time.Hour),
-			Grace: pick(w, 0, 198019801, 198019802, 10*time.Second), Principal: pick(w, w.principalOf(p), "mallory", strings.Repeat("x", 257)),
-			Label: pick(w, "", strings.Repeat("x", 257)),
+			SecretHash: secretHash(client.name), TTL: pickOne(g, 0, time.Second, 10*time.Second, 25*time.Hour),
+			Grace: pickOne(g, 0, 198019801, 198019802, 10*time.Second), Principal: pickOne(g, g.principalOf(client), "mallory", strings.Repeat("x", 257)),
+			Label: pickOne(g, "", strings.Repeat("x", 257)),
 		}
 	case 1, 2:
-		r.Session = engine.SessionID(w.rng.IntN(12))
-		r.Sequence, r.AckedThrough = pick(w, r.Sequence, 0, 1<<63), pick(w, r.AckedThrough, r.Sequence)
+		r.Session = engine.SessionID(g.rng.IntN(12))
+		r.Sequence, r.AckedThrough = pickOne(g, r.Sequence, 0, 1<<63), pickOne(g, r.AckedThrough, r.Sequence)
 		return &engine.Acquire{Request: r, Owner: 1, Path: "/a", Mode: engine.Exclusive, Wait: engine.WaitForever}
 	case 3:
 		return &engine.Acquire{
-			Request: r, Owner: engine.OwnerID(w.rng.IntN(2)), Path: w.oddPath(), Mode: engine.Mode(w.rng.IntN(7)),
-			Wait: engine.WaitTimeout(odd()), Hold: odd(), LockDelay: odd(),
+			Request: r, Owner: engine.OwnerID(g.rng.IntN(2)), Path: g.edgeCasePath(), Mode: engine.Mode(g.rng.IntN(7)),
+			Wait: engine.WaitTimeout(oddDuration()), Hold: oddDuration(), LockDelay: oddDuration(),
 		}
 	case 4:
-		return &engine.Release{Request: r, Owner: engine.OwnerID(w.rng.IntN(3)), Path: w.oddPath(), Token: engine.Token(w.rng.IntN(50))}
+		return &engine.Release{Request: r, Owner: engine.OwnerID(g.rng.IntN(3)), Path: g.edgeCasePath(), Token: engine.Token(g.rng.IntN(50))}
 	case 5:
-		return &engine.Cancel{Request: r, TargetSequence: pick(w, 0, r.Sequence, r.Sequence+70, 1<<63)}
+		return &engine.Cancel{Request: r, TargetSequence: pickOne(g, 0, r.Sequence, r.Sequence+70, 1<<63)}
 	case 6:
-		return &engine.Unresponsive{Term: w.someTerm(), Session: engine.SessionID(w.rng.IntN(12)), HeartbeatAge: pick(w, 0, -1, 25*time.Hour)}
+		return &engine.Unresponsive{Term: g.mostlyCurrentTerm(), Session: engine.SessionID(g.rng.IntN(12)), HeartbeatAge: pickOne(g, 0, -1, 25*time.Hour)}
 	default:
-		return &engine.BecomeLeader{Node: pick(w, "", "n1", strings.Repeat("n", 129)), Term: w.someTerm()}
+		return &engine.BecomeLeader{Node: pickOne(g, "", "n1", strings.Repeat("n", 129)), Term: g.mostlyCurrentTerm()}
 	}
 }
 
-func (w *world) oddPath() string {
-	return pick(w, "", "/", "a", "/a/", "//a", "/a/./b", "/a/..", "/a\x00", "/\xff", "/a b", "/é", "/a\u0085", "/a\u2028",
+func (g *logGenerator) edgeCasePath() string {
+	return pickOne(g, "", "/", "a", "/a/", "//a", "/a/./b", "/a/..", "/a\x00", "/\xff", "/a b", "/é", "/a\u0085", "/a\u2028",
 		"/"+strings.Repeat("a", 511), "/"+strings.Repeat("a", 512), strings.Repeat("/a", 32), strings.Repeat("/a", 33), "/\u202e")
 }

@@ -18,14 +18,14 @@ import (
 // rarely reach this case.
 func TestProp_ModelAgreesOnNestedDeadlocks(t *testing.T) {
 	const sessions = 8
-	later := 0
+	deferredDeadlocks := 0
 	for seed := range uint64(150) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		e, m := engine.New(engine.DefaultConfig(1)), model.New(history.Limits{})
 		entry := engine.Entry{Term: 1}
 		for i := range sessions {
 			entry.Commands = append(entry.Commands, &engine.OpenSession{
-				SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute, Principal: fmt.Sprint(i % 2),
+				SecretHash: secretHash(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute, Principal: fmt.Sprint(i % 2),
 				EnclosingOwners: []engine.EnclosingOwner{{Session: engine.SessionID(1 + rng.IntN(4)), Owner: 1}},
 			})
 		}
@@ -33,12 +33,12 @@ func TestProp_ModelAgreesOnNestedDeadlocks(t *testing.T) {
 		for entry.Index = 1; entry.Index < 200; entry.Index++ {
 			out := e.Apply(entry)
 			_, changes := m.Apply(history.Entry{
-				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: historyconv.To[[]history.Command](entry.Commands),
+				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: historyconv.Convert[[]history.Command](entry.Commands),
 			})
-			require.Equal(t, historyconv.To[[]history.Change](out.Events), changes, "seed %d entry %d", seed, entry.Index)
+			require.Equal(t, historyconv.Convert[[]history.Change](out.Events), changes, "seed %d entry %d", seed, entry.Index)
 			for _, ev := range out.Events {
 				if ev.Reason == engine.EndDeadlock && ev.Command == 0 {
-					later++
+					deferredDeadlocks++
 				}
 			}
 			s := engine.SessionID(1 + rng.IntN(sessions))
@@ -55,5 +55,5 @@ func TestProp_ModelAgreesOnNestedDeadlocks(t *testing.T) {
 			entry.Time += engine.LogTime(rng.IntN(600) * int(time.Millisecond))
 		}
 	}
-	require.Greater(t, later, 20)
+	require.Greater(t, deferredDeadlocks, 20)
 }

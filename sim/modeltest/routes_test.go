@@ -16,161 +16,161 @@ import (
 	"lockstep/sim/historyconv"
 )
 
-// federate sets up the world as cluster a in a federation with b and c.
-func (w *world) federate(moves int) {
-	w.moves = moves
-	w.paths = append(w.paths, "/s/1", "/s/x{1}", "/s/1/y", "/s/2", "/s/{}3")
+// enableFederation sets up the world as cluster a in a federation with b and c.
+func (g *logGenerator) enableFederation(oneIn int) {
+	g.rangeMoveOneIn = oneIn
+	g.paths = append(g.paths, "/s/1", "/s/x{1}", "/s/1/y", "/s/2", "/s/{}3")
 }
 
-// move generates a routing or move command, which is usually valid for the current state.
-func (w *world) move(r engine.Request) engine.Command {
-	e, name := w.engine(), "f"
+// routingCommand generates a routing or move command, which is usually valid for the current state.
+func (g *logGenerator) routingCommand(r engine.Request) engine.Command {
+	e, name := g.currentEngine(), "f"
 	table, d := e.Routes(), e.ActiveDrain()
-	if table != nil && w.chance(10) {
+	if table != nil && g.oneIn(10) {
 		name = "g"
 	}
-	switch n := w.rng.IntN(20); {
+	switch n := g.rng.IntN(20); {
 	case table == nil || n == 0:
-		return pick[engine.Command](w,
-			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pick(w, "a", "a", "")})
-	case len(table.Routes) == 0 && w.chance(4):
-		return &engine.ActivateCluster{Request: r, Table: *table, NewFederation: true, OldClusterStopped: w.chance(2), Token: w.recentToken()}
+		return pickOne[engine.Command](g,
+			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pickOne(g, "a", "a", "")})
+	case len(table.Routes) == 0 && g.oneIn(4):
+		return &engine.ActivateCluster{Request: r, Table: *table, NewFederation: true, OldClusterStopped: g.oneIn(2), Token: g.recentToken()}
 	case len(table.Clusters) == 1 || n == 1:
 		return &engine.SetClusters{
-			Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}, AboveToken: pick(w, 0, w.recentToken()),
-			ExpectedClusters: pick(w, nil, table.Clusters, table.Clusters[:1]),
+			Request: r, Federation: name, Clusters: routes.Clusters{g.randomClusterUpdate(table)}, AboveToken: pickOne(g, 0, g.recentToken()),
+			ExpectedClusters: pickOne(g, nil, table.Clusters, table.Clusters[:1]),
 		}
-	case n < 6 || !table.Active && w.chance(2):
-		if table.Active == w.chance(8) {
-			return &engine.ActivateCluster{Request: r, Table: w.otherTable(*table, name), OldClusterStopped: !w.chance(3), Token: w.recentToken()}
+	case n < 6 || !table.Active && g.oneIn(2):
+		if table.Active == g.oneIn(8) {
+			return &engine.ActivateCluster{Request: r, Table: g.modifiedRouteTable(*table, name), OldClusterStopped: !g.oneIn(3), Token: g.recentToken()}
 		}
-		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name)}
-	case slices.ContainsFunc(table.Routes, table.Awaits) && w.chance(2):
-		return w.finishHandoff(r, table)
+		return &engine.SetRoutes{Request: r, Table: g.modifiedRouteTable(*table, name)}
+	case slices.ContainsFunc(table.Routes, table.Awaits) && g.oneIn(2):
+		return g.handoffCommand(r, table)
 	case n == 6 && d.DrainNumber != 0:
 		return &engine.SpreadNamespace{Request: r, Path: d.Range.Prefix}
 	case n < 8:
-		return &engine.SpreadNamespace{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
+		return &engine.SpreadNamespace{Request: r, Path: pickOne(g, "/s", "/s", "/a", "/b", pickOne(g, "/", "/redis", "/a/b"))}
 	case n < 12:
-		return w.copyValues(&engine.CopyValues{Request: r, Range: w.someRange(table), FencingNumber: w.recentToken()}, table)
+		return g.copyValues(&engine.CopyValues{Request: r, Range: g.randomRange(table), FencingNumber: g.recentToken()}, table)
 	case n < 13 || n < 17 && d.DrainNumber != 0:
-		return &engine.TransferRange{Request: r, DrainNumber: pick(w, d.DrainNumber, d.DrainNumber, d.DrainNumber, w.recentToken())}
-	case d.DrainNumber == 0 || w.chance(3):
+		return &engine.TransferRange{Request: r, DrainNumber: pickOne(g, d.DrainNumber, d.DrainNumber, d.DrainNumber, g.recentToken())}
+	case d.DrainNumber == 0 || g.oneIn(3):
 		d = engine.ActiveDrain{
-			Range: w.someRange(table), TargetCluster: pick(w, table.Clusters...).Name, DrainNumber: pick(w, 0, 0, 0, w.recentToken()),
+			Range: g.randomRange(table), TargetCluster: pickOne(g, table.Clusters...).Name, DrainNumber: pickOne(g, 0, 0, 0, g.recentToken()),
 		}
 	}
-	length := pick(w, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
+	length := pickOne(g, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
 	return &engine.Drain{
-		Request: r, Range: d.Range, TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber, Timeout: length, Writable: w.chance(2),
+		Request: r, Range: d.Range, TargetCluster: d.TargetCluster, DrainNumber: d.DrainNumber, Timeout: length, Writable: g.oneIn(2),
 	}
 }
 
-// drainStep starts, aborts or commits a drain. If the range has moved away, the next step moves it back.
-func (w *world) drainStep(r engine.Request) engine.Command {
-	table, d := w.engine().Routes(), w.engine().ActiveDrain()
+// drainCommand starts, aborts or commits a drain. If the range has moved away, the next step moves it back.
+func (g *logGenerator) drainCommand(r engine.Request) engine.Command {
+	table, d := g.currentEngine().Routes(), g.currentEngine().ActiveDrain()
 	switch {
 	case table == nil:
 		return &engine.InitRoutes{Request: r, Federation: "f", Cluster: "a"}
 	case len(table.Clusters) == 1:
 		return &engine.SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{{Name: "b"}}}
 	case !table.Active:
-		return w.move(r)
+		return g.routingCommand(r)
 	case len(table.Routes.OwnedBy("b")) > 0:
 		back, gone := *table, table.Routes.OwnedBy("b")[0]
 		back.Routes = table.Routes.With(routes.Route{Range: gone.Range, Cluster: "a", Version: gone.Version + 1})
 		return &engine.SetRoutes{Request: r, Table: back}
 	case d.DrainNumber == 0:
-		return &engine.Drain{Request: r, Range: w.someRange(table), TargetCluster: "b", Timeout: time.Minute, Writable: w.chance(2)}
-	case w.chance(6):
+		return &engine.Drain{Request: r, Range: g.randomRange(table), TargetCluster: "b", Timeout: time.Minute, Writable: g.oneIn(2)}
+	case g.oneIn(6):
 		return &engine.TransferRange{Request: r, DrainNumber: d.DrainNumber}
 	}
-	return &engine.Drain{Request: r, Range: d.Range, TargetCluster: d.TargetCluster, Timeout: pick(w, 0, time.Second), Writable: w.chance(2)}
+	return &engine.Drain{Request: r, Range: d.Range, TargetCluster: d.TargetCluster, Timeout: pickOne(g, 0, time.Second), Writable: g.oneIn(2)}
 }
 
-// finishHandoff generates a command that copies data for an incoming range or accepts the range.
-func (w *world) finishHandoff(r engine.Request, table *routes.Table) engine.Command {
+// handoffCommand generates a command that copies data for an incoming range or accepts the range.
+func (g *logGenerator) handoffCommand(r engine.Request, table *routes.Table) engine.Command {
 	route := table.Routes[slices.IndexFunc(table.Routes, table.Awaits)]
 	number := engine.Token(route.Version)
-	if w.chance(8) {
-		route.Range, number = w.someRange(table), pick(w, number, w.recentToken())
+	if g.oneIn(8) {
+		route.Range, number = g.randomRange(table), pickOne(g, number, g.recentToken())
 	}
-	if w.chance(3) {
-		return w.copyValues(&engine.CopyValues{Request: r, Range: route.Range, FencingNumber: number}, table)
+	if g.oneIn(3) {
+		return g.copyValues(&engine.CopyValues{Request: r, Range: route.Range, FencingNumber: number}, table)
 	}
-	recopies := w.engine().View().SummarizeRange(route.Range).CopyRequests
+	recopies := g.currentEngine().View().SummarizeRange(route.Range).CopyRequests
 	return &engine.AcceptRange{
-		Request: r, Range: route.Range, RouteVersion: number, Digest: w.rng.Uint64N(2), CopyRequests: pick(w, recopies, 0),
-		AllowLoss: w.chance(3),
+		Request: r, Range: route.Range, RouteVersion: number, Digest: g.rng.Uint64N(2), CopyRequests: pickOne(g, recopies, 0),
+		AllowLoss: g.oneIn(3),
 	}
 }
 
-func (w *world) recentToken() engine.Token {
-	return max(w.engine().LastToken(), 5) - 4 + engine.Token(w.rng.IntN(12))
+func (g *logGenerator) recentToken() engine.Token {
+	return max(g.currentEngine().LastToken(), 5) - 4 + engine.Token(g.rng.IntN(12))
 }
 
-func (w *world) news(table *routes.Table) routes.Cluster {
-	name := pick(w, "a", "b", "b", "c")
+func (g *logGenerator) randomClusterUpdate(table *routes.Table) routes.Cluster {
+	name := pickOne(g, "a", "b", "b", "c")
 	c, _ := table.Clusters.Find(name)
 	return routes.Cluster{
-		Name: name, Epoch: c.Epoch + pick[uint64](w, 0, 0, 1), StateChanges: c.StateChanges + pick[uint32](w, 0, 0, 0, 0, 1, 2),
-		Addresses: []string{pick(w, "x:1", "y:1")}, AddressRevision: w.rng.Uint32N(3), FormerAddresses: pick(w, nil, []string{"z:1"}),
+		Name: name, Epoch: c.Epoch + pickOne[uint64](g, 0, 0, 1), StateChanges: c.StateChanges + pickOne[uint32](g, 0, 0, 0, 0, 1, 2),
+		Addresses: []string{pickOne(g, "x:1", "y:1")}, AddressRevision: g.rng.Uint32N(3), FormerAddresses: pickOne(g, nil, []string{"z:1"}),
 	}
 }
 
-func (w *world) someRange(table *routes.Table) routes.Range {
-	path := pick(w, w.paths...)
+func (g *logGenerator) randomRange(table *routes.Table) routes.Range {
+	path := pickOne(g, g.paths...)
 	switch r := (routes.Range{Prefix: lockpath.Namespace(path)}); {
-	case w.chance(5):
+	case g.oneIn(5):
 		return routes.Range{Prefix: routes.Root}
-	case table.Routes.IsSpread(r.Prefix) == w.chance(10):
+	case table.Routes.IsSpread(r.Prefix) == g.oneIn(10):
 		return r
 	default:
-		r.SlotCount = pick[uint32](w, 1, 16, 128)
+		r.SlotCount = pickOne[uint32](g, 1, 16, 128)
 		r.FirstSlot = routes.Slot(path) / r.SlotCount * r.SlotCount
 		return r
 	}
 }
 
-// otherTable returns a routing table with a moved range. The table may predate a namespace spread or
+// modifiedRouteTable returns a routing table with a moved range. The table may predate a namespace spread or
 // belong to another epoch.
-func (w *world) otherTable(table routes.Table, federation string) routes.Table {
-	owner := func() string { return pick(w, "a", pick(w, table.Clusters...).Name) }
-	if len(table.Routes) == 0 || w.chance(6) {
-		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pick(w, 0, uint64(w.recentToken()))}}
+func (g *logGenerator) modifiedRouteTable(table routes.Table, federation string) routes.Table {
+	owner := func() string { return pickOne(g, "a", pickOne(g, table.Clusters...).Name) }
+	if len(table.Routes) == 0 || g.oneIn(6) {
+		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Version: pickOne(g, 0, uint64(g.recentToken()))}}
 	}
 	table.Routes = table.Routes.With(routes.Route{
-		Range: w.someRange(&table), Cluster: owner(), Version: uint64(w.recentToken()), SourceCluster: pick(w, "", "b"),
+		Range: g.randomRange(&table), Cluster: owner(), Version: uint64(g.recentToken()), SourceCluster: pickOne(g, "", "b"),
 	})
-	if w.chance(8) {
-		table.Clusters = table.Clusters.Merge(w.news(&table))
+	if g.oneIn(8) {
+		table.Clusters = table.Clusters.Merge(g.randomClusterUpdate(&table))
 	}
 	table.Federation = federation
-	table.Active = !w.chance(10)
-	table.LastToken = uint64(w.recentToken())
+	table.Active = !g.oneIn(10)
+	table.LastToken = uint64(g.recentToken())
 	return table
 }
 
-func (w *world) copyValues(c *engine.CopyValues, table *routes.Table) engine.Command {
-	for _, path := range slices.Sorted(slices.Values(w.paths)) {
-		if table.Routes.Contains(c.Range, path) && w.chance(2) || w.chance(60) {
-			v := engine.CopiedValue{Path: path, Data: pick(w, "", "a", "bbb"), Principal: w.principalOf(pick(w, w.people...))}
-			if v.Data != "" || w.chance(20) {
-				v.Version = engine.Version(w.recentToken())
+func (g *logGenerator) copyValues(c *engine.CopyValues, table *routes.Table) engine.Command {
+	for _, path := range slices.Sorted(slices.Values(g.paths)) {
+		if table.Routes.Contains(c.Range, path) && g.oneIn(2) || g.oneIn(60) {
+			v := engine.CopiedValue{Path: path, Data: pickOne(g, "", "a", "bbb"), Principal: g.principalOf(pickOne(g, g.clients...))}
+			if v.Data != "" || g.oneIn(20) {
+				v.Version = engine.Version(g.recentToken())
 			}
 			c.Values = append(c.Values, v)
 		}
 	}
-	if w.records > 0 {
-		w.copyRecords(c)
+	if g.recordOneIn > 0 {
+		g.addCopiedRecords(c)
 	}
 	return c
 }
 
-func routesAgree(t *testing.T, where string, e *engine.Engine, m *model.Service) {
+func requireSameRoutes(t *testing.T, where string, e *engine.Engine, m *model.Service) {
 	t.Helper()
-	want := historyconv.To[history.RouteTable](e.Routes())
-	if all, confirmed := m.Routes(); confirmed != want.Active || !all.Equal(model.RoutesOf(want)) {
+	want := historyconv.Convert[history.RouteTable](e.Routes())
+	if all, confirmed := m.Routes(); confirmed != want.Active || !all.Equal(model.RoutesFromTable(want)) {
 		t.Fatalf("%s: the model does not have the table %+v", where, want)
 	}
 }
@@ -180,9 +180,9 @@ func TestProp_ModelAgreesOnRoutes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: a long search of a single goroutine")
 	}
-	happened := make(map[string]int)
+	coverage := make(map[string]int)
 	for seed := range uint64(80) {
-		agree(t, 40_000+seed, mix{acls: []int{0, 0, 0, 20}[seed%4], leases: 12, keys: 12, moves: 3}, happened)
+		checkModelMatchesEngine(t, 40_000+seed, commandMix{aclOneIn: []int{0, 0, 0, 20}[seed%4], leaseOneIn: 12, keyOneIn: 12, rangeMoveOneIn: 3}, coverage)
 	}
 	for commands, responses := range map[string]string{
 		"acquire acquire-lease change-keys":                                               "moved moving cross-shard spread-root",
@@ -194,7 +194,7 @@ func TestProp_ModelAgreesOnRoutes(t *testing.T) {
 	} {
 		for command := range strings.FieldsSeq(commands) {
 			for response := range strings.FieldsSeq(responses) {
-				assert.Positive(t, happened[command+" "+response], "never happened: %s %s", command, response)
+				assert.Positive(t, coverage[command+" "+response], "never happened: %s %s", command, response)
 			}
 		}
 	}
@@ -205,16 +205,16 @@ func TestProp_ModelAgreesOnDrains(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: a long search of a single goroutine")
 	}
-	happened := make(map[string]int)
+	coverage := make(map[string]int)
 	for seed := range uint64(150) {
-		agree(t, 45_000+seed, mix{leases: 12, records: 30, moves: 10, onlyDrains: true}, happened)
+		checkModelMatchesEngine(t, 45_000+seed, commandMix{leaseOneIn: 12, recordOneIn: 30, rangeMoveOneIn: 10, onlyDrainCommands: true}, coverage)
 	}
-	assert.Positive(t, happened["wait-ended for moved"])
+	assert.Positive(t, coverage["wait-ended for moved"])
 }
 
 func TestModelAgreesOnSlots(t *testing.T) {
-	assert.Equal(t, 0x31C3/64, model.Slot("/s/123456789"), "the example of the Redis Cluster specification")
+	assert.Equal(t, 0x31C3/64, model.HashSlot("/s/123456789"), "the example of the Redis Cluster specification")
 	for _, key := range []string{"", "/1", "/1/2", "/{1}", "/a{1}{2}", "/{}{1}", "/{{1}}", "/}{", "/{1/2}", "/ä"} {
-		assert.EqualValues(t, routes.Slot("/s"+key), model.Slot("/s"+key), key)
+		assert.EqualValues(t, routes.Slot("/s"+key), model.HashSlot("/s"+key), key)
 	}
 }

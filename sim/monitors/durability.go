@@ -49,12 +49,12 @@ func (i *Checker) reopened(name string, disk Medium, snapshots []*raft.SnapshotM
 	n.elections.init()
 	n.peerIdentities.init(i.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{keyIdentity, keyMemories, keyTerm, keyVote} {
-		i.valueStored(n, key, disk.Value(key))
+		i.valueStored(n, key, disk.StableValue(key))
 	}
 	n.openedIn = n.term
 	n.inherited = maps.Clone(n.memories)
 	n.condemned = n.outdated
-	i.checkSynced(n, disk.UnsyncedLog())
+	i.checkSynced(n, disk.UnsyncedLogSegment())
 	if len(snapshots) > 0 {
 		newest := snapshots[0]
 		n.cluster.beginWith(newest)

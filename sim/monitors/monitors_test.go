@@ -16,13 +16,13 @@ import (
 // syncedMedium is a fully synced disk in cluster "c". Its ID is the node name.
 type syncedMedium string
 
-func (m syncedMedium) Value(key string) []byte {
+func (m syncedMedium) StableValue(key string) []byte {
 	if key != keyIdentity {
 		return nil
 	}
 	return []byte(`{"disk":"` + m + `","cluster":"c"}12345`)
 }
-func (syncedMedium) UnsyncedLog() string            { return "" }
+func (syncedMedium) UnsyncedLogSegment() string     { return "" }
 func (syncedMedium) UnsyncedSnapshot(string) string { return "" }
 
 func watchLog(i *Checker, node string, log raft.LogStore) raft.LogStore {

@@ -8,10 +8,10 @@ import (
 
 // Medium exposes the data that would survive a power failure. Its methods never block on the process.
 type Medium interface {
-	// Value returns the durable value for a stable store key, or nil.
-	Value(key string) []byte
-	// UnsyncedLog returns the name of an unsynced log file, or "". UnsyncedSnapshot does the same for a snapshot.
-	UnsyncedLog() string
+	// StableValue returns the durable value for a stable store key, or nil.
+	StableValue(key string) []byte
+	// UnsyncedLogSegment returns the name of an unsynced log file, or "". UnsyncedSnapshot does the same for a snapshot.
+	UnsyncedLogSegment() string
 	UnsyncedSnapshot(id string) string
 }
 
@@ -71,7 +71,7 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 	}
 	l.locked(func() {
 		l.node.writing--
-		l.checker.checkSynced(l.node, l.disk.UnsyncedLog())
+		l.checker.checkSynced(l.node, l.disk.UnsyncedLogSegment())
 		l.checker.entriesStored(l.node, entries)
 	})
 	return nil
@@ -100,7 +100,7 @@ func (s watchedStable) Set(key, value []byte) error {
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
-	s.locked(func() { s.checker.valueStored(s.node, string(key), s.disk.Value(string(key))) })
+	s.locked(func() { s.checker.valueStored(s.node, string(key), s.disk.StableValue(string(key))) })
 	return nil
 }
 

@@ -161,12 +161,12 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Result) error {
 		return nil
 	}
 	baseline, err := a.baseline()
-	if err != nil || baseline.Stopped {
+	if err != nil || baseline.TimedOut {
 		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if baseline.Verdict.Proven() {
+	if baseline.Verdict.ProvesBug() {
 		h.broken[a.flags] = baseline.Findings[0].String()
 		return nil
 	}
@@ -178,7 +178,7 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Result) error {
 }
 
 func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*checker.Result, error) {
-	opts := checker.Options{AllowSmall: true, Timeout: h.cfg.Timeout}
+	opts := checker.Options{AllowPartialWorkload: true, Timeout: h.cfg.Timeout}
 	for _, m := range group {
 		opts.Mutants = append(opts.Mutants, m.Name)
 	}

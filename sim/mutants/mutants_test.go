@@ -26,10 +26,10 @@ func (s simulator) simulate(_ context.Context, p plan.Plan, opts checker.Options
 	switch f.Oracle {
 	case "":
 		return &checker.Result{Verdict: checker.OK}, nil
-	case checker.Program:
+	case checker.SimulatorOracleName:
 		return &checker.Result{Verdict: checker.Crash, Findings: []checker.Finding{f}}, nil
 	}
-	return &checker.Result{Verdict: checker.Safety, Findings: []checker.Finding{f}}, nil
+	return &checker.Result{Verdict: checker.SafetyViolation, Findings: []checker.Finding{f}}, nil
 }
 
 func testConfig() Config {
@@ -44,7 +44,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 	otherRule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "BindsOnce"}
 	fencing := checker.Finding{Oracle: history.OracleFencing}
 	undecided := checker.Finding{Oracle: history.OracleFencing, Undecided: true}
-	crash := checker.Finding{Oracle: checker.Program}
+	crash := checker.Finding{Oracle: checker.SimulatorOracleName}
 	type findings map[string]checker.Finding // by the concatenated names of the enabled mutants
 	for name, c := range map[string]struct {
 		findings  findings

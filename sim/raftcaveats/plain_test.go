@@ -23,114 +23,114 @@ import (
 	"lockstep/sim/disk"
 )
 
-// mono is the system clock, which synctest virtualizes.
-var mono = clockwork.NewRealClock()
+// realClock is the system clock, which synctest virtualizes.
+var realClock = clockwork.NewRealClock()
 
-// plain is a cluster that runs hashicorp/raft without our workarounds, using the stock NetworkTransport over
+// plainCluster is a cluster that runs hashicorp/raft without our workarounds, using the stock NetworkTransport over
 // pipes and simulated disks. A rule function controls the delivery of each request.
-type plain struct {
-	t       *testing.T
-	nodes   map[string]*plainNode
-	tune    func(*raft.Config)
-	wrap    func(raft.Transport) raft.Transport
-	stopped chan struct{}
+type plainCluster struct {
+	t             *testing.T
+	nodes         map[string]*plainNode
+	tuneConfig    func(*raft.Config)
+	wrapTransport func(raft.Transport) raft.Transport
+	stoppedCh     chan struct{}
 	// latency is the duration of each request. Without it, virtual time would not advance while
 	// Raft retries immediately.
 	latency time.Duration
 
-	mu        sync.Mutex
-	rule      func(m message) deliveryRule
-	listeners map[string]*pipes
-	sent      map[string]int
-	conns     []net.Conn
+	mu              sync.Mutex
+	deliveryRule    func(m plainRequest) deliveryAction
+	listeners       map[string]*pipeStreamLayer
+	sentCountByType map[string]int
+	conns           []net.Conn
 }
 
-// message is a request in flight.
-type message struct {
+// plainRequest is a request in flight.
+type plainRequest struct {
 	from, to string
 	request  any
 }
 
-func (m message) heartbeat() bool {
+func (m plainRequest) isHeartbeat() bool {
 	a, ok := m.request.(*raft.AppendEntriesRequest)
 	return ok && len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0
 }
 
-func (m message) append() bool {
+func (m plainRequest) isAppend() bool {
 	_, ok := m.request.(*raft.AppendEntriesRequest)
-	return ok && !m.heartbeat()
+	return ok && !m.isHeartbeat()
 }
 
-// deliveryRule controls the delivery of a request. The zero value delivers it normally.
-type deliveryRule struct {
-	// lost drops the request.
-	lost bool
-	// held, if set, delays the request until the channel is closed, while the sender waits.
-	held <-chan struct{}
-	// late, if set, delays the request until the channel is closed, after the sender has given up.
-	late <-chan struct{}
-	// responseHeld, if set, delays the response until the channel is closed.
-	responseHeld <-chan struct{}
-	// then is called just before the response is delivered.
-	then func()
+// deliveryAction controls the delivery of a request. The zero value delivers it normally.
+type deliveryAction struct {
+	// drop drops the request.
+	drop bool
+	// holdUntil, if set, delays the request until the channel is closed, while the sender waits.
+	holdUntil <-chan struct{}
+	// deliverLateAfter, if set, delays the request until the channel is closed, after the sender has given up.
+	deliverLateAfter <-chan struct{}
+	// holdResponseUntil, if set, delays the response until the channel is closed.
+	holdResponseUntil <-chan struct{}
+	// beforeResponse is called just before the response is delivered.
+	beforeResponse func()
 }
 
 // plainNode is one node; its disk outlives its process.
 type plainNode struct {
-	name string
-	c    *plain
-	disk *disk.Disk
+	name    string
+	cluster *plainCluster
+	disk    *disk.Disk
 
-	life  *disk.Life
-	raft  *raft.Raft
-	trans *raft.NetworkTransport
-	fsm   *recorder
-	log   raft.LogStore
+	diskHandle *disk.Handle
+	raft       *raft.Raft
+	transport  *raft.NetworkTransport
+	fsm        *recordingFSM
+	log        raft.LogStore
 }
 
-func newPlain(t *testing.T, size int) *plain {
+func newPlainCluster(t *testing.T, size int) *plainCluster {
 	t.Helper()
-	c := &plain{
-		t: t, nodes: make(map[string]*plainNode), stopped: make(chan struct{}),
-		listeners: make(map[string]*pipes), sent: make(map[string]int),
-		wrap: func(t raft.Transport) raft.Transport { return t },
+	c := &plainCluster{
+		t: t, nodes: make(map[string]*plainNode), stoppedCh: make(chan struct{}),
+		listeners: make(map[string]*pipeStreamLayer), sentCountByType: make(map[string]int),
+		wrapTransport: func(t raft.Transport) raft.Transport { return t },
 	}
 	for i := range size {
 		name := fmt.Sprintf("n%d", i+1)
-		d, err := disk.New(disk.Config{}, mono, rand.New(rand.NewPCG(1, uint64(i))))
+		d, err := disk.New(disk.Config{}, realClock, rand.New(rand.NewPCG(1, uint64(i))))
 		require.NoError(t, err)
-		c.nodes[name] = &plainNode{name: name, c: c, disk: d}
+		c.nodes[name] = &plainNode{name: name, cluster: c, disk: d}
 	}
 	return c
 }
 
 // start starts all nodes and makes n1 the first leader.
-func (c *plain) start() {
+func (c *plainCluster) start() {
 	c.t.Helper()
-	c.startUnder(func(m message) deliveryRule { return deliveryRule{lost: m.from != "n1" && len(c.nodes) > 1} })
+	c.startWithRule(func(m plainRequest) deliveryAction { return deliveryAction{drop: m.from != "n1" && len(c.nodes) > 1} })
 	c.setRule(nil)
 	require.NoError(c.t, c.nodes["n1"].raft.Barrier(0).Error())
 }
 
-// startUnder starts all nodes with the given delivery rule, which must allow n1 to become the leader.
-func (c *plain) startUnder(rule func(m message) deliveryRule) {
+// startWithRule starts all nodes with the given delivery rule, which must allow n1 to become the leader.
+func (c *plainCluster) startWithRule(rule func(m plainRequest) deliveryAction) {
 	c.t.Helper()
 	c.setRule(rule)
-	for _, n := range c.all() {
+	for _, n := range c.sortedNodes() {
 		n.start()
 	}
 	var first raft.Configuration
-	for _, n := range c.all() {
+	for _, n := range c.sortedNodes() {
 		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(n.name), Address: raft.ServerAddress(n.name)})
 	}
 	require.NoError(c.t, c.nodes["n1"].raft.BootstrapCluster(first).Error())
-	c.until("n1 leads", func() bool { return c.nodes["n1"].isLeader() })
+	c.waitUntil("n1 leads", func() bool { return c.nodes["n1"].isLeader() })
 }
 
 // stop stops all nodes and discards delayed requests.
-func (c *plain) stop() {
-	close(c.stopped)
-	for _, n := range c.all() {
+func (c *plainCluster) stop() {
+	close(c.stoppedCh)
+	for _, n := range c.sortedNodes() {
 		n.stop()
 	}
 	c.mu.Lock()
@@ -140,7 +140,7 @@ func (c *plain) stop() {
 	}
 }
 
-func (c *plain) all() []*plainNode {
+func (c *plainCluster) sortedNodes() []*plainNode {
 	var all []*plainNode
 	for _, n := range c.nodes {
 		all = append(all, n)
@@ -149,31 +149,31 @@ func (c *plain) all() []*plainNode {
 	return all
 }
 
-func (c *plain) setRule(rule func(m message) deliveryRule) {
+func (c *plainCluster) setRule(rule func(m plainRequest) deliveryAction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.rule = rule
+	c.deliveryRule = rule
 }
 
-func (c *plain) count(kind string) int {
+func (c *plainCluster) sentCount(kind string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.sent[kind]
+	return c.sentCountByType[kind]
 }
 
-func (c *plain) until(what string, condition func() bool) {
+func (c *plainCluster) waitUntil(what string, condition func() bool) {
 	c.t.Helper()
 	for range 12000 {
 		if condition() {
 			return
 		}
-		mono.Sleep(10 * time.Millisecond)
+		realClock.Sleep(10 * time.Millisecond)
 	}
 	require.FailNow(c.t, "waited two minutes until "+what)
 }
 
-// logger prints Raft's log if EDGES_LOG is set.
-func logger(name string) hclog.Logger {
+// newRaftLogger prints Raft's log if EDGES_LOG is set.
+func newRaftLogger(name string) hclog.Logger {
 	if os.Getenv("EDGES_LOG") == "" {
 		return hclog.NewNullLogger()
 	}
@@ -181,53 +181,53 @@ func logger(name string) hclog.Logger {
 }
 
 func (n *plainNode) start() {
-	t := n.c.t
+	t := n.cluster.t
 	t.Helper()
 	var err error
-	n.life, err = n.disk.Open(disk.Process{})
+	n.diskHandle, err = n.disk.Open(disk.ProcessHooks{})
 	require.NoError(t, err)
-	n.startOn(n.life.Stores())
+	n.startWithStores(n.diskHandle.Stores())
 }
 
-// startHidden starts the node. If hidden is set, the log store is wrapped so that it only implements
-// raft.LogStore.
-func (n *plainNode) startHidden(hidden bool) {
-	t := n.c.t
+// startWithLogWrapper starts the node. If wrapLog is set, the log store is wrapped so that it only
+// implements raft.LogStore.
+func (n *plainNode) startWithLogWrapper(wrapLog bool) {
+	t := n.cluster.t
 	t.Helper()
 	var err error
-	n.life, err = n.disk.Open(disk.Process{})
+	n.diskHandle, err = n.disk.Open(disk.ProcessHooks{})
 	require.NoError(t, err)
-	stores := n.life.Stores()
-	if hidden {
+	stores := n.diskHandle.Stores()
+	if wrapLog {
 		stores.Log = struct{ raft.LogStore }{stores.Log}
 	}
-	n.startOn(stores)
+	n.startWithStores(stores)
 }
 
 // restart starts the node again on the same disk.
 func (n *plainNode) restart() {
-	n.c.t.Helper()
+	n.cluster.t.Helper()
 	n.stop()
 	n.start()
 }
 
-func (n *plainNode) startOn(stores raftwire.Stores) {
-	t := n.c.t
+func (n *plainNode) startWithStores(stores raftwire.Stores) {
+	t := n.cluster.t
 	t.Helper()
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(n.name)
-	cfg.Logger = logger(n.name)
+	cfg.Logger = newRaftLogger(n.name)
 	cfg.TrailingLogs = 5
-	if n.c.tune != nil {
-		n.c.tune(cfg)
+	if n.cluster.tuneConfig != nil {
+		n.cluster.tuneConfig(cfg)
 	}
 	n.log = stores.Log
-	n.fsm = new(recorder)
-	n.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: n.c.listen(n.name), MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: logger(n.name),
+	n.fsm = new(recordingFSM)
+	n.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: n.cluster.listen(n.name), MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: newRaftLogger(n.name),
 	})
 	var err error
-	n.raft, err = raft.NewRaft(cfg, n.fsm, stores.Log, stores.Stable, stores.Snapshots, n.c.wrap(&wire{n.trans, n.c, n.name}))
+	n.raft, err = raft.NewRaft(cfg, n.fsm, stores.Log, stores.Stable, stores.Snapshots, n.cluster.wrapTransport(&faultyTransport{n.transport, n.cluster, n.name}))
 	require.NoError(t, err)
 }
 
@@ -236,17 +236,17 @@ func (n *plainNode) stop() {
 		return
 	}
 	n.raft.Shutdown().Error() //nolint:errcheck // the test is over
-	n.trans.Close()
-	n.life.Close()
+	n.transport.Close()
+	n.diskHandle.Close()
 	n.raft = nil
 }
 
 func (n *plainNode) isLeader() bool { return n.raft.State() == raft.Leader }
 
-// leaderOf waits until one of the nodes is a leader that can commit.
-func (c *plain) leaderOf(nodes ...*plainNode) (found *plainNode) {
+// waitForLeaderAmong waits until one of the nodes is a leader that can commit.
+func (c *plainCluster) waitForLeaderAmong(nodes ...*plainNode) (found *plainNode) {
 	c.t.Helper()
-	c.until("a leader is elected", func() bool {
+	c.waitUntil("a leader is elected", func() bool {
 		for _, n := range nodes {
 			if n.isLeader() && n.apply("lead") == nil {
 				found = n
@@ -258,177 +258,177 @@ func (c *plain) leaderOf(nodes ...*plainNode) (found *plainNode) {
 	return found
 }
 
-// without returns a rule that isolates a node.
-func without(node string) func(m message) deliveryRule {
-	return func(m message) deliveryRule { return deliveryRule{lost: m.from == node || m.to == node} }
+// isolateNode returns a rule that isolates a node.
+func isolateNode(node string) func(m plainRequest) deliveryAction {
+	return func(m plainRequest) deliveryAction { return deliveryAction{drop: m.from == node || m.to == node} }
 }
 
 // apply proposes data at the node.
 func (n *plainNode) apply(data string) error { return n.raft.Apply([]byte(data), 0).Error() }
 
-// wire is the sending side of the network.
-type wire struct {
+// faultyTransport is the sending side of the network.
+type faultyTransport struct {
 	*raft.NetworkTransport
-	c    *plain
-	from string
+	cluster *plainCluster
+	sender  string
 }
 
 var (
-	_ raft.WithPreVote = (*wire)(nil)
-	_ raft.WithClose   = (*wire)(nil)
+	_ raft.WithPreVote = (*faultyTransport)(nil)
+	_ raft.WithClose   = (*faultyTransport)(nil)
 )
 
-var errLost = errors.New("lost on the way")
+var errMessageLost = errors.New("lost on the way")
 
-// pass sends a request by invoking call, unless the delivery rule drops or delays it.
-func (w *wire) pass(m message, call func() error) error {
-	w.c.mu.Lock()
-	f := deliveryRule{}
-	if w.c.rule != nil {
-		f = w.c.rule(m)
+// deliver sends a request by invoking call, unless the delivery rule drops or delays it.
+func (w *faultyTransport) deliver(m plainRequest, call func() error) error {
+	w.cluster.mu.Lock()
+	action := deliveryAction{}
+	if w.cluster.deliveryRule != nil {
+		action = w.cluster.deliveryRule(m)
 	}
-	w.c.sent[fmt.Sprintf("%T", m.request)]++
-	w.c.mu.Unlock()
+	w.cluster.sentCountByType[fmt.Sprintf("%T", m.request)]++
+	w.cluster.mu.Unlock()
 	switch {
-	case f.lost:
-		mono.Sleep(20 * time.Millisecond)
-		return errLost
-	case f.late != nil:
+	case action.drop:
+		realClock.Sleep(20 * time.Millisecond)
+		return errMessageLost
+	case action.deliverLateAfter != nil:
 		go func() {
-			if w.wait(f.late) == nil {
+			if w.waitOrStop(action.deliverLateAfter) == nil {
 				call() //nolint:errcheck // the sender has given up
 			}
 		}()
-		mono.Sleep(20 * time.Millisecond)
-		return errLost
-	case f.held != nil:
-		if err := w.wait(f.held); err != nil {
+		realClock.Sleep(20 * time.Millisecond)
+		return errMessageLost
+	case action.holdUntil != nil:
+		if err := w.waitOrStop(action.holdUntil); err != nil {
 			return err
 		}
 	}
-	mono.Sleep(w.c.latency)
+	realClock.Sleep(w.cluster.latency)
 	err := call()
-	if f.then != nil {
-		f.then()
+	if action.beforeResponse != nil {
+		action.beforeResponse()
 	}
-	if f.responseHeld != nil {
-		if err := w.wait(f.responseHeld); err != nil {
+	if action.holdResponseUntil != nil {
+		if err := w.waitOrStop(action.holdResponseUntil); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-func (w *wire) wait(until <-chan struct{}) error {
+func (w *faultyTransport) waitOrStop(until <-chan struct{}) error {
 	select {
 	case <-until:
 		return nil
-	case <-w.c.stopped:
-		return errLost
+	case <-w.cluster.stoppedCh:
+		return errMessageLost
 	}
 }
 
-// exchange copies the request and response, because Raft reuses them.
-func exchange[Q, A any](w *wire, id raft.ServerID, request *Q, response *A, call func(request *Q, response *A) error) error {
+// deliverCopy copies the request and response, because Raft reuses them.
+func deliverCopy[Q, A any](w *faultyTransport, id raft.ServerID, request *Q, response *A, call func(request *Q, response *A) error) error {
 	sent, received := *request, new(A)
-	err := w.pass(message{w.from, string(id), &sent}, func() error { return call(&sent, received) })
+	err := w.deliver(plainRequest{w.sender, string(id), &sent}, func() error { return call(&sent, received) })
 	if err == nil {
 		*response = *received
 	}
 	return err
 }
 
-func (w *wire) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return exchange(w, id, q, a, func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-		return w.NetworkTransport.AppendEntries(id, at, q, a)
+func (w *faultyTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	return deliverCopy(w, id, q, a, func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+		return w.NetworkTransport.AppendEntries(id, addr, q, a)
 	})
 }
 
-func (w *wire) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	return exchange(w, id, q, a, func(q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-		return w.NetworkTransport.RequestVote(id, at, q, a)
+func (w *faultyTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	return deliverCopy(w, id, q, a, func(q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+		return w.NetworkTransport.RequestVote(id, addr, q, a)
 	})
 }
 
-func (w *wire) RequestPreVote(
-	id raft.ServerID, at raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
+func (w *faultyTransport) RequestPreVote(
+	id raft.ServerID, addr raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
 ) error {
-	return exchange(w, id, q, a, func(q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-		return w.NetworkTransport.RequestPreVote(id, at, q, a)
+	return deliverCopy(w, id, q, a, func(q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+		return w.NetworkTransport.RequestPreVote(id, addr, q, a)
 	})
 }
 
-func (w *wire) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-	return exchange(w, id, q, a, func(q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-		return w.NetworkTransport.TimeoutNow(id, at, q, a)
+func (w *faultyTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+	return deliverCopy(w, id, q, a, func(q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+		return w.NetworkTransport.TimeoutNow(id, addr, q, a)
 	})
 }
 
-func (w *wire) InstallSnapshot(
-	id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
+func (w *faultyTransport) InstallSnapshot(
+	id raft.ServerID, addr raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	all, err := io.ReadAll(data)
 	if err != nil {
 		return err
 	}
-	return exchange(w, id, q, a, func(q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
-		return w.NetworkTransport.InstallSnapshot(id, at, q, a, bytes.NewReader(all))
+	return deliverCopy(w, id, q, a, func(q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse) error {
+		return w.NetworkTransport.InstallSnapshot(id, addr, q, a, bytes.NewReader(all))
 	})
 }
 
-// pipes is a raft.StreamLayer whose connections are pipes.
-type pipes struct {
-	c        *plain
-	name     string
-	incoming chan net.Conn
-	closed   chan struct{}
-	once     sync.Once
+// pipeStreamLayer is a raft.StreamLayer whose connections are pipes.
+type pipeStreamLayer struct {
+	cluster   *plainCluster
+	name      string
+	acceptCh  chan net.Conn
+	closedCh  chan struct{}
+	closeOnce sync.Once
 }
 
-func (c *plain) listen(name string) *pipes {
-	l := &pipes{c: c, name: name, incoming: make(chan net.Conn), closed: make(chan struct{})}
+func (c *plainCluster) listen(name string) *pipeStreamLayer {
+	l := &pipeStreamLayer{cluster: c, name: name, acceptCh: make(chan net.Conn), closedCh: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.listeners[name] = l
 	return l
 }
 
-func (l *pipes) Accept() (net.Conn, error) {
+func (l *pipeStreamLayer) Accept() (net.Conn, error) {
 	select {
-	case conn := <-l.incoming:
+	case conn := <-l.acceptCh:
 		return conn, nil
-	case <-l.closed:
+	case <-l.closedCh:
 		return nil, net.ErrClosed
 	}
 }
 
-func (l *pipes) Close() error {
-	l.once.Do(func() { close(l.closed) })
+func (l *pipeStreamLayer) Close() error {
+	l.closeOnce.Do(func() { close(l.closedCh) })
 	return nil
 }
 
-func (l *pipes) Addr() net.Addr { return pipeAddr(l.name) }
+func (l *pipeStreamLayer) Addr() net.Addr { return pipeAddr(l.name) }
 
-func (l *pipes) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	l.c.mu.Lock()
-	to := l.c.listeners[string(at)]
-	l.c.mu.Unlock()
+func (l *pipeStreamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	l.cluster.mu.Lock()
+	to := l.cluster.listeners[string(addr)]
+	l.cluster.mu.Unlock()
 	if to == nil {
-		return nil, errLost
+		return nil, errMessageLost
 	}
 	mine, theirs := net.Pipe()
 	select {
-	case to.incoming <- theirs:
-		l.c.mu.Lock()
-		l.c.conns = append(l.c.conns, mine, theirs)
-		l.c.mu.Unlock()
+	case to.acceptCh <- theirs:
+		l.cluster.mu.Lock()
+		l.cluster.conns = append(l.cluster.conns, mine, theirs)
+		l.cluster.mu.Unlock()
 		return mine, nil
-	case <-to.closed:
-	case <-mono.After(timeout):
+	case <-to.closedCh:
+	case <-realClock.After(timeout):
 	}
 	mine.Close()
 	theirs.Close()
-	return nil, errLost
+	return nil, errMessageLost
 }
 
 type pipeAddr string
@@ -436,63 +436,63 @@ type pipeAddr string
 func (a pipeAddr) Network() string { return "pipe" }
 func (a pipeAddr) String() string  { return string(a) }
 
-// recorder is a state machine that records the applied entries.
-type recorder struct {
-	mu       sync.Mutex
-	applied  []applied
-	restores int
+// recordingFSM is a state machine that records the applied entries.
+type recordingFSM struct {
+	mu           sync.Mutex
+	applied      []appliedEntry
+	restoreCount int
 }
 
-type applied struct {
+type appliedEntry struct {
 	Index, Term uint64
 	Data        string
 }
 
-func (r *recorder) Apply(e *raft.Log) any {
+func (r *recordingFSM) Apply(e *raft.Log) any {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.applied = append(r.applied, applied{e.Index, e.Term, string(e.Data)})
+	r.applied = append(r.applied, appliedEntry{e.Index, e.Term, string(e.Data)})
 	return nil
 }
 
-func (r *recorder) Snapshot() (raft.FSMSnapshot, error) {
+func (r *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return recorded(slices.Clone(r.applied)), nil
+	return recordedSnapshot(slices.Clone(r.applied)), nil
 }
 
-func (r *recorder) Restore(from io.ReadCloser) error {
+func (r *recordingFSM) Restore(from io.ReadCloser) error {
 	defer from.Close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.restores++
+	r.restoreCount++
 	return json.NewDecoder(from).Decode(&r.applied)
 }
 
-func (r *recorder) all() []applied {
+func (r *recordingFSM) appliedEntries() []appliedEntry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.applied)
 }
 
-func (r *recorder) restored() int {
+func (r *recordingFSM) countRestores() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.restores
+	return r.restoreCount
 }
 
-func (r *recorder) has(data string) bool {
-	return slices.ContainsFunc(r.all(), func(a applied) bool { return a.Data == data })
+func (r *recordingFSM) hasApplied(data string) bool {
+	return slices.ContainsFunc(r.appliedEntries(), func(a appliedEntry) bool { return a.Data == data })
 }
 
-type recorded []applied
+type recordedSnapshot []appliedEntry
 
-func (s recorded) Persist(to raft.SnapshotSink) error {
-	if err := json.NewEncoder(to).Encode([]applied(s)); err != nil {
+func (s recordedSnapshot) Persist(to raft.SnapshotSink) error {
+	if err := json.NewEncoder(to).Encode([]appliedEntry(s)); err != nil {
 		to.Cancel() //nolint:errcheck // keep the original error
 		return err
 	}
 	return to.Close()
 }
 
-func (recorded) Release() {}
+func (recordedSnapshot) Release() {}

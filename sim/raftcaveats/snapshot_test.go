@@ -10,24 +10,24 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// snapshot takes a snapshot and compacts the log. These tests avoid automatic snapshots, because their
+// takeSnapshot takes a snapshot and compacts the log. These tests avoid automatic snapshots, because their
 // random timing would make the contents vary.
-func (n *plainNode) snapshot() {
-	n.c.t.Helper()
-	require.NoError(n.c.t, n.raft.Snapshot().Error())
+func (n *plainNode) takeSnapshot() {
+	n.cluster.t.Helper()
+	require.NoError(n.cluster.t, n.raft.Snapshot().Error())
 }
 
 func (n *plainNode) applyMany(text string, count int) {
-	n.c.t.Helper()
+	n.cluster.t.Helper()
 	for i := range count {
-		require.NoError(n.c.t, n.apply(fmt.Sprintf("%s %d", text, i)))
+		require.NoError(n.cluster.t, n.apply(fmt.Sprintf("%s %d", text, i)))
 	}
 }
 
 func (n *plainNode) firstIndex() uint64 {
-	n.c.t.Helper()
+	n.cluster.t.Helper()
 	first, err := n.log.FirstIndex()
-	require.NoError(n.c.t, err)
+	require.NoError(n.cluster.t, err)
 	return first
 }
 
@@ -37,33 +37,33 @@ func (n *plainNode) firstIndex() uint64 {
 // TestU4_RestartResolvesLogConflictWithSnapshot in nodes/group/raftwire.
 func TestU4_PlainInstallsTheSameSnapshotForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newPlain(t, 3)
+		c := newPlainCluster(t, 3)
 		c.latency = 10 * time.Millisecond
 		defer c.stop()
 		c.start()
 		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
 		require.NoError(t, n1.apply("common"))
-		c.setRule(without("n1"))
+		c.setRule(isolateNode("n1"))
 		for range 200 {
 			n1.raft.Apply([]byte("lost"), 0)
 		}
-		c.leaderOf(n2, n3).applyMany("kept", 60)
+		c.waitForLeaderAmong(n2, n3).applyMany("kept", 60)
 		for _, n := range []*plainNode{n2, n3} {
-			c.until("it has everything", func() bool { return n.fsm.has("kept 59") })
-			n.snapshot()
+			c.waitUntil("it has everything", func() bool { return n.fsm.hasApplied("kept 59") })
+			n.takeSnapshot()
 		}
 		// After the restart, the leader only has its compacted log.
 		n2.restart()
 		n3.restart()
 		c.setRule(nil)
-		leader := c.leaderOf(n2, n3)
+		leader := c.waitForLeaderAmong(n2, n3)
 		require.NoError(t, leader.apply("after"))
-		mono.Sleep(5 * time.Second)
-		require.False(t, n1.fsm.has("after"), "it does not catch up")
-		before := n1.fsm.restored()
+		realClock.Sleep(5 * time.Second)
+		require.False(t, n1.fsm.hasApplied("after"), "it does not catch up")
+		before := n1.fsm.countRestores()
 		require.Greater(t, before, 10)
-		mono.Sleep(5 * time.Second)
-		require.Greater(t, n1.fsm.restored(), before, "it is still installing")
+		realClock.Sleep(5 * time.Second)
+		require.Greater(t, n1.fsm.countRestores(), before, "it is still installing")
 	})
 }
 
@@ -72,40 +72,40 @@ func TestU4_PlainInstallsTheSameSnapshotForever(t *testing.T) {
 // wiring drops the snapshot. See TestU9_DelayedSnapshotInstallIsIgnored in nodes/group/raftwire.
 func TestU9_PlainLosesAcknowledgedEntriesToADelayedSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newPlain(t, 3)
+		c := newPlainCluster(t, 3)
 		defer c.stop()
 		c.start()
 		n1, n2, n3 := c.nodes["n1"], c.nodes["n2"], c.nodes["n3"]
 		n3.stop()
 		n1.applyMany("old", 60)
-		n1.snapshot()
+		n1.takeSnapshot()
 
 		delayed := make(chan struct{})
 		first := true
-		c.setRule(func(m message) deliveryRule {
+		c.setRule(func(m plainRequest) deliveryAction {
 			if _, ok := m.request.(*raft.InstallSnapshotRequest); ok && first {
 				first = false
-				return deliveryRule{late: delayed}
+				return deliveryAction{deliverLateAfter: delayed}
 			}
-			return deliveryRule{lost: m.from == "n2" || m.to == "n2"}
+			return deliveryAction{drop: m.from == "n2" || m.to == "n2"}
 		})
 		n3.start()
-		c.until("n3 has the state by the second snapshot", func() bool { return n3.fsm.has("old 59") })
+		c.waitUntil("n3 has the state by the second snapshot", func() bool { return n3.fsm.hasApplied("old 59") })
 		n1.applyMany("acknowledged", 10) // stored on n1 and n3
-		c.until("n3 has applied them", func() bool { return n3.fsm.has("acknowledged 9") })
-		c.setRule(func(message) deliveryRule { return deliveryRule{lost: true} })
+		c.waitUntil("n3 has applied them", func() bool { return n3.fsm.hasApplied("acknowledged 9") })
+		c.setRule(func(plainRequest) deliveryAction { return deliveryAction{drop: true} })
 		close(delayed)
-		c.until("the state has moved back", func() bool { return !n3.fsm.has("acknowledged 0") })
-		c.until("the log is gone", func() bool { return n3.firstIndex() == 0 })
+		c.waitUntil("the state has moved back", func() bool { return !n3.fsm.hasApplied("acknowledged 0") })
+		c.waitUntil("the log is gone", func() bool { return n3.firstIndex() == 0 })
 
 		n1.stop()
 		n3.restart()
 		c.setRule(nil)
-		require.NoError(t, c.leaderOf(n2, n3).apply("after"))
+		require.NoError(t, c.waitForLeaderAmong(n2, n3).apply("after"))
 		for _, n := range []*plainNode{n2, n3} {
-			c.until("it has applied what came after", func() bool { return n.fsm.has("after") })
-			require.True(t, n.fsm.has("old 59"))
-			require.False(t, n.fsm.has("acknowledged 0"), "%s has lost what was acknowledged", n.name)
+			c.waitUntil("it has applied what came after", func() bool { return n.fsm.hasApplied("after") })
+			require.True(t, n.fsm.hasApplied("old 59"))
+			require.False(t, n.fsm.hasApplied("acknowledged 0"), "%s has lost what was acknowledged", n.name)
 		}
 	})
 }

@@ -10,74 +10,74 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// hasty is the shortest timeout that is reliable in real time. These tests cannot use synctest,
+// shortTimeout is the shortest timeout that is reliable in real time. These tests cannot use synctest,
 // because U3 leaks Raft goroutines.
-const hasty = 200 * time.Millisecond
+const shortTimeout = 200 * time.Millisecond
 
 // U3: a leader starts two transfers to an unresponsive node and then loses leadership. The second transfer
 // blocks forever because its receiving goroutine has exited, so the transfer flag is never cleared. If the node
 // is reelected, it rejects every proposal. It still appears healthy, so no other node takes over.
-func TestU3_PlainLeaderRejectsEverythingForever(t *testing.T) {
-	c := newPlain(t, 3)
-	c.tune = func(cfg *raft.Config) {
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = hasty, hasty, hasty
-		cfg.CommitTimeout = hasty / 10
+func TestU3_PlainStuckTransferRejectsAllProposals(t *testing.T) {
+	c := newPlainCluster(t, 3)
+	c.tuneConfig = func(cfg *raft.Config) {
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = shortTimeout, shortTimeout, shortTimeout
+		cfg.CommitTimeout = shortTimeout / 10
 	}
 	defer c.stop()
 	release := make(chan struct{})
-	deaf := func(m message) bool { return m.from == "n1" && m.to == "n2" && m.append() }
-	c.startUnder(func(m message) deliveryRule {
-		if deaf(m) {
-			return deliveryRule{held: release}
+	isAppendToN2 := func(m plainRequest) bool { return m.from == "n1" && m.to == "n2" && m.isAppend() }
+	c.startWithRule(func(m plainRequest) deliveryAction {
+		if isAppendToN2(m) {
+			return deliveryAction{holdUntil: release}
 		}
-		return deliveryRule{lost: m.from != "n1"}
+		return deliveryAction{drop: m.from != "n1"}
 	})
 	n1 := c.nodes["n1"]
-	c.until("n3 has what n2 has not", func() bool { return n1.apply("something") == nil })
+	c.waitUntil("n3 has what n2 has not", func() bool { return n1.apply("something") == nil })
 	require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error(), "it leaves its call behind")
-	c.until("the flag is taken back", func() bool { return n1.apply("more") == nil })
+	c.waitUntil("the flag is taken back", func() bool { return n1.apply("more") == nil })
 	second := n1.raft.LeadershipTransferToServer("n2", "n2")
 	//nolint:errorlint // must match exactly
-	c.until("the flag is set", func() bool { return n1.apply("rejected") == raft.ErrLeadershipTransferInProgress })
-	c.setRule(func(m message) deliveryRule {
-		if deaf(m) {
-			return deliveryRule{held: release}
+	c.waitUntil("the flag is set", func() bool { return n1.apply("rejected") == raft.ErrLeadershipTransferInProgress })
+	c.setRule(func(m plainRequest) deliveryAction {
+		if isAppendToN2(m) {
+			return deliveryAction{holdUntil: release}
 		}
-		return deliveryRule{lost: true}
+		return deliveryAction{drop: true}
 	})
-	c.until("n1 has lost its leadership", func() bool { return !n1.isLeader() })
+	c.waitUntil("n1 has lost its leadership", func() bool { return !n1.isLeader() })
 	second.Error() //nolint:errcheck // the outcome is irrelevant
 	close(release)
-	mono.Sleep(hasty)
+	realClock.Sleep(shortTimeout)
 	c.setRule(nil)
-	c.until("n1 is elected again", func() bool {
-		for _, n := range c.all() {
+	c.waitUntil("n1 is elected again", func() bool {
+		for _, n := range c.sortedNodes() {
 			if n.isLeader() && n != n1 {
 				n.raft.LeadershipTransferToServer("n1", "n1").Error() //nolint:errcheck // retried until it succeeds
 			}
 		}
 		return n1.isLeader()
 	})
-	for begun := mono.Now(); mono.Since(begun) < 5*hasty; mono.Sleep(hasty / 10) {
+	for start := realClock.Now(); realClock.Since(start) < 5*shortTimeout; realClock.Sleep(shortTimeout / 10) {
 		require.ErrorIs(t, n1.apply("rejected"), raft.ErrLeadershipTransferInProgress)
 		require.True(t, n1.isLeader(), "no other node takes over")
 	}
 }
 
-// TestU3_OursHaltsAndARestartClearsTheFlag runs the same scenario against raftwire.
-func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
-	c := newWired(t, 3)
-	c.tune = func(cfg *raftwire.Config) {
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = hasty, hasty, hasty
-		cfg.CallTimeout = 3 * hasty
+// TestU3_OursHaltsOnStuckTransferAndRecovers runs the same scenario against raftwire.
+func TestU3_OursHaltsOnStuckTransferAndRecovers(t *testing.T) {
+	c := newRaftwireCluster(t, 3)
+	c.tuneConfig = func(cfg *raftwire.Config) {
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = shortTimeout, shortTimeout, shortTimeout
+		cfg.CallTimeout = 3 * shortTimeout
 		cfg.MaxTransferTime = 2*cfg.ElectionTimeout + cfg.CallTimeout
 	}
 	defer c.stop()
 	release, later := make(chan struct{}), make(chan struct{})
-	deaf := func(r request) bool { return r.from == "n1" && r.to == "n2" && r.append() }
-	c.startUnder(func(r request) <-chan struct{} {
+	isAppendToN2 := func(r raftwireRequest) bool { return r.from == "n1" && r.to == "n2" && r.isAppend() }
+	c.startWithRule(func(r raftwireRequest) <-chan struct{} {
 		switch {
-		case deaf(r):
+		case isAppendToN2(r):
 			return release
 		case r.from != "n1":
 			return later
@@ -85,37 +85,37 @@ func TestU3_OursHaltsAndARestartClearsTheFlag(t *testing.T) {
 		return nil
 	})
 	n1 := c.nodes["n1"]
-	c.until("n3 has what n2 has not", func() bool { return n1.propose("something") == nil })
+	c.waitUntil("n3 has what n2 has not", func() bool { return n1.propose("something") == nil })
 	require.Error(t, n1.raft.TransferLeadership(t.Context(), "n2"))
-	c.until("the flag is taken back", func() bool { return n1.propose("more") == nil })
+	c.waitUntil("the flag is taken back", func() bool { return n1.propose("more") == nil })
 	go n1.raft.TransferLeadership(t.Context(), "n2") //nolint:errcheck // the outcome is irrelevant
-	c.until("the flag is set", func() bool { return n1.propose("rejected") != nil })
-	c.setRule(func(r request) <-chan struct{} {
-		if deaf(r) {
+	c.waitUntil("the flag is set", func() bool { return n1.propose("rejected") != nil })
+	c.setRule(func(r raftwireRequest) <-chan struct{} {
+		if isAppendToN2(r) {
 			return release
 		}
 		return later
 	})
-	c.until("n1 has lost its leadership", func() bool { return !n1.raft.IsLeader() })
+	c.waitUntil("n1 has lost its leadership", func() bool { return !n1.raft.IsLeader() })
 	close(release)
-	mono.Sleep(hasty)
+	realClock.Sleep(shortTimeout)
 	c.setRule(nil)
 	close(later)
-	c.until("n1 is elected again", func() bool {
-		for _, n := range c.all() {
+	c.waitUntil("n1 is elected again", func() bool {
+		for _, n := range c.sortedNodes() {
 			if n.raft.IsLeader() && n != n1 {
 				n.raft.TransferLeadership(t.Context(), "n1") //nolint:errcheck // retried until it succeeds
 			}
 		}
 		return n1.raft.IsLeader()
 	})
-	for begun := mono.Now(); len(n1.halted) == 0; mono.Sleep(hasty / 10) {
+	for start := realClock.Now(); len(n1.haltReasonCh) == 0; realClock.Sleep(shortTimeout / 10) {
 		n1.raft.Propose([]byte("rejected")) // the proposal that halts the node gets no response
-		require.Less(t, mono.Since(begun), 100*hasty)
+		require.Less(t, realClock.Since(start), 100*shortTimeout)
 	}
-	require.Contains(t, <-n1.halted, "stuck leadership transfer")
+	require.Contains(t, <-n1.haltReasonCh, "stuck leadership transfer")
 	n1.crash()
 	n1.start()
-	require.NoError(t, c.leader().propose("after"))
-	c.agreed("after")
+	require.NoError(t, c.waitForLeader().propose("after"))
+	c.requireAllApplied("after")
 }

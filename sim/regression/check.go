@@ -34,7 +34,7 @@ func (p Plan) HasClaims() bool { return len(p.Marks) > 0 }
 
 // Check runs the plan once and reports a problem unless the verdict is OK.
 func (p Plan) Check(ctx context.Context, play swarm.Simulate, opts checker.Options) (Result, error) {
-	opts.AllowSmall = true
+	opts.AllowPartialWorkload = true
 	j, err := play(ctx, p.Plan, opts)
 	if err != nil || j.Verdict == checker.OK {
 		return Result{Attempts: 1}, err
@@ -50,7 +50,7 @@ func (p Plan) failure(j *checker.Result) string {
 // CheckClaims runs the plan with successive schedule seeds until every claim is met or the budget is
 // exhausted. It stops at the first failing run.
 func (p Plan) CheckClaims(ctx context.Context, play swarm.Simulate, opts checker.Options, budget Budget) (Result, error) {
-	opts.AllowSmall = true
+	opts.AllowPartialWorkload = true
 	var r Result
 	reached := map[string]int{} // runs by coverage mark
 	for r.Attempts < budget.Attempts {
@@ -64,7 +64,7 @@ func (p Plan) CheckClaims(ctx context.Context, play swarm.Simulate, opts checker
 			r.Problems = []string{p.failure(j)}
 			return r, nil
 		}
-		for _, m := range j.Result.Marks {
+		for _, m := range j.RunnerResult.Marks {
 			if m.Hits > 0 {
 				reached[m.Mark]++
 			}

@@ -30,10 +30,10 @@ func TestParse(t *testing.T) {
 func fakePlay(_ context.Context, p plan.Plan, _ checker.Options) (*checker.Result, error) {
 	j := &checker.Result{Verdict: checker.OK}
 	if p.Seed == 6 {
-		j.Verdict = checker.Safety
+		j.Verdict = checker.SafetyViolation
 	}
 	// A guest reports all marks, including those that it has not reached.
-	j.Result.Marks = []testprobe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Hits: 1}}
+	j.RunnerResult.Marks = []testprobe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Hits: 1}}
 	return j, nil
 }
 

@@ -55,7 +55,7 @@ func Run(d Deps) error {
 		return err
 	}
 	out := bufio.NewWriterSize(d.History, buffer)
-	clock := clock.NewTrue()
+	clock := clock.NewReference()
 	recording := history.NewRecording(clock.Now, history.NewWriter(out))
 	recording.Record(world.Header(p, words(*plant)))
 	inside := monitors.New(words(*silent)...)

@@ -49,5 +49,5 @@ func TestSimulatedRunIsLinearizable(t *testing.T) {
 	assert.Equal(t, len(p.Faults), result.Counts.Faults)
 	assert.Positive(t, result.Counts.Expiries)
 	assert.Greater(t, result.Counts.Leaderships, 1)
-	assert.Positive(t, result.Oracles[history.OracleLinearizability].Checks)
+	assert.Positive(t, result.Assessments[history.OracleLinearizability].Checks)
 }

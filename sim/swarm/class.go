@@ -59,15 +59,15 @@ func (c Class) has(j *checker.Result) bool {
 		return false
 	}
 	if c.Verdict == checker.Crash {
-		return !j.Stopped && ClassOf(j.Verdict, j.Findings).CrashPrefix == c.CrashPrefix
+		return !j.TimedOut && ClassOf(j.Verdict, j.Findings).CrashPrefix == c.CrashPrefix
 	}
 	return c.Oracle == "" || slices.ContainsFunc(j.Findings, func(f checker.Finding) bool { return f.Oracle == c.Oracle })
 }
 
 // Shrink minimizes a failing plan while preserving its failure class.
 func Shrink(ctx context.Context, play Simulate, p plan.Plan, class Class, opts checker.Options, budget plan.Budget) plan.Plan {
-	opts.AllowSmall = true
-	opts.Log, opts.History = nil, nil
+	opts.AllowPartialWorkload = true
+	opts.LogOutput, opts.HistoryOutput = nil, nil
 	return plan.Shrink(ctx, p, func(ctx context.Context, p plan.Plan) bool {
 		if class.Verdict == checker.Nondeterminism {
 			j, _, err := runTwice(ctx, play, p, opts, true)

@@ -65,7 +65,7 @@ func DefaultConfig(cores int) Config {
 
 // Options returns the checker options for each run.
 func (c Config) Options() checker.Options {
-	return checker.Options{Mutants: c.Mutants, Disabled: c.Disabled, Steps: c.Steps, Timeout: c.Timeout}
+	return checker.Options{Mutants: c.Mutants, DisabledOracles: c.Disabled, MaxSearchSteps: c.Steps, Timeout: c.Timeout}
 }
 
 // ErrConfig is wrapped by all errors returned from Config.Validate.

@@ -96,7 +96,7 @@ func (s *swarm) firstOfEachClass() (first []Run) {
 	var seen []Class
 	for _, run := range s.report.Failed() {
 		class := ClassOf(run.Verdict, run.Findings)
-		if class.Verdict.Shrinkable() && len(seen) < s.cfg.MaxShrunk && !slices.Contains(seen, class) {
+		if class.Verdict.IsShrinkable() && len(seen) < s.cfg.MaxShrunk && !slices.Contains(seen, class) {
 			first, seen = append(first, run), append(seen, class)
 		}
 	}
@@ -114,21 +114,21 @@ func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, e
 	}
 	f.DecisionsLeft = len(small.Decisions())
 	opts := c.Options
-	opts.AllowSmall = opts.AllowSmall || f.DecisionsLeft < f.Decisions
+	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.DecisionsLeft < f.Decisions
 	var history bytes.Buffer
-	opts.History = &history
+	opts.HistoryOutput = &history
 	j, err := deps.Simulate(ctx, small, opts)
 	if err != nil {
 		return f, err
 	}
-	f.Deterministic = j.Digest != Digest{}
+	f.Deterministic = j.OutputDigest != Digest{}
 	if deps.Summary != nil {
 		f.Summary = deps.Summary(j)
 	}
 	if cfg.Dir != "" {
 		f.Dir = filepath.Join(cfg.Dir, c.Name)
 		if f.shrunk() {
-			f.ReplayShrunk = Recipe{Mutants: opts.Mutants, Disabled: opts.Disabled, Steps: opts.Steps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
+			f.ReplayShrunk = Recipe{Mutants: opts.Mutants, Disabled: opts.DisabledOracles, Steps: opts.MaxSearchSteps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
 		}
 		err = f.write(deps, c.Plan, small, history.Bytes(), j)
 	}

@@ -28,8 +28,8 @@ func TestBalancedSwarmCoversMorePairs(t *testing.T) {
 
 func TestUnfiredFaultCoversNoPairs(t *testing.T) {
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 5)}, newWorld(func(j *checker.Result, _ int) {
-		for i := range j.Result.World.Faults {
-			j.Result.World.Faults[i].Fired = 0
+		for i := range j.RunnerResult.World.Faults {
+			j.RunnerResult.World.Faults[i].Fired = 0
 		}
 	}))
 	assert.Contains(t, r.Pairs, "acquire")
@@ -39,7 +39,7 @@ func TestUnfiredFaultCoversNoPairs(t *testing.T) {
 func TestRuleThatNeverAppliedFailsTheSwarm(t *testing.T) {
 	idle := monitors.Rules()[0]
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *checker.Result, _ int) {
-		delete(j.Result.Monitors.Rules, idle)
+		delete(j.RunnerResult.Monitors.Rules, idle)
 	}))
 	assert.Contains(t, r.CoverageGaps, "these rules never applied in 2 runs: "+idle)
 }

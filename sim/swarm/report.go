@@ -127,18 +127,18 @@ func (r *Report) add(i int, run Run, j *checker.Result, cfg Config) {
 	r.VirtualTime += run.VirtualTime
 	r.WallTime += run.WallTime
 	r.addKinds(j, cfg)
-	r.addInjectedFaults(j.Result.World.Faults)
-	for _, m := range j.Result.Marks {
+	r.addInjectedFaults(j.RunnerResult.World.Faults)
+	for _, m := range j.RunnerResult.Marks {
 		t := tallyOf(r.marks, m.Mark, MarkTally{Mark: m.Mark})
 		t.Hits += m.Hits
 		if m.Hits > 0 {
 			t.Runs++
 		}
 	}
-	for rule, times := range j.Result.Monitors.Rules {
+	for rule, times := range j.RunnerResult.Monitors.Rules {
 		r.Rules[rule] += times
 	}
-	for name, found := range j.Oracles {
+	for name, found := range j.Assessments {
 		o := tallyOf(r.checks, name, OracleTally{Oracle: name})
 		o.Checks += found.Checks
 		o.WallTime += found.WallTime
@@ -158,7 +158,7 @@ func (r *Report) addKinds(j *checker.Result, cfg Config) {
 		}
 	}
 	var fired []string
-	for _, t := range j.Result.World.Faults {
+	for _, t := range j.RunnerResult.World.Faults {
 		if j.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !j.Plan.Admits(fault.KindOf(fault.New(t.Kind))) {
 			continue // avoid inflating this kind's injection rate
 		}
@@ -172,7 +172,7 @@ func (r *Report) addKinds(j *checker.Result, cfg Config) {
 		}
 	}
 	r.Pairs.add(j.Plan.Features(), fired)
-	for kind, victims := range j.Result.World.Victims {
+	for kind, victims := range j.RunnerResult.World.Victims {
 		for victim, n := range victims {
 			r.Victims.Add(kind, victim, n)
 		}
@@ -248,7 +248,7 @@ func (r *Report) Worst() (Run, bool) {
 		return Run{}, false
 	}
 	if failed := r.Failed(); len(failed) > 0 {
-		return slices.MinFunc(failed, func(a, b Run) int { return checker.Compare(a.Verdict, b.Verdict) }), true
+		return slices.MinFunc(failed, func(a, b Run) int { return checker.CompareSeverity(a.Verdict, b.Verdict) }), true
 	}
 	last := r.Runs[len(r.Runs)-1]
 	if len(r.CoverageGaps) > 0 {

@@ -67,7 +67,7 @@ func (s *swarm) firstToFail(ctx context.Context, play Simulate, p plan.Plan, cla
 				p.Seed += uint64(i)
 			}
 			opts := s.cfg.Options()
-			opts.AllowSmall = true
+			opts.AllowPartialWorkload = true
 			j, err := play(ctx, p, opts)
 			if err != nil || !class.has(j) {
 				return err
@@ -87,10 +87,10 @@ func (s *swarm) firstToFail(ctx context.Context, play Simulate, p plan.Plan, cla
 // last history is kept.
 func retrying(play Simulate, class Class, limit int) Simulate {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
-		keep := cmp.Or(opts.History, io.Discard)
+		keep := cmp.Or(opts.HistoryOutput, io.Discard)
 		for n := 1; ; n++ {
 			var history bytes.Buffer
-			opts.History = &history
+			opts.HistoryOutput = &history
 			j, err := play(ctx, p, opts)
 			if err == nil && !class.has(j) && n < limit {
 				continue

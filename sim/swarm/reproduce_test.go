@@ -39,9 +39,9 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 
 // once makes only the first run fail, as if by chance.
 func once(j *checker.Result, play int) {
-	j.Digest = [32]byte{}
+	j.OutputDigest = [32]byte{}
 	if play == 1 && crashes(j.Plan) {
-		fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
+		fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 	}
 }
 
@@ -50,7 +50,7 @@ func once(j *checker.Result, play int) {
 func TestFailureIsReproducedExactly(t *testing.T) {
 	exact := newWorld(func(j *checker.Result, _ int) {
 		if crashes(j.Plan) && j.Plan.Seed%4 == 3 {
-			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, dir, out := hunted(t, newWorld(once), exact)
@@ -76,9 +76,9 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 // Intermittent failures are shrunk by running each candidate plan several times.
 func TestFailureIsReproducedWithRetries(t *testing.T) {
 	fast := newWorld(func(j *checker.Result, play int) {
-		j.Digest = [32]byte{}
+		j.OutputDigest = [32]byte{}
 		if play%3 == 1 && crashes(j.Plan) {
-			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _, out := hunted(t, fast, newWorld(nil))

@@ -46,7 +46,7 @@ func (d Digest) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
 // unrepeatableFailure reports whether the run failed and cannot be repeated exactly.
 func (r Run) unrepeatableFailure() bool {
-	return r.Digest == (Digest{}) && r.Verdict.Shrinkable()
+	return r.Digest == (Digest{}) && r.Verdict.IsShrinkable()
 }
 
 // Line returns the machine-readable result line.
@@ -57,19 +57,19 @@ func (r Run) Line() string {
 // RunOf summarizes a checker result.
 func RunOf(seed uint64, j *checker.Result) Run {
 	return Run{
-		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
-		VirtualTime: j.Result.World.VirtualTime, WallTime: j.Wall,
+		Seed: seed, Digest: j.OutputDigest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
+		VirtualTime: j.RunnerResult.World.VirtualTime, WallTime: j.WallTime,
 	}
 }
 
 // differ returns an error if two runs of the same plan differ. Runs that
 // exceeded their time limit or have no digest cannot be compared.
 func differ(a, b *checker.Result) error {
-	if a.Stopped || b.Stopped || a.Digest == (Digest{}) || a.Digest == b.Digest && a.Verdict == b.Verdict {
+	if a.TimedOut || b.TimedOut || a.OutputDigest == (Digest{}) || a.OutputDigest == b.OutputDigest && a.Verdict == b.Verdict {
 		return nil
 	}
 	says := fmt.Sprintf("two runs of the same plan differ: digest %s (%v), then %s (%v)",
-		Digest(a.Digest).short(), a.Verdict, Digest(b.Digest).short(), b.Verdict)
+		Digest(a.OutputDigest).short(), a.Verdict, Digest(b.OutputDigest).short(), b.Verdict)
 	for i, l := range a.History.Lines {
 		if i >= len(b.History.Lines) {
 			return fmt.Errorf("%s; the second history ends before event %d", says, l.Seq)

@@ -127,7 +127,7 @@ func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
 	twice := s.cfg.RepeatEvery > 0 && i%s.cfg.RepeatEvery == 0
 	opts := s.cfg.Options()
 	var history bytes.Buffer
-	opts.History = &history
+	opts.HistoryOutput = &history
 	j, run, err := RunOne(ctx, s.deps.Simulate, seed, p, opts, twice)
 	if err == nil && s.cfg.Histories != "" {
 		file := filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed))
@@ -183,17 +183,17 @@ func runTwice(ctx context.Context, play Simulate, p plan.Plan, opts checker.Opti
 	if err != nil {
 		return nil, false, err
 	}
-	if j.Stopped || j.Digest == (Digest{}) || !always && j.Verdict == checker.OK {
+	if j.TimedOut || j.OutputDigest == (Digest{}) || !always && j.Verdict == checker.OK {
 		return j, false, nil
 	}
-	opts.History, opts.Log = nil, nil
+	opts.HistoryOutput, opts.LogOutput = nil, nil
 	again, err := play(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
 	}
 	if err := differ(j, again); err != nil {
 		j.Verdict = checker.Nondeterminism
-		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Message: err.Error()}}, j.Findings...)
+		j.Findings = append([]checker.Finding{{Oracle: checker.SimulatorOracleName, Message: err.Error()}}, j.Findings...)
 	}
 	return j, true, nil
 }

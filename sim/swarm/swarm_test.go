@@ -53,32 +53,32 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*c
 	n := w.plays[text]
 	w.mu.Unlock()
 	j := &checker.Result{
-		Plan: p, Verdict: checker.OK, Digest: sha256.Sum256([]byte(text)), History: new(history.Log), Wall: time.Second,
-		Counts:  checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Writes: 50},
-		Oracles: map[string]oracle.Assessment{},
+		Plan: p, Verdict: checker.OK, OutputDigest: sha256.Sum256([]byte(text)), History: new(history.Log), WallTime: time.Second,
+		Counts:      checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Writes: 50},
+		Assessments: map[string]oracle.Assessment{},
 	}
-	j.Result.World.VirtualTime = time.Minute
+	j.RunnerResult.World.VirtualTime = time.Minute
 	for _, o := range history.OracleNames() {
-		j.Oracles[o] = oracle.Assessment{Checks: 7}
+		j.Assessments[o] = oracle.Assessment{Checks: 7}
 	}
-	j.Oracles[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
+	j.Assessments[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
 	for _, m := range testprobe.AllCoverage() {
-		j.Result.Marks = append(j.Result.Marks, testprobe.Count{Mark: m.String(), Hits: 3})
+		j.RunnerResult.Marks = append(j.RunnerResult.Marks, testprobe.Count{Mark: m.String(), Hits: 3})
 	}
-	j.Result.Monitors.Rules = map[string]uint64{}
+	j.RunnerResult.Monitors.Rules = map[string]uint64{}
 	for _, rule := range monitors.Rules() {
-		j.Result.Monitors.Rules[rule] = 2
+		j.RunnerResult.Monitors.Rules[rule] = 2
 	}
 	for _, f := range p.Faults {
-		if !slices.ContainsFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == f.Kind() }) {
-			j.Result.World.Faults = append(j.Result.World.Faults, nemesis.Tally{Kind: f.Kind(), Planned: 1, Fired: 1})
+		if !slices.ContainsFunc(j.RunnerResult.World.Faults, func(t nemesis.Tally) bool { return t.Kind == f.Kind() }) {
+			j.RunnerResult.World.Faults = append(j.RunnerResult.World.Faults, nemesis.Tally{Kind: f.Kind(), Planned: 1, Fired: 1})
 		}
 	}
 	if w.comes != nil {
 		w.comes(j, n)
 	}
-	if opts.History != nil {
-		_, _ = io.WriteString(opts.History, "history\n")
+	if opts.HistoryOutput != nil {
+		_, _ = io.WriteString(opts.HistoryOutput, "history\n")
 	}
 	return j, nil
 }
@@ -136,7 +136,7 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 
 func TestSummaryListsFaultsAndWritesATimeline(t *testing.T) {
 	w := newWorld(func(j *checker.Result, _ int) {
-		j.Result.World.Faults = []nemesis.Tally{
+		j.RunnerResult.World.Faults = []nemesis.Tally{
 			{Kind: "partition shape=ring", Fired: 1},
 			{Kind: "on=elected partition shape=split", Fired: 2},
 			{Kind: "loss", Fired: 1},
@@ -180,7 +180,7 @@ func TestHistoriesAreKept(t *testing.T) {
 func TestDifferentSecondRunIsAFailure(t *testing.T) {
 	w := newWorld(func(j *checker.Result, play int) {
 		j.History.Lines = []history.Line{{Seq: 1, Event: history.Role{Node: "n1", Term: uint64(play)}}}
-		j.Digest[0] = byte(play)
+		j.OutputDigest[0] = byte(play)
 	})
 	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
@@ -193,8 +193,8 @@ func TestDifferentSecondRunIsAFailure(t *testing.T) {
 // Digests from timed-out runs are ignored.
 func TestStoppedRunsAreNotCompared(t *testing.T) {
 	w := newWorld(func(j *checker.Result, play int) {
-		j.Digest[0], j.Stopped = byte(play), true
-		fails(j, checker.Crash, checker.Program, "took too long")
+		j.OutputDigest[0], j.TimedOut = byte(play), true
+		fails(j, checker.Crash, checker.SimulatorOracleName, "took too long")
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 1), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
@@ -205,15 +205,15 @@ func TestSwarmReportsWorstVerdict(t *testing.T) {
 	w := newWorld(func(j *checker.Result, _ int) {
 		switch {
 		case j.Plan.String() == (Recipe{}).Generate(3).String():
-			fails(j, checker.Liveness, history.OracleLiveness, "nothing happened")
+			fails(j, checker.LivenessViolation, history.OracleLiveness, "nothing happened")
 		case j.Plan.String() == (Recipe{}).Generate(5).String():
-			fails(j, checker.Safety, history.OracleFencing, "two have token 7")
+			fails(j, checker.SafetyViolation, history.OracleFencing, "two have token 7")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 6)}, w)
 	worst, _ := r.Worst()
 	assert.Equal(t, uint64(5), worst.Seed)
-	assert.Equal(t, checker.Safety, worst.Verdict)
+	assert.Equal(t, checker.SafetyViolation, worst.Verdict)
 	assert.True(t, worst.Repeated, "what fails is played twice")
 	var b strings.Builder
 	require.NoError(t, r.WriteSummary(&b))
@@ -228,7 +228,7 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	}
 	w := newWorld(func(j *checker.Result, _ int) {
 		if bad(j.Plan) {
-			fails(j, checker.Safety, history.OracleExclusion, "two consider /a valid")
+			fails(j, checker.SafetyViolation, history.OracleExclusion, "two consider /a valid")
 		}
 	})
 	cfg := Config{
@@ -239,7 +239,7 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 	require.Len(t, r.Failed(), 3)
 	require.Len(t, r.Failures, 1, "failures of one class are looked into once")
 	f := r.Failures[0]
-	assert.Equal(t, Class{Verdict: checker.Safety, Oracle: history.OracleExclusion}, f.Class)
+	assert.Equal(t, Class{Verdict: checker.SafetyViolation, Oracle: history.OracleExclusion}, f.Class)
 	assert.LessOrEqual(t, f.DecisionsLeft, 2)
 	assert.Greater(t, f.Decisions, f.DecisionsLeft)
 	assert.Equal(t, "bin/lockstep-sim run --seed 1 --kinds pause-leader,crash", f.Replay)
@@ -261,9 +261,9 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 	dir := t.TempDir()
 	w := newWorld(func(j *checker.Result, play int) {
-		j.Digest = [32]byte{}
+		j.OutputDigest = [32]byte{}
 		if play == 1 && j.Plan.Seed == plan.Generate(2, plan.Limits{}).Seed {
-			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Dir: dir, MaxShrunk: 2, ShrinkRuns: 5000}, w)
@@ -280,21 +280,21 @@ func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 func TestShrinkingKeepsTheClass(t *testing.T) {
 	w := newWorld(func(j *checker.Result, _ int) {
 		if len(j.Plan.Faults) > 3 {
-			fails(j, checker.Safety, history.OracleReferenceModel, "wrong")
+			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "wrong")
 			return
 		}
-		fails(j, checker.Liveness, history.OracleLiveness, "stuck")
+		fails(j, checker.LivenessViolation, history.OracleLiveness, "stuck")
 	})
 	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Generate(1)
 	require.Greater(t, len(p.Faults), 3)
-	class := Class{Verdict: checker.Safety, Oracle: history.OracleReferenceModel}
+	class := Class{Verdict: checker.SafetyViolation, Oracle: history.OracleReferenceModel}
 	small := Shrink(t.Context(), w.play, p, class, checker.Options{}, plan.Budget{Runs: 3000})
 	assert.Len(t, small.Faults, 4)
 }
 
 func TestCrashesClassifiedByMessage(t *testing.T) {
 	crash := func(says string) Class {
-		return ClassOf(checker.Crash, []checker.Finding{{Oracle: checker.Program, Message: says}})
+		return ClassOf(checker.Crash, []checker.Finding{{Oracle: checker.SimulatorOracleName, Message: says}})
 	}
 	a := crash("host: the guest crashed: exit status 2: panic: index 7 out of range\ngoroutine 1")
 	assert.Equal(t, a, crash("host: the guest crashed: exit status 2: panic: index 12 out of range\ngoroutine 9"))
@@ -306,11 +306,11 @@ func TestGates(t *testing.T) {
 	testenv.Slow(t, "generates many plans")
 	never := func(kind string) func(j *checker.Result, _ int) {
 		return func(j *checker.Result, _ int) {
-			j.Result.World.Faults = slices.DeleteFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
+			j.RunnerResult.World.Faults = slices.DeleteFunc(j.RunnerResult.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
 		}
 	}
-	unmarked := func(j *checker.Result, _ int) { j.Result.Marks[0].Hits = 0 }
-	idle := func(j *checker.Result, _ int) { delete(j.Oracles, history.OracleWatches) }
+	unmarked := func(j *checker.Result, _ int) { j.RunnerResult.Marks[0].Hits = 0 }
+	idle := func(j *checker.Result, _ int) { delete(j.Assessments, history.OracleWatches) }
 	first := testprobe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	budget := Config{Coverage: true, MinRuns: 20}
@@ -335,7 +335,7 @@ func TestGates(t *testing.T) {
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
-			"a guest without marks", coverage, 60, func(j *checker.Result, _ int) { j.Result.Marks = nil },
+			"a guest without marks", coverage, 60, func(j *checker.Result, _ int) { j.RunnerResult.Marks = nil },
 			fmt.Sprintf("%d marks were not reached", len(testprobe.AllCoverage())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches performed no checks in 60 runs"},

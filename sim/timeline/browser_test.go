@@ -15,19 +15,19 @@ import (
 	"lockstep/internal/testenv"
 )
 
-// open opens a page in Chromium without network access, and returns the document after its script
-// has run. The test fails if the page writes to the browser's console.
-func open(t *testing.T, page string) string {
+// renderInBrowser opens a page in Chromium without network access, and returns the document after its
+// script has run. The test fails if the page writes to the browser's console.
+func renderInBrowser(t *testing.T, page string) string {
 	t.Helper()
 	browser := testenv.Binary(t, "chromium")
-	folder := t.TempDir()
-	file := filepath.Join(folder, "page.html")
+	dir := t.TempDir()
+	file := filepath.Join(dir, "page.html")
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o600))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	arguments := []string{
 		"--headless", "--disable-gpu", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-		"--user-data-dir=" + filepath.Join(folder, "profile"), "--enable-logging=stderr", "--window-size=1600,1000",
+		"--user-data-dir=" + filepath.Join(dir, "profile"), "--enable-logging=stderr", "--window-size=1600,1000",
 		"--virtual-time-budget=2000", "--dump-dom", "file://" + file,
 	}
 	if os.Geteuid() == 0 { // Chromium has no sandbox for root
@@ -45,10 +45,10 @@ func open(t *testing.T, page string) string {
 // The page scripts can only be tested in a real browser.
 func TestPagesRenderInBrowser(t *testing.T) {
 	testenv.Slow(t, "starts a browser")
-	d := draw(t, partition(t))
-	document := open(t, d.text)
-	require.Contains(t, document, fmt.Sprintf(`data-drawn="%d"`, len(d.all("i"))), "the script did not come to its end")
+	d := renderPage(t, partitionResult(t))
+	document := renderInBrowser(t, d.source)
+	require.Contains(t, document, fmt.Sprintf(`data-drawn="%d"`, len(d.elementsByTag("i"))), "the script did not come to its end")
 	require.Regexp(t, `<time style="--f: \d+;">\d+ s</time>`, document)
 
-	require.Contains(t, open(t, draw(t, grantedTwice(t, "c2/w2")).orders()[0]), "c2/w2 acquires token 2")
+	require.Contains(t, renderInBrowser(t, renderPage(t, doubleGrantResult(t, "c2/w2")).porcupinePages()[0]), "c2/w2 acquires token 2")
 }

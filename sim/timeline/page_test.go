@@ -23,22 +23,22 @@ import (
 )
 
 type parsedPage struct {
-	t    testing.TB
-	text string
-	root *html.Node
+	t      testing.TB
+	source string
+	root   *html.Node
 }
 
-func draw(t testing.TB, j *checker.Result) parsedPage {
+func renderPage(t testing.TB, res *checker.Result) parsedPage {
 	t.Helper()
 	var b bytes.Buffer
-	require.NoError(t, Page(&b, j))
+	require.NoError(t, WritePage(&b, res))
 	root, err := html.Parse(bytes.NewReader(b.Bytes()))
 	require.NoError(t, err)
 	return parsedPage{t, b.String(), root}
 }
 
-// all returns the elements with the given tag name, in document order.
-func (d parsedPage) all(name string) []*html.Node {
+// elementsByTag returns the elements with the given tag name, in document order.
+func (d parsedPage) elementsByTag(name string) []*html.Node {
 	var found []*html.Node
 	for n := range d.root.Descendants() {
 		if n.Type == html.ElementNode && n.Data == name {
@@ -58,63 +58,63 @@ func textOf(n *html.Node) string {
 	return strings.Join(strings.Fields(b.String()), " ")
 }
 
-// orders returns the Porcupine visualizations embedded in the page.
-func (d parsedPage) orders() (pages []string) {
+// porcupinePages returns the Porcupine visualizations embedded in the page.
+func (d parsedPage) porcupinePages() (pages []string) {
 	d.t.Helper()
-	require.NoError(d.t, json.Unmarshal([]byte(d.all("script")[0].FirstChild.Data), &pages))
+	require.NoError(d.t, json.Unmarshal([]byte(d.elementsByTag("script")[0].FirstChild.Data), &pages))
 	return pages
 }
 
-// partition returns the run in which two clients hold valid grants after a partition.
-func partition(t testing.TB) *checker.Result {
+// partitionResult returns the run in which two clients hold valid grants after a partition.
+func partitionResult(t testing.TB) *checker.Result {
 	t.Helper()
 	text, err := os.ReadFile("testdata/summaries/two_holders_after_a_partition.txt")
 	require.NoError(t, err)
 	script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
-	j := judged(t, script, "exclusion", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
+	res := resultFromScript(t, script, "exclusion", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
 	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\n" +
 		"step c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
 	require.NoError(t, err)
-	j.Plan, j.Mutants, j.Disabled = p, []string{"valid-until-told"}, []string{history.OracleProtocolRules}
-	return j
+	res.Plan, res.Mutants, res.DisabledOracles = p, []string{"valid-until-told"}, []string{history.OracleProtocolRules}
+	return res
 }
 
 func TestPageShowsFindings(t *testing.T) {
-	d := draw(t, partition(t))
-	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.all("h1")[0]))
-	head := textOf(d.all("header")[0])
-	for _, says := range []string{
+	d := renderPage(t, partitionResult(t))
+	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.elementsByTag("h1")[0]))
+	head := textOf(d.elementsByTag("header")[0])
+	for _, want := range []string{
 		"safety found by exclusion", oracle.Exclusion.Claim,
 		"valid-until-told: The client considers a grant valid until the server reports that it was lost.",
 		"bin/lockstep-sim run --plan shrunk.plan --disable-oracles protocol-rules --with-mutant valid-until-told",
 	} {
-		require.Contains(t, head, says)
+		require.Contains(t, head, want)
 	}
-	pre := d.all("pre")
-	require.Equal(t, partition(t).Plan.String(), pre[len(pre)-1].FirstChild.Data)
-	for _, line := range Summary(partition(t)) {
-		_, says, _ := strings.Cut(line, "  ")
-		require.Contains(t, textOf(d.all("ol")[0]), says)
+	pre := d.elementsByTag("pre")
+	require.Equal(t, partitionResult(t).Plan.String(), pre[len(pre)-1].FirstChild.Data)
+	for _, line := range SummaryLines(partitionResult(t)) {
+		_, want, _ := strings.Cut(line, "  ")
+		require.Contains(t, textOf(d.elementsByTag("ol")[0]), want)
 	}
 }
 
 func TestPageIsSelfContained(t *testing.T) {
-	d := draw(t, partition(t))
+	d := renderPage(t, partitionResult(t))
 	for _, name := range []string{"img", "iframe", "link", "object", "embed", "source"} {
-		require.Empty(t, d.all(name))
+		require.Empty(t, d.elementsByTag(name))
 	}
-	require.NotRegexp(t, regexp.MustCompile(`src=|@import|url\(`), d.text)
-	require.NotContains(t, d.text, "ZgotmplZ", "the template rejected a value")
+	require.NotRegexp(t, regexp.MustCompile(`src=|@import|url\(`), d.source)
+	require.NotContains(t, d.source, "ZgotmplZ", "the template rejected a value")
 }
 
 func TestTimelineIntervals(t *testing.T) {
-	j := partition(t)
-	tl := newTimeline(newRun(j.History), j.Findings[0].Seqs)
+	res := partitionResult(t)
+	tl := buildTimeline(newIndexedHistory(res.History), res.Findings[0].Seqs)
 	has := func(title, label, kind string, from, to int) {
 		t.Helper()
 		var bars []string
-		for _, b := range tl.lane(title, label).Bars {
-			bars = append(bars, fmt.Sprintf("%s %d-%d", b.Kind, b.From.Milliseconds(), b.To.Milliseconds()))
+		for _, b := range tl.getOrCreateLane(title, label).Bars {
+			bars = append(bars, fmt.Sprintf("%s %d-%d", b.CSSClass, b.StartTime.Milliseconds(), b.EndTime.Milliseconds()))
 		}
 		require.Contains(t, bars, fmt.Sprintf("%s %d-%d", kind, from, to))
 	}
@@ -135,7 +135,7 @@ func TestTimelineIntervals(t *testing.T) {
 		for _, l := range g.Lanes {
 			for i, b := range l.Bars {
 				for _, earlier := range l.Bars[:i] {
-					require.False(t, earlier.Row == b.Row && earlier.To > b.From, "%s, %s: %q lies over %q", g.Title, l.Label, b.Label, earlier.Label)
+					require.False(t, earlier.Row == b.Row && earlier.EndTime > b.StartTime, "%s, %s: %q lies over %q", g.Title, l.Label, b.Label, earlier.Label)
 				}
 			}
 		}
@@ -145,49 +145,49 @@ func TestTimelineIntervals(t *testing.T) {
 // Names must be escaped everywhere, including in the Porcupine visualization.
 func TestPageEscapesRunOutput(t *testing.T) {
 	const hostile = `/a</script><img src=x onerror=alert(1)>"'` + "`${1}\u2028<!--"
-	j := partition(t)
-	for i, l := range j.History.Lines {
+	res := partitionResult(t)
+	for i, l := range res.History.Lines {
 		switch e := l.Event.(type) {
 		case history.ValidityCheck:
 			e.Path = hostile
-			j.History.Lines[i].Event = e
+			res.History.Lines[i].Event = e
 		case history.Call:
 			e.Path, e.Worker = hostile, hostile
-			j.History.Lines[i].Event = e
+			res.History.Lines[i].Event = e
 		}
 	}
-	j.Findings[0].Message = hostile + ": c1 and c2 both consider it valid"
-	d := draw(t, j)
-	require.Empty(t, d.all("img"))
-	require.Len(t, d.all("script"), 2)
-	require.Contains(t, d.all("h1")[0].FirstChild.Data, hostile)
-	d = draw(t, grantedTwice(t, hostile))
-	require.Empty(t, d.all("img"))
-	require.NotContains(t, d.orders()[0], "<img")
+	res.Findings[0].Message = hostile + ": c1 and c2 both consider it valid"
+	d := renderPage(t, res)
+	require.Empty(t, d.elementsByTag("img"))
+	require.Len(t, d.elementsByTag("script"), 2)
+	require.Contains(t, d.elementsByTag("h1")[0].FirstChild.Data, hostile)
+	d = renderPage(t, doubleGrantResult(t, hostile))
+	require.Empty(t, d.elementsByTag("img"))
+	require.NotContains(t, d.porcupinePages()[0], "<img")
 }
 
 func TestPageWithoutAFindingOrAHistory(t *testing.T) {
-	j := partition(t)
-	j.Findings, j.Verdict = nil, checker.OK
-	require.Equal(t, "All checks passed.", textOf(draw(t, j).all("h1")[0]))
+	res := partitionResult(t)
+	res.Findings, res.Verdict = nil, checker.OK
+	require.Equal(t, "All checks passed.", textOf(renderPage(t, res).elementsByTag("h1")[0]))
 	for _, log := range []*history.Log{nil, {}} {
-		d := draw(t, &checker.Result{
+		d := renderPage(t, &checker.Result{
 			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Message: "panic: oh\n\ngoroutine 1"}},
 		})
-		require.Equal(t, "panic: oh", textOf(d.all("h1")[0]))
+		require.Equal(t, "panic: oh", textOf(d.elementsByTag("h1")[0]))
 	}
 }
 
 func TestPageReturnsTheWritersError(t *testing.T) {
-	require.ErrorIs(t, Page(broken{}, partition(t)), io.ErrShortWrite)
+	require.ErrorIs(t, WritePage(failingWriter{}, partitionResult(t)), io.ErrShortWrite)
 }
 
-type broken struct{}
+type failingWriter struct{}
 
-func (broken) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
+func (failingWriter) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
 
-// big returns a run with about n events, in which clients compete for seven locks.
-func big(n int) *checker.Result {
+// largeResult returns a run with about n events, in which clients compete for seven locks.
+func largeResult(n int) *checker.Result {
 	var log history.Log
 	now := time.Duration(0)
 	r := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, &log)
@@ -228,31 +228,30 @@ func big(n int) *checker.Result {
 	}
 	end := uint64(len(log.Lines))
 	return &checker.Result{
-		Verdict: checker.Safety, History: &log,
+		Verdict: checker.SafetyViolation, History: &log,
 		Findings: []checker.Finding{{Oracle: "fencing", Message: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
 	}
 }
 
 // A long run must produce a reasonably small page in linear time. Measure CPU time so that machine
 // load does not affect the result.
-func TestPageSizeIsBounded(t *testing.T) {
+func TestPageSizeAndRenderTimeAreLimited(t *testing.T) {
 	testenv.Slow(t, "renders a long history")
-	const events, maxBytes, more, maxWork = 5_000, 3 << 20, 4, 8
+	const events, maxBytes, scale, maxWork = 5_000, 3 << 20, 4, 8
 	var b bytes.Buffer
-	draw := func(events int) time.Duration {
-		j := big(events)
+	measure := func(events int) time.Duration {
+		res := largeResult(events)
 		b.Reset()
-		before := worked(t)
-		require.NoError(t, Page(&b, j))
-		return worked(t) - before
+		before := processCPUTime(t)
+		require.NoError(t, WritePage(&b, res))
+		return processCPUTime(t) - before
 	}
-	few, many := draw(events), draw(more*events)
+	few, many := measure(events), measure(scale*events)
 	require.Less(t, many, maxWork*few)
 	require.Less(t, b.Len(), maxBytes)
 }
 
-// worked returns the CPU time that this process has used.
-func worked(t *testing.T) time.Duration {
+func processCPUTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
@@ -267,7 +266,7 @@ func FuzzPage(f *testing.F) {
 		text, err := os.ReadFile("testdata/summaries/" + p.Name())
 		require.NoError(f, err)
 		script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
-		log, marked, _ := readScript(f, script)
+		log, marked, _ := parseHistoryScript(f, script)
 		var b bytes.Buffer
 		w := history.NewWriter(&b)
 		for _, l := range log.Lines {
@@ -275,7 +274,7 @@ func FuzzPage(f *testing.F) {
 		}
 		f.Add(b.Bytes(), uint64(len(marked)), "session 1 of c1/w1 on /a, token 3, entry 7, term 2, n1")
 	}
-	f.Fuzz(func(t *testing.T, data []byte, seq uint64, says string) {
+	f.Fuzz(func(t *testing.T, data []byte, seq uint64, message string) {
 		log := new(history.Log)
 		for r := history.NewReader(bytes.NewReader(data)); ; {
 			l, err := r.Next()
@@ -285,14 +284,14 @@ func FuzzPage(f *testing.F) {
 			log.Lines = append(log.Lines, l)
 		}
 		for _, oracle := range []string{"exclusion", "liveness", "watches", "replica-state", "?"} {
-			j := &checker.Result{
-				Verdict: checker.Safety, History: log,
+			res := &checker.Result{
+				Verdict: checker.SafetyViolation, History: log,
 				Findings: []checker.Finding{{
-					Oracle: oracle, Message: says, Seqs: []uint64{seq, 1, seq / 2}, AfterSeq: seq / 3, Liveness: oracle == "liveness",
+					Oracle: oracle, Message: message, Seqs: []uint64{seq, 1, seq / 2}, AfterSeq: seq / 3, Liveness: oracle == "liveness",
 				}},
 			}
-			require.LessOrEqual(t, len(Summary(j)), maxLines)
-			require.NoError(t, Page(io.Discard, j))
+			require.LessOrEqual(t, len(SummaryLines(res)), maxSummaryLines)
+			require.NoError(t, WritePage(io.Discard, res))
 		}
 	})
 }

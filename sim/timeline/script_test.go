@@ -14,7 +14,7 @@ import (
 	"lockstep/sim/checker"
 )
 
-// readScript reads a handwritten history, one event a line:
+// parseHistoryScript reads a handwritten history, one event a line:
 //
 //	! 1.5s valid client=c1 worker=c1/w1 session=1 owner=1 path=/a mode=exclusive token=1 held=true for=2s
 //	  2s   entry index=7 term=2 > expire-session session=1 term=2 = done | session-expired session=1
@@ -22,7 +22,7 @@ import (
 // The finding refers to the lines marked with "!", and was made after the line marked with "*". In
 // an entry, ">" begins a command, "=" its result, and "|" a change. Durations, tokens and lists are
 // written as plain words.
-func readScript(t testing.TB, text string) (log *history.Log, marked []uint64, after uint64) {
+func parseHistoryScript(t testing.TB, text string) (log *history.Log, marked []uint64, after uint64) {
 	t.Helper()
 	var lines strings.Builder
 	seq := uint64(0)
@@ -42,7 +42,7 @@ func readScript(t testing.TB, text string) (log *history.Log, marked []uint64, a
 		}
 		at, err := time.ParseDuration(words[0])
 		require.NoError(t, err, raw)
-		event := object(t, words[1:])
+		event := parseEventObject(t, words[1:])
 		event["seq"], event["at"] = seq, int64(at)
 		body, err := json.Marshal(event)
 		require.NoError(t, err)
@@ -53,27 +53,27 @@ func readScript(t testing.TB, text string) (log *history.Log, marked []uint64, a
 	return log, marked, after
 }
 
-// object builds an event from its words: the kind, the fields, and nested objects.
-func object(t testing.TB, words []string) map[string]any {
+// parseEventObject builds an event from its words: the kind, the fields, and nested objects.
+func parseEventObject(t testing.TB, words []string) map[string]any {
 	t.Helper()
-	event := fields(t, words[0], until(words[1:]))
+	event := parseFields(t, words[0], wordsBeforeNested(words[1:]))
 	nested := map[string]struct{ list string }{">": {"commands"}, "=": {"results"}, "|": {"changes"}}
 	index, _ := event["index"].(json.Number)
 	for i, w := range words {
-		n, is := nested[w]
-		if !is {
+		n, ok := nested[w]
+		if !ok {
 			continue
 		}
-		inner := fields(t, words[i+1], until(words[i+2:]))
+		inner := parseFields(t, words[i+1], wordsBeforeNested(words[i+2:]))
 		list, _ := event[n.list].([]any)
 		if w == "|" {
 			inner["position"] = fmt.Sprintf("%s.%d", index, len(list)+1)
 		}
 		event[n.list] = append(list, inner)
 	}
-	if change, is := event["change"].(string); is {
+	if change, ok := event["change"].(string); ok {
 		kind, position, _ := strings.Cut(change, "@")
-		inner := fields(t, kind, nil)
+		inner := parseFields(t, kind, nil)
 		inner["position"] = position
 		if path, has := event["path"]; has {
 			inner["path"] = path
@@ -84,8 +84,8 @@ func object(t testing.TB, words []string) map[string]any {
 	return event
 }
 
-// until returns the words before the next nested object.
-func until(words []string) []string {
+// wordsBeforeNested returns the words before the next nested object.
+func wordsBeforeNested(words []string) []string {
 	for i, w := range words {
 		if w == ">" || w == "=" || w == "|" {
 			return words[:i]
@@ -94,12 +94,12 @@ func until(words []string) []string {
 	return words
 }
 
-var durations = map[string]bool{
+var durationFields = map[string]bool{
 	"valid_for": true, "ttl": true, "grace": true, "sent_at": true, "wait": true, "hold": true, "lock_delay": true, "max_staleness": true,
 	"expires_at": true, "heartbeat_age": true, "tick": true, "time": true,
 }
 
-func fields(t testing.TB, kind string, words []string) map[string]any {
+func parseFields(t testing.TB, kind string, words []string) map[string]any {
 	t.Helper()
 	out := map[string]any{"kind": kind}
 	for _, w := range words {
@@ -107,12 +107,12 @@ func fields(t testing.TB, kind string, words []string) map[string]any {
 		require.True(t, found, "%q is no field", w)
 		value = strings.ReplaceAll(value, "_", " ")
 		if outer, inner, nested := strings.Cut(key, "."); nested {
-			out[outer] = fields(t, value, nil)
+			out[outer] = parseFields(t, value, nil)
 			require.Equal(t, "kind", inner)
 			continue
 		}
 		switch {
-		case durations[key]:
+		case durationFields[key]:
 			d, err := time.ParseDuration(value)
 			require.NoError(t, err, w)
 			out[key+"_ns"] = int64(d)
@@ -135,16 +135,16 @@ func fields(t testing.TB, kind string, words []string) map[string]any {
 	return out
 }
 
-// judged builds a checker result from a script and a single finding.
-func judged(t testing.TB, script, oracle, says string) *checker.Result {
+// resultFromScript builds a checker result from a script and a single finding.
+func resultFromScript(t testing.TB, script, oracle, message string) *checker.Result {
 	t.Helper()
-	log, marked, after := readScript(t, script)
-	j := &checker.Result{
-		Verdict: checker.Safety, History: log,
-		Findings: []checker.Finding{{Oracle: oracle, Message: says, Seqs: marked, AfterSeq: after, Liveness: oracle == "liveness"}},
+	log, marked, after := parseHistoryScript(t, script)
+	res := &checker.Result{
+		Verdict: checker.SafetyViolation, History: log,
+		Findings: []checker.Finding{{Oracle: oracle, Message: message, Seqs: marked, AfterSeq: after, Liveness: oracle == "liveness"}},
 	}
 	if oracle == "liveness" {
-		j.Verdict = checker.Liveness
+		res.Verdict = checker.LivenessViolation
 	}
-	return j
+	return res
 }

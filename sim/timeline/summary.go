@@ -12,144 +12,146 @@ import (
 	"lockstep/sim/checker"
 )
 
-// Summary length limits. Short summaries are padded to minLines with less relevant events.
+// Summary length limits. Short summaries are padded to minSummaryLines with less relevant events.
 const (
-	maxLines = 22
-	minLines = 8
+	maxSummaryLines = 22
+	minSummaryLines = 8
 )
 
-// Summary returns one timestamped line for each event that helps explain the first finding. It is
+// SummaryLines returns one timestamped line for each event that helps explain the first finding. It is
 // empty if there is no finding or history.
-func Summary(j *checker.Result) []string {
-	if len(j.Findings) == 0 {
+func SummaryLines(res *checker.Result) []string {
+	if len(res.Findings) == 0 {
 		return nil
 	}
 	var lines []string
-	for _, l := range newRun(j.History).summary(j.Findings[0]) {
-		lines = append(lines, l.At+"  "+l.Says)
+	for _, l := range newIndexedHistory(res.History).summarizeFinding(res.Findings[0]) {
+		lines = append(lines, l.Timestamp+"  "+l.Description)
 	}
 	return lines
 }
 
-// moment is an event formatted for display.
-type moment struct {
-	Seq    uint64
-	At     string
-	Millis float64
-	Says   string
-	// Found is true if the finding refers to this event.
-	Found bool
+// displayEvent is an event formatted for display.
+type displayEvent struct {
+	Seq         uint64
+	Timestamp   string
+	TimeMillis  float64
+	Description string
+	// InFinding is true if the finding refers to this event.
+	InFinding bool
 }
 
-func (r *run) moment(seq uint64, says string, f checker.Finding) moment {
+func (r *indexedHistory) newDisplayEvent(seq uint64, text string, f checker.Finding) displayEvent {
 	at := r.Lines[seq-1].At
-	return moment{seq, clock(at), millis(at), says, slices.Contains(f.Seqs, seq)}
+	return displayEvent{seq, formatTimestamp(at), toMillis(at), text, slices.Contains(f.Seqs, seq)}
 }
 
-// named matches the names, IDs and log positions mentioned in a message.
-var named = regexp.MustCompile(
+// entityNameRegexp matches the names, IDs and log positions mentioned in a message.
+var entityNameRegexp = regexp.MustCompile(
 	`\b(?:session|token|floor|term|entry|index|operation) \d+|\b(?:request|watch) [^\s:]+|\b[cn]\d+\b|(?:^|[ (])/[^\s,;:()]+`)
 
-var synonyms = strings.NewReplacer("floor ", "token ", "index ", "entry ")
+var entitySynonyms = strings.NewReplacer("floor ", "token ", "index ", "entry ")
 
-func namesIn(text string) []string {
-	names := named.FindAllString(text, -1)
+func entityNamesIn(text string) []string {
+	names := entityNameRegexp.FindAllString(text, -1)
 	for i, n := range names {
-		names[i] = synonyms.Replace(strings.TrimLeft(n, " ("))
+		names[i] = entitySynonyms.Replace(strings.TrimLeft(n, " ("))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// varying matches the details to ignore when deduplicating events.
-var varying = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at entry|at|sequence|applied entry|digest) [\w./]+`)
+// volatileDetailRegexp matches the details to ignore when deduplicating events.
+var volatileDetailRegexp = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at entry|at|sequence|applied entry|digest) [\w./]+`)
 
-// candidate is an event that may become part of the summary.
-type candidate struct {
-	moment
+// summaryCandidate is an event that may become part of the summary.
+type summaryCandidate struct {
+	displayEvent
 
-	place int
-	about []string
-	worth float64
+	historyOrder int
+	entityNames  []string
+	score        float64
 }
 
-// summary selects the events most relevant to a finding, based on the paths and IDs that both mention.
-func (r *run) summary(f checker.Finding) []moment {
-	all, about := r.candidates(f)
-	weigh(all, about)
-	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.worth, a.worth), cmp.Compare(b.Seq, a.Seq)) })
+// summarizeFinding selects the events most relevant to a finding, based on the paths and IDs that both mention.
+func (r *indexedHistory) summarizeFinding(f checker.Finding) []displayEvent {
+	all, mentioned := r.summaryCandidates(f)
+	scoreCandidates(all, mentioned)
+	slices.SortStableFunc(all, func(a, b summaryCandidate) int {
+		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(b.Seq, a.Seq))
+	})
 	n := 0
-	for n < min(len(all), maxLines) && (all[n].worth > 0 || all[n].worth == 0 && n < minLines) {
+	for n < min(len(all), maxSummaryLines) && (all[n].score > 0 || all[n].score == 0 && n < minSummaryLines) {
 		n++
 	}
 	all = all[:n]
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.place, b.place) })
-	var summary []moment
+	slices.SortFunc(all, func(a, b summaryCandidate) int { return cmp.Compare(a.historyOrder, b.historyOrder) })
+	var summary []displayEvent
 	for _, c := range all {
-		summary = append(summary, c.moment)
+		summary = append(summary, c.displayEvent)
 	}
 	return summary
 }
 
-// candidates returns the events that may explain a finding, and the names mentioned in it.
-func (r *run) candidates(f checker.Finding) (all []candidate, about []string) {
-	about = namesIn(f.Message)
-	last := r.shows(f)
+// summaryCandidates returns the events that may explain a finding, and the names mentioned in it.
+func (r *indexedHistory) summaryCandidates(f checker.Finding) (all []summaryCandidate, mentioned []string) {
+	mentioned = entityNamesIn(f.Message)
+	last := r.lastRelevantSeq(f)
 	first := last
 	if len(f.Seqs) > 0 {
 		first = slices.Min(f.Seqs)
 	}
 	inSafety := false
 	for _, l := range r.Lines[:last] {
-		phase, is := l.Event.(history.Phase)
-		inSafety = inSafety || is && phase.Name == history.PhaseSafety
-		for _, part := range parts(l.Event) {
-			c := candidate{moment: r.moment(l.Seq, r.describe(l.Cluster, part), f), place: len(all), worth: baseWeight(part, f)}
-			_, process := part.(history.Process)
-			_, change := part.(history.Change) // most changes in a log entry are irrelevant
-			if c.worth < 0 && (!c.Found || change) || process && !inSafety {
+		phase, ok := l.Event.(history.Phase)
+		inSafety = inSafety || ok && phase.Name == history.PhaseSafety
+		for _, part := range splitIntoChanges(l.Event) {
+			c := summaryCandidate{displayEvent: r.newDisplayEvent(l.Seq, r.describeEvent(l.Cluster, part), f), historyOrder: len(all), score: baseScore(part, f)}
+			_, isProcess := part.(history.Process)
+			_, isChange := part.(history.Change) // most changes in a log entry are irrelevant
+			if c.score < 0 && (!c.InFinding || isChange) || isProcess && !inSafety {
 				continue
 			}
 			if l.Seq >= first { // favor events in the time range of the finding
-				c.worth *= 2
+				c.score *= 2
 			}
-			c.about = namesIn(c.Says)
-			if c.Found && !change {
-				about = append(about, c.about...)
+			c.entityNames = entityNamesIn(c.Description)
+			if c.InFinding && !isChange {
+				mentioned = append(mentioned, c.entityNames...)
 			}
 			all = append(all, c)
 		}
 	}
-	return all, about
+	return all, mentioned
 }
 
-// weigh scores events by the names they share with the finding, favoring rare names. Only the last of
+// scoreCandidates scores events by the names they share with the finding, favoring rare names. Only the last of
 // several identical events is scored.
-func weigh(all []candidate, about []string) {
+func scoreCandidates(all []summaryCandidate, mentioned []string) {
 	frequency, latest := map[string]float64{}, map[string]int{}
 	for _, c := range all {
-		for _, n := range c.about {
+		for _, n := range c.entityNames {
 			frequency[n]++
 		}
-		latest[varying.ReplaceAllString(c.Says, "")] = c.place
+		latest[volatileDetailRegexp.ReplaceAllString(c.Description, "")] = c.historyOrder
 	}
 	for i := range all {
 		c := &all[i]
-		for _, n := range c.about {
-			if slices.Contains(about, n) {
-				c.worth += math.Log(float64(len(all)) / frequency[n])
+		for _, n := range c.entityNames {
+			if slices.Contains(mentioned, n) {
+				c.score += math.Log(float64(len(all)) / frequency[n])
 			}
 		}
-		if c.Found {
-			c.worth = 2 * max(c.worth, 1)
-		} else if latest[varying.ReplaceAllString(c.Says, "")] != c.place {
-			c.worth = -1
+		if c.InFinding {
+			c.score = 2 * max(c.score, 1)
+		} else if latest[volatileDetailRegexp.ReplaceAllString(c.Description, "")] != c.historyOrder {
+			c.score = -1
 		}
 	}
 }
 
-// shows returns the sequence number of the last event that could be relevant to a finding.
-func (r *run) shows(f checker.Finding) uint64 {
+// lastRelevantSeq returns the sequence number of the last event that could be relevant to a finding.
+func (r *indexedHistory) lastRelevantSeq(f checker.Finding) uint64 {
 	end := uint64(len(r.Lines))
 	switch {
 	case f.Liveness: // a liveness failure only becomes apparent at the end
@@ -162,9 +164,9 @@ func (r *run) shows(f checker.Finding) uint64 {
 	return end
 }
 
-// baseWeight scores an event by type. Faults, leader changes, heartbeats and lost sessions rank above
-// messages. Events with negative weights are only shown if the finding refers to them.
-func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
+// baseScore scores an event by type. Faults, leader changes, heartbeats and lost sessions rank above
+// messages. Events with negative scores are only shown if the finding refers to them.
+func baseScore(event fmt.Stringer, f checker.Finding) float64 {
 	switch e := event.(type) {
 	case history.Fault, history.Process, history.DataLoss:
 		return 3

@@ -12,7 +12,7 @@ import (
 )
 
 // Each file contains a failed run: the history, an oracle's finding, and the expected summary.
-func TestStories(t *testing.T) {
+func TestSummariesMatchGoldenFiles(t *testing.T) {
 	datadriven.Walk(t, "testdata/summaries", func(t *testing.T, path string) {
 		var script string
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -21,10 +21,10 @@ func TestStories(t *testing.T) {
 				script = d.Input
 				return "ok"
 			case "summary":
-				j := judged(t, script, d.CmdArgs[0].String(), d.Input)
-				lines := Summary(j)
+				res := resultFromScript(t, script, d.CmdArgs[0].String(), d.Input)
+				lines := SummaryLines(res)
 				require.GreaterOrEqual(t, len(lines), 4)
-				require.LessOrEqual(t, len(lines), maxLines)
+				require.LessOrEqual(t, len(lines), maxSummaryLines)
 				return strings.Join(lines, "\n")
 			}
 			t.Fatalf("unknown command %q", d.Cmd)
@@ -33,15 +33,15 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func TestNoFindingNoSummary(t *testing.T) {
-	require.Empty(t, Summary(&checker.Result{Verdict: checker.OK, History: new(history.Log)}))
-	require.Empty(t, Summary(&checker.Result{Verdict: checker.OK}))
+func TestSummaryIsEmptyWithoutFinding(t *testing.T) {
+	require.Empty(t, SummaryLines(&checker.Result{Verdict: checker.OK, History: new(history.Log)}))
+	require.Empty(t, SummaryLines(&checker.Result{Verdict: checker.OK}))
 }
 
 func TestSummaryOfACrashWithoutHistory(t *testing.T) {
-	j := &checker.Result{
+	res := &checker.Result{
 		Verdict: checker.Crash, History: new(history.Log),
 		Findings: []checker.Finding{{Oracle: "simulator", Message: "panic: oh"}},
 	}
-	require.Empty(t, Summary(j))
+	require.Empty(t, SummaryLines(res))
 }

@@ -11,244 +11,242 @@ import (
 	"lockstep/linearizability/oracle"
 )
 
-// bar is an interval or instant on the timeline.
-type bar struct {
-	// Kind is the CSS class.
-	Kind     string
-	From, To time.Duration
-	// Begin and End are event numbers. End is 0 if the bar lasts until the end of the history.
-	Begin, End uint64
-	Row        int
-	Label      string
-	// Says describes the start and end events.
-	Says string
-	// Found is true if the first finding refers to either event.
-	Found bool
+// timelineBar is an interval or instant on the timeline.
+type timelineBar struct {
+	CSSClass           string
+	StartTime, EndTime time.Duration
+	// StartSeq and EndSeq are event numbers. EndSeq is 0 if the bar lasts until the end of the history.
+	StartSeq, EndSeq uint64
+	Row              int
+	Label            string
+	// Tooltip describes the start and end events.
+	Tooltip string
+	// InFinding is true if the first finding refers to either event.
+	InFinding bool
 }
 
-// Left returns the bar's start time in milliseconds.
-func (b *bar) Left() float64  { return millis(b.From) }
-func (b *bar) Width() float64 { return millis(b.To - b.From) }
+// StartMillis returns the bar's start time in milliseconds.
+func (b *timelineBar) StartMillis() float64    { return toMillis(b.StartTime) }
+func (b *timelineBar) DurationMillis() float64 { return toMillis(b.EndTime - b.StartTime) }
 
-// lane holds the bars of one kind. Overlapping bars are placed in separate rows.
-type lane struct {
-	Label string
-	Rows  int
-	Bars  []*bar
+// timelineLane holds the bars of one kind. Overlapping bars are placed in separate rows.
+type timelineLane struct {
+	Label    string
+	RowCount int
+	Bars     []*timelineBar
 }
 
-// group is a set of lanes under one title.
-type group struct {
+// laneGroup is a set of lanes under one title.
+type laneGroup struct {
 	Title string
-	Lanes []*lane
-	// Open is true if the group is initially expanded.
-	Open bool
+	Lanes []*timelineLane
+	// Expanded is true if the group is initially expanded.
+	Expanded bool
 }
 
-// rank returns the group's sort key. Expanded groups come first, and ties are ordered by group type.
-func (g *group) rank() int {
-	rank := slices.IndexFunc([]string{faults, nodes, locks, clients}, func(sort string) bool { return strings.HasPrefix(g.Title, sort) })
-	if !g.Open {
+// sortRank returns the group's sort key. Expanded groups come first, and ties are ordered by group type.
+func (g *laneGroup) sortRank() int {
+	rank := slices.IndexFunc([]string{faultsTitle, nodesTitle, lockTitlePrefix, clientTitlePrefix}, func(prefix string) bool { return strings.HasPrefix(g.Title, prefix) })
+	if !g.Expanded {
 		rank += 4
 	}
 	return rank
 }
 
-// timeline draws a run.
-type timeline struct {
-	*run
+// timelineBuilder draws a run.
+type timelineBuilder struct {
+	*indexedHistory
 
-	groups []*group
-	found  []uint64
-	// line is the event being drawn. open holds the unfinished bars.
-	line history.Line
-	open map[string]*bar
-	// leaders holds each cluster's current leader.
-	leaders map[string]string
+	groups      []*laneGroup
+	findingSeqs []uint64
+	// currentLine is the event being drawn. openBars holds the unfinished bars.
+	currentLine     history.Line
+	openBars        map[string]*timelineBar
+	leaderByCluster map[string]string
 }
 
 // Group titles. The lock and client titles are followed by a name.
-const faults, nodes, locks, clients = "Faults", "Nodes", "Lock ", "Client "
+const faultsTitle, nodesTitle, lockTitlePrefix, clientTitlePrefix = "Faults", "Nodes", "Lock ", "Client "
 
-// lanesOf lists the standard lanes for each group type, from top to bottom.
-var lanesOf = map[string][]string{
-	locks: {"clients may act", "granted by the log", "waiting", "writes"}, clients: {"process", "sessions", "heartbeats"},
+// standardLanes lists the standard lanes for each group type, from top to bottom.
+var standardLanes = map[string][]string{
+	lockTitlePrefix: {"clients may act", "granted by the log", "waiting", "writes"}, clientTitlePrefix: {"process", "sessions", "heartbeats"},
 }
 
-func newTimeline(r *run, found []uint64) *timeline {
-	t := &timeline{run: r, found: found, open: map[string]*bar{}, leaders: map[string]string{}}
-	t.lane(faults, "phases")
+func buildTimeline(r *indexedHistory, findingSeqs []uint64) *timelineBuilder {
+	t := &timelineBuilder{indexedHistory: r, findingSeqs: findingSeqs, openBars: map[string]*timelineBar{}, leaderByCluster: map[string]string{}}
+	t.getOrCreateLane(faultsTitle, "phases")
 	for _, n := range r.Header().Nodes {
-		t.lane(nodes, n)
+		t.getOrCreateLane(nodesTitle, n)
 	}
-	for _, t.line = range r.Lines {
-		t.take(t.line.Event)
+	for _, t.currentLine = range r.Lines {
+		t.drawEvent(t.currentLine.Event)
 	}
 	for _, b := range oracle.ValidityIntervals(&r.Log) {
-		t.line = r.Lines[b.FirstSeq-1]
-		t.begin("validity", locks+b.Path, "clients may act", "valid", fmt.Sprintf("%s #%d", b.Client, b.Token), t.line)
-		t.line = r.Lines[b.LastSeq-1]
-		t.end("validity", t.line)
+		t.currentLine = r.Lines[b.FirstSeq-1]
+		t.beginBar("validity", lockTitlePrefix+b.Path, "clients may act", "valid", fmt.Sprintf("%s #%d", b.Client, b.Token), t.currentLine)
+		t.currentLine = r.Lines[b.LastSeq-1]
+		t.endBar("validity", t.currentLine)
 	}
 	for _, g := range t.groups {
-		g.Lanes = slices.DeleteFunc(g.Lanes, func(l *lane) bool { return len(l.Bars) == 0 })
+		g.Lanes = slices.DeleteFunc(g.Lanes, func(l *timelineLane) bool { return len(l.Bars) == 0 })
 		for _, l := range g.Lanes {
-			l.pack()
+			l.assignRows()
 		}
 	}
-	t.groups = slices.DeleteFunc(t.groups, func(g *group) bool { return len(g.Lanes) == 0 })
+	t.groups = slices.DeleteFunc(t.groups, func(g *laneGroup) bool { return len(g.Lanes) == 0 })
 	return t
 }
 
-func (t *timeline) lane(title, label string) *lane {
-	i := slices.IndexFunc(t.groups, func(g *group) bool { return g.Title == title })
+func (t *timelineBuilder) getOrCreateLane(title, label string) *timelineLane {
+	i := slices.IndexFunc(t.groups, func(g *laneGroup) bool { return g.Title == title })
 	if i < 0 {
 		i = len(t.groups)
-		t.groups = append(t.groups, &group{Title: title})
-		sort, _, _ := strings.Cut(title, " ")
-		for _, l := range lanesOf[sort+" "] {
-			t.lane(title, l)
+		t.groups = append(t.groups, &laneGroup{Title: title})
+		prefix, _, _ := strings.Cut(title, " ")
+		for _, l := range standardLanes[prefix+" "] {
+			t.getOrCreateLane(title, l)
 		}
 	}
 	g := t.groups[i]
-	if i := slices.IndexFunc(g.Lanes, func(l *lane) bool { return l.Label == label }); i >= 0 {
+	if i := slices.IndexFunc(g.Lanes, func(l *timelineLane) bool { return l.Label == label }); i >= 0 {
 		return g.Lanes[i]
 	}
-	l := &lane{Label: label}
+	l := &timelineLane{Label: label}
 	g.Lanes = append(g.Lanes, l)
 	return l
 }
 
-// begin draws a bar that starts at the current event and lasts until end is called with its key.
-func (t *timeline) begin(key, title, label, kind, says string, event fmt.Stringer) *bar {
-	b := &bar{
-		Kind: kind, From: t.line.At, To: t.run.end, Begin: t.line.Seq, Label: says,
-		Says: t.describe(t.line.Cluster, event), Found: slices.Contains(t.found, t.line.Seq),
+// beginBar draws a bar that starts at the current event and lasts until endBar is called with its key.
+func (t *timelineBuilder) beginBar(key, title, laneLabel, class, barLabel string, event fmt.Stringer) *timelineBar {
+	b := &timelineBar{
+		CSSClass: class, StartTime: t.currentLine.At, EndTime: t.indexedHistory.endTime, StartSeq: t.currentLine.Seq, Label: barLabel,
+		Tooltip: t.describeEvent(t.currentLine.Cluster, event), InFinding: slices.Contains(t.findingSeqs, t.currentLine.Seq),
 	}
-	l := t.lane(title, label)
+	l := t.getOrCreateLane(title, laneLabel)
 	l.Bars = append(l.Bars, b)
-	t.open[key] = b
+	t.openBars[key] = b
 	return b
 }
 
-func (t *timeline) end(key string, event fmt.Stringer) {
-	if b := t.open[key]; b != nil {
-		b.To, b.End = t.line.At, t.line.Seq
-		if b.Begin != b.End {
-			b.Says += "\n" + t.describe(t.line.Cluster, event)
+func (t *timelineBuilder) endBar(key string, event fmt.Stringer) {
+	if b := t.openBars[key]; b != nil {
+		b.EndTime, b.EndSeq = t.currentLine.At, t.currentLine.Seq
+		if b.StartSeq != b.EndSeq {
+			b.Tooltip += "\n" + t.describeEvent(t.currentLine.Cluster, event)
 		}
-		b.Found = b.Found || slices.Contains(t.found, b.End)
-		delete(t.open, key)
+		b.InFinding = b.InFinding || slices.Contains(t.findingSeqs, b.EndSeq)
+		delete(t.openBars, key)
 	}
 }
 
-// mark draws the current event as a single moment.
-func (t *timeline) mark(title, label, kind string, event fmt.Stringer) *bar {
-	b := t.begin("mark", title, label, kind, "", event)
-	t.end("mark", event)
+// drawInstant draws the current event as a single moment.
+func (t *timelineBuilder) drawInstant(title, label, class string, event fmt.Stringer) *timelineBar {
+	b := t.beginBar("mark", title, label, class, "", event)
+	t.endBar("mark", event)
 	return b
 }
 
-func (t *timeline) take(e history.Event) {
+func (t *timelineBuilder) drawEvent(e history.Event) {
 	switch e := e.(type) {
 	case history.Phase:
-		t.end("phase", e)
-		t.begin("phase", faults, "phases", "phase", e.Name.String(), e)
+		t.endBar("phase", e)
+		t.beginBar("phase", faultsTitle, "phases", "phase", e.Name.String(), e)
 	case history.Fault:
 		if key := fmt.Sprint("fault ", e.ID); e.Edge == history.FaultBegins {
-			t.begin(key, faults, "faults", "fault", e.Name+" "+strings.Join(e.Targets, " "), e)
+			t.beginBar(key, faultsTitle, "faults", "fault", e.Name+" "+strings.Join(e.Targets, " "), e)
 		} else {
-			t.end(key, e)
+			t.endBar(key, e)
 		}
 	case history.Process:
-		t.process(e)
+		t.drawProcessEvent(e)
 	case history.Entry:
 		for _, c := range e.Changes {
-			t.change(c)
+			t.drawChange(c)
 		}
 	case history.Call:
 		label := "other calls"
 		if strings.HasPrefix(e.Worker, e.Client+"/w") { // workers defined in the plan get their own lane
 			label = e.Worker
 		}
-		t.begin(fmt.Sprint("operation ", e.Op), clients+e.Client, label, "unknown", e.Title(), e)
+		t.beginBar(fmt.Sprint("operation ", e.Op), clientTitlePrefix+e.Client, label, "unknown", e.Title(), e)
 	case history.Return:
 		key := fmt.Sprint("operation ", e.Op)
-		if b := t.open[key]; b != nil {
-			b.Kind = e.Outcome.String()
+		if b := t.openBars[key]; b != nil {
+			b.CSSClass = e.Outcome.String()
 		}
-		t.end(key, e)
+		t.endBar(key, e)
 	case history.ResourceWrite:
-		t.mark(locks+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
+		t.drawInstant(lockTitlePrefix+e.Path, "writes", map[bool]string{true: "accepted", false: "fenced"}[e.Accepted], e)
 	case history.Session:
-		key := fmt.Sprint("seen ", e.Client, t.line.Cluster, e.Session)
-		t.end(key, e)
+		key := fmt.Sprint("seen ", e.Client, t.currentLine.Cluster, e.Session)
+		t.endBar(key, e)
 		if e.State <= history.SessionJeopardy {
-			t.begin(key, clients+e.Client, "sessions", e.State.String(), fmt.Sprintf("session %d %v", e.Session, e.State), e)
+			t.beginBar(key, clientTitlePrefix+e.Client, "sessions", e.State.String(), fmt.Sprintf("session %d %v", e.Session, e.State), e)
 		}
 	case history.HeartbeatAck:
-		b := t.mark(clients+e.Client, "heartbeats", "accepted", e)
-		b.From, b.To = e.SentAt, e.SentAt
+		b := t.drawInstant(clientTitlePrefix+e.Client, "heartbeats", "accepted", e)
+		b.StartTime, b.EndTime = e.SentAt, e.SentAt
 	case history.Watch:
-		t.mark(clients+e.Client, "watches", "accepted", e)
+		t.drawInstant(clientTitlePrefix+e.Client, "watches", "accepted", e)
 	}
 }
 
-// process draws a process's downtime and closes its open bars.
-func (t *timeline) process(e history.Process) {
-	title, label := nodes, e.Name
+// drawProcessEvent draws a process's downtime and closes its open bars.
+func (t *timelineBuilder) drawProcessEvent(e history.Process) {
+	title, label := nodesTitle, e.Name
 	if slices.Contains(t.Header().Clients, e.Name) {
-		title, label = clients+e.Name, "process"
+		title, label = clientTitlePrefix+e.Name, "process"
 	}
-	t.end("process "+e.Name, e)
+	t.endBar("process "+e.Name, e)
 	switch e.Transition {
 	case history.ProcessStarted, history.ProcessResumed:
 		return
 	case history.ProcessPaused:
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
-		t.end("leader "+e.Name, e)
+		t.endBar("leader "+e.Name, e)
 	}
-	t.begin("process "+e.Name, title, label, "down", e.Transition.String(), e)
+	t.beginBar("process "+e.Name, title, label, "down", e.Transition.String(), e)
 }
 
-// change opens or closes the bars affected by a state change.
-func (t *timeline) change(c history.Change) {
-	title, granted := locks+c.Path, func(token uint64) string { return fmt.Sprint("grant ", c.Path, token) }
-	closed, waits := fmt.Sprint("closed ", c.Path, c.Token), fmt.Sprint("wait ", c.Path, " ", c.Waiter)
+// drawChange opens or closes the bars affected by a state change.
+func (t *timelineBuilder) drawChange(c history.Change) {
+	title, grantKey := lockTitlePrefix+c.Path, func(token uint64) string { return fmt.Sprint("grant ", c.Path, token) }
+	delayKey, waitKey := fmt.Sprint("closed ", c.Path, c.Token), fmt.Sprint("wait ", c.Path, " ", c.Waiter)
 	switch c.Kind { //nolint:exhaustive // other changes have no duration
 	case history.ChangeLeadershipBegan:
-		t.end("leader "+t.leaders[t.line.Cluster], c)
-		t.leaders[t.line.Cluster] = c.Name
-		t.begin("leader "+c.Name, nodes, c.Name, "leads", fmt.Sprintf("leads, term %d", c.Term), c)
+		t.endBar("leader "+t.leaderByCluster[t.currentLine.Cluster], c)
+		t.leaderByCluster[t.currentLine.Cluster] = c.Name
+		t.beginBar("leader "+c.Name, nodesTitle, c.Name, "leads", fmt.Sprintf("leads, term %d", c.Term), c)
 	case history.ChangeQueued:
-		t.begin(waits, title, "waiting", "waits", t.session(t.line.Cluster, c.Session), c)
+		t.beginBar(waitKey, title, "waiting", "waits", t.describeSession(t.currentLine.Cluster, c.Session), c)
 	case history.ChangeWaitEnded:
-		t.end(waits, c)
+		t.endBar(waitKey, c)
 	case history.ChangeGranted, history.ChangeConverted, history.ChangeOrphaned:
-		t.end(waits, c)
-		t.end(granted(cmp.Or(c.PreviousToken, c.Token)), c)
-		holder := t.session(t.line.Cluster, c.Session)
-		t.begin(granted(c.Token), title, "granted by the log", "granted", fmt.Sprintf("%s #%d %v", holder, c.Token, c.Mode), c)
+		t.endBar(waitKey, c)
+		t.endBar(grantKey(cmp.Or(c.PreviousToken, c.Token)), c)
+		holder := t.describeSession(t.currentLine.Cluster, c.Session)
+		t.beginBar(grantKey(c.Token), title, "granted by the log", "granted", fmt.Sprintf("%s #%d %v", holder, c.Token, c.Mode), c)
 	case history.ChangeGrantEnded:
-		t.end(granted(c.Token), c)
+		t.endBar(grantKey(c.Token), c)
 	case history.ChangeDelayStarted:
-		t.begin(closed, title, "granted by the log", "closed", "lock delay", c)
+		t.beginBar(delayKey, title, "granted by the log", "closed", "lock delay", c)
 	case history.ChangeDelayEnded:
-		t.end(closed, c)
+		t.endBar(delayKey, c)
 	}
 }
 
-// pack assigns rows to bars so that bars in a row do not overlap.
-func (l *lane) pack() {
-	slices.SortStableFunc(l.Bars, func(a, b *bar) int { return cmp.Compare(a.From, b.From) })
+// assignRows assigns rows to bars so that bars in a row do not overlap.
+func (l *timelineLane) assignRows() {
+	slices.SortStableFunc(l.Bars, func(a, b *timelineBar) int { return cmp.Compare(a.StartTime, b.StartTime) })
 	var ends []time.Duration
 	for _, b := range l.Bars {
-		b.Row = slices.IndexFunc(ends, func(end time.Duration) bool { return end <= b.From })
+		b.Row = slices.IndexFunc(ends, func(end time.Duration) bool { return end <= b.StartTime })
 		if b.Row < 0 {
 			b.Row = len(ends)
 			ends = append(ends, 0)
 		}
-		ends[b.Row] = b.To
+		ends[b.Row] = b.EndTime
 	}
-	l.Rows = len(ends)
+	l.RowCount = len(ends)
 }

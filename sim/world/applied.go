@@ -107,7 +107,7 @@ func (s *applied) OnRestore(e *engine.Engine) {
 // stores wraps the stores so that the simulator can observe writes.
 func (s *applied) stores(stores raftwire.Stores) raftwire.Stores {
 	if !s.node.intruder {
-		stores = s.node.world.deps.Monitors.Stores(s.node.name, stores, s.node.disk.Durable())
+		stores = s.node.world.deps.Monitors.Stores(s.node.name, stores, s.node.disk.DurableView())
 		stores.Log = &eventLog{stores.Log, s.node, s.gate}
 		stores.Stable = eventStable{stores.Stable, s.node}
 	}

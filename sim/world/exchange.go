@@ -20,7 +20,7 @@ func (w *World) CopyDisk(name string) error {
 	defer w.mu.Unlock()
 	n, err := w.node(name)
 	if err == nil {
-		n.copied = n.disk.Copy()
+		n.copied = n.disk.CopyContents()
 	}
 	return err
 }
@@ -34,7 +34,7 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 		return err
 	}
 	if n.own == nil {
-		own := n.disk.Copy()
+		own := n.disk.CopyContents()
 		n.own = &own
 	}
 	switch with {
@@ -53,7 +53,7 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 
 // insert replaces the contents of the node's disk with c. The caller holds world.mu.
 func (n *node) insert(c disk.Contents, holds history.DiskContents) {
-	n.disk.Exchange(c)
+	n.disk.ReplaceContents(c)
 	n.world.suspect(splitbrain.KindRivalCluster, n.id)
 	if holds == history.DiskStaleCopy || holds == history.DiskClone || n.stolenKey {
 		n.world.suspect(splitbrain.KindCopiedDisk, n.id)
@@ -106,7 +106,7 @@ func (w *World) Intrude(s fault.Intruder) error {
 		}
 		n.id = s.CopyOf
 		holds = history.DiskClone
-		contents = original.disk.Copy()
+		contents = original.disk.CopyContents()
 	}
 	if s.Restored {
 		contents, err = w.restoreAgain(n, s)

@@ -33,7 +33,7 @@ func (n *node) serveRedis(ctx context.Context, g *sandbox.Sandbox, process *node
 	}
 	server := redis.New(redis.Config{}, process, n.clocks.Clocks(g), logger)
 	n.owns(g, server)
-	n.accept(g, redisPort, func(c *gatewayConn) { server.Serve(redisConn{c, n.clocks.Ungated()}) })
+	n.accept(g, redisPort, func(c *gatewayConn) { server.Serve(redisConn{c, n.clocks.UnpausableClock()}) })
 	later, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {
 		defer stop(context.Cause(ctx))

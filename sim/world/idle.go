@@ -218,9 +218,9 @@ func (m *machine) census(skip func(string) bool) leakcheck.Counts {
 	counts := leakcheck.Fields(skip, append([]any{m.world.net.hosts[m.name].present}, m.roots...), m.world.orphans.all)
 	maps.Copy(counts, m.world.net.hosts[m.name].monitor.Open())
 	if fault.IsClient(m.name) {
-		counts.Max("timers.client", m.clocks.Timers(m.gate))
+		counts.Max("timers.client", m.clocks.PendingTimerCount(m.gate))
 	} else {
-		counts.Max("timers.node", m.clocks.Timers(m.gate))
+		counts.Max("timers.node", m.clocks.PendingTimerCount(m.gate))
 	}
 	return counts
 }

@@ -67,7 +67,7 @@ func (n *node) faultHistory(while time.Duration) monitors.FaultHistory {
 }
 
 func (h *host) environment() monitors.Environment {
-	s, clock := h.world.plan.Settings, h.clocks.Ungated()
+	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.Environment{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCP: tcpConfig(s),
 		Record: s.Bounds.Or("tcp.record", 16<<10), MaxAnnounced: s.Bounds.Or("tcp.maxAnnounced", 32),
@@ -79,7 +79,7 @@ func (h *host) environment() monitors.Environment {
 // setPaused records that the host's process was paused or resumed. The caller holds world.mu.
 func (h *host) setPaused(paused bool) {
 	h.paused = paused
-	h.resumed = h.clocks.Ungated().Now()
+	h.resumed = h.clocks.UnpausableClock().Now()
 	h.disturbed = h.world.Now()
 }
 

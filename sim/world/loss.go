@@ -34,7 +34,7 @@ type backup struct {
 // entryOf converts a newly applied entry to its history form, attaching the routing table if it
 // changed. The caller holds world.mu.
 func (w *World) entryOf(e *engine.Engine, a *replica.AppliedEntry) history.Entry {
-	entry := historyconv.Entry(a)
+	entry := historyconv.ConvertEntry(a)
 	first := w.table == history.RouteTable{}
 	changed := slices.ContainsFunc(entry.Changes, func(c history.Change) bool { return c.Kind == history.ChangeRoutesSet })
 	if e.Routes() == nil || !first && !changed {
@@ -44,7 +44,7 @@ func (w *World) entryOf(e *engine.Engine, a *replica.AppliedEntry) history.Entry
 	if changed && (first || replaces) { // the cluster is new or activated
 		w.lastEpoch = w.Now()
 	}
-	w.table = historyconv.To[history.RouteTable](e.Routes())
+	w.table = historyconv.Convert[history.RouteTable](e.Routes())
 	entry.Table = w.table
 	return entry
 }

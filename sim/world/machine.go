@@ -13,7 +13,7 @@ import (
 type machine struct {
 	name   string
 	world  *World
-	clocks *clock.Process
+	clocks *clock.Host
 
 	// Guarded by world.mu. gate is the current process's sandbox, or nil if no process is running.
 	gate      *sandbox.Sandbox
@@ -28,7 +28,7 @@ type machine struct {
 
 func (w *World) newMachine(name string) machine {
 	c := w.plan.Clock(name)
-	return machine{name: name, world: w, clocks: clock.NewProcess(w.deps.Clock, million+int64(c.Rate), c.Wall)}
+	return machine{name: name, world: w, clocks: clock.NewHost(w.deps.Clock, million+int64(c.Rate), c.Wall)}
 }
 
 // pause pauses the running process, if any. The caller holds world.mu.
@@ -63,7 +63,7 @@ func (m *machine) resume() {
 
 func (m *machine) wake() {
 	if m.suspended {
-		m.clocks.Wake()
+		m.clocks.Resume()
 		m.suspended = false
 	}
 }

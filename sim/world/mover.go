@@ -188,7 +188,7 @@ func (m *mover) end(fate history.ProcessTransition, err error) {
 func (m *mover) move(ctx context.Context, o *federation.Operator, to string) error {
 	r := routes.Range{Prefix: lockpath.Namespace(m.Path), SlotCount: uint32(m.Slots)}
 	if r.SlotCount > 0 {
-		r.FirstSlot = min(uint32(model.Slot(m.Path))/r.SlotCount*r.SlotCount, routes.Slots-r.SlotCount)
+		r.FirstSlot = min(uint32(model.HashSlot(m.Path))/r.SlotCount*r.SlotCount, routes.Slots-r.SlotCount)
 		if err := o.Spread(ctx, r.Prefix); err != nil {
 			return err
 		}

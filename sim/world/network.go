@@ -61,13 +61,13 @@ func (n *network) build(p plan.Plan) (err error) {
 }
 
 // join adds a machine to the network with the configured link quality.
-func (w *World) join(name string, who simnet.Identity, clocks *clock.Process) error {
+func (w *World) join(name string, who simnet.Identity, clocks *clock.Host) error {
 	h := &host{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
 	at := name
 	if w.plan.Settings.Transport != plan.Plain {
 		at, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
-	h.address, h.tcp = at+port, w.net.tcp.Add(simnet.Machine{Name: name, Address: at, Clock: clocks.Ungated()})
+	h.address, h.tcp = at+port, w.net.tcp.Add(simnet.Machine{Name: name, Address: at, Clock: clocks.UnpausableClock()})
 	w.net.hosts[name], w.net.names[at] = h, name
 	for _, other := range append(w.hosts(), name) {
 		for _, one := range []direction{{name, other}, {other, name}} {

@@ -67,7 +67,7 @@ type node struct {
 
 	// These fields describe the current process and are nil if the node is down. They are guarded by world.mu.
 	process  *nodes.Node
-	life     *disk.Life
+	life     *disk.Handle
 	stop     context.CancelCauseFunc
 	stopping *cleanStop
 	// applied is the current process's last applied index. left counts the sessions, locks and waiters
@@ -132,7 +132,7 @@ func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Networ
 		g.Pass()
 	}
 	g.Pass() // a process that has crashed already must not lock the disk
-	life, err := n.disk.Open(disk.Process{Pass: pass})
+	life, err := n.disk.Open(disk.ProcessHooks{WaitWhilePaused: pass})
 	if err != nil {
 		halt(fmt.Errorf("%w: %w", monitors.ErrOpenDisk, err))
 	}
@@ -171,7 +171,7 @@ func (n *node) correctAdvertise(g *sandbox.Sandbox, address string, restart bool
 	}
 	n.advertise = address
 	n.world.recordProcess(n.name, history.ProcessCrashed, "its advertised address is corrected")
-	n.end(disk.CrashKeeps)
+	n.end(disk.CrashKeepsWrites)
 	if restart {
 		n.start()
 	}
@@ -232,7 +232,7 @@ func (n *node) build(
 }
 
 // installed registers process as the node's current process, unless it has already crashed.
-func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Life) bool {
+func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Handle) bool {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate != g {
@@ -262,15 +262,15 @@ func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessTransition, reason e
 		if fate == history.ProcessHalted && !n.intruder {
 			n.world.deps.Monitors.Halted(n.name, reason, n.faultHistory(n.world.plan.Settings.WriteDeadline))
 		}
-		n.end(disk.CrashKeeps)
+		n.end(disk.CrashKeepsWrites)
 	}
 }
 
 // end closes the sandbox and stops the process's goroutines. The caller holds world.mu.
-func (n *node) end(unsynced disk.Crash) {
+func (n *node) end(unsynced disk.CrashKind) {
 	n.refresh()
 	n.kill()
-	n.disk.OnCrash(unsynced)
+	n.disk.SetCrashKind(unsynced)
 	n.disk.Crash()
 	stop := n.stop
 	n.process, n.life, n.stop = nil, nil, nil

@@ -40,8 +40,8 @@ func (w *World) Crash(name string, unsynced fault.Unsynced) error {
 }
 
 // crashes maps fault options to disk crash kinds.
-var crashes = map[fault.Unsynced]disk.Crash{
-	fault.UnsyncedKept: disk.CrashKeeps, fault.UnsyncedLost: disk.CrashLoses, fault.UnsyncedTorn: disk.CrashTears,
+var crashes = map[fault.Unsynced]disk.CrashKind{
+	fault.UnsyncedKept: disk.CrashKeepsWrites, fault.UnsyncedLost: disk.CrashLosesWrites, fault.UnsyncedTorn: disk.CrashTearsWrites,
 }
 
 // Start implements fault.Processes. It starts a node on its current disk contents.
@@ -57,7 +57,7 @@ func (w *World) Start(name string) error {
 			return nil
 		}
 		w.recordProcess(name, history.ProcessCrashed, "was stopping")
-		n.end(disk.CrashKeeps)
+		n.end(disk.CrashKeepsWrites)
 	}
 	n.start()
 	return nil
@@ -109,7 +109,7 @@ func (w *World) Resume(name string) error {
 func (w *World) Preempt(node string, p fault.Preemption) error {
 	n, err := w.node(node)
 	if err == nil {
-		n.clocks.Preempt(func() { w.delays.draw(p.Share, p.Max) })
+		n.clocks.SetPreemptHook(func() { w.delays.draw(p.Share, p.Max) })
 		n.impair("preemption", &n.preempted, p != fault.Preemption{})
 		n.lag.Store(int64(p.Apply))
 		n.useUp(p.Shares)
@@ -134,7 +134,7 @@ func (w *World) JumpWall(name string, d time.Duration) error {
 	m, err := w.machine(name)
 	if err == nil {
 		w.deps.Record.Record(history.ClockJump{Name: name, Offset: d})
-		m.clocks.JumpWall(d)
+		m.clocks.JumpWallClock(d)
 	}
 	return err
 }
@@ -151,13 +151,13 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 	w.mu.Unlock()
 	n.impair("bad disk", &n.badDisk, q != fault.DiskQuality{})
 	n.impair(history.ImpairmentSlowDisk, &n.slowDisk, q.SyncDelay >= plan.SlowSync)
-	n.disk.Restore()
-	n.disk.SlowSync(q.SyncDelay)
+	n.disk.ClearFaults()
+	n.disk.SlowDownSyncs(q.SyncDelay)
 	if q.FailSyncs {
 		n.disk.FailSyncs()
 	}
 	if q.Full {
-		n.disk.Full()
+		n.disk.Fill()
 	}
 	if q.Stall {
 		n.disk.Stall()
@@ -173,7 +173,7 @@ func (w *World) Rot(name string) error {
 		w.suspect(splitbrain.KindCopiedDisk, name) // a truncated log looks like a stale disk copy
 		w.mu.Unlock()
 		w.deps.Monitors.Rotted(name)
-		n.disk.Rot(disk.PartAny)
+		n.disk.CorruptByte(disk.CorruptAny)
 	}
 	return err
 }

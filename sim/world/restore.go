@@ -33,7 +33,7 @@ func (w *World) Restore(r fault.Restoration) error {
 	for _, n := range w.nodes {
 		if n.gate != nil {
 			w.recordProcess(n.name, history.ProcessCrashed, "the cluster is restored")
-			n.end(disk.CrashKeeps)
+			n.end(disk.CrashKeepsWrites)
 		}
 	}
 	first, err := w.beginEpoch(one, &r)
@@ -57,7 +57,7 @@ func (w *World) Restore(r fault.Restoration) error {
 			n.insert(first, history.DiskOriginal)
 		case r.Forgotten:
 			n.own = new(disk.Contents)
-			n.insert(n.disk.Copy(), history.DiskStaleCopy)
+			n.insert(n.disk.CopyContents(), history.DiskStaleCopy)
 		default:
 			n.insert(disk.Contents{}, history.DiskOriginal)
 		}
@@ -99,13 +99,13 @@ func (w *World) offline(c disk.Contents, do func(raftwire.Stores) error) (disk.C
 	if err != nil {
 		return disk.Contents{}, err
 	}
-	d.Exchange(c)
-	life, err := d.Open(disk.Process{})
+	d.ReplaceContents(c)
+	life, err := d.Open(disk.ProcessHooks{})
 	if err != nil {
 		return disk.Contents{}, err
 	}
 	err = errors.Join(do(life.Stores()), life.Close())
-	return d.Copy(), err
+	return d.CopyContents(), err
 }
 
 // offlineDisks is the random stream ID for temporary disks.
@@ -121,7 +121,7 @@ func (w *World) newestState(r *fault.Restoration) (recovery.SavedState, error) {
 		if err != nil {
 			return recovery.SavedState{}, err
 		}
-		contents := n.disk.Copy()
+		contents := n.disk.CopyContents()
 		_, err = w.offline(contents, func(stores raftwire.Stores) error {
 			s, _, err := recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 			if errors.Is(err, recovery.ErrNoData) {

@@ -153,4 +153,6 @@ func diskConfig(s plan.Settings) disk.Config {
 }
 
 // onClock converts a duration on a drifting clock to true time. rate is in parts per million.
-func onClock(d time.Duration, rate int64) time.Duration { return clock.Scale(d, clock.Million, rate) }
+func onClock(d time.Duration, rate int64) time.Duration {
+	return clock.ScaleDuration(d, clock.NominalRatePPM, rate)
+}

@@ -23,7 +23,7 @@ const validFor = 10 * 365 * 24 * time.Hour
 // host is a machine's connection to the network.
 type host struct {
 	world  *World
-	clocks *clock.Process
+	clocks *clock.Host
 	tcp    *simnet.Host
 	udp    *datagrams.Host
 	// address is the node's listen address.
@@ -91,7 +91,7 @@ func (h *host) transport() transport.Network {
 		panic("world: invalid transport settings: " + err.Error()) // unreachable for valid plan settings
 	}
 	h.present = net
-	return clock.OnClock(net, h.clocks.Ungated()) // quic-go runs on true time
+	return clock.WithDeadlinesOnClock(net, h.clocks.UnpausableClock()) // quic-go runs on true time
 }
 
 func (h *host) overTCP(security tcp.Security) transport.Network {

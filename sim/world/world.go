@@ -32,7 +32,7 @@ type Deps struct {
 	// Record receives every event, timestamped with true time.
 	Record history.Recorder
 	// Clock is the simulation's reference clock.
-	Clock *clock.True
+	Clock *clock.Reference
 	// Monitors checks the cluster's internal invariants.
 	Monitors *monitors.Checker
 	// Logger receives the logs of nodes and clients.

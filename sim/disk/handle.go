@@ -1,0 +1,95 @@
+package disk
+
+import (
+	"runtime"
+	"sync"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// Handle is a process's handle to a disk, valid from Open until Close or Crash. After that, any call to
+// its stores terminates the calling goroutine.
+type Handle struct {
+	disk            *Disk
+	waitWhilePaused func()
+	// exitedCh is closed when the process exits or crashes.
+	exitedCh chan struct{}
+	exitOnce sync.Once
+
+	mu     sync.Mutex
+	stores openedStores
+}
+
+// Stores returns the stores for raftwire.Open.
+func (h *Handle) Stores() raftwire.Stores {
+	log := &logWrapper{h, h.stores.Log.(logStore)}
+	return raftwire.Stores{Log: log, Stable: &stableWrapper{h, h.stores.Stable}, Snapshots: &snapshotWrapper{h, h.stores.Snapshots}}
+}
+
+// Close simulates a clean exit, which leaves all writes visible. No calls may be in progress. Close
+// always returns, even after a crash.
+func (h *Handle) Close() error {
+	h.mu.Lock()
+	closeStores := h.stores.closeFunc
+	h.stores.closeFunc = nil
+	h.mu.Unlock()
+	var err error
+	if closeStores != nil {
+		err = closeStores()
+	}
+	h.markExited()
+	return err
+}
+
+// setStores saves the opened stores unless the process has already exited.
+func (h *Handle) setStores(opened openedStores) {
+	h.mu.Lock()
+	h.stores = opened
+	h.mu.Unlock()
+	if h.hasExited() {
+		h.closeStores()
+	}
+}
+
+// markExited invalidates the handle and wakes any blocked calls.
+func (h *Handle) markExited() {
+	h.exitOnce.Do(func() {
+		close(h.exitedCh)
+		h.disk.detachHandle(h)
+		h.closeStores()
+	})
+}
+
+// closeStores releases the stores after the process exits. Any resulting writes are rejected.
+func (h *Handle) closeStores() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stores.closeFunc != nil {
+		// A call that is being aborted may hold the stores' locks.
+		go h.stores.closeFunc()
+		h.stores.closeFunc = nil
+	}
+}
+
+func (h *Handle) hasExited() bool {
+	select {
+	case <-h.exitedCh:
+		return true
+	default:
+		return false
+	}
+}
+
+// waitOrExitGoroutine blocks while the process is paused, and terminates the calling goroutine if the process has
+// exited. It runs before and after each store call.
+func (h *Handle) waitOrExitGoroutine() {
+	if h.hasExited() {
+		runtime.Goexit()
+	}
+	if h.waitWhilePaused != nil {
+		h.waitWhilePaused()
+	}
+	if h.hasExited() {
+		runtime.Goexit()
+	}
+}
