@@ -46,7 +46,7 @@ var invariants = []invariant{
 	{name: "OwnerlessGrantsArePersistent", checkLock: checkOwnerlessPersistent},
 	{name: "RevocationsHaveGrants", checkSession: checkRevocationsHaveGrants},
 	{name: "SessionIndexMatchesLocks", checkSession: checkSessionIndex, ensuredByRestore: true},
-	{name: "ResponsesInWindow", checkSession: checkResponsesInWindow},
+	{name: "SequencesStayInWindow", checkSession: checkResponsesInWindow},
 	{name: "OutcomesInOrder", checkSession: checkOutcomeOrder},
 	{name: "SessionsWellFormed", checkSession: checkSessionWellFormed},
 	{name: "LeasesWellFormed", checkSession: checkLeaseWellFormed},

@@ -234,8 +234,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"SessionIndexMatchesLocks", "a waiter that is counted twice", func(e *Engine) { mutableSession(e, 2).adjustWaiterCounts(firstWaiter(get(e, "/c")), 1) }},
 		{"SessionIndexMatchesLocks", "more wanted than asked for", func(e *Engine) { mutableSession(e, 3).requestedLockCount++ }},
-		{"ResponsesInWindow", "acknowledged response", func(e *Engine) { mutableSession(e, 2).ackedThrough = 2 }},
-		{"ResponsesInWindow", "a sequence beyond the last", func(e *Engine) {
+		{"SequencesStayInWindow", "acknowledged response", func(e *Engine) { mutableSession(e, 2).ackedThrough = 2 }},
+		{"SequencesStayInWindow", "a sequence beyond the last", func(e *Engine) {
 			mutableSession(e, 3).cachedResponses = nil
 			mutableSession(e, 3).lastSequence = MaxSequence + 1
 		}},

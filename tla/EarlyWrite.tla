@@ -135,13 +135,13 @@ Spec == Init /\ [][Next]_vars
 (* Invariants *)
 
 \* Every committed entry is durable on a majority of voters.
-CommittedIsDurable ==
+CommittedEntriesAreDurable ==
     \A c \in committed : Majority({n \in Node : synced[n] >= c.index /\ Has(n, c.index, c.term)}, c.voters)
 
 \* A follower has synced every entry that it acknowledged to its current leader.
-ConfirmedIsDurable == \A n \in leading : \A f \in Node : term[f] = term[n] => synced[f] >= confirmed[n][f]
+AckedEntriesAreDurable == \A n \in leading : \A f \in Node : term[f] = term[n] => synced[f] >= confirmed[n][f]
 
 \* Every later leader has each committed entry.
-CommittedStays == \A c \in committed : \A n \in leading : term[n] >= c.term => Has(n, c.index, c.term)
+CommittedEntriesSurvive == \A c \in committed : \A n \in leading : term[n] >= c.term => Has(n, c.index, c.term)
 
 =============================================================================

@@ -204,22 +204,22 @@ Spec == Init /\ [][Next]_vars
 EffectOnce == \A s \in Sequences : effects[s] <= 1
 
 \* A request has one response, apart from "ended" and "acknowledged".
-OneResponse ==
+OneResponsePerRequest ==
     \A q \in replies : \A r \in replies :
         (q.sequence = r.sequence /\ {q.answer, r.answer} \cap {"ended", "acknowledged"} = {})
             => q.answer = r.answer
 
 \* The responses that the client received agree with the effects.
-ResponsesAreTrue ==
+ResponsesMatchEffects ==
     /\ \A h \in heard : h.answer = "done" => effects[h.sequence] > 0
     /\ \A h \in heard : h.answer = "never executed" => effects[h.sequence - 1] = 0
     /\ \A h \in heard : h.answer = "cancelled" => effects[h.sequence] = 0
 
 \* Cached responses stay within the window.
-ResponsesInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through + Window
+SequencesStayInWindow == \A k \in kept : k.sequence > through /\ k.sequence <= through + Window
 
 \* While the session is alive, the engine retains each response until the client has received it.
-ResponsesAreKept ==
+UnackedResponsesAreRetained ==
     \A s \in Sequences : (effects[s] > 0 /\ ~over /\ ~Has(heard, s)) => Of(kept, s) # {}
 
 \* A request is only rejected as acknowledged if the client has received its response.

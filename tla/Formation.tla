@@ -399,7 +399,7 @@ CreatedByOperator == \A d \in Disks : disk[d].belongs => \E c \in requested : Sa
 
 \* Two different running clusters have no disk in common.
 FormedOf(d) == {disk[d].charter[n] : n \in DOMAIN disk[d].charter}
-ClustersShareNoDisk ==
+DiskBelongsToOneCluster ==
     \A d, e \in Disks : Runs(d) /\ Runs(e) /\ ~Same(disk[d].charter, disk[e].charter) =>
         FormedOf(d) \cap FormedOf(e) = {}
 
@@ -411,10 +411,10 @@ OneBeginning ==
 OneLeaderPerTerm == \A a, b \in led : a.charter = b.charter /\ a.term = b.term => a = b
 
 \* Every leader has all previously committed entries, at their indexes.
-CommittedStays == \A d \in Disks : Leads(d) /\ disk[d].term >= End(kept).term => Prefix(kept, disk[d].log)
+CommittedEntriesSurvive == \A d \in Disks : Leads(d) /\ disk[d].term >= End(kept).term => Prefix(kept, disk[d].log)
 
 \* The vote or acknowledgment of a replaced disk never counts.
-RejectedDisksAreMute == misled = {}
+StaleDisksAreRejected == misled = {}
 
 \* Voters whose disks were never copied do not reject each other.
 Intact(d) == /\ Up(d) /\ disk[d].belongs /\ ~Copied(d)

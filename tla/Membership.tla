@@ -300,14 +300,14 @@ Spec == Init /\ [][Next]_vars
 MajoritiesIntersect == \A c, d \in Node : c < d => \A Q \in Quorums(c) : \A R \in Quorums(d) : Q \cap R # {}
 
 \* The newest leader has all committed entries, at their indexes.
-CommittedStays == \A l \in leaders : term[l] >= LastTerm(kept) => Prefix(kept, log[l])
+CommittedEntriesSurvive == \A l \in leaders : term[l] >= LastTerm(kept) => Prefix(kept, log[l])
 
 \* A removed node can only be a voting leader if a later change added it back.
-RemovedNodesStayOut == \A l \in leaders :
+RemovedNodesAreExcluded == \A l \in leaders :
     term[l] > LastTerm(kept) /\ l \in Voters(Latest(l)) => l \in Voters(Members(kept)) \/ Prefix(kept, log[l])
 
 \* A leader can still be elected after any change or permitted failure.
-SomebodyCanLead == \E c \in Node : Quorums(c) # {}
+QuorumRemainsAvailable == \E c \in Node : Quorums(c) # {}
 
 \* An impostor with a non-member's key is never trusted, because no other node confirms its
 \* configuration.
@@ -320,10 +320,10 @@ LeadersAreAccepted == \A l \in leaders : \A n \in DOMAIN Members(kept) \ lost :
     IN log[l] = kept /\ log[n] # << >> /\ Cardinality(others) >= 2 /\ Majority(others \cup {n}, Members(kept)) => Accepts(n, l)
 
 \* A replacement never reduces the number of up-to-date voters.
-ReplacementsDoNotWeaken == ~weakened
+ReplacementKeepsFaultTolerance == ~weakened
 
 \* A replacement never removes a node that was added after the replacement was requested.
-NewcomersStay == \A l \in Node : \A n \in DOMAIN Latest(l) :
+ReplacedNodeIsNotReadded == \A l \in Node : \A n \in DOMAIN Latest(l) :
     Latest(l)[n].old \in DOMAIN Latest(l) => ~Latest(l)[Latest(l)[n].old].joins
 
 =============================================================================

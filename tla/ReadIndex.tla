@@ -203,9 +203,9 @@ Spec == Init /\ [][Next]_vars
 ReadsAreLinearizable == \A r \in answers : r.saw >= r.must
 
 \* The node that serves a read was the leader when the read arrived.
-AnsweredByTheLeader == \A r \in answers : r.elected = r.term
+CurrentLeaderServesReads == \A r \in answers : r.elected = r.term
 
 \* The response reflects the log at least up to the read index.
-ReadsFitTheirIndex == \A r \in answers : r.saw >= r.index
+ReadsReflectReadIndex == \A r \in answers : r.saw >= r.index
 
 =============================================================================

@@ -190,7 +190,7 @@ Spec == Init /\ [][Next]_vars
 ExclusionByValidity == valid # 0 => held = valid
 
 \* A client that has reported a revocation does not consider that grant valid.
-SeenAfterValidity == \A r \in requests : r.kind = "seen" => valid # r.token
+GrantInvalidatedBeforeRelease == \A r \in requests : r.kind = "seen" => valid # r.token
 
 \* A client that has seen a pending revocation has invalidated its grant and is able to confirm.
 RevocationsAreHeeded == \A m \in revocations : m \in seen => valid # m.token

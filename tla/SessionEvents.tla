@@ -207,7 +207,7 @@ Spec == Init /\ [][Next]_vars
 (* Invariants *)
 
 \* The client's grants match the log at the client's position.
-ViewIsOfTheLog == view.holds = HeldAt(log, view.seen)
+ClientGrantsMatchLog == view.holds = HeldAt(log, view.seen)
 
 \* A request that is reported as timed out has not been granted and never will be.
 TimeoutChangedNothing ==
@@ -216,7 +216,7 @@ TimeoutChangedNothing ==
 CaughtUp == link.awaits = "events" /\ frames = << >>
 
 \* A client that has drained its stream has not missed any events.
-EventsHaveNoGap == CaughtUp => (view.seen = log.at)
+SessionEventsHaveNoGaps == CaughtUp => (view.seen = log.at)
 
 \* It also knows the outcome of any request that has completed in the log.
 OutcomesArrive == (CaughtUp /\ (log.began # 0 \/ log.wait # "none" \/ log.second # "none")) => (view.outcome # "open")

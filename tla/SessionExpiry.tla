@@ -329,16 +329,16 @@ ExclusionByValidity == ~session.alive => ~Valid
 
 \* A session lasts at least one TTL, on the fastest clock, after any acknowledged heartbeat was
 \* sent.
-NothingExpiresEarly ==
+NoExpiryBeforeTTL ==
     ~session.alive => \A a \in acks : (now - a.sent) * Fastest >= TtlUnits
 
 \* An acknowledgment proves that no later leader had been elected when the heartbeat was
 \* sent.
-AcknowledgedByTheLeader ==
+CurrentLeaderAcksHeartbeats ==
     \A a \in acks : \A t \in 1..Len(led) : t > a.term => led[t].at >= a.sent
 
 \* The logged silence never exceeds the time since the last acknowledged heartbeat was sent.
-SilenceIsTrue ==
+UnresponsiveTimeIsAccurate ==
     session.alive => \A a \in acks : session.silence <= (now - a.sent) * Fastest
 
 =============================================================================

@@ -152,9 +152,9 @@ Valid == (now - last) * (Rate - Drift) < (Ttl - Grace) * Rate
 \* The session does not expire while its client considers it valid.
 ExclusionByValidity == (state = "expired" /\ now = over) => ~Valid
 
-NothingExpiresEarly == state = "expired" => Ttl * Rate <= Between(last, over)
+NoExpiryBeforeTTL == state = "expired" => Ttl * Rate <= Between(last, over)
 
-SilenceIsTrue == state = "alive" => silence * Rate <= Elapsed(last)
+UnresponsiveTimeIsAccurate == state = "alive" => silence * Rate <= Elapsed(last)
 
 \* Log time never advances faster than a fast clock.
 LogTimeIsTrue == (logTime - leadership.time) * Rate <= Elapsed(leadership.began)

@@ -4,7 +4,7 @@ import { besideSessions, of } from './projection.mjs';
 
 export const name = 'SessionTrace';
 export const base = 'SessionView';
-export const invariants = ['ExclusionByValidity', 'NothingExpiresEarly', 'SilenceIsTrue', 'LogTimeIsTrue'];
+export const invariants = ['ExclusionByValidity', 'NoExpiryBeforeTTL', 'UnresponsiveTimeIsAccurate', 'LogTimeIsTrue'];
 
 // perMille is the unit of clock rates.
 const perMille = 1000;

@@ -81,7 +81,7 @@ Results are medians, and RATIO is the result divided by its target. Use an idle 
 		if runs < 1 {
 			return usage("%s: --runs %d: must be at least 1", cmd.CommandPath(), runs)
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
 			b, err := measure(cmd, play, runs)
 			if err != nil {
 				return err
@@ -92,18 +92,18 @@ Results are medians, and RATIO is the result divided by its target. Use an idle 
 	return cmd
 }
 
-func measure(cmd *cobra.Command, play swarm.Simulate, runs int) (benchmark, error) {
+func measure(cmd *cobra.Command, play swarm.SimulateFunc, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
-		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
+		recipe := swarm.PlanConfig{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measurement
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.Generate(seed+1), checker.Options{AllowPartialWorkload: true})
+			j, err := play(cmd.Context(), recipe.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})
 			if err != nil {
 				return b, err
 			}
 			if j.Verdict != checker.OK {
-				fmt.Fprint(cmd.ErrOrStderr(), swarm.Describe(swarm.RunOf(seed+1, j), recipe.Command(seed+1)))
+				fmt.Fprint(cmd.ErrOrStderr(), swarm.FormatRun(swarm.NewRunSummary(seed+1, j), recipe.SeedReplayCommand(seed+1)))
 				return b, errorOf(j.Verdict)
 			}
 			m := figure(j, t.scene)

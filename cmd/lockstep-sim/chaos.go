@@ -169,7 +169,7 @@ func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config
 		return nil, err
 	}
 	known := runner.RunResult{World: played.Outcome}
-	known.Monitors = monitors.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
+	known.Monitors = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: played.Compared}}
 	for _, says := range played.Disagreements {
 		known.Monitors.Findings = append(known.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: says})
 	}

@@ -92,7 +92,7 @@ func TestExitCodes(t *testing.T) {
 // A swarm must fail if it times out before starting any runs.
 func TestZeroRunsFail(t *testing.T) {
 	var out bytes.Buffer
-	assert.Equal(t, 14, report(&out, swarmVerdict(t.Context(), &swarm.Report{Planned: 3}, &out)))
+	assert.Equal(t, 14, report(&out, swarmVerdict(t.Context(), &swarm.Report{PlannedRuns: 3}, &out)))
 	assert.Contains(t, out.String(), "VACUOUS: the time limit expired before any run started")
 }
 

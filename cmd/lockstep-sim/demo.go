@@ -38,46 +38,46 @@ The demo needs the guest that includes mutants. "make sim-demo" builds it and ru
 	cfg := swarm.DefaultConfig(2) // a fixed number of workers gives the same result on every machine
 	// This is enough to remove the irrelevant faults and steps. More runs would only shorten the
 	// durations, until the overlap is too brief to see in the timeline.
-	cfg.ShrinkRuns = 36
-	cfg.Recipe = swarm.Recipe{
-		Mutants:  []string{"valid-until-told"},
-		Disabled: []string{history.OracleProtocolRules},
+	cfg.MaxShrinkRuns = 36
+	cfg.PlanConfig = swarm.PlanConfig{
+		Mutants:         []string{"valid-until-told"},
+		DisabledOracles: []string{history.OracleProtocolRules},
 	}
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		a.needsMutants = true
-		return a.withRunner(cmd.Context(), func(simulate swarm.Simulate) error { return a.runDemo(cmd.Context(), cfg, simulate) })
+		return a.withRunner(cmd.Context(), func(simulate swarm.SimulateFunc) error { return a.runDemo(cmd.Context(), cfg, simulate) })
 	}
 	return cmd
 }
 
-func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simulate) error {
+func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.SimulateFunc) error {
 	p, err := plan.Parse(demoPlan)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(a.stdout, "Running three nodes and three clients through a partition, crashes and pauses.")
-	control, err := simulate(ctx, p, checker.Options{Timeout: cfg.Timeout})
+	control, err := simulate(ctx, p, checker.Options{Timeout: cfg.RunTimeout})
 	if err != nil {
 		return err
 	}
-	fmt.Fprint(a.stdout, swarm.Describe(swarm.RunOf(p.Seed, control), "" /* replay */))
+	fmt.Fprint(a.stdout, swarm.FormatRun(swarm.NewRunSummary(p.Seed, control), "" /* replay */))
 	if control.Verdict != checker.OK {
 		return errorOf(control.Verdict)
 	}
 	fmt.Fprint(a.stdout, demoBugDescription)
-	result, err := simulate(ctx, p, cfg.Options())
+	result, err := simulate(ctx, p, cfg.CheckerOptions())
 	if err != nil {
 		return err
 	}
-	fmt.Fprint(a.stdout, swarm.Describe(swarm.RunOf(p.Seed, result), "" /* replay */))
+	fmt.Fprint(a.stdout, swarm.FormatRun(swarm.NewRunSummary(p.Seed, result), "" /* replay */))
 	if result.Verdict != checker.SafetyViolation || result.Counts.Overlaps == 0 {
 		return fmt.Errorf("%w: the run did not have two holders", errCheckFailed)
 	}
 	const name = "demo"
-	failure, err := swarm.Investigate(ctx, a.deps(requireTwoHolders(simulate), a.stdout), cfg, swarm.Case{
-		Name: name, Plan: p, Options: cfg.Options(), Class: swarm.ClassOf(result.Verdict, result.Findings),
-		Replay: cfg.CommandOf(filepath.Join(cfg.Dir, name, swarm.GeneratedFile)),
+	failure, err := swarm.InvestigateFailure(ctx, a.deps(requireTwoHolders(simulate), a.stdout), cfg, swarm.FailingCase{
+		Name: name, Plan: p, Options: cfg.CheckerOptions(), Class: swarm.ClassifyFailure(result.Verdict, result.Findings),
+		ReplayCommand: cfg.PlanReplayCommand(filepath.Join(cfg.FailureDir, name, swarm.GeneratedPlanFile)),
 	})
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (a *app) runDemo(ctx context.Context, cfg swarm.Config, simulate swarm.Simu
 // requireTwoHolders discards failures that lack overlapping grants or a write that the fence
 // rejected. Otherwise the shrinker would remove both, because one client that considers an expired
 // grant valid already violates exclusion.
-func requireTwoHolders(simulate swarm.Simulate) swarm.Simulate {
+func requireTwoHolders(simulate swarm.SimulateFunc) swarm.SimulateFunc {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		result, err := simulate(ctx, p, opts)
 		if err == nil && (result.Counts.Overlaps == 0 || result.Counts.RejectedWrites == 0) {

@@ -65,7 +65,7 @@ func report(w io.Writer, err error) int {
 		return exitInterrupted
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoGuest):
 		return exitMissing
-	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig),
+	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrInvalidConfig),
 		errors.Is(err, regression.ErrUnknownMark), errors.As(err, &damage):
 		return exitUsage
 	}

@@ -35,7 +35,7 @@ const (
 func gated(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code := run(append(args, "--guest", simtest.Guest(t)), &out, &errs)
+	code := run(append(args, "--guest", simtest.GuestPath(t)), &out, &errs)
 	return code, errs.String() + out.String()
 }
 
@@ -107,18 +107,18 @@ func TestSwarmFailsOnIncompleteCoverage(t *testing.T) {
 }
 
 func TestSwarmFailsOnLowActivity(t *testing.T) {
-	code, says := swarmWith(t, swarm.Config{Seeds: swarm.SeedsFrom(1, 10), Workers: 1, Gates: true}, machine(func(*host.Run) {}).simulate(t))
+	code, says := swarmWith(t, swarm.Config{Seeds: swarm.ConsecutiveSeeds(1, 10), Workers: 1, RequireMinCoverage: true}, machine(func(*host.RunParams) {}).simulate(t))
 	assert.Equal(t, 14, code, says)
 	assert.Regexp(t, `10 runs had \d+ operations in total, expected at least 50 per run`, says)
 }
 
 // swarmOf runs a swarm of one run with play. It returns the exit code and the output.
-func swarmOf(t *testing.T, play swarm.Simulate) (int, string) {
+func swarmOf(t *testing.T, play swarm.SimulateFunc) (int, string) {
 	t.Helper()
-	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RepeatEvery: 1}, play)
+	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RerunEveryNthSeed: 1}, play)
 }
 
-func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Simulate) (int, string) {
+func swarmWith(t *testing.T, cfg swarm.Config, play swarm.SimulateFunc) (int, string) {
 	t.Helper()
 	var out bytes.Buffer
 	a := &app{stdout: &out, stderr: &out}
@@ -129,11 +129,11 @@ func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Simulate) (int, string
 }
 
 // machine modifies the host's settings for a guest run.
-type machine func(r *host.Run)
+type machine func(r *host.RunParams)
 
-func (m machine) simulate(t *testing.T) swarm.Simulate {
+func (m machine) simulate(t *testing.T) swarm.SimulateFunc {
 	t.Helper()
-	h := simtest.Host(t)
+	h := simtest.SharedHost(t)
 	return func(ctx context.Context, _ plan.Plan, opts checker.Options) (*checker.Result, error) {
 		return checker.Simulate(ctx, changed{h, m}, parsed(t, again), opts)
 	}
@@ -144,14 +144,14 @@ type changed struct {
 	by machine
 }
 
-func (c changed) Run(ctx context.Context, r host.Run) (host.Outcome, error) {
+func (c changed) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
 	c.by(&r)
 	return c.Simulator.Run(ctx, r)
 }
 
 func TestNondeterministicRunFails(t *testing.T) {
 	var plays atomic.Uint64
-	code, says := swarmOf(t, machine(func(r *host.Run) { r.Seed += plays.Add(1) }).simulate(t))
+	code, says := swarmOf(t, machine(func(r *host.RunParams) { r.Seed += plays.Add(1) }).simulate(t))
 	assert.Equal(t, 13, code, says)
 	assert.Contains(t, says, "two runs of the same plan differ: digest")
 	assert.Contains(t, last(says), "verdict=nondeterminism")
@@ -162,9 +162,9 @@ func TestTruncatedRunIsACrash(t *testing.T) {
 		by   machine
 		says string
 	}{
-		"the guest rejects": {func(r *host.Run) { r.Args = []string{"-mutants=nothing"} }, `no mutant "nothing"`},
-		"its plan is cut":   {func(r *host.Run) { r.Stdin = strings.NewReader("plan 2\nseed") }, "exit status"},
-		"its result is cut": {func(r *host.Run) { r.Stdout = &cut{to: r.Stdout} }, "the guest exited without a result"},
+		"the guest rejects": {func(r *host.RunParams) { r.Args = []string{"-mutants=nothing"} }, `no mutant "nothing"`},
+		"its plan is cut":   {func(r *host.RunParams) { r.Stdin = strings.NewReader("plan 2\nseed") }, "exit status"},
+		"its result is cut": {func(r *host.RunParams) { r.Stdout = &cut{to: r.Stdout} }, "the guest exited without a result"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, says := swarmOf(t, c.by.simulate(t))

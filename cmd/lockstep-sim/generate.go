@@ -31,7 +31,7 @@ You can edit the output and run it with lockstep-sim run --plan. Omitted fields 
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(a.stdout, "# %s\n%s", r.Command(seed), r.Generate(seed))
+		_, err = fmt.Fprintf(a.stdout, "# %s\n%s", r.SeedReplayCommand(seed), r.GeneratePlan(seed))
 		return err
 	}
 	return cmd
@@ -57,17 +57,17 @@ If interrupted, the command saves the smallest failing plan found so far.`,
 			return err
 		}
 		cfg.Workers = a.workers
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
-			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.Disabled, MaxSearchSteps: o.Steps, Timeout: cfg.Timeout, AllowPartialWorkload: true}
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
+			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: true}
 			_, run, err := swarm.RunOne(cmd.Context(), play, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(a.stdout, swarm.Describe(run, o.replay))
+			fmt.Fprint(a.stdout, swarm.FormatRun(run, o.replay))
 			if run.Verdict.IsShrinkable() {
-				_, err = swarm.Investigate(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
+				_, err = swarm.InvestigateFailure(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
 			}
-			fmt.Fprintln(a.stdout, run.Line())
+			fmt.Fprintln(a.stdout, run.FormatResultLine())
 			return cmp.Or(err, errorOf(run.Verdict))
 		})
 	}

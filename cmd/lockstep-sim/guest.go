@@ -82,18 +82,18 @@ func (a *app) reportCompiling() (stop func()) {
 }
 
 // withRunner calls do with a plan runner. The runner uses the WebAssembly guest unless --native is set.
-func (a *app) withRunner(ctx context.Context, do func(play swarm.Simulate) error) error {
+func (a *app) withRunner(ctx context.Context, do func(play swarm.SimulateFunc) error) error {
 	if a.workers < 1 {
 		return usage("lockstep-sim: --workers %d: must be at least 1", a.workers)
 	}
 	if a.native != "" {
-		return do(simulateOn(host.Native{Program: a.native}))
+		return do(simulateOn(host.NativeRunner{BinaryPath: a.native}))
 	}
 	return a.withGuest(ctx, do)
 }
 
 // withGuest calls do with a function that runs plans deterministically in the guest.
-func (a *app) withGuest(ctx context.Context, do func(play swarm.Simulate) error) error {
+func (a *app) withGuest(ctx context.Context, do func(play swarm.SimulateFunc) error) error {
 	h, err := a.host(ctx)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (a *app) withGuest(ctx context.Context, do func(play swarm.Simulate) error)
 	return do(simulateOn(h))
 }
 
-func simulateOn(m checker.Simulator) swarm.Simulate {
+func simulateOn(m checker.Simulator) swarm.SimulateFunc {
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		return checker.Simulate(ctx, m, p, opts)
 	}

@@ -16,7 +16,7 @@ import (
 // A seed must produce the same digest in this test binary and in an unoptimized build that runs the
 // guest in wazero.
 func TestBuildsOfTheHostAgree(t *testing.T) {
-	guest := simtest.Guest(t)
+	guest := simtest.GuestPath(t)
 	args := []string{"run", "--guest", guest, "--seed", "3", "--time", "2s", "--rate", "20", "--clients", "2", "--no-shrink", "--once"}
 	var out, errs bytes.Buffer
 	code := run(args, &out, &errs)

@@ -39,8 +39,8 @@ Press Ctrl-C to stop early and print the summary.`,
 	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"enable these mutants, to see how failures are handled (see lockstep-sim mutants list)")
 	cmd.Flags().BoolVar(&a.details, "details", false, detailsHelp)
-	cmd.Flags().IntVar(&cfg.MaxShrunk, "max-shrunk", 1, "how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
-	cfg.ShrinkFor = 3 * time.Minute
+	cmd.Flags().IntVar(&cfg.MaxFailuresToShrink, "max-shrunk", 1, "how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
+	cfg.ShrinkTimeout = 3 * time.Minute
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cfg.TimeLimit < time.Second {
@@ -53,14 +53,14 @@ Press Ctrl-C to stop early and print the summary.`,
 			return err
 		}
 		cfg.Workers = a.workers
-		cfg.RepeatEvery = 0
-		cfg.Gates = false // coverage depends on the time limit, so it is reported but not required
-		cfg.Brief = true
-		cfg.Balance = true
+		cfg.RerunEveryNthSeed = 0
+		cfg.RequireMinCoverage = false // coverage depends on the time limit, so it is reported but not required
+		cfg.BriefOutput = true
+		cfg.BalanceCoverage = true
 		of = cmp.Or(of, rand.Text())
-		cfg.Seeds = swarm.SeedsOf(of, maxHunted)
+		cfg.Seeds = swarm.DeriveSeeds(of, maxHunted)
 		fmt.Fprintf(a.progress(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, of)
-		return a.withGuest(cmd.Context(), func(exact swarm.Simulate) error {
+		return a.withGuest(cmd.Context(), func(exact swarm.SimulateFunc) error {
 			deps, err := a.huntingDeps(cmd.Context(), exact, a.progress(format))
 			if err != nil {
 				return err

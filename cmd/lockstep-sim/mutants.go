@@ -50,9 +50,9 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 		if err != nil {
 			return err
 		}
-		cfg.Seeds, cfg.Workers = swarm.SeedsOf(*seedsOf, *seeds), a.workers
+		cfg.Seeds, cfg.Workers = swarm.DeriveSeeds(*seedsOf, *seeds), a.workers
 		a.needsMutants = true
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
 			r, err := mutants.Hunt(cmd.Context(), cfg, play, func(r mutants.Result) { fmt.Fprintln(a.progress(format), r) })
 			return cmp.Or(a.show(format, r, r.WriteSummary), err, verdictOf(r))
 		})

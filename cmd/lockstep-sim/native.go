@@ -29,10 +29,10 @@ const (
 // huntingDeps sets up a hunt that runs seeds natively and reproduces failures with exact, the
 // deterministic runner. If the native binary is unusable, it prints a notice and uses exact for all
 // runs. It returns an error only if ctx is done.
-func (a *app) huntingDeps(ctx context.Context, exact swarm.Simulate, out io.Writer) (swarm.Deps, error) {
+func (a *app) huntingDeps(ctx context.Context, exact swarm.SimulateFunc, out io.Writer) (swarm.Deps, error) {
 	deps := a.deps(exact, out)
 	if fast, err := a.fastRun(ctx); err == nil {
-		deps.Simulate, deps.Exact = fast, exact
+		deps.Simulate, deps.SimulateDeterministic = fast, exact
 	} else if ctx.Err() == nil {
 		fmt.Fprintf(out, "running in the guest: %v; `make native` builds a much faster simulator\n", err)
 	}
@@ -40,7 +40,7 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Simulate, out io.Writ
 }
 
 // fastRun returns a function that runs plans natively, or an error if the native binary is unusable.
-func (a *app) fastRun(ctx context.Context) (swarm.Simulate, error) {
+func (a *app) fastRun(ctx context.Context) (swarm.SimulateFunc, error) {
 	program, err := a.findProgram(a.native, nativeFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("native simulator not found")
@@ -52,7 +52,7 @@ func (a *app) fastRun(ctx context.Context) (swarm.Simulate, error) {
 	if info.GoVersion != runtime.Version() {
 		return nil, fmt.Errorf("%s was built by %s, but this binary was built by %s", program, info.GoVersion, runtime.Version())
 	}
-	play := simulateOn(host.Native{Program: program})
+	play := simulateOn(host.NativeRunner{BinaryPath: program})
 	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
 	idle.Settings.Duration = trialTime
 	j, err := play(ctx, idle, checker.Options{Timeout: trialTimeout})

@@ -22,11 +22,11 @@ const fakeVariable = "LOCKSTEP_FAKE_NATIVE"
 
 // TestMain doubles as the fake native simulator for TestHuntFallsBackToGuest.
 func TestMain(m *testing.M) {
-	if _, is := os.LookupEnv(host.BubbleVariable); !is {
+	if _, is := os.LookupEnv(host.NativeArgsEnvVar); !is {
 		os.Exit(m.Run())
 	}
 	if os.Getenv(fakeVariable) != "" {
-		fmt.Fprint(os.Stdout, runner.ResultWord, " {}")
+		fmt.Fprint(os.Stdout, runner.ResultLinePrefix, " {}")
 	}
 }
 
@@ -56,14 +56,14 @@ func TestHuntFallsBackToGuest(t *testing.T) {
 			t.Setenv(fakeVariable, c.works)
 			var out bytes.Buffer
 			a := &app{native: c.program}
-			deps, err := a.huntingDeps(t.Context(), simtest.Simulate(t), &out)
+			deps, err := a.huntingDeps(t.Context(), simtest.NewSimulateFunc(t), &out)
 			require.NoError(t, err)
 			if c.works != "" {
-				assert.NotNil(t, deps.Exact)
+				assert.NotNil(t, deps.SimulateDeterministic)
 				assert.Empty(t, out.String())
 				return
 			}
-			assert.Nil(t, deps.Exact)
+			assert.Nil(t, deps.SimulateDeterministic)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.says)
 			j, err := deps.Simulate(t.Context(), parsed(t, once), checker.Options{AllowPartialWorkload: true})

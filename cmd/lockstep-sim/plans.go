@@ -38,7 +38,7 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 	var opts checker.Options
 	var claims, admit bool
 	flags := cmd.Flags()
-	flags.DurationVar(&opts.Timeout, "run-timeout", swarm.DefaultConfig(1).Timeout, "wall-clock timeout for each run")
+	flags.DurationVar(&opts.Timeout, "run-timeout", swarm.DefaultConfig(1).RunTimeout, "wall-clock timeout for each run")
 	flags.BoolVar(&claims, "claims", false, "each claim must hold in 1 of 16 schedules")
 	flags.BoolVar(&admit, "admit", false, "each claim must hold in 10 of 20 schedules")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -53,18 +53,18 @@ Before adding a plan, use the stricter --admit to make sure that its claims are 
 			return err
 		}
 		if claims || admit {
-			plans = slices.DeleteFunc(plans, func(p regression.Plan) bool { return !p.HasClaims() })
+			plans = slices.DeleteFunc(plans, func(p regression.Plan) bool { return !p.RequiresMarks() })
 		}
 		if len(plans) == 0 {
 			return usage("%s: none of the plans names a coverage mark", cmd.CommandPath())
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
 			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {
 				switch {
 				case claims:
-					return p.CheckClaims(ctx, play, opts, regression.DefaultBudget())
+					return p.CheckRequiredMarks(ctx, play, opts, regression.DefaultBudget())
 				case admit:
-					return p.CheckClaims(ctx, play, opts, regression.AdmissionBudget())
+					return p.CheckRequiredMarks(ctx, play, opts, regression.NewPlanBudget())
 				}
 				return p.Check(ctx, play, opts)
 			})
@@ -82,7 +82,7 @@ func readPlans(cmd *cobra.Command, paths []string) ([]regression.Plan, error) {
 			return nil, err
 		}
 		if len(some) == 0 {
-			return nil, usage("%s: no *%s files in %s", cmd.CommandPath(), regression.Extension, path)
+			return nil, usage("%s: no *%s files in %s", cmd.CommandPath(), regression.PlanFileExtension, path)
 		}
 		plans = append(plans, some...)
 	}
@@ -109,7 +109,7 @@ func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check pla
 			fmt.Fprintf(a.stdout, "FAIL  %s: %s\n", o.name, problem)
 		}
 	}
-	_, err := swarm.Each(ctx, a.workers, plans, show, func(ctx context.Context, p regression.Plan) (outcome, error) {
+	_, err := swarm.ParallelMap(ctx, a.workers, plans, show, func(ctx context.Context, p regression.Plan) (outcome, error) {
 		start := time.Now()
 		r, err := check(ctx, p)
 		if err != nil {

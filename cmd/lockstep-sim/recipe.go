@@ -18,7 +18,7 @@ const transportHelp = "transport of all processes: plain (TCP without TLS), tcp,
 
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
-	given swarm.Recipe
+	given swarm.PlanConfig
 	scene string
 }
 
@@ -33,8 +33,8 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
 	flags.IntVar(&limits.MaxRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
 	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
-	flags.StringSliceVar(&r.given.Disabled, "disable-oracles", nil, "disable these oracles")
-	flags.IntVar(&r.given.Steps, "steps", 0,
+	flags.StringSliceVar(&r.given.DisabledOracles, "disable-oracles", nil, "disable these oracles")
+	flags.IntVar(&r.given.MaxOracleSteps, "steps", 0,
 		"maximum linearizability search steps per lock (default: same as lockstep-sim check)")
 	for flag, words := range map[string][]string{
 		"scene": scenes(), "transport": plan.Transports(),
@@ -46,29 +46,29 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 }
 
 // recipe validates the flags and builds a recipe from them.
-func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
+func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
 	recipe := r.given
 	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.Disabled, history.OracleNames()},
+		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
 	} {
 		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
-			return swarm.Recipe{}, err
+			return swarm.PlanConfig{}, err
 		}
 	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
 	for flag, n := range map[string]int64{
-		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxRate), "steps": int64(recipe.Steps),
+		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxRate), "steps": int64(recipe.MaxOracleSteps),
 	} {
 		if n <= 0 && cmd.Flags().Changed(flag) {
-			return swarm.Recipe{}, usage("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
+			return swarm.PlanConfig{}, usage("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
 	}
 	if r.scene != "" {
 		var err error
 		l.Scene, err = plan.ParseScene(r.scene)
 		if err != nil {
-			return swarm.Recipe{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
+			return swarm.PlanConfig{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}
 	return recipe, nil

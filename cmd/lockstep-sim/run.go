@@ -38,7 +38,7 @@ func addSourceFlags(cmd *cobra.Command) *source {
 
 // selection is a plan with everything needed to run it.
 type selection struct {
-	swarm.Recipe
+	swarm.PlanConfig
 	// seed comes from --seed or from the plan file.
 	seed uint64
 	name string
@@ -61,21 +61,21 @@ func (s *source) resolve() (selection, error) {
 	}
 	if s.plan == "" {
 		return selection{
-			Recipe: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
-			plan: recipe.Generate(s.seed), replay: recipe.Command(s.seed),
+			PlanConfig: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
+			plan: recipe.GeneratePlan(s.seed), replay: recipe.SeedReplayCommand(s.seed),
 		}, nil
 	}
 	p, err := readPlan(s.plan)
 	if err != nil {
 		return selection{}, err
 	}
-	replay := recipe.CommandOf(s.plan)
+	replay := recipe.PlanReplayCommand(s.plan)
 	if s.cmd.Flags().Changed("schedule") {
 		p.Seed = s.schedule
 		replay += fmt.Sprintf(" --schedule %d", s.schedule)
 	}
 	name := strings.TrimSuffix(filepath.Base(s.plan), filepath.Ext(s.plan))
-	return selection{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
+	return selection{PlanConfig: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
 }
 
 // readPlan parses and validates a plan file.
@@ -91,10 +91,10 @@ func readPlan(file string) (plan.Plan, error) {
 	return p, nil
 }
 
-// failure builds the swarm.Case for a failed run.
-func (o selection) failure(run swarm.Run, opts checker.Options) swarm.Case {
+// failure builds the swarm.FailingCase for a failed run.
+func (o selection) failure(run swarm.RunSummary, opts checker.Options) swarm.FailingCase {
 	opts.LogOutput, opts.HistoryOutput = nil, nil
-	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Findings), Replay: o.replay, Options: opts}
+	return swarm.FailingCase{Name: o.name, Plan: o.plan, Class: swarm.ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: o.replay, Options: opts}
 }
 
 func (a *app) runCommand() *cobra.Command {
@@ -120,7 +120,7 @@ client logs.`,
 	var log, once, noShrink bool
 	flags := cmd.Flags()
 	flags.StringVar(&history, "history", "", "save the history to this file")
-	flags.StringVar(&cfg.Timeline, "timeline", "", "write the run's timeline to this HTML file")
+	flags.StringVar(&cfg.TimelineFile, "timeline", "", "write the run's timeline to this HTML file")
 	flags.BoolVar(&log, "log", false, "print the logs of nodes and clients to standard error")
 	flags.BoolVar(&once, "once", false, "skip the second run that checks determinism")
 	flags.BoolVar(&noShrink, "no-shrink", false, "do not shrink or save a failed run")
@@ -130,14 +130,14 @@ client logs.`,
 		if err != nil {
 			return err
 		}
-		cfg.Recipe = o.Recipe
+		cfg.PlanConfig = o.PlanConfig
 		cfg.Seeds = []uint64{o.seed}
 		cfg.Workers = a.workers
 		if o.fromFile && !flags.Changed("shrink-runs") {
-			cfg.ShrinkRuns = 0
+			cfg.MaxShrinkRuns = 0
 		}
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
-			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.Disabled, MaxSearchSteps: o.Steps, Timeout: cfg.Timeout, AllowPartialWorkload: o.fromFile}
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
+			opts := checker.Options{Mutants: o.Mutants, DisabledOracles: o.DisabledOracles, MaxSearchSteps: o.MaxOracleSteps, Timeout: cfg.RunTimeout, AllowPartialWorkload: o.fromFile}
 			if log {
 				opts.LogOutput = a.stderr
 			}
@@ -148,22 +148,22 @@ client logs.`,
 				err = os.WriteFile(history, kept.Bytes(), 0o644)
 			}
 			out := a.progress(format)
-			if err == nil && cfg.Timeline != "" {
-				err = swarm.WriteTimeline(cfg.Timeline, a.deps(play, out), j)
+			if err == nil && cfg.TimelineFile != "" {
+				err = swarm.WriteTimeline(cfg.TimelineFile, a.deps(play, out), j)
 			}
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(out, swarm.Describe(run, o.replay))
+			fmt.Fprint(out, swarm.FormatRun(run, o.replay))
 			var failure *swarm.Failure
 			if run.Verdict.IsShrinkable() && !noShrink {
-				f, err := swarm.Investigate(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
+				f, err := swarm.InvestigateFailure(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
 				if err != nil {
 					return err
 				}
 				failure = &f
 			}
-			return a.writeRun(format, runOutput{Run: run, Failure: failure, Timeline: cfg.Timeline}, j)
+			return a.writeRun(format, runOutput{RunSummary: run, Failure: failure, Timeline: cfg.TimelineFile}, j)
 		})
 	}
 	return cmd
@@ -171,7 +171,7 @@ client logs.`,
 
 // runOutput is the JSON or YAML output for one run.
 type runOutput struct {
-	swarm.Run
+	swarm.RunSummary
 	Failure  *swarm.Failure    `json:"failure,omitempty"`
 	Faults   []nemesis.Tally   `json:"faults,omitempty"`
 	Marks    map[string]uint64 `json:"marks,omitempty"`
@@ -192,7 +192,7 @@ func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) er
 	if err := a.show(format, r, r.writeSummary); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.progress(format), r.Line())
+	fmt.Fprintln(a.progress(format), r.FormatResultLine())
 	return errorOf(r.Verdict)
 }
 

@@ -57,12 +57,12 @@ The command also fails if the runs had too little activity, unless you set --no-
 	flags.StringVar(&seeds.of, "seeds-of", "", "derive the seeds from this string, such as a commit hash")
 	flags.IntVar(&seeds.extra, "extra-seeds", 0, "maximum number of additional seeds to run if --coverage is not yet satisfied")
 	flags.StringSliceVar(&seeds.plans, "except-marks-of", nil, "do not require the marks that the plans in these directories claim to reach")
-	flags.IntVar(&cfg.RepeatEvery, "again", cfg.RepeatEvery, "repeat every Nth run to check determinism (0 repeats only failing runs)")
+	flags.IntVar(&cfg.RerunEveryNthSeed, "again", cfg.RerunEveryNthSeed, "repeat every Nth run to check determinism (0 repeats only failing runs)")
 	flags.DurationVar(&cfg.TimeLimit, "within", 0, "stop starting new runs after this duration (default: no limit)")
-	flags.StringVar(&cfg.Histories, "histories", "", "store the history of every run in this directory")
-	flags.StringVar(&cfg.Timeline, "timeline", "", "write the timeline of the passing run with the most faults to this HTML file")
+	flags.StringVar(&cfg.HistoryDir, "histories", "", "store the history of every run in this directory")
+	flags.StringVar(&cfg.TimelineFile, "timeline", "", "write the timeline of the passing run with the most faults to this HTML file")
 	flags.BoolVar(&seeds.noGates, "no-gates", false, "do not fail if the runs had too little activity")
-	flags.BoolVar(&cfg.Coverage, "coverage", false,
+	flags.BoolVar(&cfg.RequireFullCoverage, "coverage", false,
 		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
 	flags.BoolVar(&a.details, "details", false, detailsHelp)
@@ -73,7 +73,7 @@ The command also fails if the runs had too little activity, unless you set --no-
 		if err != nil {
 			return err
 		}
-		cfg.Recipe, err = recipe.recipe(cmd)
+		cfg.PlanConfig, err = recipe.recipe(cmd)
 		if err != nil {
 			return err
 		}
@@ -94,17 +94,17 @@ The command also fails if the runs had too little activity, unless you set --no-
 				cfg.Seeds = append(cfg.Seeds, uint64(s))
 			}
 		case cmd.Flags().Changed("from"):
-			cfg.Seeds = swarm.SeedsFrom(seeds.from, seeds.count)
+			cfg.Seeds = swarm.ConsecutiveSeeds(seeds.from, seeds.count)
 		default:
-			cfg.Seeds = swarm.SeedsOf(cmp.Or(seeds.of, rand.Text()), seeds.count)
-			cfg.Balance = true
+			cfg.Seeds = swarm.DeriveSeeds(cmp.Or(seeds.of, rand.Text()), seeds.count)
+			cfg.BalanceCoverage = true
 		}
-		cfg.Gates = !seeds.noGates
+		cfg.RequireMinCoverage = !seeds.noGates
 		if seeds.noShrink {
-			cfg.ShrinkRuns = 0
+			cfg.MaxShrinkRuns = 0
 		}
 		cfg.Workers = a.workers
-		return a.withRunner(cmd.Context(), func(play swarm.Simulate) error {
+		return a.withRunner(cmd.Context(), func(play swarm.SimulateFunc) error {
 			fmt.Fprintln(a.progress(format), "Simulating clusters under faults. Each seed is one run, with its own workload and faults.")
 			return a.runSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
 		})
@@ -116,7 +116,7 @@ The command also fails if the runs had too little activity, unless you set --no-
 func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error) {
 	plans, err := readPlans(cmd, dirs)
 	for _, p := range plans {
-		marks = append(marks, p.Marks...)
+		marks = append(marks, p.RequiredMarks...)
 	}
 	return marks, err
 }
@@ -124,10 +124,10 @@ func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error)
 // failureFlags adds the flags that control how failures are shrunk and stored.
 func failureFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags := cmd.Flags()
-	flags.StringVar(&cfg.Dir, "out", cfg.Dir, "directory to save failed runs in")
-	flags.DurationVar(&cfg.Timeout, "run-timeout", cfg.Timeout, "wall-clock timeout for each run")
-	flags.IntVar(&cfg.ShrinkRuns, "shrink-runs", cfg.ShrinkRuns, "maximum number of runs to shrink a failure")
-	flags.DurationVar(&cfg.ShrinkFor, "shrink-for", cfg.ShrinkFor, "maximum time to spend shrinking a failure")
+	flags.StringVar(&cfg.FailureDir, "out", cfg.FailureDir, "directory to save failed runs in")
+	flags.DurationVar(&cfg.RunTimeout, "run-timeout", cfg.RunTimeout, "wall-clock timeout for each run")
+	flags.IntVar(&cfg.MaxShrinkRuns, "shrink-runs", cfg.MaxShrinkRuns, "maximum number of runs to shrink a failure")
+	flags.DurationVar(&cfg.ShrinkTimeout, "shrink-for", cfg.ShrinkTimeout, "maximum time to spend shrinking a failure")
 }
 
 func (a *app) runSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, format *render.Format) error {
@@ -149,7 +149,7 @@ func (a *app) runSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, fo
 // swarmVerdict returns the worst verdict as an error. If the time limit expired before any run
 // started, the verdict is checker.Vacuous.
 func swarmVerdict(ctx context.Context, r *swarm.Report, out io.Writer) error {
-	worst, found := r.Worst()
+	worst, found := r.WorstRun()
 	switch {
 	case !found && ctx.Err() != nil:
 		return ctx.Err()
@@ -163,6 +163,6 @@ func swarmVerdict(ctx context.Context, r *swarm.Report, out io.Writer) error {
 	return errorOf(worst.Verdict)
 }
 
-func (a *app) deps(play swarm.Simulate, out io.Writer) swarm.Deps {
-	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, Page: timeline.WritePage, Summary: timeline.SummaryLines}
+func (a *app) deps(play swarm.SimulateFunc, out io.Writer) swarm.Deps {
+	return swarm.Deps{Simulate: play, Now: time.Now, Out: out, RenderTimeline: timeline.WritePage, SummarizeFailure: timeline.SummaryLines}
 }

@@ -76,7 +76,7 @@ func Check(log *history.Log, p plan.Plan, reported runner.RunResult, opts Option
 		res.Verdict, res.Findings = Crash, []Finding{{Oracle: SimulatorOracleName, Message: reported.SimulatorError}}
 		return res
 	}
-	for name, checks := range reported.Monitors.Checks {
+	for name, checks := range reported.Monitors.CheckCountByOracle {
 		res.Assessments[name] = oracle.Assessment{Checks: checks}
 	}
 	for _, f := range reported.Monitors.Findings {

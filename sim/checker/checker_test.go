@@ -45,7 +45,7 @@ func TestSavedHistoryGivesSameVerdict(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p, err := plan.Parse(shortPlanHeader + c.steps)
 			require.NoError(t, err)
-			simulated, err := simtest.Simulate(t)(t.Context(), p, c.opts)
+			simulated, err := simtest.NewSimulateFunc(t)(t.Context(), p, c.opts)
 			require.NoError(t, err)
 			assert.Equal(t, c.want, simulated.Verdict, "%v", simulated.Findings)
 			recorded := checker.Check(simulated.History, p, simulated.RunnerResult, c.opts)
@@ -59,7 +59,7 @@ func TestSavedHistoryGivesSameVerdict(t *testing.T) {
 // validations, followed by one more after the lock has changed hands.
 type fakeSimulator struct{}
 
-func (fakeSimulator) Run(_ context.Context, r host.Run) (host.Outcome, error) {
+func (fakeSimulator) Run(_ context.Context, r host.RunParams) (host.Outcome, error) {
 	now := time.Duration(0)
 	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
 	rec.Record(history.Header{Version: history.FormatVersion, Target: history.TargetSim, Nodes: []string{"n1"}, MaxDriftPercent: 1})
@@ -92,7 +92,7 @@ func (fakeSimulator) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	}
 	granted(2, 2, 50)
 	rec.Record(history.Return{Op: call(validate), Outcome: history.OutcomeOK})
-	_, err := fmt.Fprintln(r.Stdout, runner.ResultWord, "{}")
+	_, err := fmt.Fprintln(r.Stdout, runner.ResultLinePrefix, "{}")
 	return host.Outcome{}, errors.Join(rec.Err(), err)
 }
 

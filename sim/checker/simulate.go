@@ -17,12 +17,12 @@ import (
 	"lockstep/sim/runner"
 )
 
-// Simulator runs a simulation. It is implemented by wasm.Host and host.Native.
+// Simulator runs a simulation. It is implemented by wasm.Host and host.NativeRunner.
 type Simulator interface {
-	Run(ctx context.Context, r host.Run) (host.Outcome, error)
+	Run(ctx context.Context, r host.RunParams) (host.Outcome, error)
 }
 
-var _ Simulator = host.Native{}
+var _ Simulator = host.NativeRunner{}
 
 // Simulate runs a plan in a guest and checks the history. It returns an error only if the plan could
 // not be run or ctx was canceled.
@@ -37,7 +37,7 @@ func Simulate(ctx context.Context, simulator Simulator, p plan.Plan, opts Option
 	var printed, logged bytes.Buffer
 	stderr := io.MultiWriter(&logged, cmp.Or(opts.LogOutput, io.Discard))
 	args := []string{"-mutants=" + strings.Join(opts.Mutants, ","), "-disable-oracles=" + strings.Join(opts.DisabledOracles, ",")}
-	outcome, err := simulator.Run(runCtx, host.Run{
+	outcome, err := simulator.Run(runCtx, host.RunParams{
 		Seed: p.Seed, Args: args, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: stderr,
 	})
 	if ctx.Err() != nil {
@@ -72,7 +72,7 @@ func Simulate(ctx context.Context, simulator Simulator, p plan.Plan, opts Option
 
 // splitGuestOutput splits the guest output into the history and the final result line.
 func splitGuestOutput(printed []byte) (historyText, resultLine []byte) {
-	end := bytes.LastIndex(printed, []byte("\n"+runner.ResultWord+" "))
+	end := bytes.LastIndex(printed, []byte("\n"+runner.ResultLinePrefix+" "))
 	if end < 0 {
 		end = bytes.LastIndexByte(printed, '\n')
 	}
@@ -87,7 +87,7 @@ func parseGuestOutput(historyText, resultLine []byte) (*history.Log, runner.RunR
 	if err != nil {
 		return log, reported, fmt.Errorf("failed to read history: %w", err)
 	}
-	body, found := bytes.CutPrefix(resultLine, []byte(runner.ResultWord+" "))
+	body, found := bytes.CutPrefix(resultLine, []byte(runner.ResultLinePrefix+" "))
 	if !found {
 		return log, reported, errors.New("the guest exited without a result")
 	}

@@ -68,7 +68,7 @@ func (t ticker) Stop() { t.Timer.Stop() }
 
 // timeAndSetting returns the true time and the current clock setting. It blocks while the process is paused.
 func (m *monotonicClock) timeAndSetting() (time.Duration, clockSetting) {
-	m.sandbox.Pass()
+	m.sandbox.WaitIfPaused()
 	h := m.host
 	h.mu.Lock()
 	defer h.mu.Unlock()

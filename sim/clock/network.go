@@ -11,7 +11,7 @@ import (
 
 // WithDeadlinesOnClock wraps net so that stream deadlines are interpreted on clock instead of the system clock.
 func WithDeadlinesOnClock(net transport.Network, clock clockwork.Clock) transport.Network {
-	return sandbox.Deadlines(net, func(t time.Time) time.Time {
+	return sandbox.ConvertDeadlines(net, func(t time.Time) time.Time {
 		if t.IsZero() {
 			return t
 		}

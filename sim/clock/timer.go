@@ -32,7 +32,7 @@ var _ clockwork.Timer = (*timer)(nil)
 // startTimer creates a timer in sandbox g that fires after d, and then periodically if period is
 // nonzero. The timer calls f in a new goroutine, or sends on its channel if f is nil.
 func (p *Host) startTimer(g *sandbox.Sandbox, d, period time.Duration, f func()) clockwork.Timer {
-	g.Pass()
+	g.WaitIfPaused()
 	t := &timer{host: p, sandbox: g, period: period, callback: f, ch: make(chan time.Time, 1)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -45,7 +45,7 @@ func (t *timer) Chan() <-chan time.Time { return t.ch }
 
 // Reset implements clockwork.Timer.
 func (t *timer) Reset(d time.Duration) bool {
-	t.sandbox.Pass()
+	t.sandbox.WaitIfPaused()
 	h := t.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,7 +59,7 @@ func (t *timer) Reset(d time.Duration) bool {
 
 // Stop implements clockwork.Timer.
 func (t *timer) Stop() bool {
-	t.sandbox.Pass()
+	t.sandbox.WaitIfPaused()
 	h := t.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -102,11 +102,11 @@ func (t *timer) armTrueTimer() {
 }
 
 func (t *timer) onTrueTimerFired() {
-	if t.sandbox.Closed() {
+	if t.sandbox.IsClosed() {
 		t.discard()
 		return
 	}
-	t.sandbox.Defer(t.fire)
+	t.sandbox.RunWhenUnpaused(t.fire)
 }
 
 func (t *timer) discard() {

@@ -16,8 +16,8 @@ var ErrCrashed = errors.New("host: the guest crashed")
 // ErrStopped is returned by Run if its context is canceled before the guest exits.
 var ErrStopped = errors.New("host: the guest was stopped")
 
-// Run holds the parameters for a guest run.
-type Run struct {
+// RunParams holds the parameters for a guest run.
+type RunParams struct {
 	Seed  uint64
 	Args  []string
 	Stdin io.Reader
@@ -28,7 +28,6 @@ type Run struct {
 // Outcome is the result of a run.
 type Outcome struct {
 	// Digest is the hash of the guest's standard output.
-	Digest [sha256.Size]byte
-	// Virtual is the virtual time that passed in the guest.
-	Virtual time.Duration
+	Digest      [sha256.Size]byte
+	VirtualTime time.Duration
 }

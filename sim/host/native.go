@@ -9,24 +9,24 @@ import (
 	"strings"
 )
 
-// BubbleVariable is the environment variable that Native uses to pass arguments to its subprocess.
-const BubbleVariable = "LOCKSTEP_BUBBLE"
+// NativeArgsEnvVar is the environment variable that NativeRunner uses to pass arguments to its subprocess.
+const NativeArgsEnvVar = "LOCKSTEP_BUBBLE"
 
-// Native runs each simulation in a native subprocess. It is much faster than wasm.Host, but
+// NativeRunner runs each simulation in a native subprocess. It is much faster than wasm.Host, but
 // goroutine scheduling is nondeterministic, so runs have no digest and failures may not reproduce. Use
-// Native to search for failures and wasm.Host to debug them.
+// NativeRunner to search for failures and wasm.Host to debug them.
 //
 // Build the binary with `make native`. In other builds, a paused process that holds a mutex can stop
 // virtual time forever.
-type Native struct {
-	// Program is the path of package runner's test binary.
-	Program string
+type NativeRunner struct {
+	// BinaryPath is the path of package runner's test binary.
+	BinaryPath string
 }
 
 // Run runs one simulation. If it exits with a status other than 0, the error wraps ErrCrashed.
-func (n Native) Run(ctx context.Context, r Run) (Outcome, error) {
-	c := exec.CommandContext(ctx, n.Program, "-test.run=^TestBubble$")
-	c.Env = append(os.Environ(), BubbleVariable+"="+strings.Join(r.Args, " "), "GOMAXPROCS=1")
+func (n NativeRunner) Run(ctx context.Context, r RunParams) (Outcome, error) {
+	c := exec.CommandContext(ctx, n.BinaryPath, "-test.run=^TestNativeEntryPoint$")
+	c.Env = append(os.Environ(), NativeArgsEnvVar+"="+strings.Join(r.Args, " "), "GOMAXPROCS=1")
 	c.Stdin, c.Stdout, c.Stderr = r.Stdin, r.Stdout, r.Stderr
 	err := c.Run()
 	var exit *exec.ExitError

@@ -28,17 +28,17 @@ type conn struct {
 	refs    int
 }
 
-func TestFields(t *testing.T) {
+func TestMeasureFields(t *testing.T) {
 	s := &server{ctx: t.Context(), timeout: time.Second, cache: []string{"skipped"}}
 	defer context.AfterFunc(s.ctx, func() {})()
 	s.used.Store(7)
 	s.conns.PushBack(&conn{server: s, pending: map[int][]string{1: {"a", "b"}}, refs: -1})
 	s.newest.Store(&conn{unread: *bytes.NewBufferString("abc"), refs: 5})
-	own := &conn{server: s, slots: make(chan struct{}, 2)}
-	own.slots <- struct{}{}
+	reachable := &conn{server: s, slots: make(chan struct{}, 2)}
+	reachable.slots <- struct{}{}
 	foreign := &conn{server: new(server), unread: *bytes.NewBufferString("of another process")}
 
-	counts := Fields(func(name string) bool { return name == "sim/leakcheck.server.cache" }, []any{s}, []any{own, foreign})
+	counts := MeasureFields(func(name string) bool { return name == "sim/leakcheck.server.cache" }, []any{s}, []any{reachable, foreign})
 
 	assert.Equal(t, Counts{
 		"context.children": 1, "sim/leakcheck.server.conns": 1, "sim/leakcheck.server.used": 7,
@@ -50,7 +50,7 @@ func TestFields(t *testing.T) {
 func TestGoroutines(t *testing.T) {
 	started := make(chan struct{})
 	go func() {
-		Label("n1")
+		LabelGoroutine("n1")
 		go func() {
 			close(started)
 			<-t.Context().Done()
@@ -58,5 +58,5 @@ func TestGoroutines(t *testing.T) {
 		<-t.Context().Done()
 	}()
 	<-started
-	assert.Equal(t, map[string]Counts{"n1": {"go:sim/leakcheck.TestGoroutines": 2}}, Goroutines(func(string) bool { return false }))
+	assert.Equal(t, map[string]Counts{"n1": {"go:sim/leakcheck.TestGoroutines": 2}}, CountGoroutines(func(string) bool { return false }))
 }

@@ -10,15 +10,15 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// audited returns a Checker in which a session acquired and lost a lock, along with the correct audit records.
-func audited() (*Checker, []audit.Record) {
+// newAuditFixture returns a Checker in which a session acquired and lost a lock, along with the correct audit records.
+func newAuditFixture() (*Checker, []audit.Record) {
 	i := New()
 	at := func(index uint64) history.Position { return history.Position{Index: index, Ordinal: 1} }
-	i.Logged(1, history.Entry{
+	i.RecordLogEntry(1, history.Entry{
 		Commands: []history.Command{{Kind: history.CommandOpenSession, Principal: "ci"}}, Results: []history.Result{{Session: 7}},
 		Changes: []history.Change{{Position: at(2), Kind: history.ChangeSessionOpened, Session: 7}},
 	})
-	i.Logged(1, history.Entry{Changes: []history.Change{
+	i.RecordLogEntry(1, history.Entry{Changes: []history.Change{
 		{Position: at(3), Kind: history.ChangeQueued, Session: 7, Path: "/a"},
 		{Position: at(4), Kind: history.ChangeGranted, Session: 7, Path: "/a", Token: 9},
 		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldExpired},
@@ -30,73 +30,73 @@ func audited() (*Checker, []audit.Record) {
 	return i, []audit.Record{record(2, audit.ActionSessionOpened, "", 0), record(4, audit.ActionGranted, "/a", 9), record(5, audit.ActionExpired, "/a", 9)}
 }
 
-func TestAuditCatches(t *testing.T) {
+func TestAuditOracleDetectsViolations(t *testing.T) {
 	type records = []audit.Record
 	gap := func(after, through uint64) audit.Record {
 		return audit.Record{Action: audit.ActionGap, GapAfter: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
 	}
 	for name, c := range map[string]struct {
-		says   string
-		change func(r records) records
+		wantRule string
+		mutate   func(r records) records
 	}{
 		"nothing in a true log":    {"", func(r records) records { return r }},
 		"nothing in a gap":         {"", func(r records) records { return records{r[0], gap(3, 4), r[2]} }},
-		"a missing record":         {"NothingIsMissing", func(r records) records { return records{r[0], r[2]} }},
-		"a missing end":            {"NothingIsMissing", func(r records) records { return r[:2] }},
-		"a gap that is too small":  {"NothingIsMissing", func(r records) records { return records{gap(3, 4), r[2]} }},
-		"a repeated record":        {"RecordsAreInOrder", func(r records) records { return append(r, r[1]) }},
-		"a record without a cause": {"RecordsAreTrue", func(r records) records { r[1].Index = 3; return r }},
-		"another token":            {"RecordsAreTrue", func(r records) records { r[1].Token++; return r }},
-		"another principal":        {"RecordsAreTrue", func(r records) records { r[1].Principal = "cd"; return r }},
-		"another epoch":            {"RecordsAreTrue", func(r records) records { r[1].Epoch++; return r }},
-		"an expiry as a release":   {"RecordsAreTrue", func(r records) records { r[2].Action = audit.ActionReleased; return r }},
+		"a missing record":         {"AuditLogIsComplete", func(r records) records { return records{r[0], r[2]} }},
+		"a missing end":            {"AuditLogIsComplete", func(r records) records { return r[:2] }},
+		"a gap that is too small":  {"AuditLogIsComplete", func(r records) records { return records{gap(3, 4), r[2]} }},
+		"a repeated record":        {"AuditRecordsAreOrdered", func(r records) records { return append(r, r[1]) }},
+		"a record without a cause": {"AuditRecordsMatchLog", func(r records) records { r[1].Index = 3; return r }},
+		"another token":            {"AuditRecordsMatchLog", func(r records) records { r[1].Token++; return r }},
+		"another principal":        {"AuditRecordsMatchLog", func(r records) records { r[1].Principal = "cd"; return r }},
+		"another epoch":            {"AuditRecordsMatchLog", func(r records) records { r[1].Epoch++; return r }},
+		"an expiry as a release":   {"AuditRecordsMatchLog", func(r records) records { r[2].Action = audit.ActionReleased; return r }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			i, all := audited()
-			for _, r := range c.change(all) {
-				i.Audited("n1", &r)
+			i, all := newAuditFixture()
+			for _, r := range c.mutate(all) {
+				i.CheckAuditRecord("n1", &r)
 			}
-			i.AuditedThrough("n1", 5)
+			i.CheckAuditedThrough("n1", 5)
 			report := i.Report()
-			assert.Positive(t, report.Checks["audit-log"])
-			if c.says == "" {
+			assert.Positive(t, report.CheckCountByOracle["audit-log"])
+			if c.wantRule == "" {
 				assert.Empty(t, report.Findings)
 				return
 			}
 			require.NotEmpty(t, report.Findings)
-			assert.Contains(t, report.Findings[0].Message, c.says)
+			assert.Contains(t, report.Findings[0].Message, c.wantRule)
 		})
 	}
 }
 
-func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
-	for by, want := range map[string]audit.Action{"ci": audit.ActionKeyDropped, "alice": audit.ActionBroken} {
+func TestOnlyOwnerDeletionIsAuditedAsKeyDropped(t *testing.T) {
+	for deleter, want := range map[string]audit.Action{"ci": audit.ActionKeyDropped, "alice": audit.ActionBroken} {
 		for _, action := range []audit.Action{audit.ActionKeyDropped, audit.ActionBroken} {
 			i := New()
-			i.Logged(0, history.Entry{
-				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{ExpectedToken: 9, Action: history.KeyDelete})}},
+			i.RecordLogEntry(0, history.Entry{
+				Commands: []history.Command{{Principal: deleter, Keys: history.ListOf(history.KeyChange{ExpectedToken: 9, Action: history.KeyDelete})}},
 				Results:  []history.Result{{Changed: true}},
 				Changes:  []history.Change{{Kind: history.ChangeGrantEnded, Token: 9, Reason: history.EndBroken}},
 			})
-			i.Audited("n1", &audit.Record{Action: action, Principal: "ci", Token: 9})
-			assert.Equal(t, action == want, len(i.Report().Findings) == 0, "%s by %s", action, by)
+			i.CheckAuditRecord("n1", &audit.Record{Action: action, Principal: "ci", Token: 9})
+			assert.Equal(t, action == want, len(i.Report().Findings) == 0, "%s by %s", action, deleter)
 		}
 	}
 }
 
 // A lease that would deadlock is queued and rejected by the same command.
-func TestRejectedLeaseWasQueued(t *testing.T) {
+func TestRejectedLeaseMustBeAuditedAsQueued(t *testing.T) {
 	for _, recorded := range []bool{true, false} {
 		i := New()
-		i.Logged(0, history.Entry{
+		i.RecordLogEntry(0, history.Entry{
 			Commands: []history.Command{{Kind: history.CommandAcquireLease}},
 			Results:  []history.Result{{Kind: history.ResultRejected}},
 			Changes:  []history.Change{{Kind: history.ChangeQueued, Session: 20, Path: "/a"}},
 		})
 		if recorded {
-			i.Audited("n1", &audit.Record{Action: audit.ActionLeaseQueued, Session: 20, Path: "/a"})
+			i.CheckAuditRecord("n1", &audit.Record{Action: audit.ActionLeaseQueued, Session: 20, Path: "/a"})
 		}
-		i.AuditedThrough("n1", 1)
+		i.CheckAuditedThrough("n1", 1)
 		assert.Equal(t, recorded, len(i.Report().Findings) == 0, "recorded: %v", recorded)
 	}
 }

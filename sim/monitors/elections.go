@@ -2,131 +2,128 @@ package monitors
 
 // Election rules.
 var (
-	voteIsDurable         = newRule("VoteIsDurable")
-	voteNeedsTheLog       = newRule("VoteNeedsTheLog")
-	campaignNeedsAMandate = newRule("CampaignNeedsAMandate")
-	oneLeaderPerTerm      = newRule("OneLeaderPerTerm")
+	ruleVoteIsDurable           = newRule("VoteIsDurable")
+	ruleVoteRequiresUpToDateLog = newRule("VoteRequiresUpToDateLog")
+	ruleNoDisruptiveElections   = newRule("NoDisruptiveElections")
+	ruleOneLeaderPerTerm        = newRule("OneLeaderPerTerm")
 )
 
-// ballot identifies a vote by term and peer. The peer is the candidate for votes cast and the voter
+// voteKey identifies a vote by term and peer. The peer is the candidate for votes cast and the voter
 // for votes received.
-type ballot struct {
+type voteKey struct {
 	term uint64
 	node string
 }
 
-// termStart records a node's last log entry and configuration at the time it entered a term.
-type termStart struct {
-	end     entryID
-	members *memberList
+// termStartState records a node's last log entry and configuration at the time it entered a term.
+type termStartState struct {
+	lastEntry entryID
+	config    *raftConfig
 }
 
-// elections tracks a process's election state.
-type elections struct {
-	entered map[uint64]termStart
-	// cast maps each persisted vote to the voter's last log position when it voted.
-	cast map[ballot]entryID
-	// votes and preVotes hold the votes received. missing holds peer reports of leader loss.
-	votes, preVotes, missing map[ballot]bool
-	// mandates is the number of elections the process may start without a pre-vote. campaigns holds the
-	// elections it has started.
-	mandates  int
-	campaigns map[uint64]bool
+// electionState tracks a process's election state.
+type electionState struct {
+	termStarts map[uint64]termStartState
+	// votesCast maps each persisted vote to the voter's last log position when it voted.
+	votesCast                                          map[voteKey]entryID
+	votesReceived, preVotesReceived, leaderLossReports map[voteKey]bool
+	// preVoteExemptions is the number of elections the process may start without a pre-vote.
+	preVoteExemptions int
+	campaignTerms     map[uint64]bool
 }
 
-func (e *elections) init() {
-	*e = elections{
-		entered: map[uint64]termStart{}, cast: map[ballot]entryID{}, campaigns: map[uint64]bool{},
-		votes: map[ballot]bool{}, preVotes: map[ballot]bool{}, missing: map[ballot]bool{},
+func (e *electionState) init() {
+	*e = electionState{
+		termStarts: map[uint64]termStartState{}, votesCast: map[voteKey]entryID{}, campaignTerms: map[uint64]bool{},
+		votesReceived: map[voteKey]bool{}, preVotesReceived: map[voteKey]bool{}, leaderLossReports: map[voteKey]bool{},
 	}
 }
 
-// backed reports whether the ballots for term, plus this node, form a majority.
-func (n *raftNode) backed(members *memberList, ballots map[ballot]bool, term uint64) bool {
-	return members.majority(func(node string) bool { return node == n.name || ballots[ballot{term, node}] })
+// hasMajority reports whether the votes for term, plus this node, form a majority.
+func (n *raftNode) hasMajority(members *raftConfig, votes map[voteKey]bool, term uint64) bool {
+	return members.majoritySatisfies(func(node string) bool { return node == n.name || votes[voteKey{term, node}] })
 }
 
-func (i *Checker) voteStored(n *raftNode, vote ballot) {
-	i.require(voteIsDurable, vote == n.vote || vote.term > n.vote.term,
+func (i *Checker) observeVoteStored(n *raftNode, vote voteKey) {
+	i.require(ruleVoteIsDurable, vote == n.vote || vote.term > n.vote.term,
 		"%s stored a vote for %s in term %d, overwriting its vote for %s in term %d", n.name, vote.node, vote.term, n.vote.node, n.vote.term)
 	n.vote = vote
-	n.cast[vote] = n.end()
+	n.votesCast[vote] = n.lastEntry()
 }
 
-func (i *Checker) grantsVote(n *raftNode, candidate string, request raftMessage) {
-	end, durable := n.cast[ballot{request.term, candidate}]
-	i.require(voteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
-	i.require(voteNeedsTheLog, !request.last.before(end), "%s, whose log ends at %v, voted for %s, whose log ends at %v",
-		n.name, end, candidate, request.last)
-	i.checkAbstention(n, request.term)
-	i.checkCandidate(n, candidate, request.last)
+func (i *Checker) checkVoteGranted(n *raftNode, candidate string, request raftMessage) {
+	lastEntry, durable := n.votesCast[voteKey{request.term, candidate}]
+	i.require(ruleVoteIsDurable, durable, "%s voted for %s in term %d without persisting the vote", n.name, candidate, request.term)
+	i.require(ruleVoteRequiresUpToDateLog, !request.lastEntry.isOlderThan(lastEntry), "%s, whose log ends at %v, voted for %s, whose log ends at %v",
+		n.name, lastEntry, candidate, request.lastEntry)
+	i.checkVoteTermAfterRestart(n, request.term)
+	i.checkVoteLogAfterRestart(n, candidate, request.lastEntry)
 }
 
 // checkVoteRequest checks that a candidate was allowed to start an election, which could disrupt a healthy leader.
 func (i *Checker) checkVoteRequest(n *raftNode, request raftMessage) {
 	term := request.term
-	start, entered := n.entered[term]
-	if !entered || n.campaigns[term] {
+	start, entered := n.termStarts[term]
+	if !entered || n.campaignTerms[term] {
 		return
 	}
-	n.campaigns[term] = true
-	i.require(voteNeedsTheLog, request.last == start.end,
-		"%s requested votes with %v, but its log ends at %v", n.name, request.last, start.end)
-	i.checkAbstention(n, term)
-	preVoted := n.backed(start.members, n.preVotes, term)
-	if !start.members.find(n.name).voter { // sent outside Raft's main loop, so the term may have advanced (rule U14)
-		preVoted = preVoted || len(n.preVotes) > 0
+	n.campaignTerms[term] = true
+	i.require(ruleVoteRequiresUpToDateLog, request.lastEntry == start.lastEntry,
+		"%s requested votes with %v, but its log ends at %v", n.name, request.lastEntry, start.lastEntry)
+	i.checkVoteTermAfterRestart(n, term)
+	preVoted := n.hasMajority(start.config, n.preVotesReceived, term)
+	if !start.config.findMember(n.name).isVoter { // sent outside Raft's main loop, so the term may have advanced (rule U14)
+		preVoted = preVoted || len(n.preVotesReceived) > 0
 	}
-	i.require(campaignNeedsAMandate, preVoted || n.mandates > 0,
+	i.require(ruleNoDisruptiveElections, preVoted || n.preVoteExemptions > 0,
 		"%s requested votes in term %d without a pre-vote, a transfer, or a majority reporting leader loss", n.name, term)
 	if !preVoted {
-		n.mandates--
+		n.preVoteExemptions--
 	}
 }
 
-// leaderIsMissed records a peer's report that it lost contact with the leader.
-func (n *raftNode) leaderIsMissed(by ballot) {
-	n.missing[by] = true
-	own := ballot{by.term, n.name}
-	if !n.missing[own] && (n.backed(n.members(), n.missing, by.term) || n.backed(n.members().previous, n.missing, by.term)) {
-		n.missing[own] = true
-		n.mandates++
+func (n *raftNode) recordLeaderLossReport(report voteKey) {
+	n.leaderLossReports[report] = true
+	own := voteKey{report.term, n.name}
+	if !n.leaderLossReports[own] && (n.hasMajority(n.latestConfig(), n.leaderLossReports, report.term) || n.hasMajority(n.latestConfig().previous, n.leaderLossReports, report.term)) {
+		n.leaderLossReports[own] = true
+		n.preVoteExemptions++
 	}
 }
 
-// claimsTerm checks that a process acting as leader won that term's election and has all committed entries.
-func (i *Checker) claimsTerm(n *raftNode, term uint64) *raftTerm {
+// checkLeaderClaim checks that a process acting as leader won that term's election and has all committed entries.
+func (i *Checker) checkLeaderClaim(n *raftNode, term uint64) *leaderTerm {
 	c := n.cluster
-	if t := c.terms[term]; t != nil {
+	if t := c.leaderTerms[term]; t != nil {
 		if t.leader != n {
-			i.require(oneLeaderPerTerm, false,
+			i.require(ruleOneLeaderPerTerm, false,
 				"%s is acting as leader in term %d, which another process on %s already won", n.name, term, t.leader.name)
 		}
 		return t
 	}
-	_, own := n.cast[ballot{term, n.name}]
-	elected := n.members().majority(func(node string) bool { return node == n.name && own || n.votes[ballot{term, node}] })
-	i.require(oneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
-	if last := c.committed[c.commit]; last != nil && last.committedIn < term {
-		i.require(committedStays, n.holds(last.entryID), "%s became leader in term %d without the committed %v", n.name, term, last.entryID)
+	_, votedForSelf := n.votesCast[voteKey{term, n.name}]
+	elected := n.latestConfig().majoritySatisfies(func(node string) bool { return node == n.name && votedForSelf || n.votesReceived[voteKey{term, node}] })
+	i.require(ruleOneLeaderPerTerm, elected, "%s became leader in term %d without durable votes from a majority", n.name, term)
+	if last := c.committedEntries[c.commitIndex]; last != nil && last.commitTerm < term {
+		i.require(ruleCommittedEntriesSurvive, n.hasEntry(last.entryID), "%s became leader in term %d without the committed %v", n.name, term, last.entryID)
 	}
-	n.led = true
-	c.terms[term] = &raftTerm{leader: n, elected: n.members(), confirmed: map[string]uint64{}}
-	return c.terms[term]
+	n.hasBeenLeader = true
+	c.leaderTerms[term] = &leaderTerm{leader: n, configAtElection: n.latestConfig(), matchIndex: map[string]uint64{}}
+	return c.leaderTerms[term]
 }
 
-// LeaderBegan records that witness was the first node to apply a leader's BecomeLeader entry.
-func (i *Checker) LeaderBegan(witness, leader string, term uint64) {
+// RecordBecomeLeader records that applier was the first node to apply a leader's BecomeLeader entry.
+func (i *Checker) RecordBecomeLeader(applier, leader string, term uint64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	n := i.raft.nodes[witness]
+	n := i.raft.nodes[applier]
 	if n == nil {
 		return
 	}
-	t := n.cluster.terms[term]
-	if i.require(oneLeaderPerTerm, t != nil && t.leader.name == leader,
+	t := n.cluster.leaderTerms[term]
+	if i.require(ruleOneLeaderPerTerm, t != nil && t.leader.name == leader,
 		"%s is serving in term %d without having won the election", leader, term) {
-		t.serving = true
+		t.isServing = true
 	}
 	i.checkRestoredMajority(n.cluster, leader)
 }

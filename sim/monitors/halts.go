@@ -16,13 +16,13 @@ import (
 	"lockstep/sim/disk"
 )
 
-var haltsHaveACause = newRule("HaltsHaveACause")
+var ruleNoUnexpectedHalt = newRule("NoUnexpectedHalt")
 
-// A node may halt if a leadership transfer is stuck for transferBound (raftwire rule U3, allowing for
-// clock drift), or if it receives the same snapshot maxInstalls times (rule U4).
+// A node may halt if a leadership transfer is stuck for stuckTransferTimeout (raftwire rule U3, allowing for
+// clock drift), or if it receives the same snapshot maxSnapshotInstalls times (rule U4).
 const (
-	transferBound = 14 * time.Second
-	maxInstalls   = 8
+	stuckTransferTimeout = 14 * time.Second
+	maxSnapshotInstalls  = 8
 )
 
 // The simulator wraps these errors around a failure to start a process.
@@ -40,35 +40,35 @@ var corruptionSymptoms = []error{
 
 // FaultHistory describes the faults that have affected a process.
 type FaultHistory struct {
-	// FailingDisk indicates failed syncs or a full disk. Delayed indicates a recent disk fault, pause or
-	// preemption.
-	FailingDisk, Delayed bool
-	// OldCopy is true if the node is running on a stale disk copy.
-	OldCopy bool
+	// HadFailingDisk indicates failed syncs or a full disk. WasDelayed indicates a recent disk fault,
+	// pause or preemption.
+	HadFailingDisk, WasDelayed bool
+	// HasStaleDisk is true if the node is running on a stale disk copy.
+	HasStaleDisk bool
 }
 
-// Halted checks that an injected fault explains why a node halted. Otherwise, restarts would hide bugs
+// CheckHalt checks that an injected fault explains why a node halted. Otherwise, restarts would hide bugs
 // that nodes detect themselves.
-func (i *Checker) Halted(node string, reason error, had FaultHistory) {
+func (i *Checker) CheckHalt(node string, reason error, faults FaultHistory) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	is := func(cause error) bool { return errors.Is(reason, cause) }
 	n := i.raft.nodes[node]
-	var caused bool
+	var isExpected bool
 	switch {
-	case i.raft.rotten[node] && slices.ContainsFunc(corruptionSymptoms, is):
-		caused = true
+	case i.raft.hasCorruptDisk[node] && slices.ContainsFunc(corruptionSymptoms, is):
+		isExpected = true
 	case is(raftwire.ErrTransferStuck):
-		caused = n.led && i.now()-n.opened >= transferBound
+		isExpected = n.hasBeenLeader && i.now()-n.startedAt >= stuckTransferTimeout
 	case is(raftwire.ErrSnapshotLoop):
-		caused = slices.ContainsFunc(slices.Collect(maps.Values(n.installs)), func(times int) bool { return times >= maxInstalls })
+		isExpected = slices.ContainsFunc(slices.Collect(maps.Values(n.snapshotInstallCounts)), func(times int) bool { return times >= maxSnapshotInstalls })
 	case is(raftwire.ErrDiskStalled):
-		caused = had.Delayed
+		isExpected = faults.WasDelayed
 	case is(identity.ErrRolledBack):
-		caused = had.OldCopy
-		i.require(oldCopiesStayOut, n.outdated, "%s halted on a stale disk copy without marking it as stale", node)
+		isExpected = faults.HasStaleDisk
+		i.require(ruleStaleDisksAreNeverReused, n.isMarkedStale, "%s halted on a stale disk copy without marking it as stale", node)
 	case is(disk.ErrNoSpace), is(disk.ErrSync), is(waltypes.ErrSealed):
-		caused = had.FailingDisk
+		isExpected = faults.HadFailingDisk
 	}
-	i.require(haltsHaveACause, caused, "%s halted unexpectedly: %v", node, reason)
+	i.require(ruleNoUnexpectedHalt, isExpected, "%s halted unexpectedly: %v", node, reason)
 }

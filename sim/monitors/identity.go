@@ -13,22 +13,22 @@ import (
 
 // Peer admission rules.
 var (
-	identityIsDurable        = newRule("IdentityIsDurable")
-	clustersShareNoDisk      = newRule("ClustersShareNoDisk")
-	introductionComesFirst   = newRule("IntroductionComesFirst")
-	removedNodesStayOut      = newRule("RemovedNodesStayOut")
-	rejectedDisksAreMute     = newRule("RejectedDisksAreMute")
-	oldCopiesStayOut         = newRule("OldCopiesStayOut")
-	memoriesLast             = newRule("MemoriesLast")
-	returningNodesWait       = newRule("ReturningNodesWait")
-	returningNodesAbstain    = newRule("ReturningNodesAbstain")
-	returningNodesKeepTheLog = newRule("ReturningNodesKeepTheLog")
-	unknownNodesNeedAWitness = newRule("UnknownNodesNeedAWitness")
+	ruleIdentityIsDurable               = newRule("IdentityIsDurable")
+	ruleDiskBelongsToOneCluster         = newRule("DiskBelongsToOneCluster")
+	ruleAdmissionRequiresHandshake      = newRule("AdmissionRequiresHandshake")
+	ruleRemovedNodesAreExcluded         = newRule("RemovedNodesAreExcluded")
+	ruleStaleDisksAreRejected           = newRule("StaleDisksAreRejected")
+	ruleStaleDisksAreNeverReused        = newRule("StaleDisksAreNeverReused")
+	rulePeerRecordsNeverRegress         = newRule("PeerRecordsNeverRegress")
+	ruleRejoinWaitsForVoters            = newRule("RejoinWaitsForVoters")
+	ruleNoVoteInPreRestartTerm          = newRule("NoVoteInPreRestartTerm")
+	ruleNoVoteForStaleLogAfterRestart   = newRule("NoVoteForStaleLogAfterRestart")
+	ruleUnknownPeersRequireConfirmation = newRule("UnknownPeersRequireConfirmation")
 )
 
-// waitForAllVoters is how long a new process must wait for all voters. It is two seconds, adjusted for
+// allVotersTimeout is how long a new process must wait for all voters. It is two seconds, adjusted for
 // the maximum simulated clock drift.
-const waitForAllVoters = 1950 * time.Millisecond
+const allVotersTimeout = 1950 * time.Millisecond
 
 // diskRecord is the persisted metadata for a local or peer disk.
 type diskRecord struct {
@@ -37,253 +37,250 @@ type diskRecord struct {
 	Term, Index    uint64
 }
 
-// covers reports whether r is at least as recent as an earlier record of the same disk.
-func (r diskRecord) covers(earlier diskRecord) bool {
+func (r diskRecord) isAtLeastAsRecentAs(earlier diskRecord) bool {
 	return r.Disk == earlier.Disk && r.Start >= earlier.Start && r.Term >= earlier.Term && r.Index >= earlier.Index
 }
 
-// peerIdentities tracks the identity information that a process has exchanged with its peers.
-type peerIdentities struct {
-	// identity and memories are the persisted records of the node's own disk and its peers' disks.
-	// recorded holds the highest start count ever stored for each disk.
-	identity diskRecord
-	memories map[string]diskRecord
-	recorded map[string]uint64
-	// inherited holds the peer records loaded at startup, excluding disks that have since been replaced.
-	inherited map[string]diskRecord
-	// outdated is set if the disk is marked as stale. condemned is set if it was already marked at startup.
-	outdated, condemned bool
-	// start is the start count this process reported, or 0. peerStart is the same, but stays 0 while the
-	// process has only probed its own address. earlierStart is the last peerStart before the restart.
-	start, peerStart, earlierStart uint64
-	// agreed is the index of the last configuration that a process on this disk has applied.
-	agreed uint64
+// admissionState tracks the identity information that a process has exchanged with its peers.
+type admissionState struct {
+	// ownDisk and peerDisks are the persisted disk records. maxStartByDisk holds the highest start
+	// count ever stored for each disk.
+	ownDisk        diskRecord
+	peerDisks      map[string]diskRecord
+	maxStartByDisk map[string]uint64
+	// peerDisksAtStartup excludes disks that have since been replaced.
+	peerDisksAtStartup               map[string]diskRecord
+	isMarkedStale, wasStaleAtStartup bool
+	// startCount is the count this process reported, or 0. startSentToPeers is the same, but stays 0
+	// while the process has only probed its own address. startBeforeRestart is its last value before
+	// the restart.
+	startCount, startSentToPeers, startBeforeRestart uint64
+	// appliedConfigIndex is the index of the last configuration that a process on this disk has applied.
+	appliedConfigIndex uint64
 
-	// returning is set if the disk contained data at startup.
-	returning bool
-	opened    time.Duration
-	// hasJoined is set when the process first uses a connection. heardTerms, heardEnds and heardMembers do not change afterwards.
+	hadDataAtStartup bool
+	startedAt        time.Duration
+	// hasJoined is set when the process first uses a connection. peerTerms, peerLastEntries and
+	// peerConfigs do not change afterwards.
 	hasJoined bool
-	// met holds each connection's handshake. heardTerms, heardEnds and heardMembers hold the lowest
-	// term, oldest log position and configurations that peers reported.
-	met          map[uint64]*peerHandshake
-	heardTerms   map[string]uint64
-	heardEnds    map[string]entryID
-	heardMembers []*memberList
-	// witnessed holds the nodes that a peer has listed as members.
-	witnessed map[string]bool
-	// rejections holds the times of each peer's rejections since the last successful handshake.
-	rejections map[string][]time.Duration
+	// peerTerms, peerLastEntries and peerConfigs hold the lowest term, oldest log position and
+	// configurations that peers reported in their handshakes.
+	handshakesByConn map[uint64]*peerHandshake
+	peerTerms        map[string]uint64
+	peerLastEntries  map[string]entryID
+	peerConfigs      []*raftConfig
+	// listedByOtherPeer holds the nodes that a third node has listed as members.
+	listedByOtherPeer map[string]bool
+	// rejectionTimes holds the times of each peer's rejections since the last successful handshake.
+	rejectionTimes map[string][]time.Duration
 
-	// responded records when each peer last replied, using raftRules.replies as a logical clock.
-	// versions holds the highest cluster version that each peer supports.
-	responded map[string]uint64
-	versions  map[string]uint32
+	// lastResponseByPeer holds readings of raftState.responseClock.
+	lastResponseByPeer map[string]uint64
+	maxVersionByPeer   map[string]uint32
 }
 
 // peerHandshake holds a peer's handshake and the local state when it arrived.
 type peerHandshake struct {
-	end    StreamEnd
-	intro  *lockstepv1.PeerHandshake
-	memory diskRecord
-	agreed uint64
-	// known is set if the peer appeared in this node's log.
-	known  bool
-	judged bool
+	streamEnd          StreamEnd
+	message            *lockstepv1.PeerHandshake
+	storedPeerDisk     diskRecord
+	appliedConfigIndex uint64
+	isPeerInLog        bool
+	admissionChecked   bool
 }
 
-func (a *peerIdentities) init(now time.Duration, hasData bool) {
-	*a = peerIdentities{
-		returning: hasData, opened: now, recorded: map[string]uint64{}, met: map[uint64]*peerHandshake{},
-		heardTerms: map[string]uint64{}, responded: map[string]uint64{}, versions: map[string]uint32{},
-		rejections: map[string][]time.Duration{}, heardEnds: map[string]entryID{}, witnessed: map[string]bool{},
+func (a *admissionState) init(now time.Duration, hasData bool) {
+	*a = admissionState{
+		hadDataAtStartup: hasData, startedAt: now, maxStartByDisk: map[string]uint64{}, handshakesByConn: map[uint64]*peerHandshake{},
+		peerTerms: map[string]uint64{}, lastResponseByPeer: map[string]uint64{}, maxVersionByPeer: map[string]uint32{},
+		rejectionTimes: map[string][]time.Duration{}, peerLastEntries: map[string]entryID{}, listedByOtherPeer: map[string]bool{},
 	}
 }
 
-func (i *Checker) identityStored(n *raftNode, value []byte) {
-	var is struct {
+func (i *Checker) observeIdentityStored(n *raftNode, value []byte) {
+	var stored struct {
 		diskRecord
 		Outdated string
 	}
-	if json.Unmarshal(value, &is) != nil {
+	if json.Unmarshal(value, &stored) != nil {
 		return // a node with a corrupt identity fails to start
 	}
-	was := n.identity
-	i.require(clustersShareNoDisk, (was.Disk == "" || is.Disk == was.Disk) && (was.Cluster == "" || is.Cluster == was.Cluster),
-		"%s changed its identity from %v to %v", n.name, was, is)
-	n.identity = is.diskRecord
-	n.outdated = is.Outdated != ""
-	n.cluster = i.raft.cluster(is.Cluster)
-	if _, joined := n.cluster.disks[is.Disk]; !joined {
-		n.cluster.disks[is.Disk] = 0
+	previous := n.ownDisk
+	i.require(ruleDiskBelongsToOneCluster, (previous.Disk == "" || stored.Disk == previous.Disk) && (previous.Cluster == "" || stored.Cluster == previous.Cluster),
+		"%s changed its identity from %v to %v", n.name, previous, stored)
+	n.ownDisk = stored.diskRecord
+	n.isMarkedStale = stored.Outdated != ""
+	n.cluster = i.raft.getOrCreateCluster(stored.Cluster)
+	if _, joined := n.cluster.lastIndexByDisk[stored.Disk]; !joined {
+		n.cluster.lastIndexByDisk[stored.Disk] = 0
 	}
 }
 
-func (i *Checker) memoriesStored(n *raftNode, value []byte) {
-	before := n.memories
-	n.memories = nil
-	_ = json.Unmarshal(value, &n.memories) // a node with corrupt records fails to start
-	for _, m := range n.memories {
-		n.recorded[m.Disk] = max(n.recorded[m.Disk], m.Start)
+func (i *Checker) observePeerDisksStored(n *raftNode, value []byte) {
+	before := n.peerDisks
+	n.peerDisks = nil
+	_ = json.Unmarshal(value, &n.peerDisks) // a node with corrupt records fails to start
+	for _, m := range n.peerDisks {
+		n.maxStartByDisk[m.Disk] = max(n.maxStartByDisk[m.Disk], m.Start)
 	}
 	for _, peer := range slices.Sorted(maps.Keys(before)) {
-		was, is := before[peer], n.memories[peer]
-		if is.Disk != "" && is.Disk != was.Disk {
-			delete(n.inherited, peer)
+		previous, stored := before[peer], n.peerDisks[peer]
+		if stored.Disk != "" && stored.Disk != previous.Disk {
+			delete(n.peerDisksAtStartup, peer)
 			continue
 		}
-		i.require(memoriesLast, is.covers(was), "%s stored record %v for %s, overwriting %v", n.name, is, peer, was)
+		i.require(rulePeerRecordsNeverRegress, stored.isAtLeastAsRecentAs(previous), "%s stored record %v for %s, overwriting %v", n.name, stored, peer, previous)
 	}
 }
 
 // checkSentDiskRecord checks the disk record that a node sends to a peer.
 func (i *Checker) checkSentDiskRecord(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
-	if found, has := n.inherited[peer]; has {
-		says := diskRecord{Disk: m.GetDiskId(), Start: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
-		i.require(memoriesLast, says.covers(found), "%s reported %v for %s, but loaded %v from disk", n.name, says, peer, found)
+	if loaded, ok := n.peerDisksAtStartup[peer]; ok {
+		sent := diskRecord{Disk: m.GetDiskId(), Start: m.GetStartCount(), Term: m.GetTerm(), Index: m.GetAckedIndex()}
+		i.require(rulePeerRecordsNeverRegress, sent.isAtLeastAsRecentAs(loaded), "%s reported %v for %s, but loaded %v from disk", n.name, sent, peer, loaded)
 	}
 }
 
-// checkFormation checks that every initial member persisted the cluster ID before the log was bootstrapped.
-func (i *Checker) checkFormation(n *raftNode, founders *memberList) {
-	for _, m := range founders.servers {
-		_, agreed := n.cluster.disks[m.disk]
-		i.require(clustersShareNoDisk, agreed && n.identity.Cluster != "", "%s bootstrapped a log before %s durably agreed", n.name, m.node)
+// checkBootstrap checks that every initial member persisted the cluster ID before the log was bootstrapped.
+func (i *Checker) checkBootstrap(n *raftNode, initial *raftConfig) {
+	for _, m := range initial.servers {
+		_, agreed := n.cluster.lastIndexByDisk[m.disk]
+		i.require(ruleDiskBelongsToOneCluster, agreed && n.ownDisk.Cluster != "", "%s bootstrapped a log before %s durably agreed", n.name, m.node)
 	}
 }
 
-func (i *Checker) checkIntroduction(n *raftNode, recipient string, intro *lockstepv1.PeerHandshake) {
-	if n.start == 0 {
+func (i *Checker) checkSentHandshake(n *raftNode, recipient string, handshake *lockstepv1.PeerHandshake) {
+	if n.startCount == 0 {
 		i.checkLogAtStart(n)
 	}
-	i.require(oldCopiesStayOut, !n.condemned, "%s started on a disk that is marked as stale", n.name)
-	n.start = intro.GetStartCount()
+	i.require(ruleStaleDisksAreNeverReused, !n.wasStaleAtStartup, "%s started on a disk that is marked as stale", n.name)
+	n.startCount = handshake.GetStartCount()
 	if recipient != n.name { // only other nodes record the count, so a start that reaches none is not counted
-		n.peerStart = n.start
+		n.startSentToPeers = n.startCount
 	}
-	says := diskRecord{Disk: intro.GetDiskId(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
-	i.require(identityIsDurable, says == n.identity, "%s identified itself as %v, but its disk has %v", n.name, says, n.identity)
-	i.require(identityIsDurable, n.start > n.earlierStart,
-		"%s reported start count %d, but an earlier process reported %d", n.name, n.start, n.earlierStart)
-	i.checkNamedTerm(n, intro.GetTerm())
+	sent := diskRecord{Disk: handshake.GetDiskId(), Cluster: cmp.Or(handshake.GetClusterId(), n.ownDisk.Cluster), Start: n.startCount}
+	i.require(ruleIdentityIsDurable, sent == n.ownDisk, "%s identified itself as %v, but its disk has %v", n.name, sent, n.ownDisk)
+	i.require(ruleIdentityIsDurable, n.startCount > n.startBeforeRestart,
+		"%s reported start count %d, but an earlier process reported %d", n.name, n.startCount, n.startBeforeRestart)
+	i.checkReportedTerm(n, handshake.GetTerm())
 }
 
-func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.PeerHandshake) {
+func (n *raftNode) recordReceivedHandshake(end StreamEnd, handshake *lockstepv1.PeerHandshake) {
 	peer := end.PeerIdentity.Node
-	n.met[end.Conn] = &peerHandshake{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed, known: n.hasMember(peer)}
-	for _, m := range intro.GetMembers() {
-		n.witnessed[m.GetNode()] = n.witnessed[m.GetNode()] || m.GetNode() != peer
+	n.handshakesByConn[end.ConnID] = &peerHandshake{streamEnd: end, message: handshake, storedPeerDisk: n.peerDisks[peer], appliedConfigIndex: n.appliedConfigIndex, isPeerInLog: n.everHadMember(peer)}
+	for _, m := range handshake.GetMembers() {
+		n.listedByOtherPeer[m.GetNode()] = n.listedByOtherPeer[m.GetNode()] || m.GetNode() != peer
 	}
-	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.hasJoined {
+	if handshake.GetClusterId() != "" && handshake.GetClusterId() != n.ownDisk.Cluster || n.hasJoined {
 		return
 	}
-	if term, heard := n.heardTerms[peer]; !heard || intro.GetTerm() < term {
-		n.heardTerms[peer] = intro.GetTerm()
+	if term, ok := n.peerTerms[peer]; !ok || handshake.GetTerm() < term {
+		n.peerTerms[peer] = handshake.GetTerm()
 	}
-	last := entryID{intro.GetLastIndex(), intro.GetLastTerm()}
-	if oldest, heard := n.heardEnds[peer]; !heard || last.before(oldest) {
-		n.heardEnds[peer] = last
+	last := entryID{handshake.GetLastIndex(), handshake.GetLastTerm()}
+	if oldest, ok := n.peerLastEntries[peer]; !ok || last.isOlderThan(oldest) {
+		n.peerLastEntries[peer] = last
 	}
-	if last.before(n.end()) {
+	if last.isOlderThan(n.lastEntry()) {
 		return
 	}
-	newer := new(memberList)
-	for _, m := range intro.GetMembers() {
-		newer.servers = append(newer.servers, raftMember{memberDisk: memberDisk{node: m.GetNode()}, voter: m.GetVoter()})
+	newer := new(raftConfig)
+	for _, m := range handshake.GetMembers() {
+		newer.servers = append(newer.servers, raftMember{memberDisk: memberDisk{node: m.GetNode()}, isVoter: m.GetVoter()})
 	}
-	n.heardMembers = append(n.heardMembers, newer)
+	n.peerConfigs = append(n.peerConfigs, newer)
 }
 
-// usesConnection checks that the peer on a connection is eligible for admission. It is called when a
+// checkPeerAdmission checks that the peer on a connection is eligible for admission. It is called when a
 // node accepts the peer's handshake or stream, or sends it a Raft request.
-func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
-	peer, m := end.PeerIdentity.Node, n.met[end.Conn]
-	if m != nil && m.judged {
+func (i *Checker) checkPeerAdmission(n *raftNode, end StreamEnd) {
+	peer, m := end.PeerIdentity.Node, n.handshakesByConn[end.ConnID]
+	if m != nil && m.admissionChecked {
 		return
 	}
-	if !i.require(introductionComesFirst, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
+	if !i.require(ruleAdmissionRequiresHandshake, m != nil, "%s accepted %s without a handshake on the connection", n.name, peer) {
 		return
 	}
-	m.judged = true
-	disk, start, cluster := m.intro.GetDiskId(), m.intro.GetStartCount(), m.intro.GetClusterId()
-	i.require(introductionComesFirst, cluster == "" || cluster == n.identity.Cluster,
+	m.admissionChecked = true
+	disk, start, cluster := m.message.GetDiskId(), m.message.GetStartCount(), m.message.GetClusterId()
+	i.require(ruleAdmissionRequiresHandshake, cluster == "" || cluster == n.ownDisk.Cluster,
 		"%s accepted %s, which belongs to another cluster", n.name, peer)
-	listed := max(n.cluster.listed[memberDisk{peer, disk}], n.cluster.listed[memberDisk{peer, ""}])
-	i.require(removedNodesStayOut, listed >= max(m.agreed, 1),
-		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.agreed)
-	if n.returning {
-		i.require(unknownNodesNeedAWitness, m.known || n.hasMember(peer) || n.witnessed[peer],
+	lastConfig := max(n.cluster.lastConfigByDisk[memberDisk{peer, disk}], n.cluster.lastConfigByDisk[memberDisk{peer, ""}])
+	i.require(ruleRemovedNodesAreExcluded, lastConfig >= max(m.appliedConfigIndex, 1),
+		"%s accepted %s with disk %s, which is not in any configuration since entry %d", n.name, peer, disk, m.appliedConfigIndex)
+	if n.hadDataAtStartup {
+		i.require(ruleUnknownPeersRequireConfirmation, m.isPeerInLog || n.everHadMember(peer) || n.listedByOtherPeer[peer],
 			"%s accepted %s, which neither its log nor a third node lists as a member", n.name, peer)
 	}
-	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcessId() == m.memory.Process
-	i.require(rejectedDisksAreMute, current, "%s accepted start count %d from %s, but had recorded another process at %d",
-		n.name, start, peer, m.memory.Start)
-	i.require(rejectedDisksAreMute, n.recorded[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
-	i.checkOwnDisk(n, peer, m.intro.GetReceiverDiskState())
+	isCurrent := disk != m.storedPeerDisk.Disk || start > m.storedPeerDisk.Start || start == m.storedPeerDisk.Start && m.message.GetProcessId() == m.storedPeerDisk.Process
+	i.require(ruleStaleDisksAreRejected, isCurrent, "%s accepted start count %d from %s, but had recorded another process at %d",
+		n.name, start, peer, m.storedPeerDisk.Start)
+	i.require(ruleStaleDisksAreRejected, n.maxStartByDisk[disk] >= start, "%s accepted start count %d from %s before persisting it", n.name, start, peer)
+	i.checkOwnDiskIsCurrent(n, peer, m.message.GetReceiverDiskState())
 	if !n.hasJoined {
 		n.hasJoined = true
-		i.checkReturn(n)
+		i.checkRejoinWait(n)
 	}
 }
 
-// hasMember reports whether node appears in any configuration in n's log or snapshot.
-func (n *raftNode) hasMember(node string) bool {
-	snapshot := n.cluster.entries[n.snapshot]
-	return n.members().everNamed(node) || snapshot != nil && snapshot.members.everNamed(node)
+// everHadMember reports whether node appears in any configuration in n's log or snapshot.
+func (n *raftNode) everHadMember(node string) bool {
+	snapshot := n.cluster.allEntries[n.snapshot]
+	return n.latestConfig().everHadMember(node) || snapshot != nil && snapshot.config.everHadMember(node)
 }
 
-// checkOwnDisk checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
-func (i *Checker) checkOwnDisk(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
-	if m.GetDiskId() == n.identity.Disk {
-		i.require(rejectedDisksAreMute, m.GetStartCount() <= n.identity.Start && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.end().index,
+// checkOwnDiskIsCurrent checks that a node only proceeds if its disk is at least as recent as the peer's record of it.
+func (i *Checker) checkOwnDiskIsCurrent(n *raftNode, peer string, m *lockstepv1.PeerDiskState) {
+	if m.GetDiskId() == n.ownDisk.Disk {
+		i.require(ruleStaleDisksAreRejected, m.GetStartCount() <= n.ownDisk.Start && m.GetTerm() <= n.term && m.GetAckedIndex() <= n.lastEntry().index,
 			"%s kept running although %s recorded newer state for its disk: start %d, term %d, entry %d",
 			n.name, peer, m.GetStartCount(), m.GetTerm(), m.GetAckedIndex())
 	}
 }
 
-// checkReturn checks that a restarted node contacted enough voters before rejoining. The voters may be
+// checkRejoinWait checks that a restarted node contacted enough voters before rejoining. The voters may be
 // taken from its own configuration or from a peer with a newer log.
-func (i *Checker) checkReturn(n *raftNode) {
-	if !n.returning {
+func (i *Checker) checkRejoinWait(n *raftNode) {
+	if !n.hadDataAtStartup {
 		return
 	}
-	n.heardMembers = append(n.heardMembers, n.members())
-	waited := i.now() - n.opened
-	enough := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool {
-		heard, all := l.count(n.reportedTermBelow(math.MaxUint64))
-		return 2*heard > all && (heard == all || waited >= waitForAllVoters)
+	n.peerConfigs = append(n.peerConfigs, n.latestConfig())
+	waited := i.now() - n.startedAt
+	enough := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
+		contacted, total := l.countVoters(n.reportedTermBelow(math.MaxUint64))
+		return 2*contacted > total && (contacted == total || waited >= allVotersTimeout)
 	})
-	i.require(returningNodesWait, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.heardTerms)
+	i.require(ruleRejoinWaitsForVoters, enough, "%s joined %v after startup, having contacted only %v", n.name, waited, n.peerTerms)
 }
 
-// checkAbstention checks that a restarted process only votes in terms later than the ones its peers
+// checkVoteTermAfterRestart checks that a restarted process only votes in terms later than the ones its peers
 // reported when it rejoined.
-func (i *Checker) checkAbstention(n *raftNode, term uint64) {
-	if n.returning {
-		later := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool { return l.majority(n.reportedTermBelow(term)) })
-		i.require(returningNodesAbstain, later, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.heardTerms)
+func (i *Checker) checkVoteTermAfterRestart(n *raftNode, term uint64) {
+	if n.hadDataAtStartup {
+		isLaterTerm := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool { return l.majoritySatisfies(n.reportedTermBelow(term)) })
+		i.require(ruleNoVoteInPreRestartTerm, isLaterTerm, "%s voted in term %d, but peers reported terms %v at startup", n.name, term, n.peerTerms)
 	}
 }
 
-// checkCandidate checks that a node that has just restarted only votes for a candidate whose log is at
+// checkVoteLogAfterRestart checks that a node that has just restarted only votes for a candidate whose log is at
 // least as recent as every log that the voters reported.
-func (i *Checker) checkCandidate(n *raftNode, candidate string, last entryID) {
-	if !n.returning || i.now()-n.opened >= waitForAllVoters {
+func (i *Checker) checkVoteLogAfterRestart(n *raftNode, candidate string, last entryID) {
+	if !n.hadDataAtStartup || i.now()-n.startedAt >= allVotersTimeout {
 		return
 	}
-	complete := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool {
-		covered, all := l.count(func(node string) bool { return !last.before(n.heardEnds[node]) })
-		return covered == all
+	isUpToDate := slices.ContainsFunc(n.peerConfigs, func(l *raftConfig) bool {
+		covered, total := l.countVoters(func(node string) bool { return !last.isOlderThan(n.peerLastEntries[node]) })
+		return covered == total
 	})
-	i.require(returningNodesKeepTheLog, complete, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
-		n.name, candidate, last, n.heardEnds)
+	i.require(ruleNoVoteForStaleLogAfterRestart, isUpToDate, "%s voted for %s, whose log ends at %v, but peers reported logs %v at startup",
+		n.name, candidate, last, n.peerLastEntries)
 }
 
 // reportedTermBelow returns a predicate that is true for this node and for any peer that reported a
 // lower term before this node joined.
 func (n *raftNode) reportedTermBelow(term uint64) func(node string) bool {
 	return func(node string) bool {
-		theirs, heard := n.heardTerms[node]
-		return node == n.name || heard && theirs < term
+		peerTerm, ok := n.peerTerms[node]
+		return node == n.name || ok && peerTerm < term
 	}
 }

@@ -13,61 +13,59 @@ import (
 )
 
 // When a process is idle, its maps, queues, counters, goroutines, timers and streams return to their baseline.
-var nothingLeaks = newRule("NothingLeaks")
+var ruleNoResourceLeaks = newRule("NoResourceLeaks")
 
 //go:embed idle.txt
-var idleText string
+var idleLimitsText string
 
-// Idleness detects leaks in an idle cluster. Because heartbeats and retries continue, a value is only
+// LeakCheck detects leaks in an idle cluster. Because heartbeats and retries continue, a value is only
 // reported if it exceeds its limit in every sample. It is not safe for concurrent use.
-type Idleness struct {
+type LeakCheck struct {
 	checker *Checker
-	// limits holds the limits from idle.txt. units holds the value of each unit used there.
-	limits map[string]string
-	units  map[string]int
-	// skipped holds the exclusion patterns. skips caches match results by name.
-	skipped []string
-	skips   map[string]bool
-	// excess holds the values that exceeded their limit in every sample of a series.
-	excess map[series]leakcheck.Counts
+	// limitsByName holds the limits from idle.txt. unitValues holds the value of each unit used there.
+	limitsByName map[string]string
+	unitValues   map[string]int
+	skipPatterns []string
+	skipCache    map[string]bool
+	// excessBySeries holds the values that exceeded their limit in every sample of a series.
+	excessBySeries map[sampleSeries]leakcheck.Counts
 }
 
-// A series consists of the samples of one kind from one process.
-type series struct{ process, kind string }
+// A sampleSeries consists of the samples of one kind from one process.
+type sampleSeries struct{ process, kind string }
 
-// Idleness starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
-func (i *Checker) Idleness(nodes, unhealed, connections int) *Idleness {
-	d := &Idleness{checker: i, limits: map[string]string{}, skips: map[string]bool{}, excess: map[series]leakcheck.Counts{}}
-	d.units = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
-	for line := range strings.Lines(idleText) {
+// NewLeakCheck starts a leak check for the given numbers of nodes, unhealed nodes and client connections.
+func (i *Checker) NewLeakCheck(nodes, unhealed, connections int) *LeakCheck {
+	d := &LeakCheck{checker: i, limitsByName: map[string]string{}, skipCache: map[string]bool{}, excessBySeries: map[sampleSeries]leakcheck.Counts{}}
+	d.unitValues = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
+	for line := range strings.Lines(idleLimitsText) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0:
 		case words[0] == "skip":
-			d.skipped = append(d.skipped, words[1:]...)
+			d.skipPatterns = append(d.skipPatterns, words[1:]...)
 		default:
 			for _, field := range words[2:] {
-				d.limits[words[1]+"."+field] = words[0]
+				d.limitsByName[words[1]+"."+field] = words[0]
 			}
 		}
 	}
 	return d
 }
 
-// AllowSessions allows each open client to keep one implicit session per cluster, as Client.Acquire does.
-func (d *Idleness) AllowSessions(clusters int) {
-	d.units["i"], d.units["f"] = d.units["c"], clusters*d.units["o"]
+// AllowDefaultSessions allows each open client to keep one implicit session per cluster, as Client.Acquire does.
+func (d *LeakCheck) AllowDefaultSessions(clusters int) {
+	d.unitValues["i"], d.unitValues["f"] = d.unitValues["c"], clusters*d.unitValues["o"]
 }
 
-// isIdle reports whether n is within the idle limit for the named measurement.
-func (d *Idleness) isIdle(name string, n int) bool {
-	text, limit := cmp.Or(d.limits[name], "0"), 0
+func (d *LeakCheck) isWithinLimit(name string, n int) bool {
+	text, limit := cmp.Or(d.limitsByName[name], "0"), 0
 	switch text {
 	case "any":
 		return true
 	case "open":
-		return n > 0 && d.units["o"] > 0
+		return n > 0 && d.unitValues["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
 		digits := strings.TrimRight(term, "nucoksdief")
@@ -75,53 +73,53 @@ func (d *Idleness) isIdle(name string, n int) bool {
 		if err != nil {
 			panic(fmt.Sprintf("monitors: idle.txt has the invalid limit %q", text))
 		}
-		limit += factor * d.units[term[len(digits):]]
+		limit += factor * d.unitValues[term[len(digits):]]
 	}
 	return 0 <= n && n <= limit
 }
 
-// Skips reports whether a type, field or function is excluded from the leak check.
-func (d *Idleness) Skips(name string) bool {
-	skips, known := d.skips[name]
+// ShouldSkip reports whether a type, field or function is excluded from the leak check.
+func (d *LeakCheck) ShouldSkip(name string) bool {
+	skip, known := d.skipCache[name]
 	if !known {
-		skips = slices.ContainsFunc(d.skipped, func(pattern string) bool {
-			before, after, wild := strings.Cut(pattern, "*")
-			return name == pattern || wild && strings.HasPrefix(name, before) && strings.HasSuffix(name, after)
+		skip = slices.ContainsFunc(d.skipPatterns, func(pattern string) bool {
+			before, after, hasWildcard := strings.Cut(pattern, "*")
+			return name == pattern || hasWildcard && strings.HasPrefix(name, before) && strings.HasSuffix(name, after)
 		})
-		d.skips[name] = skips
+		d.skipCache[name] = skip
 	}
-	return skips
+	return skip
 }
 
-// Sample reports whether every value of the given kind has been within its limit at least once. It
+// TakeSample reports whether every value of the given kind has been within its limit at least once. It
 // only calls measure if another sample is needed.
-func (d *Idleness) Sample(t *Transport, kind string, measure func() leakcheck.Counts) bool {
-	earlier, sampled := d.excess[series{t.Host, kind}]
+func (d *LeakCheck) TakeSample(t *TransportMonitor, kind string, measure func() leakcheck.Counts) bool {
+	earlier, sampled := d.excessBySeries[sampleSeries{t.Host, kind}]
 	if sampled && len(earlier) == 0 {
 		return true
 	}
-	open, counts := t.Open(), measure()
-	d.units["k"], d.units["e"], d.units["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
-	d.units["d"] = 0
+	open, counts := t.OpenCounts(), measure()
+	d.unitValues["k"], d.unitValues["e"], d.unitValues["s"] = open["open.connections"], open["open.expiring"], open["open.streams"]
+	d.unitValues["d"] = 0
 	if t.IsNode {
-		d.units["d"] = 1
+		d.unitValues["d"] = 1
 	}
-	maps.DeleteFunc(counts, func(name string, n int) bool { return sampled && earlier[name] == 0 || d.isIdle(name, n) })
-	d.excess[series{t.Host, kind}] = counts
+	maps.DeleteFunc(counts, func(name string, n int) bool { return sampled && earlier[name] == 0 || d.isWithinLimit(name, n) })
+	d.excessBySeries[sampleSeries{t.Host, kind}] = counts
 	return len(counts) == 0
 }
 
-// Check reports the values that never returned to their baseline. The when argument describes the
+// ReportLeaks reports the values that never returned to their baseline. The when argument describes the
 // cluster state for the message.
-func (d *Idleness) Check(when string) {
+func (d *LeakCheck) ReportLeaks(when string) {
 	var leaks []string
-	for s, counts := range d.excess {
+	for s, counts := range d.excessBySeries {
 		for name, n := range counts {
-			leaks = append(leaks, fmt.Sprintf("%s of %s is %d (idle: %s)", name, s.process, n, cmp.Or(d.limits[name], "0")))
+			leaks = append(leaks, fmt.Sprintf("%s of %s is %d (idle: %s)", name, s.process, n, cmp.Or(d.limitsByName[name], "0")))
 		}
 	}
 	slices.Sort(leaks)
 	d.checker.mu.Lock()
 	defer d.checker.mu.Unlock()
-	d.checker.require(nothingLeaks, len(leaks) == 0, "%s, %s; see sim/monitors/idle.txt", when, strings.Join(leaks, ", "))
+	d.checker.require(ruleNoResourceLeaks, len(leaks) == 0, "%s, %s; see sim/monitors/idle.txt", when, strings.Join(leaks, ", "))
 }

@@ -16,10 +16,10 @@ import (
 // idleConn is an open connection without streams.
 type idleConn struct {
 	transport.Conn
-	expires time.Time
+	expiresAt time.Time
 }
 
-func (c idleConn) Peer() transport.Peer   { return transport.Peer{Expires: c.expires} }
+func (c idleConn) Peer() transport.Peer   { return transport.Peer{Expires: c.expiresAt} }
 func (idleConn) Context() context.Context { return context.Background() }
 
 func TestOneExtraClientTimerIsALeak(t *testing.T) {
@@ -34,18 +34,18 @@ func TestOneExtraClientTimerIsALeak(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			checker := New()
-			process := checker.Transport(Environment{Host: "c1", Clock: clockwork.NewFakeClock()})
+			process := checker.NewTransportMonitor(ProcessEnv{Host: "c1", Clock: clockwork.NewFakeClock()})
 			for range c.connections {
-				_, err := process.conn(idleConn{expires: c.expires}, nil)
+				_, err := process.wrapConn(idleConn{expiresAt: c.expires}, nil)
 				require.NoError(t, err)
 			}
-			idleness := checker.Idleness(1 /* nodes */, 0 /* unhealed */, c.connections)
-			idleness.AllowSessions(c.sessions)
-			idle := func(timers int) bool {
-				return idleness.Sample(process, "fields", func() leakcheck.Counts { return leakcheck.Counts{"timers.client": timers} })
+			leakCheck := checker.NewLeakCheck(1 /* nodes */, 0 /* unhealed */, c.connections)
+			leakCheck.AllowDefaultSessions(c.sessions)
+			isIdle := func(timers int) bool {
+				return leakCheck.TakeSample(process, "fields", func() leakcheck.Counts { return leakcheck.Counts{"timers.client": timers} })
 			}
-			assert.False(t, idle(c.timers+1))
-			assert.True(t, idle(c.timers))
+			assert.False(t, isIdle(c.timers+1))
+			assert.True(t, isIdle(c.timers))
 		})
 	}
 }

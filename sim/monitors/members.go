@@ -10,146 +10,147 @@ import (
 
 // Rules for membership and cluster version changes.
 var (
-	votersKeepTheirDisks        = newRule("VotersKeepTheirDisks")
-	newVotersHaveCaughtUp       = newRule("NewVotersHaveCaughtUp")
-	changesAreRequested         = newRule("ChangesAreRequested")
-	replacementsDoNotWeaken     = newRule("ReplacementsDoNotWeaken")
-	newcomersStay               = newRule("NewcomersStay")
-	somebodyCanLead             = newRule("SomebodyCanLead")
-	allMembersSupportTheVersion = newRule("AllMembersSupportTheVersion")
-	restoreNeedsAMajority       = newRule("RestoreNeedsAMajority")
+	ruleVoterDiskIDsAreStable          = newRule("VoterDiskIDsAreStable")
+	rulePromotionRequiresCatchUp       = newRule("PromotionRequiresCatchUp")
+	ruleRoleChangesAreRequested        = newRule("RoleChangesAreRequested")
+	ruleReplacementKeepsFaultTolerance = newRule("ReplacementKeepsFaultTolerance")
+	ruleReplacedNodeIsNotReadded       = newRule("ReplacedNodeIsNotReadded")
+	ruleQuorumRemainsAvailable         = newRule("QuorumRemainsAvailable")
+	ruleMembersSupportClusterVersion   = newRule("MembersSupportClusterVersion")
+	ruleRestoreRequiresMajority        = newRule("RestoreRequiresMajority")
 )
 
-// configure records that an entry has a new configuration.
-func (c *raftCluster) configure(e *raftEntry, members raft.Configuration) {
-	e.members = &memberList{index: e.index, servers: parseMembers(members), previous: e.members}
-	for _, m := range e.members.servers {
-		c.listed[m.memberDisk] = max(c.listed[m.memberDisk], e.index)
-		c.named[m.node] = max(c.named[m.node], e.index)
-		c.addresses[m.address] = max(c.addresses[m.address], e.index)
+func (c *raftCluster) recordConfiguration(e *raftEntry, members raft.Configuration) {
+	e.config = &raftConfig{logIndex: e.index, servers: parseMembers(members), previous: e.config}
+	for _, m := range e.config.servers {
+		c.lastConfigByDisk[m.memberDisk] = max(c.lastConfigByDisk[m.memberDisk], e.index)
+		c.lastConfigByNode[m.node] = max(c.lastConfigByNode[m.node], e.index)
+		c.lastConfigByAddress[m.address] = max(c.lastConfigByAddress[m.address], e.index)
 	}
 }
 
-// RemovalRequested records that an operator is about to remove or demote a voter. Earlier requests may
+// RecordRemovalRequest records that an operator is about to remove or demote a voter. Earlier requests may
 // still be in flight.
-func (i *Checker) RemovalRequested(node string) {
+func (i *Checker) RecordRemovalRequest(node string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if _, asked := i.raft.removals[node]; !asked {
-		i.raft.removals[node] = i.raft.replies
+	if _, ok := i.raft.removalRequestedAt[node]; !ok {
+		i.raft.removalRequestedAt[node] = i.raft.responseClock
 	}
 }
 
-// checkChange checks a configuration that a leader has appended.
-func (i *Checker) checkChange(t *raftTerm, next *memberList) {
-	next.replies = i.raft.replies
+// checkConfigChange checks a configuration that a leader has appended.
+func (i *Checker) checkConfigChange(t *leaderTerm, next *raftConfig) {
+	next.storedAt = i.raft.responseClock
 	for _, m := range next.servers {
-		was := next.previous.find(m.node)
-		if m.role() != was.role() {
-			i.require(changesAreRequested, i.raft.requested[Change{Node: m.node, Role: m.role()}],
-				"entry %d makes %s %s without an operator request", next.index, m.node, m.role())
+		prev := next.previous.findMember(m.node)
+		if m.role() != prev.role() {
+			i.require(ruleRoleChangesAreRequested, i.raft.requestedChanges[MemberChange{Node: m.node, Role: m.role()}],
+				"entry %d makes %s %s without an operator request", next.logIndex, m.node, m.role())
 		}
-		if was.replaces != "" {
-			i.checkReplacement(t.leader, was, next)
+		if prev.replacedNode != "" {
+			i.checkReplacement(t.leader, prev, next)
 		}
-		if m.voter && m.node != t.leader.name {
-			losesVote := was.voter && m.joining && m.disk == ""
-			i.require(votersKeepTheirDisks, losesVote || m.disk != "" && m.disk == was.disk,
-				"entry %d makes %s a voter with disk %q, but its previous disk was %q", next.index, m.node, m.disk, was.disk)
+		if m.isVoter && m.node != t.leader.name {
+			losesVote := prev.isVoter && m.awaitsPromotion && m.disk == ""
+			i.require(ruleVoterDiskIDsAreStable, losesVote || m.disk != "" && m.disk == prev.disk,
+				"entry %d makes %s a voter with disk %q, but its previous disk was %q", next.logIndex, m.node, m.disk, prev.disk)
 		}
-		if m.voter && !was.voter {
-			stored := t.leader.cluster.disks[m.disk]
-			i.require(newVotersHaveCaughtUp, stored >= max(t.reconciled, 1),
-				"entry %d promotes %s, whose log ends at %d", next.index, m.node, stored)
+		if m.isVoter && !prev.isVoter {
+			stored := t.leader.cluster.lastIndexByDisk[m.disk]
+			i.require(rulePromotionRequiresCatchUp, stored >= max(t.catchUpIndex, 1),
+				"entry %d promotes %s, whose log ends at %d", next.logIndex, m.node, stored)
 		}
-		if was.disk == "" && m.disk != "" {
-			t.reconciled = t.announced
+		if prev.disk == "" && m.disk != "" {
+			t.catchUpIndex = t.sentCommitIndex
 		}
 	}
-	for _, was := range next.previous.servers {
-		if next.find(was.node).node == "" && !i.raft.requested[Change{Node: was.node, Role: RoleNone}] {
-			succeeds := func(m raftMember) bool { return m.replaces == was.node && t.leader.cluster.disks[m.disk] > 0 }
-			i.require(changesAreRequested, slices.ContainsFunc(next.servers, succeeds),
-				"entry %d removes %s without a request or a caught-up replacement", next.index, was.node)
+	for _, prev := range next.previous.servers {
+		if next.findMember(prev.node).node == "" && !i.raft.requestedChanges[MemberChange{Node: prev.node, Role: RoleNone}] {
+			isSuccessor := func(m raftMember) bool {
+				return m.replacedNode == prev.node && t.leader.cluster.lastIndexByDisk[m.disk] > 0
+			}
+			i.require(ruleRoleChangesAreRequested, slices.ContainsFunc(next.servers, isSuccessor),
+				"entry %d removes %s without a request or a caught-up replacement", next.logIndex, prev.node)
 		}
-		if was.voter && !next.find(was.node).voter {
-			i.checkVoteLoss(t.leader, was, next)
+		if prev.isVoter && !next.findMember(prev.node).isVoter {
+			i.checkVoterRemoval(t.leader, prev, next)
 		}
 	}
 }
 
 // checkReplacement checks that a configuration change is valid while successor is replacing another node.
-func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next *memberList) {
-	is, old := next.find(successor.node), next.find(successor.replaces)
+func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next *raftConfig) {
+	updated, old := next.findMember(successor.node), next.findMember(successor.replacedNode)
 	if old.node == "" {
 		return
 	}
-	i.require(newcomersStay, next.previous.find(old.node).node != "", "entry %d adds %s, which is being replaced by %s",
-		next.index, old.node, successor.node)
-	i.require(changesAreRequested, is.role() != RoleVoter || is.replaces != "",
-		"entry %d no longer marks %s as the replacement for %s", next.index, is.node, old.node)
-	if successor.voter || !is.voter || !old.voter || old.node == leader.name {
+	i.require(ruleReplacedNodeIsNotReadded, next.previous.findMember(old.node).node != "", "entry %d adds %s, which is being replaced by %s",
+		next.logIndex, old.node, successor.node)
+	i.require(ruleRoleChangesAreRequested, updated.role() != RoleVoter || updated.replacedNode != "",
+		"entry %d no longer marks %s as the replacement for %s", next.logIndex, updated.node, old.node)
+	if successor.isVoter || !updated.isVoter || !old.isVoter || old.node == leader.name {
 		return
 	}
-	began := next.previous
-	for began.previous != nil && began.previous.find(is.node).replaces == old.node {
-		began = began.previous
+	first := next.previous
+	for first.previous != nil && first.previous.findMember(updated.node).replacedNode == old.node {
+		first = first.previous
 	}
-	i.require(replacementsDoNotWeaken, leader.responded[old.node] > began.replies,
-		"entry %d promotes %s alongside %s, which has not responded since entry %d", next.index, is.node, old.node, began.index)
+	i.require(ruleReplacementKeepsFaultTolerance, leader.lastResponseByPeer[old.node] > first.storedAt,
+		"entry %d promotes %s alongside %s, which has not responded since entry %d", next.logIndex, updated.node, old.node, first.logIndex)
 }
 
-func (i *Checker) checkVoteLoss(leader *raftNode, loser raftMember, next *memberList) {
-	i.require(somebodyCanLead, loser.node != leader.name, "%s demoted itself in entry %d", leader.name, next.index)
-	if loser.joining {
+func (i *Checker) checkVoterRemoval(leader *raftNode, removed raftMember, next *raftConfig) {
+	i.require(ruleQuorumRemainsAvailable, removed.node != leader.name, "%s demoted itself in entry %d", leader.name, next.logIndex)
+	if removed.awaitsPromotion {
 		return // the member has lost its disk
 	}
-	responses := func(node string) bool {
-		return node == leader.name || leader.responded[node] > i.raft.removals[loser.node]
+	hasResponded := func(node string) bool {
+		return node == leader.name || leader.lastResponseByPeer[node] > i.raft.removalRequestedAt[removed.node]
 	}
-	i.require(somebodyCanLead, next.majority(responses),
+	i.require(ruleQuorumRemainsAvailable, next.majoritySatisfies(hasResponded),
 		"%s removed %s in entry %d, but no majority of the remaining voters has responded since the request",
-		leader.name, loser.node, next.index)
+		leader.name, removed.node, next.logIndex)
 }
 
-// ClusterVersionRose records that witness was the first node to apply a cluster version upgrade. old
+// CheckVersionUpgrade is called when applier is the first node to apply a cluster version upgrade. old
 // lists the members that do not support the version and would halt. The leader must have queried every
 // node that was a member throughout its term.
-func (i *Checker) ClusterVersionRose(witness string, applied engine.Entry, to engine.ClusterVersion, old []string) {
+func (i *Checker) CheckVersionUpgrade(applier string, applied engine.Entry, version engine.ClusterVersion, old []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	at := entryID{applied.Index, applied.Term}
-	i.require(allMembersSupportTheVersion, len(old) == 0, "%v raises the cluster version, although %v run an earlier version", at, old)
-	n := i.raft.nodes[witness]
-	if n == nil || !raisesVersion(applied) { // the version may come from a restore
+	id := entryID{applied.Index, applied.Term}
+	i.require(ruleMembersSupportClusterVersion, len(old) == 0, "%v raises the cluster version, although %v run an earlier version", id, old)
+	n := i.raft.nodes[applier]
+	if n == nil || !raisesClusterVersion(applied) { // the version may come from a restore
 		return
 	}
-	t, e := n.cluster.terms[at.term], n.cluster.entries[at]
+	t, e := n.cluster.leaderTerms[id.term], n.cluster.allEntries[id]
 	if t == nil || e == nil {
 		return
 	}
-	for _, m := range t.elected.servers {
-		if m.node != t.leader.name && e.members.hasHadSince(t.elected, m.node) {
-			i.require(allMembersSupportTheVersion, t.leader.versions[m.node] >= uint32(to),
-				"%v raises the cluster version before %s reported support for it to %s", at, m.node, t.leader.name)
+	for _, m := range t.configAtElection.servers {
+		if m.node != t.leader.name && e.config.hasMemberSince(t.configAtElection, m.node) {
+			i.require(ruleMembersSupportClusterVersion, t.leader.maxVersionByPeer[m.node] >= uint32(version),
+				"%v raises the cluster version before %s reported support for it to %s", id, m.node, t.leader.name)
 		}
 	}
 }
 
-func raisesVersion(e engine.Entry) bool {
+func raisesClusterVersion(e engine.Entry) bool {
 	return slices.ContainsFunc(e.Commands, func(c engine.Command) bool { return c.Kind() == engine.KindRaiseClusterVersion })
 }
 
-// hasHadSince reports whether node has been a member continuously between the earlier configuration and l.
-func (l *memberList) hasHadSince(earlier *memberList, node string) bool {
-	return l == nil || l == earlier || l.find(node).node == node && l.previous.hasHadSince(earlier, node)
+// hasMemberSince reports whether node has been a member continuously between the earlier configuration and l.
+func (l *raftConfig) hasMemberSince(earlier *raftConfig, node string) bool {
+	return l == nil || l == earlier || l.findMember(node).node == node && l.previous.hasMemberSince(earlier, node)
 }
 
 // checkRestoredMajority checks that a majority joined a restored cluster before it started serving.
 // This prevents two clusters restored from one backup from both serving.
 func (i *Checker) checkRestoredMajority(c *raftCluster, leader string) {
-	if c.restored != nil {
-		i.require(restoreNeedsAMajority, 2*len(c.disks) > len(c.restored.servers),
-			"%s serves a restored cluster that %d of %d members have joined", leader, len(c.disks), len(c.restored.servers))
+	if c.restoredConfig != nil {
+		i.require(ruleRestoreRequiresMajority, 2*len(c.lastIndexByDisk) > len(c.restoredConfig.servers),
+			"%s serves a restored cluster that %d of %d members have joined", leader, len(c.lastIndexByDisk), len(c.restoredConfig.servers))
 	}
 }

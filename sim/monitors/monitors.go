@@ -11,87 +11,84 @@ import (
 	"lockstep/sim/monitors/serving"
 )
 
-// maxFindings is the maximum number of findings reported per rule, so that a noisy rule cannot hide the others.
-const maxFindings = 5
+// maxFindingsPerRule keeps a noisy rule from hiding the others.
+const maxFindingsPerRule = 5
 
 // Report lists the checks and findings.
 type Report struct {
 	Findings []history.Finding `json:"findings,omitempty"`
-	// Checks counts the nontrivial checks performed by each oracle.
-	Checks map[string]uint64 `json:"checks"`
-	// Rules counts how many times each rule was checked.
-	Rules map[string]uint64 `json:"rules,omitempty"`
+	// CheckCountByOracle counts the nontrivial checks performed by each oracle.
+	CheckCountByOracle map[string]uint64 `json:"checks"`
+	// CheckCountByRule counts how many times each rule was checked.
+	CheckCountByRule map[string]uint64 `json:"rules,omitempty"`
 }
 
 // Checker monitors the nodes' internal state during a run. It is safe for concurrent use.
 type Checker struct {
-	// disabled holds the names of the disabled oracles.
-	disabled map[string]bool
-	// events returns the number of events in the history.
-	events func() uint64
+	disabledOracles map[string]bool
+	// eventCount returns the number of events in the history.
+	eventCount func() uint64
 	// now returns true time.
 	now func() time.Duration
-	// nodes contains the nodes of the cluster, if they are known.
-	nodes map[string]bool
+	// clusterNodes is empty if the nodes are not known.
+	clusterNodes map[string]bool
 
 	// mu must not be held during store calls. A process can be paused in the middle of one, which would
 	// block the simulator the next time it calls the Checker.
-	mu     sync.Mutex
-	report Report
-	hash   hash
-	raft   raftRules
-	audits audits
-	// violations counts the findings in report, by rule.
-	violations map[string]int
-	// pipes tracks each direction of a stream, indexed by a tag that the writer sends first. An entry is
+	mu                 sync.Mutex
+	report             Report
+	replicaStates      replicaStateTracker
+	raft               raftState
+	auditLogs          auditTracker
+	findingCountByRule map[string]int
+	// pipesByTag tracks each direction of a stream, indexed by a tag that the writer sends first. An entry is
 	// cleared once the reader receives the tag.
-	pipes []*pipe
+	pipesByTag []*streamPipe
 
-	serving *serving.Monitor
-	// others holds the checkers created by Another.
-	others []*Checker
+	servingMonitor *serving.Monitor
+	children       []*Checker
 }
 
 // New returns a Checker with the named oracles disabled.
-func New(silent ...string) *Checker {
-	i := &Checker{disabled: map[string]bool{}, events: func() uint64 { return 0 }, report: Report{Checks: map[string]uint64{}}}
-	i.report.Rules = map[string]uint64{}
-	i.violations = map[string]int{}
+func New(disabledOracles ...string) *Checker {
+	i := &Checker{disabledOracles: map[string]bool{}, eventCount: func() uint64 { return 0 }, report: Report{CheckCountByOracle: map[string]uint64{}}}
+	i.report.CheckCountByRule = map[string]uint64{}
+	i.findingCountByRule = map[string]int{}
 	i.now = func() time.Duration { return 0 }
-	for _, name := range silent {
-		i.disabled[name] = true
+	for _, name := range disabledOracles {
+		i.disabledOracles[name] = true
 	}
-	i.hash.digests = map[moment]seenDigest{}
-	i.audits = audits{principals: map[uint64]string{}, next: map[string]int{}}
+	i.replicaStates.digestsByIndex = map[epochIndex]stateDigest{}
+	i.auditLogs = auditTracker{principalsBySession: map[uint64]string{}, nextExpectedByNode: map[string]int{}}
 	i.raft.init()
-	i.serving = i.newServing()
+	i.servingMonitor = i.newServingMonitor()
 	return i
 }
 
-// Another returns an empty Checker for a separate log, either in another cluster or after data loss.
+// NewChild returns an empty Checker for a separate log, either in another cluster or after data loss.
 // Its findings are included in this Checker's Report.
-func (i *Checker) Another() *Checker {
+func (i *Checker) NewChild() *Checker {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	other := New()
-	other.disabled = i.disabled
-	other.events = i.events
-	other.now = i.now
-	other.nodes = i.nodes
-	other.serving.InheritFaults(i.serving)
-	i.others = append(i.others, other)
-	return other
+	child := New()
+	child.disabledOracles = i.disabledOracles
+	child.eventCount = i.eventCount
+	child.now = i.now
+	child.clusterNodes = i.clusterNodes
+	child.servingMonitor.InheritFaults(i.servingMonitor)
+	i.children = append(i.children, child)
+	return child
 }
 
-// Follow sets the event counter used to locate findings in the history. It must be called before any
+// SetEventCounter sets the event counter used to locate findings in the history. It must be called before any
 // other method.
-func (i *Checker) Follow(events func() uint64) { i.events = events }
+func (i *Checker) SetEventCounter(eventCount func() uint64) { i.eventCount = eventCount }
 
 // SetClock sets the function that returns true time. It must be called before anything is observed.
 func (i *Checker) SetClock(now func() time.Duration) { i.now = now }
 
-// Renewed records the start of a new epoch, which shares no log entries with the previous one.
-func (i *Checker) Renewed() {
+// RecordNewEpoch records the start of a new epoch, which shares no log entries with the previous one.
+func (i *Checker) RecordNewEpoch() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	clear(i.raft.nodes)
@@ -101,33 +98,33 @@ func (i *Checker) Renewed() {
 func (i *Checker) Report() Report {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	all := Report{Findings: slices.Clone(i.report.Findings), Checks: maps.Clone(i.report.Checks), Rules: maps.Clone(i.report.Rules)}
-	for _, other := range i.others {
-		more := other.Report()
-		all.Findings = append(all.Findings, more.Findings...)
-		for oracle, n := range more.Checks {
-			all.Checks[oracle] += n
+	all := Report{Findings: slices.Clone(i.report.Findings), CheckCountByOracle: maps.Clone(i.report.CheckCountByOracle), CheckCountByRule: maps.Clone(i.report.CheckCountByRule)}
+	for _, child := range i.children {
+		childReport := child.Report()
+		all.Findings = append(all.Findings, childReport.Findings...)
+		for oracle, n := range childReport.CheckCountByOracle {
+			all.CheckCountByOracle[oracle] += n
 		}
-		for rule, n := range more.Rules {
-			all.Rules[rule] += n
+		for rule, n := range childReport.CheckCountByRule {
+			all.CheckCountByRule[rule] += n
 		}
 	}
 	return all
 }
 
-// checked increments an oracle's check count. The caller holds mu.
-func (i *Checker) checked(oracle string) {
-	if !i.disabled[oracle] {
-		i.report.Checks[oracle]++
+// countCheck increments an oracle's check count. The caller holds mu.
+func (i *Checker) countCheck(oracle string) {
+	if !i.disabledOracles[oracle] {
+		i.report.CheckCountByOracle[oracle]++
 	}
 }
 
-// found records a violation. The caller holds mu.
-func (i *Checker) found(oracle, rule, format string, args ...any) {
-	if i.disabled[oracle] || i.violations[rule] >= maxFindings {
+// reportViolation records a violation. The caller holds mu.
+func (i *Checker) reportViolation(oracle, rule, format string, args ...any) {
+	if i.disabledOracles[oracle] || i.findingCountByRule[rule] >= maxFindingsPerRule {
 		return
 	}
-	i.violations[rule]++
-	says := rule + ": " + fmt.Sprintf(format, args...)
-	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: says, AfterSeq: i.events()})
+	i.findingCountByRule[rule]++
+	message := rule + ": " + fmt.Sprintf(format, args...)
+	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Message: message, AfterSeq: i.eventCount()})
 }

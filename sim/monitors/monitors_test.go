@@ -13,27 +13,27 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// syncedMedium is a fully synced disk in cluster "c". Its ID is the node name.
-type syncedMedium string
+// syncedDisk is a fully synced disk in cluster "c". Its ID is the node name.
+type syncedDisk string
 
-func (m syncedMedium) StableValue(key string) []byte {
-	if key != keyIdentity {
+func (m syncedDisk) StableValue(key string) []byte {
+	if key != storeKeyIdentity {
 		return nil
 	}
 	return []byte(`{"disk":"` + m + `","cluster":"c"}12345`)
 }
-func (syncedMedium) UnsyncedLogSegment() string     { return "" }
-func (syncedMedium) UnsyncedSnapshot(string) string { return "" }
+func (syncedDisk) UnsyncedLogSegment() string     { return "" }
+func (syncedDisk) UnsyncedSnapshot(string) string { return "" }
 
-func watchLog(i *Checker, node string, log raft.LogStore) raft.LogStore {
-	return i.Stores(node, raftwire.Stores{Log: log, Snapshots: raft.NewInmemSnapshotStore()}, syncedMedium(node)).Log
+func newMonitoredLog(i *Checker, node string, log raft.LogStore) raft.LogStore {
+	return i.WrapStores(node, raftwire.Stores{Log: log, Snapshots: raft.NewInmemSnapshotStore()}, syncedDisk(node)).Log
 }
 
-func entry(index, term uint64, data string) *raft.Log {
+func newEntry(index, term uint64, data string) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: []byte(data)}
 }
 
-func votersEntry(index, term uint64, nodes ...string) *raft.Log {
+func newVotersEntry(index, term uint64, nodes ...string) *raft.Log {
 	var c raft.Configuration
 	for _, name := range nodes {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(name + "#" + name)})
@@ -44,113 +44,115 @@ func votersEntry(index, term uint64, nodes ...string) *raft.Log {
 // testCluster is a cluster of three voters. Its leader n1 has stored entry 2 of term 2.
 type testCluster struct {
 	*Checker
-	t    *testing.T
-	logs map[string]raft.LogStore
+	t          *testing.T
+	logsByNode map[string]raft.LogStore
 }
 
-func newTestCluster(t *testing.T, silent ...string) testCluster {
+func newTestCluster(t *testing.T, disabledOracles ...string) testCluster {
 	t.Helper()
-	c, names := testCluster{New(silent...), t, map[string]raft.LogStore{}}, []string{"n1", "n2", "n3"}
-	c.SetNodes(names)
+	c, names := testCluster{New(disabledOracles...), t, map[string]raft.LogStore{}}, []string{"n1", "n2", "n3"}
+	c.SetClusterNodes(names)
 	for _, name := range names {
-		c.logs[name] = watchLog(c.Checker, name, raft.NewInmemStore())
+		c.logsByNode[name] = newMonitoredLog(c.Checker, name, raft.NewInmemStore())
 	}
 	for _, name := range names {
-		c.store(name, votersEntry(1, 1, names...))
+		c.storeEntry(name, newVotersEntry(1, 1, names...))
 	}
-	c.elect("n1", 2, "n2")
-	c.store("n1", entry(2, 2, "a"))
+	c.electLeader("n1", 2, "n2")
+	c.storeEntry("n1", newEntry(2, 2, "a"))
 	return c
 }
 
-func (c testCluster) store(node string, e *raft.Log) { require.NoError(c.t, c.logs[node].StoreLog(e)) }
+func (c testCluster) storeEntry(node string, e *raft.Log) {
+	require.NoError(c.t, c.logsByNode[node].StoreLog(e))
+}
 
-func (c testCluster) elect(node string, term uint64, voter string) {
+func (c testCluster) electLeader(node string, term uint64, voter string) {
 	n := c.raft.nodes[node]
 	n.term = term
-	c.voteStored(n, ballot{term, node})
-	n.readsSuccess(voter, raftMessage{kind: raftVote, term: term})
-	c.claimsTerm(n, term)
+	c.observeVoteStored(n, voteKey{term, node})
+	n.recordSuccessResponse(voter, raftMessage{kind: raftMsgVote, term: term})
+	c.checkLeaderClaim(n, term)
 }
 
-// confirm delivers a follower's acknowledgment of entry 2 to n1.
-func (c testCluster) confirm(follower string, term uint64) {
-	c.raft.nodes["n1"].readsSuccess(follower, raftMessage{kind: raftAppend, term: term, last: entryID{2, 2}})
+// ackEntry delivers a follower's acknowledgment of entry 2 to n1.
+func (c testCluster) ackEntry(follower string, term uint64) {
+	c.raft.nodes["n1"].recordSuccessResponse(follower, raftMessage{kind: raftMsgAppend, term: term, lastEntry: entryID{2, 2}})
 }
 
-func (c testCluster) apply(node string, index, term uint64) {
-	c.ApplyingEntry(node, engine.Entry{Index: index, Term: term}, 1 /* sum */)
+func (c testCluster) applyEntry(node string, index, term uint64) {
+	c.CheckEntryApply(node, engine.Entry{Index: index, Term: term}, 1 /* checksum */)
 }
 
 // These cases simulate bugs in the Raft library, which our mutants cannot produce.
-func TestRaftCatches(t *testing.T) {
+func TestRaftRulesDetectViolations(t *testing.T) {
 	for _, test := range []struct {
 		name, rule string
-		happens    func(c testCluster)
+		run        func(c testCluster)
 	}{
-		{"two leaders of a term", "OneLeaderPerTerm", func(c testCluster) { c.elect("n3", 2, "n2") }},
-		{"a non-member's vote counts", "OneLeaderPerTerm", func(c testCluster) { c.elect("n3", 3, "n4") }},
-		{"two entries at one place", "LogsMatch", func(c testCluster) { c.store("n2", entry(2, 2, "b")) }},
-		{"a non-member's copy counts", "CommittedIsDurable", func(c testCluster) {
-			c.confirm("n4", 2)
-			c.apply("n1", 2, 2)
+		{"two leaders of a term", "OneLeaderPerTerm", func(c testCluster) { c.electLeader("n3", 2, "n2") }},
+		{"a non-member's vote counts", "OneLeaderPerTerm", func(c testCluster) { c.electLeader("n3", 3, "n4") }},
+		{"two entries at one place", "LogsMatch", func(c testCluster) { c.storeEntry("n2", newEntry(2, 2, "b")) }},
+		{"a non-member's copy counts", "CommittedEntriesAreDurable", func(c testCluster) {
+			c.ackEntry("n4", 2)
+			c.applyEntry("n1", 2, 2)
 		}},
-		{"copies of an earlier term's entry count", "CommittedIsDurable", func(c testCluster) {
-			c.elect("n1", 3, "n2")
-			c.store("n1", entry(3, 3, "b"))
-			c.confirm("n2", 3)
-			c.apply("n1", 2, 2)
+		{"copies of an earlier term's entry count", "CommittedEntriesAreDurable", func(c testCluster) {
+			c.electLeader("n1", 3, "n2")
+			c.storeEntry("n1", newEntry(3, 3, "b"))
+			c.ackEntry("n2", 3)
+			c.applyEntry("n1", 2, 2)
 		}},
 		{"another entry is applied", "StateMachineSafety", func(c testCluster) {
-			c.confirm("n2", 2)
-			c.apply("n3", 2, 3)
+			c.ackEntry("n2", 2)
+			c.applyEntry("n3", 2, 3)
 		}},
-		{"a state goes back", "StateNeverGoesBack", func(c testCluster) {
-			c.confirm("n2", 2)
-			c.apply("n1", 2, 2)
-			c.apply("n1", 1, 1)
+		{"a state goes back", "StateNeverRegresses", func(c testCluster) {
+			c.ackEntry("n2", 2)
+			c.applyEntry("n1", 2, 2)
+			c.applyEntry("n1", 1, 1)
 		}},
-		{"a leader lacks a committed entry", "CommittedStays", func(c testCluster) {
-			c.confirm("n2", 2)
-			c.elect("n3", 3, "n2")
+		{"a leader lacks a committed entry", "CommittedEntriesSurvive", func(c testCluster) {
+			c.ackEntry("n2", 2)
+			c.electLeader("n3", 3, "n2")
 		}},
-		{"a committed entry is deleted", "CommittedStays", func(c testCluster) {
-			c.confirm("n2", 2)
-			c.elect("n1", 3, "n2")
-			require.NoError(c.t, c.logs["n1"].DeleteRange(2, 2))
+		{"a committed entry is deleted", "CommittedEntriesSurvive", func(c testCluster) {
+			c.ackEntry("n2", 2)
+			c.electLeader("n1", 3, "n2")
+			require.NoError(c.t, c.logsByNode["n1"].DeleteRange(2, 2))
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newTestCluster(t)
-			test.happens(c)
+			test.run(c)
 			require.Len(t, c.Report().Findings, 1)
 			assert.Contains(t, c.Report().Findings[0].String(), "protocol-rules: "+test.rule+": ")
 
-			silent := newTestCluster(t, "protocol-rules")
-			test.happens(silent)
-			assert.Empty(t, silent.Report().Findings)
-			assert.Zero(t, silent.Report().Checks["protocol-rules"])
+			disabled := newTestCluster(t, "protocol-rules")
+			test.run(disabled)
+			assert.Empty(t, disabled.Report().Findings)
+			assert.Zero(t, disabled.Report().CheckCountByOracle["protocol-rules"])
 		})
 	}
 }
 
 func TestUncommittedEntryMayBeReplaced(t *testing.T) {
 	c := newTestCluster(t)
-	c.elect("n2", 3, "n3")
-	c.store("n2", entry(2, 3, "b"))
+	c.electLeader("n2", 3, "n3")
+	c.storeEntry("n2", newEntry(2, 3, "b"))
 	c.raft.nodes["n1"].term = 3
-	require.NoError(t, c.logs["n1"].DeleteRange(2, 2))
-	c.store("n1", entry(2, 3, "b"))
+	require.NoError(t, c.logsByNode["n1"].DeleteRange(2, 2))
+	c.storeEntry("n1", newEntry(2, 3, "b"))
 	assert.Empty(t, c.Report().Findings)
 }
 
 // A leader crashes after the first write of its term, before the store returns and before it has sent anything.
-func TestEntryOfAnUnnoticedLeaderMayBeCopied(t *testing.T) {
+func TestEntryFromUnobservedLeaderMayBeReplicated(t *testing.T) {
 	c := newTestCluster(t)
-	disk := c.logs["n2"].(watchedLog).LogStore
-	require.NoError(t, disk.StoreLog(entry(2, 3, "b")))
-	watchLog(c.Checker, "n2", disk)
-	c.store("n3", entry(2, 3, "b"))
+	disk := c.logsByNode["n2"].(monitoredLogStore).LogStore
+	require.NoError(t, disk.StoreLog(newEntry(2, 3, "b")))
+	newMonitoredLog(c.Checker, "n2", disk)
+	c.storeEntry("n3", newEntry(2, 3, "b"))
 	assert.Empty(t, c.Report().Findings)
 }
 
@@ -168,10 +170,10 @@ func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			checker := New()
 			for _, recipient := range c.recipients {
-				watchLog(checker, "n1", raft.NewInmemStore())
-				stream := nodeStream{checker: checker, node: checker.raft.nodes["n1"]}
-				stream.node.identity.Start, stream.end.PeerIdentity.Node = 1, recipient
-				stream.introduction(&lockstepv1.PeerHandshake{DiskId: "n1", StartCount: 1}, true /* own */)
+				newMonitoredLog(checker, "n1", raft.NewInmemStore())
+				stream := peerStreamMonitor{checker: checker, node: checker.raft.nodes["n1"]}
+				stream.node.ownDisk.Start, stream.streamEnd.PeerIdentity.Node = 1, recipient
+				stream.observeHandshake(&lockstepv1.PeerHandshake{DiskId: "n1", StartCount: 1}, true /* isSent */)
 			}
 			findings := checker.Report().Findings
 			if c.isValid {
@@ -185,17 +187,17 @@ func TestStartCountMustExceedTheOneSentToPeers(t *testing.T) {
 }
 
 // A log whose configuration contains an unknown node belongs to another cluster.
-func TestOneCatches(t *testing.T) {
+func TestSingleHistoryDetectsForeignConfiguration(t *testing.T) {
 	c := newTestCluster(t, "protocol-rules")
-	c.store("n1", votersEntry(3, 2, "x1", "n1"))
+	c.storeEntry("n1", newVotersEntry(3, 2, "x1", "n1"))
 	require.Len(t, c.Report().Findings, 1)
 	assert.Equal(t,
-		"single-history: LogsStayInTheirCluster: n1 stores a configuration with x1, at 3 of term 2, which is not a node of the cluster",
+		"single-history: NoForeignConfiguration: n1 stores a configuration with x1, at 3 of term 2, which is not a node of the cluster",
 		c.Report().Findings[0].String())
 }
 
-// replica returns an engine that has applied only the given node's BecomeLeader entry.
-func replica(node string) *engine.Engine {
+// newReplicaEngine returns an engine that has applied only the given node's BecomeLeader entry.
+func newReplicaEngine(node string) *engine.Engine {
 	e := engine.New(engine.Config{Epoch: 1, Limits: engine.DefaultLimits()})
 	e.Apply(engine.Entry{Index: 1, Term: 1, Batch: engine.Batch{
 		Time:     engine.LogTime(1),
@@ -204,53 +206,53 @@ func replica(node string) *engine.Engine {
 	return e
 }
 
-func TestHashCatches(t *testing.T) {
+func TestReplicaStateDetectsDivergence(t *testing.T) {
 	i := New()
-	i.Follow(func() uint64 { return 7 })
-	i.Applied("n1", replica("n1"))
-	i.Applied("n2", replica("n1"))
+	i.SetEventCounter(func() uint64 { return 7 })
+	i.CheckAppliedState("n1", newReplicaEngine("n1"))
+	i.CheckAppliedState("n2", newReplicaEngine("n1"))
 	require.Empty(t, i.Report().Findings)
-	i.Applied("n3", replica("n3"))
-	i.Restored("n4", replica("n4"))
+	i.CheckAppliedState("n3", newReplicaEngine("n3"))
+	i.CheckRestoredState("n4", newReplicaEngine("n4"))
 	r := i.Report()
 	require.Len(t, r.Findings, 2)
 	for _, f := range r.Findings {
 		assert.Regexp(t, "^replica-state: ReplicasHaveEqualStates: state mismatch at index 1:", f.String())
 		assert.Equal(t, uint64(7), f.AfterSeq)
 	}
-	assert.Equal(t, uint64(4), r.Checks["replica-state"], "three comparisons, and a look at what was restored")
+	assert.Equal(t, uint64(4), r.CheckCountByOracle["replica-state"], "three comparisons, and a look at what was restored")
 }
 
-// stoppedIn is a log whose process is paused while it reads an entry.
-type stoppedIn struct {
+// pausingLogStore is a log whose process is paused while it reads an entry.
+type pausingLogStore struct {
 	raft.LogStore
-	entered, resumed chan struct{}
+	enteredCh, resumeCh chan struct{}
 }
 
-func (s stoppedIn) GetLog(index uint64, e *raft.Log) error {
-	s.entered <- struct{}{}
-	<-s.resumed
+func (s pausingLogStore) GetLog(index uint64, e *raft.Log) error {
+	s.enteredCh <- struct{}{}
+	<-s.resumeCh
 	return s.LogStore.GetLog(index, e)
 }
 
 // The Checker must not block on a process that is paused during a log read.
 func TestProcessPausedInStoreDoesNotBlock(t *testing.T) {
 	i := New()
-	log := stoppedIn{raft.NewInmemStore(), make(chan struct{}), make(chan struct{})}
-	require.NoError(t, log.StoreLog(entry(1, 1, "a")))
+	log := pausingLogStore{raft.NewInmemStore(), make(chan struct{}), make(chan struct{})}
+	require.NoError(t, log.StoreLog(newEntry(1, 1, "a")))
 	opened := make(chan raft.LogStore)
-	go func() { opened <- watchLog(i, "n1", log) }()
-	<-log.entered
-	i.InTerm("n2", 1)
-	close(log.resumed)
+	go func() { opened <- newMonitoredLog(i, "n1", log) }()
+	<-log.enteredCh
+	i.RecordReportedTerm("n2", 1)
+	close(log.resumeCh)
 	<-opened
-	assert.True(t, i.raft.nodes["n1"].holds(entryID{1, 1}))
+	assert.True(t, i.raft.nodes["n1"].hasEntry(entryID{1, 1}))
 }
 
 func TestHaltCausesDoNotDependOnWording(t *testing.T) {
 	c := newTestCluster(t)
-	c.Halted("n1", &raftwire.StoreError{Err: raftwire.ErrDiskStalled}, FaultHistory{Delayed: true})
+	c.CheckHalt("n1", &raftwire.StoreError{Err: raftwire.ErrDiskStalled}, FaultHistory{WasDelayed: true})
 	assert.Empty(t, c.Report().Findings)
-	c.Halted("n1", errors.New(raftwire.ErrDiskStalled.Error()), FaultHistory{Delayed: true})
+	c.CheckHalt("n1", errors.New(raftwire.ErrDiskStalled.Error()), FaultHistory{WasDelayed: true})
 	assert.Len(t, c.Report().Findings, 1)
 }

@@ -8,11 +8,11 @@ import (
 
 // Raft message type bytes; see nodes/group/raftwire/codec.go. A reply's type is the request type plus one.
 const (
-	raftAppend     = 1
-	raftVote       = 3
-	raftPreVote    = 5
-	raftTimeoutNow = 7
-	raftInstall    = 9
+	raftMsgAppend          = 1
+	raftMsgVote            = 3
+	raftMsgPreVote         = 5
+	raftMsgTimeoutNow      = 7
+	raftMsgInstallSnapshot = 9
 )
 
 // raftMessage is a partially decoded Raft request or reply. The monitors use a separate decoder
@@ -20,51 +20,51 @@ const (
 type raftMessage struct {
 	kind byte
 	term uint64
-	// last is the last entry in the append request, snapshot or candidate's log.
-	last entryID
-	// previous is the entry preceding an append. special is the last non-command entry in it.
-	previous, special entryID
-	commit            uint64
-	success           bool
+	// lastEntry is the last entry in the append request, snapshot or candidate's log.
+	lastEntry entryID
+	// prevEntry is the entry preceding an append. lastNonCommand is the last such entry in it.
+	prevEntry, lastNonCommand entryID
+	commitIndex               uint64
+	success                   bool
 }
 
-// varints decodes message fields. Reads past the end return zero.
-type varints []byte
+// varintReader decodes message fields. Reads past the end return zero.
+type varintReader []byte
 
-func (v *varints) next() uint64 {
+func (v *varintReader) next() uint64 {
 	value, n := binary.Uvarint(*v)
 	*v = (*v)[max(n, 0):]
 	return value
 }
 
-func (v *varints) skipBytes() {
+func (v *varintReader) skipBytes() {
 	n := v.next()
 	*v = (*v)[min(n, uint64(len(*v))):]
 }
 
 func parseRaftMessage(payload []byte) raftMessage {
-	v := varints(payload)
+	v := varintReader(payload)
 	m := raftMessage{kind: byte(v.next())}
-	if m.kind == raftInstall {
+	if m.kind == raftMsgInstallSnapshot {
 		v.next() // the version
 	}
 	m.term = v.next()
 	switch m.kind {
-	case raftAppend:
-		m.previous = entryID{v.next(), v.next()}
-		m.commit = v.next()
-		m.last = m.previous
-		for left := v.next(); left > 0 && len(v) > 0; left-- {
-			m.last = entryID{m.last.index + 1, v.next()}
+	case raftMsgAppend:
+		m.prevEntry = entryID{v.next(), v.next()}
+		m.commitIndex = v.next()
+		m.lastEntry = m.prevEntry
+		for remaining := v.next(); remaining > 0 && len(v) > 0; remaining-- {
+			m.lastEntry = entryID{m.lastEntry.index + 1, v.next()}
 			if raft.LogType(v.next()) != raft.LogCommand {
-				m.special = m.last
+				m.lastNonCommand = m.lastEntry
 			}
 			v.skipBytes() // the data
 			v.skipBytes() // the extensions
 		}
-	case raftVote, raftPreVote, raftInstall:
-		m.last = entryID{v.next(), v.next()}
-	case raftAppend + 1, raftVote + 1, raftPreVote + 1, raftInstall + 1:
+	case raftMsgVote, raftMsgPreVote, raftMsgInstallSnapshot:
+		m.lastEntry = entryID{v.next(), v.next()}
+	case raftMsgAppend + 1, raftMsgVote + 1, raftMsgPreVote + 1, raftMsgInstallSnapshot + 1:
 		m.success = payload[len(payload)-1]&1 != 0
 	}
 	return m

@@ -8,38 +8,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftRules holds the state shared by the Raft, durability and membership monitors.
-type raftRules struct {
+// raftState holds the state shared by the Raft, durability and membership monitors.
+type raftState struct {
 	// nodes holds the last process to open each node's current disk.
 	nodes map[string]*raftNode
-	// clusters is keyed by cluster ID. A restored cluster shares no entries with its predecessor.
-	clusters map[string]*raftCluster
-	// rotten is the set of nodes with corrupted disks.
-	rotten map[string]bool
-	// replies counts non-Raft replies between nodes and serves as a logical clock. removals records its
-	// value at the time each node's removal was first requested.
-	replies  uint64
-	removals map[string]uint64
-	// requested is the set of changes requested by operators.
-	requested map[Change]bool
+	// A restored cluster shares no entries with its predecessor.
+	clustersByID map[string]*raftCluster
+	// hasCorruptDisk is keyed by node.
+	hasCorruptDisk map[string]bool
+	// responseClock is a logical clock that counts non-Raft responses between nodes. removalRequestedAt
+	// holds its value at the time each node's removal was first requested.
+	responseClock      uint64
+	removalRequestedAt map[string]uint64
+	requestedChanges   map[MemberChange]bool
 }
 
-func (r *raftRules) init() {
+func (r *raftState) init() {
 	r.nodes = map[string]*raftNode{}
-	r.clusters = map[string]*raftCluster{}
-	r.requested = map[Change]bool{}
-	r.rotten = map[string]bool{}
-	r.removals = map[string]uint64{}
+	r.clustersByID = map[string]*raftCluster{}
+	r.requestedChanges = map[MemberChange]bool{}
+	r.hasCorruptDisk = map[string]bool{}
+	r.removalRequestedAt = map[string]uint64{}
 }
 
-func (r *raftRules) cluster(id string) *raftCluster {
-	if r.clusters[id] == nil {
-		r.clusters[id] = &raftCluster{
-			entries: map[entryID]*raftEntry{}, committed: map[uint64]*raftEntry{}, terms: map[uint64]*raftTerm{},
-			disks: map[string]uint64{}, listed: map[memberDisk]uint64{}, named: map[string]uint64{}, addresses: map[string]uint64{},
+func (r *raftState) getOrCreateCluster(id string) *raftCluster {
+	if r.clustersByID[id] == nil {
+		r.clustersByID[id] = &raftCluster{
+			allEntries: map[entryID]*raftEntry{}, committedEntries: map[uint64]*raftEntry{}, leaderTerms: map[uint64]*leaderTerm{},
+			lastIndexByDisk: map[string]uint64{}, lastConfigByDisk: map[memberDisk]uint64{}, lastConfigByNode: map[string]uint64{}, lastConfigByAddress: map[string]uint64{},
 		}
 	}
-	return r.clusters[id]
+	return r.clustersByID[id]
 }
 
 // entryID identifies an entry.
@@ -47,77 +46,75 @@ type entryID struct{ index, term uint64 }
 
 func (p entryID) String() string { return fmt.Sprintf("entry %d of term %d", p.index, p.term) }
 
-// before reports whether a log that ends at p is older than one that ends at q.
-func (p entryID) before(q entryID) bool {
+// isOlderThan reports whether a log that ends at p is older than one that ends at q.
+func (p entryID) isOlderThan(q entryID) bool {
 	return p.term < q.term || p.term == q.term && p.index < q.index
 }
 
 // raftCluster is the history that the nodes of one cluster share.
 type raftCluster struct {
-	// entries holds every entry ever stored on any node.
-	entries map[entryID]*raftEntry
-	// committed holds the entries that satisfy Raft's commit rule, keyed by index. commit is the highest
-	// of these indexes.
-	committed map[uint64]*raftEntry
-	commit    uint64
-	terms     map[uint64]*raftTerm
-	// disks maps the ID of each disk that has joined the cluster to the highest index that it has stored.
-	disks map[string]uint64
-	// listed, named and addresses hold the last configuration index that includes each disk, node and address.
-	listed           map[memberDisk]uint64
-	named, addresses map[string]uint64
-	// restored is the initial configuration if the cluster was restored from a snapshot, and nil otherwise.
-	restored *memberList
+	// allEntries holds every entry ever stored on any node.
+	allEntries map[entryID]*raftEntry
+	// committedEntries holds the entries that satisfy Raft's commit rule, keyed by index.
+	committedEntries map[uint64]*raftEntry
+	commitIndex      uint64
+	leaderTerms      map[uint64]*leaderTerm
+	// lastIndexByDisk maps the ID of each disk that has joined the cluster to the highest index that it has stored.
+	lastIndexByDisk map[string]uint64
+	// These hold the last configuration index that includes each disk, node and address.
+	lastConfigByDisk                      map[memberDisk]uint64
+	lastConfigByNode, lastConfigByAddress map[string]uint64
+	// restoredConfig is the initial configuration if the cluster was restored from a snapshot, and nil otherwise.
+	restoredConfig *raftConfig
 }
 
 // raftEntry is the first stored copy of a log entry.
 type raftEntry struct {
 	entryID
-	sum uint64
+	checksum uint64
 	// previous is nil for the first entry of a cluster.
 	previous *raftEntry
-	// members is the configuration in effect at this entry.
-	members *memberList
-	// stampedIn is the term in which the entry was timestamped, or 0.
-	stampedIn uint64
-	// committedIn is the first term in which the entry could be committed, or 0.
-	committedIn uint64
-	// applied is the checksum of the commands as the first node decoded them, or 0.
-	applied uint64
+	// config is the configuration in effect at this entry.
+	config *raftConfig
+	// timestampTerm is the term in which the entry was timestamped, or 0.
+	timestampTerm uint64
+	// commitTerm is the first term in which the entry could be committed, or 0.
+	commitTerm uint64
+	// commandsChecksum is the checksum of the commands as the first node decoded them, or 0.
+	commandsChecksum uint64
 }
 
-// raftTerm tracks a term in which a leader was elected.
-type raftTerm struct {
+// leaderTerm tracks a term in which a leader was elected.
+type leaderTerm struct {
 	leader *raftNode
-	// elected is the configuration under which the leader was elected. synced is the last entry that the
-	// leader has synced in this term, or nil.
-	elected *memberList
-	synced  *raftEntry
-	// confirmed holds the highest index from this term that the leader has seen each follower acknowledge.
-	confirmed map[string]uint64
-	// announced is the highest commit index the leader has sent. reconciled is its value when the leader
-	// last added a disk ID to the configuration.
-	announced, reconciled uint64
-	// serving is set once the leader's BecomeLeader has been applied.
-	serving bool
+	// lastSynced is the last entry that the leader has synced in this term, or nil.
+	configAtElection *raftConfig
+	lastSynced       *raftEntry
+	// matchIndex holds the highest index from this term that the leader has seen each follower acknowledge.
+	matchIndex map[string]uint64
+	// sentCommitIndex is the highest commit index the leader has sent. catchUpIndex is its value when
+	// the leader last added a disk ID to the configuration.
+	sentCommitIndex, catchUpIndex uint64
+	// isServing is set once the leader's BecomeLeader has been applied.
+	isServing bool
 }
 
-// memberList is a Raft membership configuration.
-type memberList struct {
-	index   uint64
-	servers []raftMember
+// raftConfig is a membership configuration.
+type raftConfig struct {
+	logIndex uint64
+	servers  []raftMember
 	// previous is nil for the first configuration of a cluster.
-	previous *memberList
-	// replies is the value of raftRules.replies when the leader stored this configuration, or 0.
-	replies uint64
+	previous *raftConfig
+	// storedAt is the value of raftState.responseClock when the leader stored this configuration, or 0.
+	storedAt uint64
 }
 
 type memberDisk struct{ node, disk string }
 
 type raftMember struct {
 	memberDisk
-	address, replaces string
-	voter, joining    bool
+	address, replacedNode    string
+	isVoter, awaitsPromotion bool
 }
 
 // parseMembers reads addresses of the form "host:port#disk+=replaced".
@@ -131,39 +128,39 @@ func parseMembers(c raft.Configuration) (servers []raftMember) {
 	return servers
 }
 
-// find returns the zero value if the node is not a member.
-func (l *memberList) find(node string) raftMember {
-	if at := slices.IndexFunc(l.servers, func(m raftMember) bool { return m.node == node }); at >= 0 {
-		return l.servers[at]
+// findMember returns the zero value if the node is not a member.
+func (l *raftConfig) findMember(node string) raftMember {
+	if i := slices.IndexFunc(l.servers, func(m raftMember) bool { return m.node == node }); i >= 0 {
+		return l.servers[i]
 	}
 	return raftMember{}
 }
 
-// everNamed reports whether node appears in this or any earlier configuration. l may be nil.
-func (l *memberList) everNamed(node string) bool {
-	return l != nil && (l.find(node).node != "" || l.previous.everNamed(node))
+// everHadMember reports whether node appears in this or any earlier configuration. l may be nil.
+func (l *raftConfig) everHadMember(node string) bool {
+	return l != nil && (l.findMember(node).node != "" || l.previous.everHadMember(node))
 }
 
-// count returns the number of matching voters and the total number of voters. l may be nil.
-func (l *memberList) count(is func(node string) bool) (some, all int) {
+// countVoters returns the number of matching voters and the total number of voters. l may be nil.
+func (l *raftConfig) countVoters(matches func(node string) bool) (matching, total int) {
 	if l == nil {
 		return 0, 0
 	}
 	for _, m := range l.servers {
-		if !m.voter {
+		if !m.isVoter {
 			continue
 		}
-		all++
-		if is(m.node) {
-			some++
+		total++
+		if matches(m.node) {
+			matching++
 		}
 	}
-	return some, all
+	return matching, total
 }
 
-func (l *memberList) majority(is func(node string) bool) bool {
-	some, all := l.count(is)
-	return 2*some > all
+func (l *raftConfig) majoritySatisfies(matches func(node string) bool) bool {
+	matching, total := l.countVoters(matches)
+	return 2*matching > total
 }
 
 // raftNode tracks a node process and its durable state.
@@ -171,55 +168,51 @@ type raftNode struct {
 	name    string
 	cluster *raftCluster
 
-	term     uint64
-	vote     ballot
-	log      map[uint64]entryID
-	snapshot entryID
-	// openedIn is the persisted term at startup.
-	openedIn uint64
-	// lastStored is the most recently appended entry. Like Raft's cached value, it is not updated when
+	term          uint64
+	vote          voteKey
+	log           map[uint64]entryID
+	snapshot      entryID
+	termAtStartup uint64
+	// lastStoredEntry is the most recently appended entry. Like Raft's cached value, it is not updated when
 	// entries are deleted (raftwire rule U4).
-	lastStored entryID
-	// writing and deleting count in-flight log store calls.
-	writing, deleting int
-	// state is the index that the state machine has reached.
-	state uint64
-	// installs counts how often each snapshot has arrived. led is set once the process has been a leader.
-	installs map[entryID]int
-	led      bool
+	lastStoredEntry                 entryID
+	writesInFlight, deletesInFlight int
+	appliedIndex                    uint64
+	snapshotInstallCounts           map[entryID]int
+	hasBeenLeader                   bool
 
-	elections
-	peerIdentities
-	deadlines
+	electionState
+	admissionState
+	deadlineTracker
 }
 
-// holds reports whether the disk has an entry, in the log or in a snapshot.
-func (n *raftNode) holds(at entryID) bool {
-	if at.index > n.snapshot.index {
-		return n.log[at.index] == at
+// hasEntry reports whether the disk has an entry, in the log or in a snapshot.
+func (n *raftNode) hasEntry(id entryID) bool {
+	if id.index > n.snapshot.index {
+		return n.log[id.index] == id
 	}
-	e := n.cluster.committed[at.index]
-	return e == nil || e.entryID == at // e is nil if the entry predates a restore
+	e := n.cluster.committedEntries[id.index]
+	return e == nil || e.entryID == id // e is nil if the entry predates a restore
 }
 
-// end returns Raft's view of the last log entry.
-func (n *raftNode) end() entryID {
-	if n.lastStored.index >= n.snapshot.index {
-		return n.lastStored
+// lastEntry returns Raft's view of the last log entry.
+func (n *raftNode) lastEntry() entryID {
+	if n.lastStoredEntry.index >= n.snapshot.index {
+		return n.lastStoredEntry
 	}
 	return n.snapshot
 }
 
-// members returns the latest configuration on the disk, which may be empty.
-func (n *raftNode) members() *memberList {
-	// The end still names a deleted entry until the entries that replace it have been stored.
-	for e := n.cluster.entries[n.end()]; e != nil && e.index >= n.snapshot.index; e = e.previous {
-		if n.holds(e.entryID) {
-			return e.members
+// latestConfig returns the latest configuration on the disk, which may be empty.
+func (n *raftNode) latestConfig() *raftConfig {
+	// lastEntry still names a deleted entry until the entries that replace it have been stored.
+	for e := n.cluster.allEntries[n.lastEntry()]; e != nil && e.index >= n.snapshot.index; e = e.previous {
+		if n.hasEntry(e.entryID) {
+			return e.config
 		}
 	}
-	if e := n.cluster.entries[n.snapshot]; e != nil {
-		return e.members
+	if e := n.cluster.allEntries[n.snapshot]; e != nil {
+		return e.config
 	}
-	return new(memberList)
+	return new(raftConfig)
 }

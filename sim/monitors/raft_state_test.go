@@ -7,15 +7,15 @@ import (
 )
 
 func TestMembersFallBackToTheLastEntryAfterATruncation(t *testing.T) {
-	kept := &raftEntry{entryID: entryID{1, 1}, members: &memberList{index: 1}}
-	deleted := &raftEntry{entryID: entryID{2, 1}, previous: kept, members: &memberList{index: 2, previous: kept.members}}
+	retained := &raftEntry{entryID: entryID{1, 1}, config: &raftConfig{logIndex: 1}}
+	deleted := &raftEntry{entryID: entryID{2, 1}, previous: retained, config: &raftConfig{logIndex: 2, previous: retained.config}}
 	n := &raftNode{
-		cluster:    &raftCluster{entries: map[entryID]*raftEntry{kept.entryID: kept, deleted.entryID: deleted}},
-		log:        map[uint64]entryID{1: kept.entryID, 2: deleted.entryID},
-		lastStored: deleted.entryID,
+		cluster:         &raftCluster{allEntries: map[entryID]*raftEntry{retained.entryID: retained, deleted.entryID: deleted}},
+		log:             map[uint64]entryID{1: retained.entryID, 2: deleted.entryID},
+		lastStoredEntry: deleted.entryID,
 	}
-	assert.Same(t, deleted.members, n.members())
+	assert.Same(t, deleted.config, n.latestConfig())
 
 	delete(n.log, 2)
-	assert.Same(t, kept.members, n.members())
+	assert.Same(t, retained.config, n.latestConfig())
 }

@@ -2,115 +2,115 @@ package monitors
 
 // Replication rules.
 var (
-	termIsDurable          = newRule("TermIsDurable")
-	oldTermsAreRejected    = newRule("OldTermsAreRejected")
-	confirmedIsDurable     = newRule("ConfirmedIsDurable")
-	onlyCommandsLeaveEarly = newRule("OnlyCommandsLeaveEarly")
-	commitWithinTheAppend  = newRule("CommitWithinTheAppend")
-	leadersSendTheirOwnLog = newRule("LeadersSendTheirOwnLog")
-	snapshotProvesItsEnd   = newRule("SnapshotProvesItsEnd")
+	ruleTermIsDurable               = newRule("TermIsDurable")
+	ruleOldTermsAreRejected         = newRule("OldTermsAreRejected")
+	ruleAckedEntriesAreDurable      = newRule("AckedEntriesAreDurable")
+	ruleOnlyCommandsSentBeforeSync  = newRule("OnlyCommandsSentBeforeSync")
+	ruleCommitIndexWithinAppend     = newRule("CommitIndexWithinAppend")
+	ruleAppendHasNoLaterTerm        = newRule("AppendHasNoLaterTerm")
+	ruleAppendAfterSnapshotSucceeds = newRule("AppendAfterSnapshotSucceeds")
 )
 
-// raftCall is a pending Raft request.
-type raftCall struct {
+// pendingRaftCall is a pending Raft request.
+type pendingRaftCall struct {
 	raftMessage
-	// stale is true if the receiver was already in a later term. afterSnapshot is true if the appended
-	// entries directly follow the receiver's snapshot.
-	stale, afterSnapshot bool
+	// hasStaleTerm is true if the receiver was already in a later term. followsSnapshot is true if the
+	// appended entries directly follow the receiver's snapshot.
+	hasStaleTerm, followsSnapshot bool
 }
 
-func (i *Checker) sendsRequest(n *raftNode, request raftMessage) {
+func (i *Checker) checkSentRaftRequest(n *raftNode, request raftMessage) {
 	switch request.kind {
-	case raftAppend:
-		i.checkTerm(n, request.term)
-		t := i.claimsTerm(n, request.term)
-		t.announced = max(t.announced, request.commit)
-		i.reliesOn(n, "announces the commit of", request.commit)
-		i.require(commitWithinTheAppend, request.commit <= request.last.index,
-			"%s sent commit index %d in an append that ends at %d", n.name, request.commit, request.last.index)
-		i.require(leadersSendTheirOwnLog, request.last.term <= request.term, "%s sent %v in term %d", n.name, request.last, request.term)
-		if request.special.index != 0 {
-			i.require(onlyCommandsLeaveEarly, n.cluster.entries[request.special] != nil,
-				"%s sent non-command %v before syncing it", n.name, request.special)
+	case raftMsgAppend:
+		i.checkTermIsDurable(n, request.term)
+		t := i.checkLeaderClaim(n, request.term)
+		t.sentCommitIndex = max(t.sentCommitIndex, request.commitIndex)
+		i.checkIsCommitted(n, "announces the commit of", request.commitIndex)
+		i.require(ruleCommitIndexWithinAppend, request.commitIndex <= request.lastEntry.index,
+			"%s sent commit index %d in an append that ends at %d", n.name, request.commitIndex, request.lastEntry.index)
+		i.require(ruleAppendHasNoLaterTerm, request.lastEntry.term <= request.term, "%s sent %v in term %d", n.name, request.lastEntry, request.term)
+		if request.lastNonCommand.index != 0 {
+			i.require(ruleOnlyCommandsSentBeforeSync, n.cluster.allEntries[request.lastNonCommand] != nil,
+				"%s sent non-command %v before syncing it", n.name, request.lastNonCommand)
 		}
-	case raftInstall:
-		i.claimsTerm(n, request.term)
-	case raftVote:
-		i.checkTerm(n, request.term)
+	case raftMsgInstallSnapshot:
+		i.checkLeaderClaim(n, request.term)
+	case raftMsgVote:
+		i.checkTermIsDurable(n, request.term)
 		i.checkVoteRequest(n, request)
 	}
 }
 
-func (n *raftNode) readsRequest(request raftMessage) raftCall {
-	if request.kind == raftTimeoutNow {
-		n.mandates++
+func (n *raftNode) recordReceivedRequest(request raftMessage) pendingRaftCall {
+	if request.kind == raftMsgTimeoutNow {
+		n.preVoteExemptions++
 	}
-	if request.kind == raftInstall {
-		n.installs[request.last]++
+	if request.kind == raftMsgInstallSnapshot {
+		n.snapshotInstallCounts[request.lastEntry]++
 	}
-	_, inLog := n.log[request.previous.index]
-	settled := n.deleting == 0 && n.holds(n.end()) // during a truncation, Raft may look up deleted entries
-	return raftCall{request, request.term < n.term, n.snapshot.index > 0 && request.previous == n.snapshot && !inLog && settled}
+	_, inLog := n.log[request.prevEntry.index]
+	notTruncating := n.deletesInFlight == 0 && n.hasEntry(n.lastEntry()) // during a truncation, Raft may look up deleted entries
+	return pendingRaftCall{request, request.term < n.term, n.snapshot.index > 0 && request.prevEntry == n.snapshot && !inLog && notTruncating}
 }
 
-func (i *Checker) sendsReply(n *raftNode, to string, call raftCall, reply raftMessage) {
-	if call.afterSnapshot && call.previous == n.snapshot && call.term == n.term {
-		i.require(snapshotProvesItsEnd, reply.success, "%s rejected an append after %v, where its snapshot ends", n.name, n.snapshot)
+func (i *Checker) checkSentRaftResponse(n *raftNode, peer string, call pendingRaftCall, reply raftMessage) {
+	if call.followsSnapshot && call.prevEntry == n.snapshot && call.term == n.term {
+		i.require(ruleAppendAfterSnapshotSucceeds, reply.success, "%s rejected an append after %v, where its snapshot ends", n.name, n.snapshot)
 	}
 	if !reply.success {
 		return
 	}
-	i.require(oldTermsAreRejected, !call.stale, "%s is in term %d, but accepted a request from %s for term %d", n.name, n.term, to, call.term)
+	i.require(ruleOldTermsAreRejected, !call.hasStaleTerm, "%s is in term %d, but accepted a request from %s for term %d", n.name, n.term, peer, call.term)
 	switch call.kind {
-	case raftAppend:
-		i.checkTerm(n, call.term)
-		i.checkConfirmation(n, to, call)
-	case raftInstall:
-		i.checkConfirmation(n, to, call)
-	case raftVote:
-		i.checkTerm(n, call.term)
-		i.grantsVote(n, to, call.raftMessage)
+	case raftMsgAppend:
+		i.checkTermIsDurable(n, call.term)
+		i.checkAckIsDurable(n, peer, call)
+	case raftMsgInstallSnapshot:
+		i.checkAckIsDurable(n, peer, call)
+	case raftMsgVote:
+		i.checkTermIsDurable(n, call.term)
+		i.checkVoteGranted(n, peer, call.raftMessage)
 	}
 }
 
-// checkConfirmation checks that a follower synced the entries that it acknowledges. It skips the check
+// checkAckIsDurable checks that a follower synced the entries that it acknowledges. It skips the check
 // if the follower has entered a later term, because a new leader may have overwritten the entries.
-func (i *Checker) checkConfirmation(n *raftNode, leader string, call raftCall) {
-	if call.last.index > 0 && n.term <= call.term {
-		i.require(confirmedIsDurable, n.holds(call.last), "%s acknowledged %v to %s before syncing it", n.name, call.last, leader)
+func (i *Checker) checkAckIsDurable(n *raftNode, leader string, call pendingRaftCall) {
+	if call.lastEntry.index > 0 && n.term <= call.term {
+		i.require(ruleAckedEntriesAreDurable, n.hasEntry(call.lastEntry), "%s acknowledged %v to %s before syncing it", n.name, call.lastEntry, leader)
 	}
 }
 
-func (n *raftNode) readsSuccess(from string, request raftMessage) {
+func (n *raftNode) recordSuccessResponse(peer string, request raftMessage) {
 	switch request.kind {
-	case raftAppend, raftInstall:
-		if t := n.cluster.terms[request.term]; t != nil && request.last.term == request.term {
-			t.confirmed[from] = max(t.confirmed[from], request.last.index)
+	case raftMsgAppend, raftMsgInstallSnapshot:
+		if t := n.cluster.leaderTerms[request.term]; t != nil && request.lastEntry.term == request.term {
+			t.matchIndex[peer] = max(t.matchIndex[peer], request.lastEntry.index)
 			n.cluster.advanceCommit(t)
 		}
-	case raftVote:
-		n.votes[ballot{request.term, from}] = true
-	case raftPreVote:
-		n.preVotes[ballot{request.term, from}] = true
+	case raftMsgVote:
+		n.votesReceived[voteKey{request.term, peer}] = true
+	case raftMsgPreVote:
+		n.preVotesReceived[voteKey{request.term, peer}] = true
 	}
 }
 
-// InTerm records the term that a running node reports.
-func (i *Checker) InTerm(node string, term uint64) {
+// RecordReportedTerm records the term that a running node reports.
+func (i *Checker) RecordReportedTerm(node string, term uint64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if n := i.raft.nodes[node]; n != nil {
-		i.checkNamedTerm(n, term)
+		i.checkReportedTerm(n, term)
 	}
 }
 
-// checkNamedTerm checks that a node's reported term is durable and has not regressed since startup.
+// checkReportedTerm checks that a node's reported term is durable and has not regressed since startup.
 // Term 0 is treated as term 1, in which no votes are cast.
-func (i *Checker) checkNamedTerm(n *raftNode, term uint64) {
-	i.checkTerm(n, term)
-	i.require(termNeverGoesBack, max(term, 1) >= n.openedIn, "%s is in term %d, but had persisted term %d", n.name, term, n.openedIn)
+func (i *Checker) checkReportedTerm(n *raftNode, term uint64) {
+	i.checkTermIsDurable(n, term)
+	i.require(ruleTermNeverRegresses, max(term, 1) >= n.termAtStartup, "%s is in term %d, but had persisted term %d", n.name, term, n.termAtStartup)
 }
 
-func (i *Checker) checkTerm(n *raftNode, term uint64) {
-	i.require(termIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
+func (i *Checker) checkTermIsDurable(n *raftNode, term uint64) {
+	i.require(ruleTermIsDurable, term <= n.term, "%s acted in term %d, but its persisted term is %d", n.name, term, n.term)
 }

@@ -7,28 +7,30 @@ import (
 	"lockstep/sim/monitors/serving"
 )
 
-// A rule is a protocol requirement for nodes or clients, named after the matching TLA+ invariant if there is
+// A protocolRule is a protocol requirement for nodes or clients, named after the matching TLA+ invariant if there is
 // one. Monitors check rules with [Checker.require]. See docs/internals/verification.md for the full list.
-type rule string
+type protocolRule string
 
-// declared holds the names of all rules. It does not change after the package is initialized.
-var declared []string
+// declaredRules holds the names of all rules. It does not change after the package is initialized.
+var declaredRules []string
 
 // newRule declares a rule. It must be called only to initialize a package variable.
-func newRule(name string) rule {
-	declared = append(declared, name)
-	return rule(name)
+func newRule(name string) protocolRule {
+	declaredRules = append(declaredRules, name)
+	return protocolRule(name)
 }
 
-// Rules returns the sorted names of all rules that the protocol-rules oracle checks.
-func Rules() []string { return slices.Sorted(slices.Values(slices.Concat(declared, serving.Rules()))) }
+// RuleNames returns the sorted names of all rules that the protocol-rules oracle checks.
+func RuleNames() []string {
+	return slices.Sorted(slices.Values(slices.Concat(declaredRules, serving.RuleNames())))
+}
 
-// require counts a check of r and records a finding if kept is false. It returns kept. The caller holds mu.
-func (i *Checker) require(r rule, kept bool, format string, args ...any) bool {
-	i.checked(history.OracleProtocolRules)
-	i.report.Rules[string(r)]++
-	if !kept {
-		i.found(history.OracleProtocolRules, string(r), format, args...)
+// require counts a check of r and records a finding if ok is false. It returns ok. The caller holds mu.
+func (i *Checker) require(r protocolRule, ok bool, format string, args ...any) bool {
+	i.countCheck(history.OracleProtocolRules)
+	i.report.CheckCountByRule[string(r)]++
+	if !ok {
+		i.reportViolation(history.OracleProtocolRules, string(r), format, args...)
 	}
-	return kept
+	return ok
 }

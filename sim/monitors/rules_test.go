@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTableHasEachRuleOnce(t *testing.T) {
+func TestDocsListEachRuleOnce(t *testing.T) {
 	text, err := os.ReadFile("../../docs/internals/verification.md")
 	require.NoError(t, err)
 	var listed []string
@@ -19,7 +19,7 @@ func TestTableHasEachRuleOnce(t *testing.T) {
 		require.NoError(t, err)
 		assert.Contains(t, string(source), `newRule("`+row[1]+`")`)
 	}
-	assert.ElementsMatch(t, Rules(), listed)
+	assert.ElementsMatch(t, RuleNames(), listed)
 }
 
 func TestNoisyRuleDoesNotHideOthers(t *testing.T) {
@@ -29,6 +29,6 @@ func TestNoisyRuleDoesNotHideOthers(t *testing.T) {
 	}
 	checker.require("Quiet", false, "violated")
 	findings := checker.Report().Findings
-	require.Len(t, findings, maxFindings+1)
-	assert.Equal(t, "Quiet", findings[maxFindings].Rule)
+	require.Len(t, findings, maxFindingsPerRule+1)
+	assert.Equal(t, "Quiet", findings[maxFindingsPerRule].Rule)
 }

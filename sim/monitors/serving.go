@@ -5,21 +5,23 @@ import (
 	"lockstep/sim/monitors/serving"
 )
 
-func (i *Checker) newServing() *serving.Monitor {
-	return serving.New(func(r serving.Rule, kept bool, format string, args ...any) bool {
-		return i.require(rule(r), kept, format, args...)
+func (i *Checker) newServingMonitor() *serving.Monitor {
+	return serving.New(func(r serving.Rule, ok bool, format string, args ...any) bool {
+		return i.require(protocolRule(r), ok, format, args...)
 	})
 }
 
-// Serving passes the serving monitor to the given callback with mu held. The callback must not block.
-func (i *Checker) Serving(tell func(*serving.Monitor)) {
+// WithServingMonitor passes the serving monitor to the given callback with mu held. The callback must not block.
+func (i *Checker) WithServingMonitor(f func(*serving.Monitor)) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	tell(i.serving)
+	f(i.servingMonitor)
 }
 
-// Recorder returns a recorder that passes each event to next, and then to the monitors.
-func (i *Checker) Recorder(next history.Recorder) history.Recorder { return monitoredRecorder{next, i} }
+// WrapRecorder returns a recorder that passes each event to next, and then to the monitors.
+func (i *Checker) WrapRecorder(next history.Recorder) history.Recorder {
+	return monitoredRecorder{next, i}
+}
 
 type monitoredRecorder struct {
 	next    history.Recorder
@@ -29,22 +31,22 @@ type monitoredRecorder struct {
 // Record implements history.Recorder.
 func (r monitoredRecorder) Record(e history.Event) {
 	r.next.Record(e)
-	r.checker.Serving(func(m *serving.Monitor) { m.Recorded(e) })
+	r.checker.WithServingMonitor(func(m *serving.Monitor) { m.ObserveEvent(e) })
 }
 
-// servingMonitors returns the request-serving monitors that apply to a stream. The caller holds mu.
-func (i *Checker) servingMonitors(end StreamEnd) []streamMonitor {
-	switch s := i.serving.Stream(end.Host, end.Peer, end.Purpose, end.Opener); {
+// servingStreamMonitors returns the request-serving monitors that apply to a stream. The caller holds mu.
+func (i *Checker) servingStreamMonitors(end StreamEnd) []streamMonitor {
+	switch s := i.servingMonitor.NewStreamMonitor(end.LocalHost, end.RemoteHost, end.Purpose, end.IsOpener); {
 	case s == nil:
 		return nil
-	case end.Opener:
-		return []streamMonitor{servingStream{out: s.Request, in: s.Reply}}
+	case end.IsOpener:
+		return []streamMonitor{servingStreamMonitor{onSent: s.ObserveRequest, onReceived: s.ObserveResponse}}
 	default:
-		return []streamMonitor{servingStream{out: s.Reply, in: s.Request}}
+		return []streamMonitor{servingStreamMonitor{onSent: s.ObserveResponse, onReceived: s.ObserveRequest}}
 	}
 }
 
-type servingStream struct{ out, in func(payload []byte) }
+type servingStreamMonitor struct{ onSent, onReceived func(payload []byte) }
 
-func (s servingStream) sent(payload []byte)     { s.out(payload) }
-func (s servingStream) received(payload []byte) { s.in(payload) }
+func (s servingStreamMonitor) observeSent(payload []byte)     { s.onSent(payload) }
+func (s servingStreamMonitor) observeReceived(payload []byte) { s.onReceived(payload) }

@@ -6,8 +6,8 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// Medium exposes the data that would survive a power failure. Its methods never block on the process.
-type Medium interface {
+// DurableDisk exposes the data that would survive a power failure. Its methods never block on the process.
+type DurableDisk interface {
 	// StableValue returns the durable value for a stable store key, or nil.
 	StableValue(key string) []byte
 	// UnsyncedLogSegment returns the name of an unsynced log file, or "". UnsyncedSnapshot does the same for a snapshot.
@@ -15,9 +15,9 @@ type Medium interface {
 	UnsyncedSnapshot(id string) string
 }
 
-// Stores reads the initial contents of a node's stores and wraps them to monitor writes. No lock is
+// WrapStores reads the initial contents of a node's stores and wraps them to monitor writes. No lock is
 // held during store calls, because the process may be paused indefinitely.
-func (i *Checker) Stores(node string, s raftwire.Stores, disk Medium) raftwire.Stores {
+func (i *Checker) WrapStores(node string, s raftwire.Stores, disk DurableDisk) raftwire.Stores {
 	// Treat unreadable data as lost.
 	snapshots, _ := s.Snapshots.List()
 	first, _ := s.Log.FirstIndex()
@@ -29,110 +29,110 @@ func (i *Checker) Stores(node string, s raftwire.Stores, disk Medium) raftwire.S
 			entries = append(entries, e)
 		}
 	}
-	w := storeWatcher{i, i.reopened(node, disk, snapshots, entries), disk}
-	return raftwire.Stores{Log: watchedLog{s.Log, w}, Stable: watchedStable{s.Stable, w}, Snapshots: watchedSnapshots{s.Snapshots, w}}
+	w := storeMonitor{i, i.recordDiskAtStartup(node, disk, snapshots, entries), disk}
+	return raftwire.Stores{Log: monitoredLogStore{s.Log, w}, Stable: monitoredStableStore{s.Stable, w}, Snapshots: monitoredSnapshotStore{s.Snapshots, w}}
 }
 
-// storeWatcher holds the state shared by a process's store wrappers.
-type storeWatcher struct {
+// storeMonitor holds the state shared by a process's store wrappers.
+type storeMonitor struct {
 	checker *Checker
 	node    *raftNode
-	disk    Medium
+	disk    DurableDisk
 }
 
-func (w storeWatcher) locked(do func()) {
+func (w storeMonitor) withLock(f func()) {
 	w.checker.mu.Lock()
 	defer w.checker.mu.Unlock()
-	do()
+	f()
 }
 
-type watchedLog struct {
+type monitoredLogStore struct {
 	raft.LogStore
-	storeWatcher
+	storeMonitor
 }
 
-var _ raft.MonotonicLogStore = watchedLog{}
+var _ raft.MonotonicLogStore = monitoredLogStore{}
 
-func (l watchedLog) IsMonotonic() bool {
+func (l monitoredLogStore) IsMonotonic() bool {
 	m, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }
 
-func (l watchedLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (l monitoredLogStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-func (l watchedLog) StoreLogs(entries []*raft.Log) error {
-	defer l.timeCall()()
-	l.locked(func() {
-		l.checker.checkNoWrite(l.node, "appends to its log")
-		l.node.writing++
+func (l monitoredLogStore) StoreLogs(entries []*raft.Log) error {
+	defer l.startWriteTimer()()
+	l.withLock(func() {
+		l.checker.checkNoLogWriteInFlight(l.node, "appends to its log")
+		l.node.writesInFlight++
 	})
 	if err := l.LogStore.StoreLogs(entries); err != nil {
 		return err // leave the write pending, because its outcome is unknown (rule U8)
 	}
-	l.locked(func() {
-		l.node.writing--
+	l.withLock(func() {
+		l.node.writesInFlight--
 		l.checker.checkSynced(l.node, l.disk.UnsyncedLogSegment())
-		l.checker.entriesStored(l.node, entries)
+		l.checker.observeEntriesStored(l.node, entries)
 	})
 	return nil
 }
 
-func (l watchedLog) DeleteRange(first, last uint64) error {
-	defer l.timeCall()()
-	l.locked(func() {
-		l.checker.deleting(l.node, first, last)
-		l.node.deleting++
+func (l monitoredLogStore) DeleteRange(first, last uint64) error {
+	defer l.startWriteTimer()()
+	l.withLock(func() {
+		l.checker.observeLogDeletion(l.node, first, last)
+		l.node.deletesInFlight++
 	})
-	defer l.locked(func() { l.node.deleting-- })
+	defer l.withLock(func() { l.node.deletesInFlight-- })
 	return l.LogStore.DeleteRange(first, last)
 }
 
-type watchedStable struct {
+type monitoredStableStore struct {
 	raft.StableStore
-	storeWatcher
+	storeMonitor
 }
 
-func (s watchedStable) Set(key, value []byte) error {
-	defer s.timeCall()()
-	if string(key) == keyTerm || string(key) == keyVote {
-		s.locked(func() { s.checker.checkNoWrite(s.node, "enters a later term") })
+func (s monitoredStableStore) Set(key, value []byte) error {
+	defer s.startWriteTimer()()
+	if string(key) == storeKeyTerm || string(key) == storeKeyVote {
+		s.withLock(func() { s.checker.checkNoLogWriteInFlight(s.node, "enters a later term") })
 	}
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
-	s.locked(func() { s.checker.valueStored(s.node, string(key), s.disk.StableValue(string(key))) })
+	s.withLock(func() { s.checker.observeStableWrite(s.node, string(key), s.disk.StableValue(string(key))) })
 	return nil
 }
 
-type watchedSnapshots struct {
+type monitoredSnapshotStore struct {
 	raft.SnapshotStore
-	storeWatcher
+	storeMonitor
 }
 
-func (s watchedSnapshots) Create(
+func (s monitoredSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	defer s.timeCall()()
-	at := entryID{index, term}
-	s.locked(func() { s.checker.checkSnapshot(s.node, at, members) })
+	defer s.startWriteTimer()()
+	id := entryID{index, term}
+	s.withLock(func() { s.checker.checkSnapshotMatchesLog(s.node, id, members) })
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 	if err != nil {
 		return nil, err
 	}
-	return watchedSink{sink, s.storeWatcher, at}, nil
+	return monitoredSnapshotSink{sink, s.storeMonitor, id}, nil
 }
 
-type watchedSink struct {
+type monitoredSnapshotSink struct {
 	raft.SnapshotSink
-	storeWatcher
-	at entryID
+	storeMonitor
+	lastEntry entryID
 }
 
-func (s watchedSink) Close() error {
-	defer s.timeCall()()
+func (s monitoredSnapshotSink) Close() error {
+	defer s.startWriteTimer()()
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	s.locked(func() { s.checker.snapshotStored(s.node, s.at, s.disk.UnsyncedSnapshot(s.ID())) })
+	s.withLock(func() { s.checker.observeSnapshotStored(s.node, s.lastEntry, s.disk.UnsyncedSnapshot(s.ID())) })
 	return nil
 }

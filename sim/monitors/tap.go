@@ -8,54 +8,57 @@ import (
 
 // StreamEnd describes one end of a stream.
 type StreamEnd struct {
-	// Host is the local machine and Peer is the remote one.
-	Host, Peer string
+	LocalHost, RemoteHost string
 	// PeerIdentity is the identity authenticated by the transport.
 	PeerIdentity transport.Peer
-	// Process and Conn identify the local process and connection. Both are unique within a run.
-	Process, Conn uint64
-	Purpose       transport.Purpose
-	// Opener is true on the side that opened the stream.
-	Opener bool
-	// Dialed is the dial address, or "" for inbound connections. Closed is closed along with the connection.
-	Dialed string
-	Closed <-chan struct{}
+	// ProcessID and ConnID identify the local process and connection. Both are unique within a run.
+	ProcessID, ConnID uint64
+	Purpose           transport.Purpose
+	// IsOpener is true on the side that opened the stream.
+	IsOpener bool
+	// DialAddress is "" for inbound connections.
+	DialAddress  string
+	ConnClosedCh <-chan struct{}
 }
 
 // A streamMonitor sees the messages at one end of a stream. Its methods are called with mu held, and must not keep the payload.
 type streamMonitor interface {
-	// sent is called just before the last bytes of a message are written.
-	sent(payload []byte)
-	// received is called when the process has read the end of a message, before it can act on it.
-	received(payload []byte)
+	// observeSent is called just before the last bytes of a message are written.
+	observeSent(payload []byte)
+	// observeReceived is called when the process has read the end of a message, before it can act on it.
+	observeReceived(payload []byte)
 }
 
-// Tap passes the plaintext at one end of a stream to the monitors.
-type Tap struct {
-	checker  *Checker
-	monitors []streamMonitor
-	in, out  splitter
+// StreamTap passes the plaintext at one end of a stream to the monitors.
+type StreamTap struct {
+	checker                 *Checker
+	monitors                []streamMonitor
+	inSplitter, outSplitter messageSplitter
 }
 
-// Tap returns a tap for one end of a new stream.
-func (i *Checker) Tap(end StreamEnd) *Tap {
+// NewStreamTap returns a tap for one end of a new stream.
+func (i *Checker) NewStreamTap(end StreamEnd) *StreamTap {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return &Tap{checker: i, monitors: i.monitorsOf(end)}
+	return &StreamTap{checker: i, monitors: i.streamMonitors(end)}
 }
 
-// monitorsOf returns the monitors that apply to a stream. The caller holds mu.
-func (i *Checker) monitorsOf(end StreamEnd) []streamMonitor {
-	return append(i.nodeMonitors(end), i.servingMonitors(end)...)
+// streamMonitors returns the monitors that apply to a stream. The caller holds mu.
+func (i *Checker) streamMonitors(end StreamEnd) []streamMonitor {
+	return append(i.peerStreamMonitors(end), i.servingStreamMonitors(end)...)
 }
 
-// Sending records bytes that the process is about to write.
-func (t *Tap) Sending(p []byte) { t.pass(&t.out, p, streamMonitor.sent) }
+// RecordWrite records bytes that the process is about to write.
+func (t *StreamTap) RecordWrite(p []byte) {
+	t.dispatchMessages(&t.outSplitter, p, streamMonitor.observeSent)
+}
 
-// Received records bytes that the process has read.
-func (t *Tap) Received(p []byte) { t.pass(&t.in, p, streamMonitor.received) }
+// RecordRead records bytes that the process has read.
+func (t *StreamTap) RecordRead(p []byte) {
+	t.dispatchMessages(&t.inSplitter, p, streamMonitor.observeReceived)
+}
 
-func (t *Tap) pass(s *splitter, p []byte, tell func(streamMonitor, []byte)) {
+func (t *StreamTap) dispatchMessages(s *messageSplitter, p []byte, observe func(streamMonitor, []byte)) {
 	if len(t.monitors) == 0 {
 		return
 	}
@@ -63,36 +66,36 @@ func (t *Tap) pass(s *splitter, p []byte, tell func(streamMonitor, []byte)) {
 	defer t.checker.mu.Unlock()
 	s.split(p, func(payload []byte) {
 		for _, m := range t.monitors {
-			tell(m, payload)
+			observe(m, payload)
 		}
 	})
 }
 
-// splitter splits one direction of a stream into messages. It does not use transport.FrameReader, which is under test.
-type splitter struct {
-	rest    []byte // the beginning of the next frame
-	message []byte // the payloads of earlier frames of the current message
+// messageSplitter splits one direction of a stream into messages. It does not use transport.FrameReader, which is under test.
+type messageSplitter struct {
+	partialFrame   []byte
+	partialMessage []byte // the payloads of earlier frames of the current message
 }
 
 // split buffers p and calls yield for each complete message.
-func (s *splitter) split(p []byte, yield func(payload []byte)) {
-	const continues = 1 << 31
-	s.rest = append(s.rest, p...)
-	unread := s.rest
+func (s *messageSplitter) split(p []byte, yield func(payload []byte)) {
+	const continuationBit = 1 << 31
+	s.partialFrame = append(s.partialFrame, p...)
+	unread := s.partialFrame
 	for len(unread) >= transport.FrameHeader {
 		header := binary.BigEndian.Uint32(unread)
-		end := transport.FrameHeader + int(header&^continues)
+		end := transport.FrameHeader + int(header&^continuationBit)
 		if len(unread) < end {
 			break
 		}
-		s.message = append(s.message, unread[transport.FrameHeader:end]...)
+		s.partialMessage = append(s.partialMessage, unread[transport.FrameHeader:end]...)
 		unread = unread[end:]
-		if header&continues == 0 {
-			yield(s.message)
-			s.message = s.message[:0]
+		if header&continuationBit == 0 {
+			yield(s.partialMessage)
+			s.partialMessage = s.partialMessage[:0]
 		}
 	}
-	if len(unread) < len(s.rest) {
-		s.rest = append(s.rest[:0], unread...)
+	if len(unread) < len(s.partialFrame) {
+		s.partialFrame = append(s.partialFrame[:0], unread...)
 	}
 }

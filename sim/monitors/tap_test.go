@@ -19,7 +19,7 @@ func TestMessagesParsedAcrossWrites(t *testing.T) {
 		stream = transport.AppendFrame(stream, []byte(m))
 	}
 	for _, size := range []int{3, 4096, len(stream)} {
-		var s splitter
+		var s messageSplitter
 		var got []string
 		for write := range slices.Chunk(stream, size) {
 			s.split(write, func(payload []byte) { got = append(got, string(payload)) })

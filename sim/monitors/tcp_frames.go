@@ -28,39 +28,39 @@ const (
 	frameHeaderSize = 9
 )
 
-// Security wraps s so that the monitor can observe each connection's frames.
-func (t *Transport) Security(s tcp.Security) tcp.Security { return tappedSecurity{s, t} }
+// WrapSecurity wraps s so that the monitor can observe each connection's frames.
+func (t *TransportMonitor) WrapSecurity(s tcp.Security) tcp.Security { return tappedSecurity{s, t} }
 
 type tappedSecurity struct {
-	inner tcp.Security
-	of    *Transport
+	inner   tcp.Security
+	monitor *TransportMonitor
 }
 
 func (s tappedSecurity) Client(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
 	secured, err := s.inner.Client(ctx, socket)
-	return s.tap(socket, secured), err
+	return s.wrapConn(socket, secured), err
 }
 
 func (s tappedSecurity) Server(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
 	secured, err := s.inner.Server(ctx, socket)
-	return s.tap(socket, secured), err
+	return s.wrapConn(socket, secured), err
 }
 
-func (s tappedSecurity) tap(socket net.Conn, inner tcp.Secured) tcp.Secured {
+func (s tappedSecurity) wrapConn(socket net.Conn, inner tcp.Secured) tcp.Secured {
 	if inner.ReadWriter == nil {
 		return inner
 	}
-	w := &wire{
-		inner: inner.ReadWriter, of: s.of, encrypted: inner.ReadWriter != socket, heard: s.of.Clock.Now(),
-		flows: map[uint32]*flow{}, backlog: private(socket, "unwritten"),
+	w := &tcpConnMonitor{
+		inner: inner.ReadWriter, monitor: s.monitor, isEncrypted: inner.ReadWriter != socket, lastReceivedAt: s.monitor.Clock.Now(),
+		streamFlows: map[uint32]*flowState{}, sendQueueBytes: unexportedField(socket, "unwritten"),
 	}
 	tapped := inner
 	tapped.ReadWriter = w
 	tapped.Established = func(c transport.Conn) {
 		w.conn = c
-		w.streamCredit = private(c, "streamCredit").FieldByName("left")
-		w.theirs = private(c, "theirs")
-		s.of.locked(func() { s.of.wires[c] = w })
+		w.streamCredit = unexportedField(c, "streamCredit").FieldByName("left")
+		w.peerStreamCount = unexportedField(c, "theirs")
+		s.monitor.withLock(func() { s.monitor.pendingTCPConns[c] = w })
 		if inner.Established != nil {
 			inner.Established(c)
 		}
@@ -68,172 +68,173 @@ func (s tappedSecurity) tap(socket net.Conn, inner tcp.Secured) tcp.Secured {
 	return tapped
 }
 
-// private reads an unexported transport/tcp field, for state that cannot be derived from frames.
-func private(object any, field string) reflect.Value {
+// unexportedField reads an unexported transport/tcp field, for state that cannot be derived from frames.
+func unexportedField(object any, field string) reflect.Value {
 	return reflect.ValueOf(object).Elem().FieldByName(field)
 }
 
-// A wire reconstructs the flow control state at one end of a TCP connection from its frames. Its
+// A tcpConnMonitor reconstructs the flow control state at one end of a TCP connection from its frames. Its
 // fields are guarded by Checker.mu.
-type wire struct {
-	inner     io.ReadWriter
-	of        *Transport
-	conn      transport.Conn
-	encrypted bool
-	// backlog is the number of bytes queued for the socket. streamCredit is the transport's remaining
-	// stream credit, and theirs is its count of peer-initiated streams.
-	backlog, streamCredit, theirs reflect.Value
+type tcpConnMonitor struct {
+	inner       io.ReadWriter
+	monitor     *TransportMonitor
+	conn        transport.Conn
+	isEncrypted bool
+	// streamCredit is the transport's remaining stream credit, and peerStreamCount is its count of
+	// peer-initiated streams.
+	sendQueueBytes, streamCredit, peerStreamCount reflect.Value
 
-	in, out frameParser
-	// whole is stream 0, whose flow control credit is measured in streams instead of bytes. flows holds the other open streams.
-	whole flow
-	flows map[uint32]*flow
-	// window and peerWindow are the window sizes announced in the handshake.
-	window, peerWindow int
-	// heard is when data last arrived. pinged is set if a ping has been sent since.
-	heard  time.Time
-	pinged bool
+	inParser, outParser frameParser
+	// connFlow is stream 0, whose flow control credit is measured in streams instead of bytes.
+	// streamFlows holds the other open streams.
+	connFlow    flowState
+	streamFlows map[uint32]*flowState
+	// localWindow and peerWindow are the window sizes announced in the handshake.
+	localWindow, peerWindow int
+	// pingSent is set if a ping has been sent since data last arrived.
+	lastReceivedAt time.Time
+	pingSent       bool
 	// owesPong is set if nothing has been sent or queued since a ping arrived.
 	owesPong bool
-	// broken is set if the socket closed before the connection did.
-	broken bool
+	// socketClosed is set if the socket closed before the connection did.
+	socketClosed bool
 }
 
-// A flow is a stream's state, as reconstructed from frames.
-type flow struct {
-	id uint32
+// A flowState is a stream's state, as reconstructed from frames.
+type flowState struct {
+	streamID uint32
 	// stream is nil until the process has accepted it.
-	stream    *checkedStream
-	announced bool
-	in, out   account
+	stream            *monitoredStream
+	isAnnounced       bool
+	inbound, outbound flowDirection
 }
 
-// An account tracks the flow control credit and state for one direction of a stream.
-type account struct {
-	granted, used int
-	// blocked is set while the sender has an outstanding credit request.
-	blocked, ended, reset bool
+// A flowDirection tracks the flow control credit and state for one direction of a stream.
+type flowDirection struct {
+	creditGranted, creditUsed int
+	// isBlocked is set while the sender has an outstanding credit request.
+	isBlocked, hasEOF, isReset bool
 }
 
-func (a account) credit() int { return a.granted - a.used }
+func (a flowDirection) remainingCredit() int { return a.creditGranted - a.creditUsed }
 
-func (w *wire) flow(id uint32) *flow {
-	if w.flows[id] == nil {
-		w.flows[id] = &flow{id: id, in: account{granted: w.window}, out: account{granted: w.peerWindow}}
+func (w *tcpConnMonitor) getOrCreateFlow(id uint32) *flowState {
+	if w.streamFlows[id] == nil {
+		w.streamFlows[id] = &flowState{streamID: id, inbound: flowDirection{creditGranted: w.localWindow}, outbound: flowDirection{creditGranted: w.peerWindow}}
 	}
-	return w.flows[id]
+	return w.streamFlows[id]
 }
 
-func (w *wire) flowOf(s *checkedStream) *flow {
-	f := w.flow(uint32(private(s.Stream, "id").Uint()))
+func (w *tcpConnMonitor) attachFlow(s *monitoredStream) *flowState {
+	f := w.getOrCreateFlow(uint32(unexportedField(s.Stream, "id").Uint()))
 	f.stream = s
 	return f
 }
 
-func (w *wire) Write(p []byte) (int, error) {
-	w.of.locked(func() { w.out.parse(p, w.sent) })
+func (w *tcpConnMonitor) Write(p []byte) (int, error) {
+	w.monitor.withLock(func() { w.outParser.parse(p, w.observeSentFrame) })
 	return w.inner.Write(p)
 }
 
-func (w *wire) Read(p []byte) (int, error) {
+func (w *tcpConnMonitor) Read(p []byte) (int, error) {
 	n, err := w.inner.Read(p)
 	if w.conn.Context().Err() != nil {
 		return n, err
 	}
-	now := w.of.Clock.Now()
-	w.of.locked(func() {
-		w.heard = now
-		w.pinged = false
-		w.broken = err != nil
-		w.in.parse(p[:n], w.received)
+	now := w.monitor.Clock.Now()
+	w.monitor.withLock(func() {
+		w.lastReceivedAt = now
+		w.pingSent = false
+		w.socketClosed = err != nil
+		w.inParser.parse(p[:n], w.observeReceivedFrame)
 	})
 	return n, err
 }
 
-func (w *wire) sent(h frameHeader) {
+func (w *tcpConnMonitor) observeSentFrame(h frameHeader) {
 	w.owesPong = false
 	switch h.kind {
 	case frameHello:
-		w.window = h.value
+		w.localWindow = h.lengthOrCredit
 	case framePing:
-		w.pinged = true
+		w.pingSent = true
 	}
-	if f := w.charged(h); f != nil {
-		h.updateCounters(&f.out, &f.in)
-		w.checkSent(h, f)
+	if f := w.flowForFrame(h); f != nil {
+		h.updateCounters(&f.outbound, &f.inbound)
+		w.checkSentFrame(h, f)
 	}
 }
 
-func (w *wire) received(h frameHeader) {
+func (w *tcpConnMonitor) observeReceivedFrame(h frameHeader) {
 	switch h.kind {
 	case frameHello:
-		w.peerWindow = h.value
+		w.peerWindow = h.lengthOrCredit
 	case framePing:
-		w.owesPong = w.backlog.Int() == 0
+		w.owesPong = w.sendQueueBytes.Int() == 0
 	}
-	if f := w.charged(h); f != nil {
-		h.updateCounters(&f.in, &f.out)
+	if f := w.flowForFrame(h); f != nil {
+		h.updateCounters(&f.inbound, &f.outbound)
 	}
 }
 
-// charged returns the flow for a frame, creating it if needed. It returns nil if the stream is closed.
-func (w *wire) charged(h frameHeader) *flow {
+// flowForFrame returns the flow for a frame, creating it if needed. It returns nil if the stream is closed.
+func (w *tcpConnMonitor) flowForFrame(h frameHeader) *flowState {
 	if h.kind == frameOpen {
-		w.flow(h.stream).announced = true
+		w.getOrCreateFlow(h.streamID).isAnnounced = true
 	}
-	if h.kind == frameOpen || h.stream == 0 {
-		return &w.whole
+	if h.kind == frameOpen || h.streamID == 0 {
+		return &w.connFlow
 	}
-	return w.flows[h.stream]
+	return w.streamFlows[h.streamID]
 }
 
 type frameHeader struct {
-	kind   byte
-	stream uint32
-	value  int
+	kind           byte
+	streamID       uint32
+	lengthOrCredit int
 }
 
 // updateCounters updates the counters in both directions for a frame.
-func (h frameHeader) updateCounters(own, opposite *account) {
+func (h frameHeader) updateCounters(own, opposite *flowDirection) {
 	switch h.kind {
 	case frameOpen:
-		own.used++
+		own.creditUsed++
 	case frameData:
-		own.used += h.value
+		own.creditUsed += h.lengthOrCredit
 	case frameEnd:
-		own.ended = own.ended || !own.reset
+		own.hasEOF = own.hasEOF || !own.isReset
 	case frameReset:
-		own.reset = true
+		own.isReset = true
 	case frameBlocked:
-		own.blocked = true
+		own.isBlocked = true
 	case frameCredit:
-		opposite.granted += h.value
-		opposite.blocked = false
+		opposite.creditGranted += h.lengthOrCredit
+		opposite.isBlocked = false
 	}
 }
 
 // frameParser finds the frames in one direction of a connection.
 type frameParser struct {
 	header [frameHeaderSize]byte
-	// seen is the number of bytes of the current frame that have been parsed so far.
-	seen int
+	// parsedBytes is the number of bytes of the current frame that have been parsed so far.
+	parsedBytes int
 }
 
 // parse consumes p and calls yield for each complete frame.
 func (f *frameParser) parse(p []byte, yield func(frameHeader)) {
 	for len(p) > 0 {
-		copy(f.header[min(f.seen, frameHeaderSize):], p)
+		copy(f.header[min(f.parsedBytes, frameHeaderSize):], p)
 		h := frameHeader{f.header[0], binary.BigEndian.Uint32(f.header[1:]), int(binary.BigEndian.Uint32(f.header[5:]))}
 		size := frameHeaderSize
 		if h.kind == frameData || h.kind == frameClose {
-			size += h.value
+			size += h.lengthOrCredit
 		}
-		if f.seen+len(p) < size {
-			f.seen += len(p)
+		if f.parsedBytes+len(p) < size {
+			f.parsedBytes += len(p)
 			return
 		}
-		p = p[size-f.seen:]
-		f.seen = 0
+		p = p[size-f.parsedBytes:]
+		f.parsedBytes = 0
 		yield(h)
 	}
 }

@@ -16,68 +16,72 @@ import (
 
 var (
 	// Stream and connection calls never remain blocked once they can proceed.
-	noCallStalls = newRule("NoCallStalls")
+	ruleNoMissedWakeups = newRule("NoMissedWakeups")
 	// A connection is only lost after a fault affects its link or one of its endpoints.
-	healthyConnectionKept = newRule("HealthyConnectionKept")
+	ruleHealthyConnectionsStayOpen = newRule("HealthyConnectionsStayOpen")
 )
 
-// Environment describes the environment of a monitored process. Its functions are only called during Inspect.
-type Environment struct {
+// ProcessEnv describes the environment of a monitored process. Its functions are only called during
+// CheckStalls.
+type ProcessEnv struct {
 	Host   string
 	IsNode bool
 	// Clock is the clock that the transport uses for deadlines and timeouts.
 	Clock clockwork.Clock
-	// TCP is the transport/tcp configuration. Record and MaxAnnounced mirror that package's constants.
-	TCP                  tcp.Config
-	Record, MaxAnnounced int
-	// Running returns the time since the process was last paused.
-	Running func() time.Duration
-	// Healthy returns the time since a fault has last affected the process, a peer, or the links between them.
-	Healthy func(transport.Peer) time.Duration
+	// MaxTLSRecord and MaxUnacceptedStreams mirror constants of transport/tcp.
+	TCPConfig                          tcp.Config
+	MaxTLSRecord, MaxUnacceptedStreams int
+	// TimeSinceResume returns the time since the process was last paused.
+	TimeSinceResume func() time.Duration
+	// TimeSinceFault returns the time since a fault has last affected the process, a peer, or the links between them.
+	TimeSinceFault func(transport.Peer) time.Duration
 }
 
-// Transport checks that a process's transport follows the contract defined in package transport.
-type Transport struct {
-	Environment
+// TransportMonitor checks that a process's transport follows the contract defined in package transport.
+type TransportMonitor struct {
+	ProcessEnv
 	checker *Checker
 
-	// Guarded by checker.mu. wires holds TCP connections not yet returned to the process, and conns
-	// holds the returned connections.
-	wires map[transport.Conn]*wire
-	conns []*checkedConn
+	// Guarded by checker.mu. pendingTCPConns holds connections not yet returned to the process, and
+	// conns holds the returned connections.
+	pendingTCPConns map[transport.Conn]*tcpConnMonitor
+	conns           []*monitoredConn
 }
 
-// Transport returns the monitor for the transport of a new process.
-func (i *Checker) Transport(s Environment) *Transport {
-	return &Transport{Environment: s, checker: i, wires: map[transport.Conn]*wire{}}
+// NewTransportMonitor returns the monitor for the transport of a new process.
+func (i *Checker) NewTransportMonitor(env ProcessEnv) *TransportMonitor {
+	return &TransportMonitor{ProcessEnv: env, checker: i, pendingTCPConns: map[transport.Conn]*tcpConnMonitor{}}
 }
 
-// Network wraps n to check its calls. Both ends of a connection must use this wrapper.
-func (t *Transport) Network(n transport.Network) transport.Network { return checkedNetwork{n, t} }
+// WrapNetwork wraps n to check its calls. Both ends of a connection must use this wrapper.
+func (t *TransportMonitor) WrapNetwork(n transport.Network) transport.Network {
+	return monitoredNetwork{n, t}
+}
 
-// Inspect checks that the transport has no stalled work. The process must not be paused, and all other goroutines must be blocked.
-func (t *Transport) Inspect() {
+// CheckStalls checks that the transport has no stalled work. The process must not be paused, and all other goroutines must be blocked.
+func (t *TransportMonitor) CheckStalls() {
 	now := t.Clock.Now()
-	t.locked(func() {
-		t.conns = slices.DeleteFunc(t.conns, func(c *checkedConn) bool {
-			c.inspect(now)
-			return c.ended()
+	t.withLock(func() {
+		t.conns = slices.DeleteFunc(t.conns, func(c *monitoredConn) bool {
+			c.checkStalls(now)
+			return c.isClosed()
 		})
 	})
 }
 
-// Open counts the process's open connections and streams. It has the same preconditions as Inspect.
-func (t *Transport) Open() leakcheck.Counts {
-	t.Inspect()
+// OpenCounts counts the process's open connections and streams. It has the same preconditions as
+// CheckStalls.
+func (t *TransportMonitor) OpenCounts() leakcheck.Counts {
+	t.CheckStalls()
 	counts := leakcheck.Counts{}
-	t.locked(func() {
+	t.withLock(func() {
 		for _, c := range t.conns {
 			kind := "open.node"
 			if c.Peer().Node == "" {
 				kind = "open.client"
 			}
 			counts[kind+".connections"]++
-			counts.Max(kind+".streams", len(c.streams))
+			counts.RecordMax(kind+".streams", len(c.streams))
 			counts["open.connections"]++
 			counts["open.streams"] += len(c.streams)
 			if !c.Peer().Expires.IsZero() {
@@ -88,116 +92,119 @@ func (t *Transport) Open() leakcheck.Counts {
 	return counts
 }
 
-// locked calls f with checker.mu held. f must not call the transport, which calls the monitor under its own locks.
-func (t *Transport) locked(f func()) {
+// withLock calls f with checker.mu held. f must not call the transport, which calls the monitor under its own locks.
+func (t *TransportMonitor) withLock(f func()) {
 	t.checker.mu.Lock()
 	defer t.checker.mu.Unlock()
 	f()
 }
 
-// waiting increments a counter of blocked calls and returns a function that decrements it.
-func (t *Transport) waiting(calls *int) (returned func()) {
-	t.locked(func() { *calls++ })
-	return func() { t.locked(func() { *calls-- }) }
+// trackBlockedCall increments a counter of blocked calls and returns a function that decrements it.
+func (t *TransportMonitor) trackBlockedCall(count *int) (done func()) {
+	t.withLock(func() { *count++ })
+	return func() { t.withLock(func() { *count-- }) }
 }
 
 // park calls sandbox.Park and counts the caller as blocked until its ready callback runs.
-func (t *Transport) park(on any, calls *int, ready func()) bool {
-	returned := t.waiting(calls)
-	parked := sandbox.Park(on, func() {
-		returned()
+func (t *TransportMonitor) park(inner any, count *int, ready func()) bool {
+	done := t.trackBlockedCall(count)
+	parked := sandbox.Park(inner, func() {
+		done()
 		ready()
 	})
 	if !parked {
-		returned()
+		done()
 	}
 	return parked
 }
 
-type checkedNetwork struct {
+type monitoredNetwork struct {
 	transport.Network
-	of *Transport
+	monitor *TransportMonitor
 }
 
-func (n checkedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	return n.of.conn(n.Network.Dial(ctx, address))
+func (n monitoredNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	return n.monitor.wrapConn(n.Network.Dial(ctx, address))
 }
 
-func (n checkedNetwork) Listen(address string) (transport.Listener, error) {
+func (n monitoredNetwork) Listen(address string) (transport.Listener, error) {
 	l, err := n.Network.Listen(address)
 	if err != nil {
 		return nil, err
 	}
-	return checkedListener{l, n.of}, nil
+	return monitoredListener{l, n.monitor}, nil
 }
 
-type checkedListener struct {
+type monitoredListener struct {
 	transport.Listener
-	of *Transport
+	monitor *TransportMonitor
 }
 
-func (l checkedListener) Accept(ctx context.Context) (transport.Conn, error) {
-	return l.of.conn(l.Listener.Accept(ctx))
+func (l monitoredListener) Accept(ctx context.Context) (transport.Conn, error) {
+	return l.monitor.wrapConn(l.Listener.Accept(ctx))
 }
 
-// checkedConn is one end of a connection. Its fields are guarded by Checker.mu.
-type checkedConn struct {
+// monitoredConn is one end of a connection. Its fields are guarded by Checker.mu.
+type monitoredConn struct {
 	transport.Conn
-	of    *Transport
-	began time.Time
-	// wire is the TCP frame monitor. It is nil if the connection's frames cannot be observed.
-	wire *wire
+	monitor       *TransportMonitor
+	establishedAt time.Time
+	// tcpMonitor is nil if the connection's frames cannot be observed.
+	tcpMonitor *tcpConnMonitor
 	// streams holds the streams that were open at the last inspection.
-	streams []*checkedStream
-	// opening holds the contexts of pending OpenStream calls. accepting counts pending AcceptStream calls.
-	opening   []*context.Context
-	accepting int
-	// opened and accepted count the streams returned by OpenStream and AcceptStream.
-	opened, accepted int
+	streams []*monitoredStream
+	// pendingOpens holds the contexts of pending OpenStream calls. pendingAccepts counts pending
+	// AcceptStream calls.
+	pendingOpens   []*context.Context
+	pendingAccepts int
+	// openedCount and acceptedCount count the streams returned by OpenStream and AcceptStream.
+	openedCount, acceptedCount int
 }
 
-func (t *Transport) conn(inner transport.Conn, err error) (transport.Conn, error) {
+func (t *TransportMonitor) wrapConn(inner transport.Conn, err error) (transport.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &checkedConn{Conn: inner, of: t, began: t.Clock.Now()}
-	t.locked(func() {
-		c.wire = t.wires[inner]
-		delete(t.wires, inner)
+	c := &monitoredConn{Conn: inner, monitor: t, establishedAt: t.Clock.Now()}
+	t.withLock(func() {
+		c.tcpMonitor = t.pendingTCPConns[inner]
+		delete(t.pendingTCPConns, inner)
 		t.conns = append(t.conns, c)
 	})
 	return c, nil
 }
 
-func (c *checkedConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
-	c.of.locked(func() { c.opening = append(c.opening, &ctx) })
+func (c *monitoredConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	c.monitor.withLock(func() { c.pendingOpens = append(c.pendingOpens, &ctx) })
 	inner, err := c.Conn.OpenStream(ctx, purpose)
-	c.of.locked(func() {
-		c.opening = slices.DeleteFunc(c.opening, func(other *context.Context) bool { return other == &ctx })
+	c.monitor.withLock(func() {
+		c.pendingOpens = slices.DeleteFunc(c.pendingOpens, func(other *context.Context) bool { return other == &ctx })
 	})
 	if err != nil {
 		return nil, err
 	}
-	return c.stream(inner, &c.opened), nil
+	return c.wrapStream(inner, &c.openedCount), nil
 }
 
-func (c *checkedConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
-	defer c.of.waiting(&c.accepting)()
+func (c *monitoredConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+	defer c.monitor.trackBlockedCall(&c.pendingAccepts)()
 	inner, err := c.Conn.AcceptStream(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return c.stream(inner, &c.accepted), nil
+	return c.wrapStream(inner, &c.acceptedCount), nil
 }
 
-func (c *checkedConn) Park(ready func()) bool { return c.of.park(c.Conn, &c.accepting, ready) }
+func (c *monitoredConn) Park(ready func()) bool {
+	return c.monitor.park(c.Conn, &c.pendingAccepts, ready)
+}
 
-func (c *checkedConn) ended() bool { return c.Context().Err() != nil }
+func (c *monitoredConn) isClosed() bool { return c.Context().Err() != nil }
 
 // require is like Checker.require, but for connection rules. It only accepts integer arguments to
 // avoid allocating when the check passes.
-func (t *Transport) require(c transport.Conn, r rule, kept bool, format string, numbers ...int) {
-	if kept {
+func (t *TransportMonitor) require(c transport.Conn, r protocolRule, ok bool, format string, numbers ...int) {
+	if ok {
 		t.checker.require(r, true, "")
 		return
 	}
@@ -208,45 +215,45 @@ func (t *Transport) require(c transport.Conn, r rule, kept bool, format string, 
 	t.checker.require(r, false, "at %s, on a connection with %s, "+format, args...)
 }
 
-func (c *checkedConn) inspect(now time.Time) {
-	c.streams = slices.DeleteFunc(c.streams, func(s *checkedStream) bool {
-		s.inspect(now)
-		return s.over()
+func (c *monitoredConn) checkStalls(now time.Time) {
+	c.streams = slices.DeleteFunc(c.streams, func(s *monitoredStream) bool {
+		s.checkStalls(now)
+		return s.isFinished()
 	})
-	for _, ctx := range c.opening {
-		c.of.require(c, noCallStalls, (*ctx).Err() == nil && !c.ended(),
+	for _, ctx := range c.pendingOpens {
+		c.monitor.require(c, ruleNoMissedWakeups, (*ctx).Err() == nil && !c.isClosed(),
 			"OpenStream is still blocked after its context was canceled or the connection closed")
 	}
 	switch {
-	case c.ended():
-		c.of.require(c, noCallStalls, c.accepting == 0, "AcceptStream is still blocked after the connection closed")
-		c.inspectLoss(now)
-	case c.wire != nil:
-		c.wire.inspect(c, now)
+	case c.isClosed():
+		c.monitor.require(c, ruleNoMissedWakeups, c.pendingAccepts == 0, "AcceptStream is still blocked after the connection closed")
+		c.checkLossHadCause(now)
+	case c.tcpMonitor != nil:
+		c.tcpMonitor.checkConn(c, now)
 	}
 }
 
-// aftermath is how long delayed packets may affect a connection after a fault heals.
-const aftermath = 5 * time.Second
+// faultLingerTime is how long delayed packets may affect a connection after a fault heals.
+const faultLingerTime = 5 * time.Second
 
-func (c *checkedConn) inspectLoss(now time.Time) {
-	t, cause := c.of, context.Cause(c.Context())
+func (c *monitoredConn) checkLossHadCause(now time.Time) {
+	t, cause := c.monitor, context.Cause(c.Context())
 	if !errors.Is(cause, transport.ErrLost) {
 		return
 	}
-	if w := c.wire; w != nil && !w.broken {
-		silence := now.Sub(w.heard)
+	if w := c.tcpMonitor; w != nil && !w.socketClosed {
+		idleTime := now.Sub(w.lastReceivedAt)
 		if w.peerWindow == 0 {
-			silence += t.TCP.KeepAlive / 2 // no data was ever received, so the first partial interval counts too
+			idleTime += t.TCPConfig.KeepAlive / 2 // no data was ever received, so the first partial interval counts too
 		}
-		t.checker.require(healthyConnectionKept, silence >= t.TCP.IdleTimeout-time.Millisecond,
-			"%s dropped its connection to %s although the socket was healthy and idle for only %v: %v", t.Host, c.Peer().Address, silence, cause)
+		t.checker.require(ruleHealthyConnectionsStayOpen, idleTime >= t.TCPConfig.IdleTimeout-time.Millisecond,
+			"%s dropped its connection to %s although the socket was healthy and idle for only %v: %v", t.Host, c.Peer().Address, idleTime, cause)
 	}
-	if c.opened+c.accepted == 0 {
+	if c.openedCount+c.acceptedCount == 0 {
 		return // an abandoned dial does not notify the peer
 	}
 	// Allow for several idle timeouts, because the two ends may time out one after the other.
-	healthy, reach := t.Healthy(c.Peer()), min(now.Sub(c.began)+t.TCP.HandshakeTimeout, 3*t.TCP.IdleTimeout+aftermath)
-	t.checker.require(healthyConnectionKept, healthy <= reach,
-		"%s has lost its connection with %s, although no fault has affected them for %v: %v", t.Host, c.Peer().Address, healthy, cause)
+	sinceFault, faultWindow := t.TimeSinceFault(c.Peer()), min(now.Sub(c.establishedAt)+t.TCPConfig.HandshakeTimeout, 3*t.TCPConfig.IdleTimeout+faultLingerTime)
+	t.checker.require(ruleHealthyConnectionsStayOpen, sinceFault <= faultWindow,
+		"%s has lost its connection with %s, although no fault has affected them for %v: %v", t.Host, c.Peer().Address, sinceFault, cause)
 }

@@ -15,72 +15,72 @@ import (
 
 var (
 	// The data read from a stream is a prefix of the data written to it.
-	readIsPrefixOfWritten = newRule("ReadIsPrefixOfWritten")
+	ruleReadIsPrefixOfWritten = newRule("ReadIsPrefixOfWritten")
 	// A reader gets io.EOF only after the writer has called CloseWrite and all data has been read. A
 	// later reset from the peer discards neither the data nor the EOF.
-	endFollowsAllData = newRule("EndFollowsAllData")
+	ruleEOFFollowsAllData = newRule("EOFFollowsAllData")
 )
 
-// tagSize is the size of the ID prepended to each stream direction. The monitor uses it to match
+// streamTagSize is the size of the ID prepended to each stream direction. The monitor uses it to match
 // readers with writers on any transport. It is hidden from the processes.
-const tagSize = 4
+const streamTagSize = 4
 
-// A pipe holds the data written in one direction of a stream.
-type pipe struct {
-	unread bytes.Buffer
-	closed bool
+// A streamPipe holds the data written in one direction of a stream.
+type streamPipe struct {
+	unread      bytes.Buffer
+	writeClosed bool
 }
 
-// checkedStream monitors one end of a stream. Its fields are guarded by Checker.mu, except for tagRead
-// and tagUnwritten, which are only used by the reading and writing goroutines.
-type checkedStream struct {
+// monitoredStream monitors one end of a stream. Its fields are guarded by Checker.mu, except for receivedTag
+// and unsentTag, which are only used by the reading and writing goroutines.
+type monitoredStream struct {
 	transport.Stream
-	conn *checkedConn
-	of   *Transport
+	conn    *monitoredConn
+	monitor *TransportMonitor
 	// flow is the stream's TCP flow control state. It is nil if the frames cannot be observed.
-	flow *flow
+	flow *flowState
 
-	// in and out hold the unread data in each direction. in is nil until the peer's tag has been read.
-	in, out               *pipe
-	tagRead, tagUnwritten []byte
-	reads, writes         calls
-	// eof is set once Read returns io.EOF. resetHere and resetThere record local and remote resets seen
-	// at this end.
-	eof, resetHere, resetThere bool
+	// inPipe and outPipe hold the unread data in each direction. inPipe is nil until the peer's tag has
+	// been read.
+	inPipe, outPipe        *streamPipe
+	receivedTag, unsentTag []byte
+	reads, writes          ioCallState
+	// resetLocally and resetByPeer record the resets seen at this end.
+	sawEOF, resetLocally, resetByPeer bool
 }
 
-// calls tracks either the Read calls or the Write calls on a stream.
-type calls struct {
-	waiting int
-	// bytes is the number of bytes transferred, including the tag.
-	bytes    int
-	deadline time.Time
+// ioCallState tracks either the Read calls or the Write calls on a stream.
+type ioCallState struct {
+	blockedCount int
+	// byteCount is the number of bytes transferred, including the tag.
+	byteCount int
+	deadline  time.Time
 }
 
-func (c *checkedConn) stream(inner transport.Stream, count *int) *checkedStream {
-	i := c.of.checker
+func (c *monitoredConn) wrapStream(inner transport.Stream, count *int) *monitoredStream {
+	i := c.monitor.checker
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	s := &checkedStream{Stream: inner, conn: c, of: c.of, out: new(pipe)}
-	s.tagUnwritten = binary.BigEndian.AppendUint32(nil, uint32(len(i.pipes)))
-	i.pipes = append(i.pipes, s.out)
-	if c.wire != nil {
-		s.flow = c.wire.flowOf(s)
+	s := &monitoredStream{Stream: inner, conn: c, monitor: c.monitor, outPipe: new(streamPipe)}
+	s.unsentTag = binary.BigEndian.AppendUint32(nil, uint32(len(i.pipesByTag)))
+	i.pipesByTag = append(i.pipesByTag, s.outPipe)
+	if c.tcpMonitor != nil {
+		s.flow = c.tcpMonitor.attachFlow(s)
 	}
 	c.streams = append(c.streams, s)
 	*count++
 	return s
 }
 
-func (s *checkedStream) Write(p []byte) (int, error) {
+func (s *monitoredStream) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return s.Stream.Write(p)
 	}
-	return s.write(p, s.Stream.Write)
+	return s.writeTracked(p, s.Stream.Write)
 }
 
-func (s *checkedStream) TryWrite(p []byte) bool {
-	_, err := s.write(p, func(tagged []byte) (int, error) {
+func (s *monitoredStream) TryWrite(p []byte) bool {
+	_, err := s.writeTracked(p, func(tagged []byte) (int, error) {
 		if sandbox.TryWrite(s.Stream, tagged) {
 			return len(tagged), nil
 		}
@@ -89,119 +89,123 @@ func (s *checkedStream) TryWrite(p []byte) bool {
 	return err == nil
 }
 
-func (s *checkedStream) write(p []byte, write func([]byte) (int, error)) (int, error) {
-	s.of.locked(func() {
-		s.out.unread.Write(p)
-		s.writes.waiting++
+func (s *monitoredStream) writeTracked(p []byte, write func([]byte) (int, error)) (int, error) {
+	s.monitor.withLock(func() {
+		s.outPipe.unread.Write(p)
+		s.writes.blockedCount++
 	})
 	tagged := p
-	if len(s.tagUnwritten) > 0 {
-		tagged = slices.Concat(s.tagUnwritten, p)
+	if len(s.unsentTag) > 0 {
+		tagged = slices.Concat(s.unsentTag, p)
 	}
 	n, err := write(tagged)
-	ofTag := min(n, len(s.tagUnwritten))
-	s.tagUnwritten = s.tagUnwritten[ofTag:]
-	s.of.locked(func() {
-		s.writes.waiting--
-		s.writes.bytes += n
+	tagBytes := min(n, len(s.unsentTag))
+	s.unsentTag = s.unsentTag[tagBytes:]
+	s.monitor.withLock(func() {
+		s.writes.blockedCount--
+		s.writes.byteCount += n
 		if errors.Is(err, os.ErrDeadlineExceeded) { // the writer may retry
-			s.out.unread.Truncate(max(0, s.out.unread.Len()-len(p)+n-ofTag))
+			s.outPipe.unread.Truncate(max(0, s.outPipe.unread.Len()-len(p)+n-tagBytes))
 		}
 	})
-	return n - ofTag, err
+	return n - tagBytes, err
 }
 
-func (s *checkedStream) CloseWrite() error {
-	if len(s.tagUnwritten) > 0 {
-		if _, err := s.write(nil, s.Stream.Write); err != nil {
+func (s *monitoredStream) CloseWrite() error {
+	if len(s.unsentTag) > 0 {
+		if _, err := s.writeTracked(nil, s.Stream.Write); err != nil {
 			return err
 		}
 	}
-	s.of.locked(func() { s.out.closed = true })
+	s.monitor.withLock(func() { s.outPipe.writeClosed = true })
 	return s.Stream.CloseWrite()
 }
 
-func (s *checkedStream) Read(p []byte) (int, error) {
-	for len(s.tagRead) < tagSize {
-		if _, err := s.read(make([]byte, tagSize-len(s.tagRead)), s.receiveTag); err != nil {
+func (s *monitoredStream) Read(p []byte) (int, error) {
+	for len(s.receivedTag) < streamTagSize {
+		if _, err := s.readTracked(make([]byte, streamTagSize-len(s.receivedTag)), s.receiveTag); err != nil {
 			return 0, err
 		}
 	}
-	return s.read(p, s.receive)
+	return s.readTracked(p, s.checkReceivedData)
 }
 
-func (s *checkedStream) read(p []byte, receive func([]byte)) (int, error) {
-	s.of.locked(func() { s.reads.waiting++ })
+func (s *monitoredStream) readTracked(p []byte, receive func([]byte)) (int, error) {
+	s.monitor.withLock(func() { s.reads.blockedCount++ })
 	n, err := s.Stream.Read(p)
-	s.of.locked(func() {
-		s.reads.waiting--
-		s.reads.bytes += n
+	s.monitor.withLock(func() {
+		s.reads.blockedCount--
+		s.reads.byteCount += n
 		receive(p[:n])
 		switch {
 		case errors.Is(err, io.EOF):
-			s.eof = true
-			s.require(endFollowsAllData, s.in != nil && s.in.closed && s.in.unread.Len() == 0,
-				"Read returned io.EOF after %d bytes, but the writer did not close the stream at that offset", s.reads.bytes)
-		case errors.Is(err, transport.ErrReset) && !s.resetHere:
-			s.resetThere = true
-			s.require(endFollowsAllData, s.flow == nil || !s.flow.in.ended, "Read returned a reset although EOF arrived first")
+			s.sawEOF = true
+			s.require(ruleEOFFollowsAllData, s.inPipe != nil && s.inPipe.writeClosed && s.inPipe.unread.Len() == 0,
+				"Read returned io.EOF after %d bytes, but the writer did not close the stream at that offset", s.reads.byteCount)
+		case errors.Is(err, transport.ErrReset) && !s.resetLocally:
+			s.resetByPeer = true
+			s.require(ruleEOFFollowsAllData, s.flow == nil || !s.flow.inbound.hasEOF, "Read returned a reset although EOF arrived first")
 		}
 	})
 	return n, err
 }
 
-func (s *checkedStream) receiveTag(p []byte) {
-	s.tagRead = append(s.tagRead, p...)
-	if len(s.tagRead) < tagSize {
+func (s *monitoredStream) receiveTag(p []byte) {
+	s.receivedTag = append(s.receivedTag, p...)
+	if len(s.receivedTag) < streamTagSize {
 		return
 	}
-	if tag, pipes := int(binary.BigEndian.Uint32(s.tagRead)), s.of.checker.pipes; tag < len(pipes) {
-		s.in = pipes[tag]
+	if tag, pipes := int(binary.BigEndian.Uint32(s.receivedTag)), s.monitor.checker.pipesByTag; tag < len(pipes) {
+		s.inPipe = pipes[tag]
 		pipes[tag] = nil
 	}
 }
 
-func (s *checkedStream) receive(p []byte) {
-	s.require(readIsPrefixOfWritten, s.in != nil && bytes.Equal(p, s.in.unread.Next(len(p))),
-		"the %d bytes before stream offset %d differ from the data written", len(p), s.reads.bytes)
+func (s *monitoredStream) checkReceivedData(p []byte) {
+	s.require(ruleReadIsPrefixOfWritten, s.inPipe != nil && bytes.Equal(p, s.inPipe.unread.Next(len(p))),
+		"the %d bytes before stream offset %d differ from the data written", len(p), s.reads.byteCount)
 }
 
-func (s *checkedStream) Reset() {
-	s.of.locked(func() { s.resetHere = true })
+func (s *monitoredStream) Reset() {
+	s.monitor.withLock(func() { s.resetLocally = true })
 	s.Stream.Reset()
 }
 
-func (s *checkedStream) SetReadDeadline(t time.Time) error {
-	s.of.locked(func() { s.reads.deadline = t })
+func (s *monitoredStream) SetReadDeadline(t time.Time) error {
+	s.monitor.withLock(func() { s.reads.deadline = t })
 	return s.Stream.SetReadDeadline(t)
 }
 
-func (s *checkedStream) SetWriteDeadline(t time.Time) error {
-	s.of.locked(func() { s.writes.deadline = t })
+func (s *monitoredStream) SetWriteDeadline(t time.Time) error {
+	s.monitor.withLock(func() { s.writes.deadline = t })
 	return s.Stream.SetWriteDeadline(t)
 }
 
-func (s *checkedStream) Park(ready func()) bool { return s.of.park(s.Stream, &s.reads.waiting, ready) }
-
-func (s *checkedStream) over() bool { return s.resetHere || s.resetThere || s.eof && s.out.closed }
-
-func (s *checkedStream) require(r rule, kept bool, format string, numbers ...int) {
-	s.of.require(s.conn, r, kept, format, numbers...)
+func (s *monitoredStream) Park(ready func()) bool {
+	return s.monitor.park(s.Stream, &s.reads.blockedCount, ready)
 }
 
-func (s *checkedStream) inspect(now time.Time) {
+func (s *monitoredStream) isFinished() bool {
+	return s.resetLocally || s.resetByPeer || s.sawEOF && s.outPipe.writeClosed
+}
+
+func (s *monitoredStream) require(r protocolRule, ok bool, format string, numbers ...int) {
+	s.monitor.require(s.conn, r, ok, format, numbers...)
+}
+
+func (s *monitoredStream) checkStalls(now time.Time) {
 	slack := time.Millisecond
 	if s.flow == nil {
 		slack = 2 * time.Second // quic-go runs on true time, and the rate of the clock may have changed since the deadline was set
 	}
-	for _, c := range [...]calls{s.reads, s.writes} {
-		if c.waiting > 0 {
-			late := !c.deadline.IsZero() && now.After(c.deadline.Add(slack))
-			s.require(noCallStalls, !late && !s.over() && !s.conn.ended(),
+	for _, c := range [...]ioCallState{s.reads, s.writes} {
+		if c.blockedCount > 0 {
+			pastDeadline := !c.deadline.IsZero() && now.After(c.deadline.Add(slack))
+			s.require(ruleNoMissedWakeups, !pastDeadline && !s.isFinished() && !s.conn.isClosed(),
 				"Read or Write is still blocked after its deadline passed or its stream or connection closed")
 		}
 	}
-	if s.flow != nil && !s.conn.ended() {
-		s.conn.wire.inspectStream(s)
+	if s.flow != nil && !s.conn.isClosed() {
+		s.conn.tcpMonitor.checkStream(s)
 	}
 }

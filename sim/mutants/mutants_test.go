@@ -18,10 +18,10 @@ import (
 	"lockstep/sim/regression"
 )
 
-// simulator is a fake that derives a run's findings from its schedule seed and its enabled mutants.
-type simulator func(schedule uint64, enabled []string) checker.Finding
+// fakeSimulator is a fake that derives a run's findings from its schedule seed and its enabled mutants.
+type fakeSimulator func(schedule uint64, enabled []string) checker.Finding
 
-func (s simulator) simulate(_ context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
+func (s fakeSimulator) simulate(_ context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 	f := s(p.Seed, opts.Mutants)
 	switch f.Oracle {
 	case "":
@@ -41,7 +41,7 @@ func testConfig() Config {
 
 func TestHuntAttributesFindings(t *testing.T) {
 	rule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "LogsMatch"}
-	otherRule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "BindsOnce"}
+	otherRule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "NoConcurrentBinds"}
 	fencing := checker.Finding{Oracle: history.OracleFencing}
 	undecided := checker.Finding{Oracle: history.OracleFencing, Undecided: true}
 	crash := checker.Finding{Oracle: checker.SimulatorOracleName}
@@ -63,7 +63,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig()
 			cfg.Workers = 1
-			sim := simulator(func(_ uint64, enabled []string) checker.Finding { return c.findings[strings.Join(enabled, "")] })
+			sim := fakeSimulator(func(_ uint64, enabled []string) checker.Finding { return c.findings[strings.Join(enabled, "")] })
 			report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
@@ -73,21 +73,21 @@ func TestHuntAttributesFindings(t *testing.T) {
 }
 
 func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
-	sim := simulator(func(_ uint64, enabled []string) checker.Finding {
+	sim := fakeSimulator(func(_ uint64, enabled []string) checker.Finding {
 		if slices.Equal(enabled, []string{"b"}) {
 			return checker.Finding{Oracle: history.OracleFencing}
 		}
 		return checker.Finding{}
 	})
 	cfg := testConfig()
-	cfg.Seeds = make([]uint64, soloRound+1)
+	cfg.Seeds = make([]uint64, seedsBeforeSoloRuns+1)
 	report, err := Hunt(t.Context(), cfg, sim.simulate, func(Result) {})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a"}, report.Survivors())
 }
 
 func TestHuntReportsTheFailingRun(t *testing.T) {
-	sim := simulator(func(schedule uint64, enabled []string) checker.Finding {
+	sim := fakeSimulator(func(schedule uint64, enabled []string) checker.Finding {
 		if schedule == 3 && slices.Contains(enabled, "b") {
 			return checker.Finding{Oracle: history.OracleFencing}
 		}
@@ -107,5 +107,5 @@ func TestEachRuleAndOracleHasAMutant(t *testing.T) {
 		checks = append(checks, m.CaughtBy)
 	}
 	slices.Sort(checks)
-	assert.ElementsMatch(t, append(monitors.Rules(), history.OracleNames()...), slices.Compact(checks))
+	assert.ElementsMatch(t, append(monitors.RuleNames(), history.OracleNames()...), slices.Compact(checks))
 }

@@ -18,22 +18,22 @@ type Report struct {
 // Result is the outcome for one mutant. The fields after Caught are set only if it is true.
 type Result struct {
 	Mutant string `json:"mutant"`
-	// Check is the rule or oracle that must catch the mutant.
-	Check  string `json:"check"`
-	Caught bool   `json:"caught"`
+	// ExpectedCheck is the rule or oracle that must catch the mutant.
+	ExpectedCheck string `json:"check"`
+	Caught        bool   `json:"caught"`
 	// SeedsUsed is the number of seeds that it took to catch the mutant.
 	SeedsUsed int `json:"seeds_used,omitzero"`
-	// Run holds the `lockstep-sim run` flags that select the failing plan.
-	Run     string `json:"run,omitempty"`
-	Finding string `json:"finding,omitempty"`
+	// ReplayFlags holds the `lockstep-sim run` flags that select the failing plan.
+	ReplayFlags string `json:"run,omitempty"`
+	Finding     string `json:"finding,omitempty"`
 }
 
 // String formats the result on one line.
 func (r Result) String() string {
 	if !r.Caught {
-		return fmt.Sprintf("SURVIVED  %s: %s did not catch it", r.Mutant, r.Check)
+		return fmt.Sprintf("SURVIVED  %s: %s did not catch it", r.Mutant, r.ExpectedCheck)
 	}
-	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.Check, r.SeedsUsed, r.Run)
+	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.ExpectedCheck, r.SeedsUsed, r.ReplayFlags)
 }
 
 // Survivors returns the names of the mutants that were not caught.

@@ -21,9 +21,9 @@ import (
 // the files to out, and fails if a listed constant is not used by any function.
 func (o Overlay) Instrument(root, out string) error {
 	write := func(file string, text []byte) error {
-		at := filepath.Join(out, "bounds-"+strings.ReplaceAll(file, "/", "-")+".txt")
-		o.Replace[filepath.Join(root, file)] = at
-		return os.WriteFile(at, text, 0o644)
+		outPath := filepath.Join(out, "bounds-"+strings.ReplaceAll(file, "/", "-")+".txt")
+		o.Replace[filepath.Join(root, file)] = outPath
+		return os.WriteFile(outPath, text, 0o644)
 	}
 	for _, b := range tinylimits.All {
 		if b.Configured {
@@ -33,13 +33,13 @@ func (o Overlay) Instrument(root, out string) error {
 			return fmt.Errorf("the bound %s: %w", b, err)
 		}
 	}
-	if err := weaveMutexes(o, root, write); err != nil {
+	if err := weaveMutexDelays(o, root, write); err != nil {
 		return err
 	}
 	if err := weaveCPUTime(o, root, write); err != nil {
 		return err
 	}
-	return weaveTracking(o, root, write)
+	return weaveObjectTracking(o, root, write)
 }
 
 func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file string, text []byte) error) error {
@@ -55,17 +55,17 @@ func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file stri
 			return err
 		}
 		if derived, formula, found := strings.Cut(b.Derived, " = "); found {
-			for _, at := range slices.Backward(uses(source, derived)) {
-				source = slices.Replace(source, at, at+len(derived), []byte("("+formula+")")...)
+			for _, offset := range slices.Backward(findIdentOffsets(source, derived)) {
+				source = slices.Replace(source, offset, offset+len(derived), []byte("("+formula+")")...)
 			}
 		}
-		offsets := uses(source, b.Name)
+		offsets := findIdentOffsets(source, b.Name)
 		if len(offsets) == 0 {
 			continue
 		}
 		used = true
-		for _, at := range slices.Backward(offsets) {
-			source = slices.Replace(source, at, at+len(b.Name), fmt.Appendf(nil, "%s(*tunable_%s)", cmp.Or(b.Type, "int"), b.Name)...)
+		for _, offset := range slices.Backward(offsets) {
+			source = slices.Replace(source, offset, offset+len(b.Name), fmt.Appendf(nil, "%s(*tunable_%s)", cmp.Or(b.Type, "int"), b.Name)...)
 		}
 		if err := write(path.Join(b.Package, name), source); err != nil {
 			return err
@@ -78,8 +78,8 @@ func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file stri
 	return write(path.Join(b.Package, "tunable_"+b.Name+".go"), fmt.Appendf(nil, declaration, path.Base(b.Package), b.Name, b))
 }
 
-// uses returns the sorted offsets at which function bodies use name outside a constant context.
-func uses(source []byte, name string) (offsets []int) {
+// findIdentOffsets returns the sorted offsets at which function bodies use name outside a constant context.
+func findIdentOffsets(source []byte, name string) (offsets []int) {
 	if !bytes.Contains(source, []byte(name)) {
 		return nil
 	}
@@ -92,8 +92,8 @@ func uses(source []byte, name string) (offsets []int) {
 			case *ast.ArrayType:
 				return false
 			case *ast.Ident:
-				if at := int(n.Pos() - parsed.FileStart); n.Name == name && source[at-1] != '.' {
-					offsets = append(offsets, at)
+				if offset := int(n.Pos() - parsed.FileStart); n.Name == name && source[offset-1] != '.' {
+					offsets = append(offsets, offset)
 				}
 			}
 			return true

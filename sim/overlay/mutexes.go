@@ -12,22 +12,22 @@ import (
 )
 
 var (
-	// delayed matches the files that get mutex delay points. Transports are excluded because their
+	// delayedFilesPattern matches the files that get mutex delay points. Transports are excluded because their
 	// monitors check timers with millisecond precision.
-	delayed = regexp.MustCompile(`^(client|gateway|nodes)/.*\.go$`)
-	// notDelayed matches the files that are exempt from delays. These are tests and client/fence, which
+	delayedFilesPattern = regexp.MustCompile(`^(client|gateway|nodes)/.*\.go$`)
+	// exemptFilesPattern matches the files that are exempt from delays. These are tests and client/fence, which
 	// runs inside the workload's atomic writes.
-	notDelayed = regexp.MustCompile(`_test\.go$|test/|^client/fence/`)
+	exemptFilesPattern = regexp.MustCompile(`_test\.go$|test/|^client/fence/`)
 
-	lockLine      = regexp.MustCompile(`^(\t+)([\w.]+\.R?Lock\(\))`)
-	unlockLine    = regexp.MustCompile(`^\t+[\w.]+\.R?Unlock\(\)`)
-	packageClause = regexp.MustCompile(`(?m)^package \w+`)
+	lockLinePattern      = regexp.MustCompile(`^(\t+)([\w.]+\.R?Lock\(\))`)
+	unlockLinePattern    = regexp.MustCompile(`^\t+[\w.]+\.R?Unlock\(\)`)
+	packageClausePattern = regexp.MustCompile(`(?m)^package \w+`)
 )
 
-// weaveMutexes adds delay points around critical sections in production code.
-func weaveMutexes(o Overlay, root string, write func(file string, text []byte) error) error {
+// weaveMutexDelays adds delay points around critical sections in production code.
+func weaveMutexDelays(o Overlay, root string, write func(file string, text []byte) error) error {
 	return fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, _ error) error {
-		if !delayed.MatchString(name) || notDelayed.MatchString(name) {
+		if !delayedFilesPattern.MatchString(name) || exemptFilesPattern.MatchString(name) {
 			return nil
 		}
 		file := filepath.Join(root, name)
@@ -39,7 +39,7 @@ func weaveMutexes(o Overlay, root string, write func(file string, text []byte) e
 		if woven == string(source) {
 			return nil
 		}
-		return write(name, packageClause.ReplaceAll([]byte(woven), []byte(`$0; import tunable_ "lockstep/sim/tunable"`)))
+		return write(name, packageClausePattern.ReplaceAll([]byte(woven), []byte(`$0; import tunable_ "lockstep/sim/tunable"`)))
 	})
 }
 
@@ -53,12 +53,12 @@ func withDelayPoints(file, source string) string {
 		switch {
 		case strings.HasPrefix(line, "func "):
 			id = crc32.ChecksumIEEE([]byte(file + line))
-		case lockLine.MatchString(line):
+		case lockLinePattern.MatchString(line):
 			id++
-			line = lockLine.ReplaceAllString(line, fmt.Sprintf("${1}tunable_.Delay(%d); $2", id))
-		case unlockLine.MatchString(line):
+			line = lockLinePattern.ReplaceAllString(line, fmt.Sprintf("${1}tunable_.Delay(%d); $2", id))
+		case unlockLinePattern.MatchString(line):
 			id++
-			line = unlockLine.ReplaceAllString(line, fmt.Sprintf("$0; tunable_.Delay(%d)", id))
+			line = unlockLinePattern.ReplaceAllString(line, fmt.Sprintf("$0; tunable_.Delay(%d)", id))
 		}
 		woven.WriteString(line)
 	}
@@ -77,5 +77,5 @@ func weaveCPUTime(o Overlay, root string, write func(file string, text []byte) e
 	if woven == string(source) {
 		return fmt.Errorf("%s does not contain %s; adapt sim/overlay to the code", name, elapsed)
 	}
-	return write(name, packageClause.ReplaceAll([]byte(woven), []byte(`$0; import cpu_ "lockstep/sim/tunable"`)))
+	return write(name, packageClausePattern.ReplaceAll([]byte(woven), []byte(`$0; import cpu_ "lockstep/sim/tunable"`)))
 }

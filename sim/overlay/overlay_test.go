@@ -10,20 +10,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRuntimeTableLookup(t *testing.T) {
+func TestRuntimePatchFindsIdleTable(t *testing.T) {
 	o := New()
 	root, err := exec.Command("go", "env", "GOROOT").Output() // runtime.GOROOT is empty with -trimpath
 	require.NoError(t, err)
-	require.NoError(t, o.IdleMutexes(strings.TrimSpace(string(root)), t.TempDir()))
+	require.NoError(t, o.TreatMutexWaitsAsIdle(strings.TrimSpace(string(root)), t.TempDir()))
 	require.Len(t, o.Replace, 1)
 
 	other := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(other, "src", "runtime"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(other, "src", "runtime", "runtime2.go"), []byte("package runtime\n"), 0o600))
-	require.ErrorContains(t, o.IdleMutexes(other, t.TempDir()), "omit --native")
+	require.ErrorContains(t, o.TreatMutexWaitsAsIdle(other, t.TempDir()), "omit --native")
 }
 
-func TestBoundsMatchTheCode(t *testing.T) {
+func TestTinyLimitsMatchTheCode(t *testing.T) {
 	require.NoError(t, New().Instrument("../..", t.TempDir()))
 	require.ErrorContains(t, New().Instrument(t.TempDir(), t.TempDir()), "adapt chaos/tinylimits")
 }

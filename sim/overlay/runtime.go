@@ -8,28 +8,28 @@ import (
 	"slices"
 )
 
-// idleTableLine matches the insertion point in the runtime's isIdleInSynctest table.
-var idleTableLine = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
+// idleTablePattern matches the insertion point in the runtime's isIdleInSynctest table.
+var idleTablePattern = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
 
-// IdleMutexes patches the runtime so that synctest treats goroutines blocked on a mutex as idle.
+// TreatMutexWaitsAsIdle patches the runtime so that synctest treats goroutines blocked on a mutex as idle.
 // Virtual time only advances when all goroutines are idle, so a paused process or slow disk holding a
 // mutex would otherwise deadlock the native simulator.
-func (o Overlay) IdleMutexes(goroot, out string) error {
+func (o Overlay) TreatMutexWaitsAsIdle(goroot, out string) error {
 	file := filepath.Join(goroot, "src", "runtime", "runtime2.go")
 	source, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	at := idleTableLine.FindIndex(source)
-	if at == nil {
+	match := idleTablePattern.FindIndex(source)
+	if match == nil {
 		return fmt.Errorf("%s has no line matching %v, so this Go version is not supported; "+
-			"omit --native to use the slower WebAssembly simulator", file, idleTableLine)
+			"omit --native to use the slower WebAssembly simulator", file, idleTablePattern)
 	}
-	more := ""
+	entries := ""
 	for _, reason := range []string{"SyncMutexLock", "SyncRWMutexRLock", "SyncRWMutexLock", "SyncWaitGroupWait"} {
-		more += "\twaitReason" + reason + ": true,\n"
+		entries += "\twaitReason" + reason + ": true,\n"
 	}
 	changed := filepath.Join(out, "runtime2.go.txt")
 	o.Replace[file] = changed
-	return os.WriteFile(changed, slices.Insert(source, at[1], []byte(more)...), 0o644)
+	return os.WriteFile(changed, slices.Insert(source, match[1], []byte(entries)...), 0o644)
 }

@@ -8,14 +8,14 @@ import (
 	"regexp"
 )
 
-// untracked lists objects that are only referenced from goroutine stacks, where the leak check cannot find them.
-var untracked = []struct{ file, object string }{
+// stackOnlyObjects lists objects that are only referenced from goroutine stacks, where the leak check cannot find them.
+var stackOnlyObjects = []struct{ file, object string }{
 	{"nodes/serve/caller.go", "Caller"},
 }
 
-// weaveTracking wraps the struct literal for each untracked object in a call to tunable.Track.
-func weaveTracking(o Overlay, root string, write func(file string, text []byte) error) error {
-	for _, u := range untracked {
+// weaveObjectTracking wraps the struct literal for each untracked object in a call to tunable.Track.
+func weaveObjectTracking(o Overlay, root string, write func(file string, text []byte) error) error {
+	for _, u := range stackOnlyObjects {
 		file := filepath.Join(root, u.file)
 		source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
 		if err != nil {
@@ -26,7 +26,7 @@ func weaveTracking(o Overlay, root string, write func(file string, text []byte) 
 			return fmt.Errorf("%s no longer contains a %s literal; update sim/overlay/tracking.go", u.file, u.object)
 		}
 		source = literal.ReplaceAll(source, []byte("tunable.Track($0)"))
-		source = packageClause.ReplaceAll(source, []byte(`$0; import "lockstep/sim/tunable"`))
+		source = packageClausePattern.ReplaceAll(source, []byte(`$0; import "lockstep/sim/tunable"`))
 		if err := write(u.file, source); err != nil {
 			return err
 		}

@@ -18,15 +18,15 @@ type Plan struct {
 	// Name is the path of the plan's file.
 	Name string
 	Plan plan.Plan
-	// Marks lists the coverage marks that must each be reached.
-	Marks []string
+	// RequiredMarks lists the coverage marks that must each be reached.
+	RequiredMarks []string
 }
 
 // ErrUnknownMark is returned by Read and Parse if a plan claims a coverage mark that does not exist.
 var ErrUnknownMark = errors.New("unknown coverage mark")
 
-// Extension is the file name extension of plans.
-const Extension = ".plan"
+// PlanFileExtension is the file name extension of plans.
+const PlanFileExtension = ".plan"
 
 // Read reads the plan in a file, or all plans in a directory, sorted by name.
 func Read(path string) ([]Plan, error) {
@@ -36,7 +36,7 @@ func Read(path string) ([]Plan, error) {
 	}
 	names := []string{path}
 	if info.IsDir() {
-		names, err = filepath.Glob(filepath.Join(path, "*"+Extension)) // sorted
+		names, err = filepath.Glob(filepath.Join(path, "*"+PlanFileExtension)) // sorted
 		if err != nil {
 			return nil, err
 		}
@@ -69,17 +69,17 @@ func Parse(name, text string) (Plan, error) {
 		if !found || len(words) == 0 || words[0] != "reaches" {
 			continue
 		}
-		if err := p.reaches(strings.Join(words[1:], " ")); err != nil {
+		if err := p.addRequiredMark(strings.Join(words[1:], " ")); err != nil {
 			return Plan{}, err
 		}
 	}
 	return p, nil
 }
 
-func (p *Plan) reaches(name string) error {
+func (p *Plan) addRequiredMark(name string) error {
 	if !slices.ContainsFunc(testprobe.AllCoverage(), func(m testprobe.Mark) bool { return m.String() == name }) {
 		return fmt.Errorf("%w %q; run `lockstep-sim marks` for a list", ErrUnknownMark, name)
 	}
-	p.Marks = append(p.Marks, name)
+	p.RequiredMarks = append(p.RequiredMarks, name)
 	return nil
 }

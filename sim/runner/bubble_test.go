@@ -11,12 +11,12 @@ import (
 	"lockstep/sim/host"
 )
 
-// TestBubble is the entry point for host.Native rather than a real test. It runs the simulation in a
+// TestNativeEntryPoint is the entry point for host.NativeRunner rather than a real test. It runs the simulation in a
 // synctest bubble, where time advances whenever all goroutines are blocked.
-func TestBubble(t *testing.T) {
-	args, is := os.LookupEnv(host.BubbleVariable)
-	if !is {
-		t.Skip("started by nobody: see host.Native")
+func TestNativeEntryPoint(t *testing.T) {
+	args, ok := os.LookupEnv(host.NativeArgsEnvVar)
+	if !ok {
+		t.Skip("only host.NativeRunner starts this test")
 	}
 	debug.SetGCPercent(400) // trade memory for speed
 	synctest.Test(t, func(*testing.T) {

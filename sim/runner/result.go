@@ -6,8 +6,8 @@ import (
 	"lockstep/sim/monitors"
 )
 
-// ResultWord is the prefix of the last output line, which contains the RunResult.
-const ResultWord = "result"
+// ResultLinePrefix is the prefix of the last output line, which contains the RunResult.
+const ResultLinePrefix = "result"
 
 // RunResult holds the results that are not part of the history.
 type RunResult struct {

@@ -32,14 +32,14 @@ type Deps struct {
 	Log     io.Writer
 }
 
-const buffer = 256 << 10
+const historyBufferSize = 256 << 10
 
 // Run executes the plan. It may leave goroutines running, so the process should exit afterward.
 func Run(d Deps) error {
 	flags := flag.NewFlagSet("world", flag.ContinueOnError)
-	plant := flags.String("mutants", "", "comma-separated mutants to activate")
-	silent := flags.String("disable-oracles", "", "comma-separated oracles to disable")
-	latest := flags.Duration("latest", 0, "virtual time limit for the run; 0 derives it from the plan")
+	mutantList := flags.String("mutants", "", "comma-separated mutants to activate")
+	disabledOracles := flags.String("disable-oracles", "", "comma-separated oracles to disable")
+	timeLimit := flags.Duration("latest", 0, "virtual time limit for the run; 0 derives it from the plan")
 	if err := flags.Parse(d.Args); err != nil {
 		return err
 	}
@@ -51,24 +51,24 @@ func Run(d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := testprobe.Activate(words(*plant)...); err != nil {
+	if err := testprobe.Activate(splitCommaList(*mutantList)...); err != nil {
 		return err
 	}
-	out := bufio.NewWriterSize(d.History, buffer)
+	out := bufio.NewWriterSize(d.History, historyBufferSize)
 	clock := clock.NewReference()
 	recording := history.NewRecording(clock.Now, history.NewWriter(out))
-	recording.Record(world.Header(p, words(*plant)))
-	inside := monitors.New(words(*silent)...)
-	inside.Follow(recording.Len)
+	recording.Record(world.HistoryHeader(p, splitCommaList(*mutantList)))
+	checker := monitors.New(splitCommaList(*disabledOracles)...)
+	checker.SetEventCounter(recording.Len)
 	// Always format log records, so that enabling log output does not change the run.
 	logger := slog.New(slog.NewTextHandler(d.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	w, err := world.New(p, world.Deps{Record: recording, Clock: clock, Monitors: inside, Logger: logger})
+	w, err := world.New(p, world.Deps{Recorder: recording, Clock: clock, Monitors: checker, Logger: logger})
 	if err != nil {
 		return err
 	}
-	r := simulate(w, cmp.Or(*latest, w.Latest()), d.Log)
+	r := runWithTimeLimit(w, cmp.Or(*timeLimit, w.MaxDuration()), d.Log)
 	if r.SimulatorError == "" {
-		r.Monitors = inside.Report()
+		r.Monitors = checker.Report()
 	}
 	if err := recording.Err(); err != nil {
 		return err
@@ -77,11 +77,11 @@ func Run(d Deps) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s %s\n", ResultWord, line)
+	fmt.Fprintf(out, "%s %s\n", ResultLinePrefix, line)
 	return out.Flush()
 }
 
-func words(list string) []string {
+func splitCommaList(list string) []string {
 	if list == "" {
 		return nil
 	}

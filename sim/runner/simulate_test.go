@@ -13,24 +13,24 @@ import (
 	"lockstep/chaos/nemesis"
 )
 
-// runnerFunc adapts a function to the runner interface.
+// runnerFunc adapts a function to the planRunner interface.
 type runnerFunc func(ctx context.Context) (nemesis.Outcome, error)
 
 func (f runnerFunc) Run(ctx context.Context) (nemesis.Outcome, error) { return f(ctx) }
 
-// simulate must time out if the run is blocked while other goroutines keep running.
+// runWithTimeLimit must time out if the run is blocked while other goroutines keep running.
 func TestEndlessRunIsStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		over := make(chan struct{})
-		defer close(over)
-		began := time.Now() //nolint:forbidigo // virtual time
+		doneCh := make(chan struct{})
+		defer close(doneCh)
+		start := time.Now() //nolint:forbidigo // virtual time
 		var log bytes.Buffer
-		r := simulate(runnerFunc(func(context.Context) (nemesis.Outcome, error) {
-			<-over
+		r := runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) {
+			<-doneCh
 			return nemesis.Outcome{}, nil
 		}), 7*time.Minute, &log)
 		assert.Contains(t, r.SimulatorError, "the run did not finish: still running after 7m0s of virtual time")
-		assert.Equal(t, 7*time.Minute, time.Since(began)) //nolint:forbidigo // virtual time
+		assert.Equal(t, 7*time.Minute, time.Since(start)) //nolint:forbidigo // virtual time
 		assert.Contains(t, log.String(), "TestEndlessRunIsStopped", "the stacks show who waits")
 	})
 }
@@ -38,10 +38,10 @@ func TestEndlessRunIsStopped(t *testing.T) {
 func TestRunReportsOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		r := simulate(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{Entries: 7}, nil }), time.Minute, &log)
+		r := runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{Entries: 7}, nil }), time.Minute, &log)
 		assert.Equal(t, uint64(7), r.World.Entries)
 		assert.Empty(t, r.SimulatorError)
-		r = simulate(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }),
+		r = runWithTimeLimit(runnerFunc(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }),
 			time.Minute, &log)
 		assert.Equal(t, "no leader", r.SimulatorError)
 		assert.Empty(t, log.String())

@@ -15,8 +15,8 @@ import (
 )
 
 // This build lacks the runtime patch of `make native`, so the plan must not pause a process. See
-// host.Native.
-const contentionUnderFaults = `plan 2
+// host.NativeRunner.
+const contentionPlan = `plan 2
 seed 1
 set duration=20s
 set ttl=3s
@@ -38,12 +38,12 @@ fault 2 at=2s for=5s client-cut-off client=c4
 // TestSimulatedRunIsLinearizable runs a cluster under faults and checks its history with Porcupine and
 // the other oracles. It is the only simulated run in `make test`, because it needs no separate build.
 func TestSimulatedRunIsLinearizable(t *testing.T) {
-	p, err := plan.Parse(contentionUnderFaults)
+	p, err := plan.Parse(contentionPlan)
 	require.NoError(t, err)
 	self, err := os.Executable()
 	require.NoError(t, err)
 
-	result, err := checker.Simulate(t.Context(), host.Native{Program: self}, p, checker.Options{Timeout: 2 * time.Minute})
+	result, err := checker.Simulate(t.Context(), host.NativeRunner{BinaryPath: self}, p, checker.Options{Timeout: 2 * time.Minute})
 	require.NoError(t, err)
 	require.Equal(t, checker.OK, result.Verdict, "%v", result.Findings)
 	assert.Equal(t, len(p.Faults), result.Counts.Faults)

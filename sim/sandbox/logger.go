@@ -5,36 +5,36 @@ import (
 	"log/slog"
 )
 
-// Handler wraps h so that logging blocks while the process is paused. This is how the simulator pauses
+// WrapLogHandler wraps h so that logging blocks while the process is paused. This is how the simulator pauses
 // hashicorp/raft, which uses its own timers but logs before each step. Like a real stopped process, a
 // paused leader does not step down until it resumes, even if its lease expires.
-func (g *Sandbox) Handler(h slog.Handler) slog.Handler { return &handler{g, h} }
+func (g *Sandbox) WrapLogHandler(h slog.Handler) slog.Handler { return &gatedLogHandler{g, h} }
 
-type handler struct {
-	gate *Sandbox
+type gatedLogHandler struct {
+	sandbox *Sandbox
 	slog.Handler
 }
 
-var _ slog.Handler = (*handler)(nil)
+var _ slog.Handler = (*gatedLogHandler)(nil)
 
 // Enabled implements slog.Handler. It blocks while the process is paused, even for disabled levels.
-func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
-	h.gate.Pass()
+func (h *gatedLogHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	h.sandbox.WaitIfPaused()
 	return h.Handler.Enabled(ctx, level)
 }
 
 // Handle implements slog.Handler.
-func (h *handler) Handle(ctx context.Context, r slog.Record) error {
-	h.gate.Pass()
+func (h *gatedLogHandler) Handle(ctx context.Context, r slog.Record) error {
+	h.sandbox.WaitIfPaused()
 	return h.Handler.Handle(ctx, r)
 }
 
 // WithAttrs implements slog.Handler.
-func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &handler{h.gate, h.Handler.WithAttrs(attrs)}
+func (h *gatedLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &gatedLogHandler{h.sandbox, h.Handler.WithAttrs(attrs)}
 }
 
 // WithGroup implements slog.Handler.
-func (h *handler) WithGroup(name string) slog.Handler {
-	return &handler{h.gate, h.Handler.WithGroup(name)}
+func (h *gatedLogHandler) WithGroup(name string) slog.Handler {
+	return &gatedLogHandler{h.sandbox, h.Handler.WithGroup(name)}
 }

@@ -7,186 +7,186 @@ import (
 	"lockstep/transport"
 )
 
-// Network wraps a process's network. It calls Sandbox.Pass before and after each operation, so a
+// GatedNetwork wraps a process's network. It calls Sandbox.WaitIfPaused before and after each operation, so a
 // process that is paused during a Read only receives the data after it resumes.
-type Network struct {
-	gate *hookedGate
-	net  transport.Network
+type GatedNetwork struct {
+	sandbox *hookedSandbox
+	inner   transport.Network
 }
 
-// hookedGate is a Sandbox with a hook that runs before each write and after each read.
-type hookedGate struct {
+// hookedSandbox is a Sandbox with a hook that runs before each write and after each read.
+type hookedSandbox struct {
 	*Sandbox
-	before func()
-	// deadline translates a stream deadline to the underlying network's clock.
-	deadline func(time.Time) time.Time
+	injectDelay func()
+	// convertDeadline translates a stream deadline to the underlying network's clock.
+	convertDeadline func(time.Time) time.Time
 }
 
-func (e *hookedGate) passSlowly() {
-	e.Pass()
-	e.before()
-	e.Pass()
+func (e *hookedSandbox) delayAndWait() {
+	e.WaitIfPaused()
+	e.injectDelay()
+	e.WaitIfPaused()
 }
 
 var (
-	_ transport.Network  = (*Network)(nil)
-	_ transport.Listener = (*listener)(nil)
-	_ transport.Conn     = (*conn)(nil)
-	_ transport.Stream   = (*stream)(nil)
+	_ transport.Network  = (*GatedNetwork)(nil)
+	_ transport.Listener = (*gatedListener)(nil)
+	_ transport.Conn     = (*gatedConn)(nil)
+	_ transport.Stream   = (*gatedStream)(nil)
 )
 
-// Network wraps net so that its calls block while the process is paused. The before hook is called
+// WrapNetwork wraps net so that its calls block while the process is paused. The delay hook is called
 // before each write and after each read, and may sleep.
-func (g *Sandbox) Network(net transport.Network, before func()) *Network {
-	return &Network{gate: &hookedGate{g, before, func(t time.Time) time.Time { return t }}, net: net}
+func (g *Sandbox) WrapNetwork(net transport.Network, delay func()) *GatedNetwork {
+	return &GatedNetwork{sandbox: &hookedSandbox{g, delay, func(t time.Time) time.Time { return t }}, inner: net}
 }
 
-// Deadlines wraps net to convert stream deadlines. The wrapper never pauses calls.
-func Deadlines(net transport.Network, convert func(time.Time) time.Time) *Network {
-	return &Network{gate: &hookedGate{New(), func() {}, convert}, net: net}
+// ConvertDeadlines wraps net to convert stream deadlines. The wrapper never pauses calls.
+func ConvertDeadlines(net transport.Network, convert func(time.Time) time.Time) *GatedNetwork {
+	return &GatedNetwork{sandbox: &hookedSandbox{New(), func() {}, convert}, inner: net}
 }
 
 // Listen implements transport.Network.
-func (n *Network) Listen(address string) (transport.Listener, error) {
-	n.gate.Pass()
-	l, err := n.net.Listen(address)
+func (n *GatedNetwork) Listen(address string) (transport.Listener, error) {
+	n.sandbox.WaitIfPaused()
+	l, err := n.inner.Listen(address)
 	if err != nil {
 		return nil, err
 	}
-	return &listener{n.gate, l}, nil
+	return &gatedListener{n.sandbox, l}, nil
 }
 
 // Dial implements transport.Network.
-func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	n.gate.Pass()
-	c, err := n.net.Dial(ctx, address)
-	return n.gate.conn(c, err)
+func (n *GatedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	n.sandbox.WaitIfPaused()
+	c, err := n.inner.Dial(ctx, address)
+	return n.sandbox.wrapConn(c, err)
 }
 
-func (e *hookedGate) conn(c transport.Conn, err error) (transport.Conn, error) {
-	e.Pass()
+func (e *hookedSandbox) wrapConn(c transport.Conn, err error) (transport.Conn, error) {
+	e.WaitIfPaused()
 	if err != nil {
 		return nil, err
 	}
-	return &conn{e, c}, nil
+	return &gatedConn{e, c}, nil
 }
 
-type listener struct {
-	gate *hookedGate
+type gatedListener struct {
+	sandbox *hookedSandbox
 	transport.Listener
 }
 
 // Accept implements transport.Listener.
-func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	l.gate.Pass()
+func (l *gatedListener) Accept(ctx context.Context) (transport.Conn, error) {
+	l.sandbox.WaitIfPaused()
 	c, err := l.Listener.Accept(ctx)
-	return l.gate.conn(c, err)
+	return l.sandbox.wrapConn(c, err)
 }
 
 // Close implements transport.Listener.
-func (l *listener) Close() error {
-	l.gate.Pass()
+func (l *gatedListener) Close() error {
+	l.sandbox.WaitIfPaused()
 	return l.Listener.Close()
 }
 
-type conn struct {
-	gate *hookedGate
+type gatedConn struct {
+	sandbox *hookedSandbox
 	transport.Conn
 }
 
 // OpenStream implements transport.Conn.
-func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
-	c.gate.Pass()
+func (c *gatedConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	c.sandbox.WaitIfPaused()
 	s, err := c.Conn.OpenStream(ctx, purpose)
-	return c.gate.stream(s, err)
+	return c.sandbox.wrapStream(s, err)
 }
 
 // AcceptStream implements transport.Conn.
-func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
-	c.gate.Pass()
+func (c *gatedConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+	c.sandbox.WaitIfPaused()
 	s, err := c.Conn.AcceptStream(ctx)
-	return c.gate.stream(s, err)
+	return c.sandbox.wrapStream(s, err)
 }
 
 // Close implements transport.Conn.
-func (c *conn) Close(reason string) error {
-	c.gate.Pass()
+func (c *gatedConn) Close(reason string) error {
+	c.sandbox.WaitIfPaused()
 	return c.Conn.Close(reason)
 }
 
-func (e *hookedGate) stream(s transport.Stream, err error) (transport.Stream, error) {
-	e.Pass()
+func (e *hookedSandbox) wrapStream(s transport.Stream, err error) (transport.Stream, error) {
+	e.WaitIfPaused()
 	if err != nil {
 		return nil, err
 	}
-	return &stream{e, s}, nil
+	return &gatedStream{e, s}, nil
 }
 
-type stream struct {
-	gate *hookedGate
+type gatedStream struct {
+	sandbox *hookedSandbox
 	transport.Stream
 }
 
 // Read implements io.Reader.
-func (s *stream) Read(p []byte) (int, error) {
-	s.gate.Pass()
+func (s *gatedStream) Read(p []byte) (int, error) {
+	s.sandbox.WaitIfPaused()
 	n, err := s.Stream.Read(p)
-	s.gate.passSlowly()
+	s.sandbox.delayAndWait()
 	return n, err
 }
 
 // Write implements io.Writer.
-func (s *stream) Write(p []byte) (int, error) {
-	s.gate.passSlowly()
+func (s *gatedStream) Write(p []byte) (int, error) {
+	s.sandbox.delayAndWait()
 	n, err := s.Stream.Write(p)
-	s.gate.Pass()
+	s.sandbox.WaitIfPaused()
 	return n, err
 }
 
 // CloseWrite implements transport.Stream.
-func (s *stream) CloseWrite() error {
-	s.gate.Pass()
+func (s *gatedStream) CloseWrite() error {
+	s.sandbox.WaitIfPaused()
 	return s.Stream.CloseWrite()
 }
 
 // Reset implements transport.Stream.
-func (s *stream) Reset() {
-	s.gate.Pass()
+func (s *gatedStream) Reset() {
+	s.sandbox.WaitIfPaused()
 	s.Stream.Reset()
 }
 
 // SetReadDeadline implements transport.Stream.
-func (s *stream) SetReadDeadline(t time.Time) error {
-	s.gate.Pass()
-	return s.Stream.SetReadDeadline(s.gate.deadline(t))
+func (s *gatedStream) SetReadDeadline(t time.Time) error {
+	s.sandbox.WaitIfPaused()
+	return s.Stream.SetReadDeadline(s.sandbox.convertDeadline(t))
 }
 
 // SetWriteDeadline implements transport.Stream.
-func (s *stream) SetWriteDeadline(t time.Time) error {
-	s.gate.Pass()
-	return s.Stream.SetWriteDeadline(s.gate.deadline(t))
+func (s *gatedStream) SetWriteDeadline(t time.Time) error {
+	s.sandbox.WaitIfPaused()
+	return s.Stream.SetWriteDeadline(s.sandbox.convertDeadline(t))
 }
 
 // Park implements transport.Parker. If the process is paused, the woken goroutine blocks in AcceptStream.
-func (c *conn) Park(ready func()) bool { return Park(c.Conn, ready) }
+func (c *gatedConn) Park(ready func()) bool { return Park(c.Conn, ready) }
 
 // Park implements transport.Parker. If the process is paused, the woken goroutine blocks in Read.
-func (s *stream) Park(ready func()) bool { return Park(s.Stream, ready) }
+func (s *gatedStream) Park(ready func()) bool { return Park(s.Stream, ready) }
 
 // Park calls inner.Park if inner implements transport.Parker.
 func Park(inner any, ready func()) bool {
-	parker, can := inner.(transport.Parker)
-	return can && parker.Park(ready)
+	parker, ok := inner.(transport.Parker)
+	return ok && parker.Park(ready)
 }
 
 // TryWrite implements transport.EagerWriter. It must not block, so it returns false if the process is
 // paused or has crashed.
-func (s *stream) TryWrite(p []byte) bool {
-	return !s.gate.Paused() && !s.gate.Closed() && TryWrite(s.Stream, p)
+func (s *gatedStream) TryWrite(p []byte) bool {
+	return !s.sandbox.IsPaused() && !s.sandbox.IsClosed() && TryWrite(s.Stream, p)
 }
 
 // TryWrite calls inner.TryWrite if inner implements transport.EagerWriter.
 func TryWrite(inner transport.Stream, p []byte) bool {
-	eager, can := inner.(transport.EagerWriter)
-	return can && eager.TryWrite(p)
+	eager, ok := inner.(transport.EagerWriter)
+	return ok && eager.TryWrite(p)
 }

@@ -2,39 +2,39 @@ package sandbox
 
 import "net"
 
-// Socket wraps a raw socket the way Network wraps streams. After a crash, calls return net.ErrClosed
-// instead of terminating the goroutine, which would make net/http panic or spin.
-func (g *Sandbox) Socket(c net.Conn, before func()) net.Conn { return &socket{c, g, before} }
+// WrapSocket wraps a raw socket the way WrapNetwork wraps streams. After a crash, calls return
+// net.ErrClosed instead of terminating the goroutine, which would make net/http panic or spin.
+func (g *Sandbox) WrapSocket(c net.Conn, delay func()) net.Conn { return &gatedSocket{c, g, delay} }
 
-type socket struct {
+type gatedSocket struct {
 	net.Conn
-	gate   *Sandbox
-	before func()
+	sandbox     *Sandbox
+	injectDelay func()
 }
 
-func (s *socket) Read(p []byte) (int, error) {
-	if !s.gate.await() {
+func (s *gatedSocket) Read(p []byte) (int, error) {
+	if !s.sandbox.waitUntilRunning() {
 		return 0, net.ErrClosed
 	}
 	n, err := s.Conn.Read(p)
-	s.before()
-	if !s.gate.await() {
+	s.injectDelay()
+	if !s.sandbox.waitUntilRunning() {
 		return 0, net.ErrClosed
 	}
 	return n, err
 }
 
-func (s *socket) Write(p []byte) (int, error) {
-	s.before()
-	if !s.gate.await() {
+func (s *gatedSocket) Write(p []byte) (int, error) {
+	s.injectDelay()
+	if !s.sandbox.waitUntilRunning() {
 		return 0, net.ErrClosed
 	}
-	defer s.gate.await()
+	defer s.sandbox.waitUntilRunning()
 	return s.Conn.Write(p)
 }
 
-func (s *socket) Close() error {
-	if !s.gate.await() {
+func (s *gatedSocket) Close() error {
+	if !s.sandbox.waitUntilRunning() {
 		return net.ErrClosed
 	}
 	return s.Conn.Close()

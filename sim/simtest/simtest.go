@@ -18,28 +18,28 @@ import (
 	"lockstep/sim/wasm"
 )
 
-var shared struct {
+var sharedHost struct {
 	sync.Mutex
 	host *wasm.Host
 }
 
-// Host returns a host that is shared by all tests and must not be closed. It loads the guest from
+// SharedHost returns a host that is shared by all tests and must not be closed. It loads the guest from
 // LOCKSTEP_GUEST, which make sets, or builds one.
-func Host(t testing.TB) *wasm.Host {
+func SharedHost(t testing.TB) *wasm.Host {
 	t.Helper()
-	shared.Lock()
-	defer shared.Unlock()
-	if shared.host == nil {
-		code, err := os.ReadFile(Guest(t))
+	sharedHost.Lock()
+	defer sharedHost.Unlock()
+	if sharedHost.host == nil {
+		code, err := os.ReadFile(GuestPath(t))
 		require.NoError(t, err)
-		shared.host, err = wasm.New(context.Background(), code, wasm.CacheDir())
+		sharedHost.host, err = wasm.New(context.Background(), code, wasm.CacheDir())
 		require.NoError(t, err)
 	}
-	return shared.host
+	return sharedHost.host
 }
 
-// Guest returns the path in LOCKSTEP_GUEST, or builds a guest if it is unset. It skips the test under -short.
-func Guest(t testing.TB) string {
+// GuestPath returns the path in LOCKSTEP_GUEST, or builds a guest if it is unset. It skips the test under -short.
+func GuestPath(t testing.TB) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("not with -short: runs a WebAssembly simulation")
@@ -64,10 +64,10 @@ func Guest(t testing.TB) string {
 	return path
 }
 
-// Simulate returns a function that runs plans on the shared host.
-func Simulate(t testing.TB) func(context.Context, plan.Plan, checker.Options) (*checker.Result, error) {
+// NewSimulateFunc returns a function that runs plans on the shared host.
+func NewSimulateFunc(t testing.TB) func(context.Context, plan.Plan, checker.Options) (*checker.Result, error) {
 	t.Helper()
-	h := Host(t)
+	h := SharedHost(t)
 	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Result, error) {
 		return checker.Simulate(ctx, h, p, opts)
 	}

@@ -18,48 +18,48 @@ import (
 
 // Failure is the result of investigating a failed run.
 type Failure struct {
-	Seed  uint64 `json:"seed"`
-	Class Class  `json:"class"`
-	// Replay and ReplayShrunk are the commands that run the original and shrunk plans.
-	Replay       string `json:"replay"`
-	ReplayShrunk string `json:"replay_shrunk,omitempty"`
+	Seed  uint64       `json:"seed"`
+	Class FailureClass `json:"class"`
+	// ReplayCommand and ReplayShrunk are the commands that run the original and shrunk plans.
+	ReplayCommand string `json:"replay"`
+	ReplayShrunk  string `json:"replay_shrunk,omitempty"`
 	// Deterministic is set if these commands reproduce the failure every time.
 	Deterministic bool `json:"deterministic"`
 	// Dir contains the files drawn.plan, history.jsonl, picture.html and summary.txt, and shrunk.plan
 	// if the plan could be shrunk.
 	Dir string `json:"dir,omitempty"`
-	// Decisions and DecisionsLeft are the plan sizes before and after shrinking. Runs is the number of runs spent
-	// shrinking.
-	Decisions     int `json:"decisions"`
+	// DecisionCount and ShrunkDecisionCount are the plan sizes before and after shrinking. ShrinkRuns
+	// is the number of runs spent shrinking.
+	DecisionCount int `json:"decisions"`
 	DecisionsLeft int `json:"decisions_left"`
-	Runs          int `json:"runs"`
+	ShrinkRuns    int `json:"runs"`
 	// Summary describes the events leading up to the failure.
 	Summary []string `json:"summary,omitempty"`
 }
 
 // Failure artifact file names.
 const (
-	GeneratedFile = "drawn.plan"
-	ShrunkFile    = "shrunk.plan"
-	HistoryFile   = "history.jsonl"
-	PictureFile   = "picture.html"
-	SummaryFile   = "summary.txt"
+	GeneratedPlanFile = "drawn.plan"
+	ShrunkPlanFile    = "shrunk.plan"
+	HistoryFile       = "history.jsonl"
+	TimelineHTMLFile  = "picture.html"
+	SummaryFile       = "summary.txt"
 )
 
-// Case is a failing plan to investigate.
-type Case struct {
-	Name   string
-	Plan   plan.Plan
-	Class  Class
-	Replay string
+// FailingCase is a failing plan to investigate.
+type FailingCase struct {
+	Name          string
+	Plan          plan.Plan
+	Class         FailureClass
+	ReplayCommand string
 	// Options holds the options used in the failing run.
 	Options checker.Options
 }
 
-// investigate reproduces, shrinks and saves the first failure in each class.
-func (s *swarm) investigate(ctx context.Context) {
-	first := s.firstOfEachClass()
-	if s.cfg.Brief && s.cfg.ShrinkRuns > 0 && len(first) > 0 {
+// investigateFailures reproduces, shrinks and saves the first failure in each class.
+func (s *swarmRunner) investigateFailures(ctx context.Context) {
+	first := s.firstFailurePerClass()
+	if s.cfg.BriefOutput && s.cfg.MaxShrinkRuns > 0 && len(first) > 0 {
 		fmt.Fprintf(s.deps.Out,
 			"\ntime is up; investigating %d kinds of failure, which takes a few minutes each\n", len(first))
 	}
@@ -67,22 +67,22 @@ func (s *swarm) investigate(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		deps, c := s.deps, Case{
-			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Generate(run.Seed), Class: ClassOf(run.Verdict, run.Findings),
-			Replay: s.cfg.Command(run.Seed), Options: s.cfg.Options(),
+		deps, c := s.deps, FailingCase{
+			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.GeneratePlan(run.Seed), Class: ClassifyFailure(run.Verdict, run.Findings),
+			ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), Options: s.cfg.CheckerOptions(),
 		}
-		if run.unrepeatableFailure() { // the run cannot be repeated exactly
-			if s.cfg.ShrinkRuns == 0 {
+		if run.isUnrepeatableFailure() { // the run cannot be repeated exactly
+			if s.cfg.MaxShrinkRuns == 0 {
 				continue
 			}
-			deps.Simulate, c.Plan = s.reproduce(ctx, c.Plan, c.Class)
+			deps.Simulate, c.Plan = s.reproduceFailure(ctx, c.Plan, c.Class)
 			if deps.Simulate == nil || ctx.Err() != nil {
 				continue
 			}
 			c.Name += "-reproduced"
-			c.Replay = s.cfg.CommandOf(filepath.Join(s.cfg.Dir, c.Name, GeneratedFile))
+			c.ReplayCommand = s.cfg.PlanReplayCommand(filepath.Join(s.cfg.FailureDir, c.Name, GeneratedPlanFile))
 		}
-		f, err := Investigate(ctx, deps, s.cfg, c)
+		f, err := InvestigateFailure(ctx, deps, s.cfg, c)
 		f.Seed = run.Seed
 		if err != nil {
 			fmt.Fprintf(s.deps.Out, "    %v\n", err)
@@ -91,71 +91,71 @@ func (s *swarm) investigate(ctx context.Context) {
 	}
 }
 
-// firstOfEachClass returns the first failed run in each failure class, up to MaxShrunk runs.
-func (s *swarm) firstOfEachClass() (first []Run) {
-	var seen []Class
-	for _, run := range s.report.Failed() {
-		class := ClassOf(run.Verdict, run.Findings)
-		if class.Verdict.IsShrinkable() && len(seen) < s.cfg.MaxShrunk && !slices.Contains(seen, class) {
+// firstFailurePerClass returns the first failed run in each failure class, up to MaxFailuresToShrink runs.
+func (s *swarmRunner) firstFailurePerClass() (first []RunSummary) {
+	var seen []FailureClass
+	for _, run := range s.report.FailedRuns() {
+		class := ClassifyFailure(run.Verdict, run.Findings)
+		if class.Verdict.IsShrinkable() && len(seen) < s.cfg.MaxFailuresToShrink && !slices.Contains(seen, class) {
 			first, seen = append(first, run), append(seen, class)
 		}
 	}
 	return first
 }
 
-// Investigate shrinks a failing plan, reruns it, and saves the artifacts. It returns an error if they
+// InvestigateFailure shrinks a failing plan, reruns it, and saves the artifacts. It returns an error if they
 // cannot be written.
-func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, error) {
-	f := Failure{Class: c.Class, Replay: c.Replay, Decisions: len(c.Plan.Decisions())}
-	small := c.Plan
-	if cfg.ShrinkRuns > 0 {
-		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.Decisions)
-		small = shrink(ctx, deps, cfg, c, &f)
+func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCase) (Failure, error) {
+	f := Failure{Class: c.Class, ReplayCommand: c.ReplayCommand, DecisionCount: len(c.Plan.Decisions())}
+	shrunk := c.Plan
+	if cfg.MaxShrinkRuns > 0 {
+		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.DecisionCount)
+		shrunk = shrinkWithProgress(ctx, deps, cfg, c, &f)
 	}
-	f.DecisionsLeft = len(small.Decisions())
+	f.DecisionsLeft = len(shrunk.Decisions())
 	opts := c.Options
-	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.DecisionsLeft < f.Decisions
+	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.DecisionsLeft < f.DecisionCount
 	var history bytes.Buffer
 	opts.HistoryOutput = &history
-	j, err := deps.Simulate(ctx, small, opts)
+	res, err := deps.Simulate(ctx, shrunk, opts)
 	if err != nil {
 		return f, err
 	}
-	f.Deterministic = j.OutputDigest != Digest{}
-	if deps.Summary != nil {
-		f.Summary = deps.Summary(j)
+	f.Deterministic = res.OutputDigest != Digest{}
+	if deps.SummarizeFailure != nil {
+		f.Summary = deps.SummarizeFailure(res)
 	}
-	if cfg.Dir != "" {
-		f.Dir = filepath.Join(cfg.Dir, c.Name)
-		if f.shrunk() {
-			f.ReplayShrunk = Recipe{Mutants: opts.Mutants, Disabled: opts.DisabledOracles, Steps: opts.MaxSearchSteps}.CommandOf(filepath.Join(f.Dir, ShrunkFile))
+	if cfg.FailureDir != "" {
+		f.Dir = filepath.Join(cfg.FailureDir, c.Name)
+		if f.wasShrunk() {
+			f.ReplayShrunk = PlanConfig{Mutants: opts.Mutants, DisabledOracles: opts.DisabledOracles, MaxOracleSteps: opts.MaxSearchSteps}.PlanReplayCommand(filepath.Join(f.Dir, ShrunkPlanFile))
 		}
-		err = f.write(deps, c.Plan, small, history.Bytes(), j)
+		err = f.writeArtifacts(deps, c.Plan, shrunk, history.Bytes(), res)
 	}
 	fmt.Fprint(deps.Out, f.String())
 	return f, err
 }
 
-func shrink(ctx context.Context, deps Deps, cfg Config, c Case, f *Failure) plan.Plan {
-	shrinking := ctx
-	if cfg.ShrinkFor > 0 {
-		var enough context.CancelFunc
-		shrinking, enough = context.WithTimeout(ctx, cfg.ShrinkFor)
-		defer enough()
+func shrinkWithProgress(ctx context.Context, deps Deps, cfg Config, c FailingCase, f *Failure) plan.Plan {
+	shrinkCtx := ctx
+	if cfg.ShrinkTimeout > 0 {
+		var cancel context.CancelFunc
+		shrinkCtx, cancel = context.WithTimeout(ctx, cfg.ShrinkTimeout)
+		defer cancel()
 	}
-	told := deps.Now()
-	budget := plan.Budget{Runs: cfg.ShrinkRuns, Parallel: cfg.Workers, Progress: func(p plan.Progress) {
-		f.Runs = p.Runs
-		if now := deps.Now(); now.Sub(told) >= shrinkProgressInterval {
-			told = now
+	lastReport := deps.Now()
+	budget := plan.Budget{Runs: cfg.MaxShrinkRuns, Parallel: cfg.Workers, Progress: func(p plan.Progress) {
+		f.ShrinkRuns = p.Runs
+		if now := deps.Now(); now.Sub(lastReport) >= shrinkProgressInterval {
+			lastReport = now
 			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.Decisions, p.Runs)
 		}
 	}}
-	small := Shrink(shrinking, deps.Simulate, c.Plan, c.Class, c.Options, budget)
-	if shrinking.Err() != nil && ctx.Err() == nil {
-		fmt.Fprintf(deps.Out, "    stopped shrinking after %v; use --shrink-for to allow more time\n", cfg.ShrinkFor)
+	shrunk := Shrink(shrinkCtx, deps.Simulate, c.Plan, c.Class, c.Options, budget)
+	if shrinkCtx.Err() != nil && ctx.Err() == nil {
+		fmt.Fprintf(deps.Out, "    stopped shrinking after %v; use --shrink-for to allow more time\n", cfg.ShrinkTimeout)
 	}
-	return small
+	return shrunk
 }
 
 // shrinkProgressInterval is the interval between two progress reports while shrinking.
@@ -164,8 +164,8 @@ const shrinkProgressInterval = 5 * time.Second
 // String describes the failure.
 func (f Failure) String() string {
 	var b strings.Builder
-	if f.Runs > 0 {
-		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.DecisionsLeft, f.Decisions, f.Runs)
+	if f.ShrinkRuns > 0 {
+		fmt.Fprintf(&b, "    %d of %d decisions left after %d runs\n", f.DecisionsLeft, f.DecisionCount, f.ShrinkRuns)
 	}
 	if len(f.Summary) > 0 {
 		b.WriteString("\n")
@@ -173,11 +173,11 @@ func (f Failure) String() string {
 	for _, line := range f.Summary {
 		fmt.Fprintf(&b, "  %s\n", line)
 	}
-	fmt.Fprintf(&b, "\n    replay it:     %s\n", f.Replay)
+	fmt.Fprintf(&b, "\n    replay it:     %s\n", f.ReplayCommand)
 	if f.Dir != "" {
-		smallest := GeneratedFile
-		if f.shrunk() {
-			smallest = ShrunkFile
+		smallest := GeneratedPlanFile
+		if f.wasShrunk() {
+			smallest = ShrunkPlanFile
 			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.ReplayShrunk)
 		}
 		fmt.Fprintf(&b, "    timeline:      %s\n", f.TimelineFile())
@@ -187,25 +187,23 @@ func (f Failure) String() string {
 }
 
 // TimelineFile returns the path of the HTML timeline. It is valid only if Dir is set.
-func (f Failure) TimelineFile() string { return filepath.Join(f.Dir, PictureFile) }
+func (f Failure) TimelineFile() string { return filepath.Join(f.Dir, TimelineHTMLFile) }
 
-// shrunk reports whether the plan could be reduced.
-func (f Failure) shrunk() bool { return f.DecisionsLeft < f.Decisions }
+func (f Failure) wasShrunk() bool { return f.DecisionsLeft < f.DecisionCount }
 
-// write saves the failure artifacts.
-func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *checker.Result) error {
-	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.Replay)
+func (f Failure) writeArtifacts(deps Deps, generated, shrunk plan.Plan, history []byte, res *checker.Result) error {
+	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.ReplayCommand)
 	files := map[string][]byte{
-		GeneratedFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
+		GeneratedPlanFile: []byte(head + generated.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
 	}
-	if f.shrunk() {
-		files[ShrunkFile] = []byte(head + small.String())
+	if f.wasShrunk() {
+		files[ShrunkPlanFile] = []byte(head + shrunk.String())
 	}
 	err := os.MkdirAll(f.Dir, 0o755)
-	if deps.Page != nil {
+	if deps.RenderTimeline != nil {
 		var page bytes.Buffer
-		err = errors.Join(err, deps.Page(&page, j))
-		files[PictureFile] = page.Bytes()
+		err = errors.Join(err, deps.RenderTimeline(&page, res))
+		files[TimelineHTMLFile] = page.Bytes()
 	}
 	for name, text := range files {
 		err = cmp.Or(err, os.WriteFile(filepath.Join(f.Dir, name), text, 0o644))

@@ -13,43 +13,43 @@ import (
 // Coverage is only enforced above these run counts, so that small swarms are not flaky. For a fault kind that
 // fires in 5% of eligible runs, the chance of never firing in 200 runs is about 1 in 30,000.
 const (
-	enoughForAll   = 10
-	enoughForKinds = 200
-	enoughForShare = 300
-	enoughForMarks = 300
-	// minShare is the minimum fraction of eligible runs in which each fault kind must be injected.
-	minShare = 0.05
+	minRunsForCountChecks   = 10
+	minRunsForKindCoverage  = 200
+	minRunsForInjectionRate = 300
+	minRunsForMarkCoverage  = 300
+	// minInjectionRate is the minimum fraction of eligible runs in which each fault kind must be injected.
+	minInjectionRate = 0.05
 )
 
-// missingCoverage lists the coverage gaps according to Config.Gates and Config.Coverage.
+// missingCoverage lists the coverage gaps according to Config.RequireMinCoverage and Config.RequireFullCoverage.
 func (r *Report) missingCoverage(cfg Config) []string {
-	var lacks []string
-	say := func(format string, args ...any) { lacks = append(lacks, fmt.Sprintf(format, args...)) }
-	if cfg.Gates {
-		r.checkCounts(cfg, say)
+	var gaps []string
+	addGap := func(format string, args ...any) { gaps = append(gaps, fmt.Sprintf(format, args...)) }
+	if cfg.RequireMinCoverage {
+		r.checkEventCounts(cfg, addGap)
 	}
-	r.checkFaults(cfg, say)
-	mixed := cfg.mixed() && !cfg.Limits.Calm
-	missing := slices.DeleteFunc(r.Unreached(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
-	if len(missing) > 0 && (cfg.Coverage || mixed && r.mixedRuns >= enoughForMarks) {
-		say("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
+	r.checkFaultCoverage(cfg, addGap)
+	mixed := cfg.usesAllScenes() && !cfg.Limits.Calm
+	missing := slices.DeleteFunc(r.UnreachedMarks(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
+	if len(missing) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedRunCount >= minRunsForMarkCoverage) {
+		addGap("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
 	}
-	if idle := r.idleRules(); len(idle) > 0 && (cfg.Coverage || mixed && r.mixedRuns >= enoughForMarks) {
-		say("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(idle, ", "))
+	if unused := r.uncheckedRules(); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedRunCount >= minRunsForMarkCoverage) {
+		addGap("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(unused, ", "))
 	}
-	if idle := r.idleOracles(cfg); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForAll) {
-		say("%s performed no checks in %d runs", strings.Join(idle, ", "), len(r.Runs))
+	if unused := r.oraclesWithoutChecks(cfg); len(unused) > 0 && (cfg.RequireFullCoverage || mixed && len(r.Runs) >= minRunsForCountChecks) {
+		addGap("%s performed no checks in %d runs", strings.Join(unused, ", "), len(r.Runs))
 	}
-	return lacks
+	return gaps
 }
 
-// checkCounts reports event counts that are too low when summed over all runs.
-func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
-	if len(r.Runs) >= enoughForAll && cfg.mixed() {
+// checkEventCounts reports event counts that are too low when summed over all runs.
+func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ...any)) {
+	if len(r.Runs) >= minRunsForCountChecks && cfg.usesAllScenes() {
 		for _, c := range []struct {
-			what  string
-			count int
-			least int // per run, on average
+			what      string
+			count     int
+			minPerRun int // per run, on average
 		}{
 			{"operations", r.Counts.Operations, 50},
 			{"grants", r.Counts.Grants, 10},
@@ -57,56 +57,56 @@ func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
 			{"leaderships", r.Counts.Leaderships, 1},
 			{"writes to guarded resources", r.Counts.Writes, 10},
 		} {
-			if c.count < c.least*len(r.Runs) {
-				say("%d runs had %d %s in total, expected at least %d per run", len(r.Runs), c.count, c.what, c.least)
+			if c.count < c.minPerRun*len(r.Runs) {
+				addGap("%d runs had %d %s in total, expected at least %d per run", len(r.Runs), c.count, c.what, c.minPerRun)
 			}
 		}
 		if r.Counts.Expiries == 0 {
-			say("no session expired in %d runs", len(r.Runs))
+			addGap("no session expired in %d runs", len(r.Runs))
 		}
 	}
 	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.RejectedWrites == 0) {
-		say("excess clock drift caused %d overlapping validity periods and %d rejected late writes, too few to show that the limit matters",
+		addGap("excess clock drift caused %d overlapping validity periods and %d rejected late writes, too few to show that the limit matters",
 			r.Counts.Overlaps, r.Counts.RejectedWrites)
 	}
 }
 
-// checkFaults reports fault kinds that were injected too rarely.
-func (r *Report) checkFaults(cfg Config, say func(format string, args ...any)) {
-	if cfg.Coverage && len(r.Kinds) == 0 {
-		say("no kind of fault was possible in any run")
+// checkFaultCoverage reports fault kinds that were injected too rarely.
+func (r *Report) checkFaultCoverage(cfg Config, addGap func(format string, args ...any)) {
+	if cfg.RequireFullCoverage && len(r.FaultKinds) == 0 {
+		addGap("no kind of fault was possible in any run")
 	}
-	for _, k := range r.Kinds {
+	for _, k := range r.FaultKinds {
 		switch {
-		case k.InjectedRuns == 0 && (cfg.Coverage && k.EligibleRuns > 0 || k.EligibleRuns >= enoughForKinds):
-			say("the fault %s never fired, though it was possible in %d runs", k.Kind, k.EligibleRuns)
-		case k.EligibleRuns >= enoughForShare && k.Share() < minShare:
-			say("the fault %s fired in %d of the %d runs in which it was possible, which is less than %.0f %%",
-				k.Kind, k.InjectedRuns, k.EligibleRuns, 100*minShare)
+		case k.InjectedRuns == 0 && (cfg.RequireFullCoverage && k.EligibleRuns > 0 || k.EligibleRuns >= minRunsForKindCoverage):
+			addGap("the fault %s never fired, though it was possible in %d runs", k.Kind, k.EligibleRuns)
+		case k.EligibleRuns >= minRunsForInjectionRate && k.InjectionRate() < minInjectionRate:
+			addGap("the fault %s fired in %d of the %d runs in which it was possible, which is less than %.0f %%",
+				k.Kind, k.InjectedRuns, k.EligibleRuns, 100*minInjectionRate)
 		}
 	}
 }
 
-// Unreached returns the coverage marks that no run reached.
-func (r *Report) Unreached() []string {
+// UnreachedMarks returns the coverage marks that no run reached.
+func (r *Report) UnreachedMarks() []string {
 	var names []string
 	for _, m := range r.Marks {
-		if m.Runs == 0 {
+		if m.RunCount == 0 {
 			names = append(names, m.Mark)
 		}
 	}
 	return names
 }
 
-// idleRules returns the rules whose monitors had nothing to check.
-func (r *Report) idleRules() []string {
-	return slices.DeleteFunc(monitors.Rules(), func(rule string) bool { return r.Rules[rule] > 0 })
+// uncheckedRules returns the rules whose monitors had nothing to check.
+func (r *Report) uncheckedRules() []string {
+	return slices.DeleteFunc(monitors.RuleNames(), func(rule string) bool { return r.RuleCheckCounts[rule] > 0 })
 }
 
-// idleOracles returns the enabled oracles that performed no checks.
-func (r *Report) idleOracles(cfg Config) []string {
+// oraclesWithoutChecks returns the enabled oracles that performed no checks.
+func (r *Report) oraclesWithoutChecks(cfg Config) []string {
 	return slices.DeleteFunc(history.OracleNames(), func(name string) bool {
-		return slices.Contains(cfg.Disabled, name) || name == history.OraclePathOwnership && r.federations == 0 ||
-			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
+		return slices.Contains(cfg.DisabledOracles, name) || name == history.OraclePathOwnership && r.federatedRunCount == 0 ||
+			slices.ContainsFunc(r.Oracles, func(o OracleStats) bool { return o.Oracle == name && o.Checks > 0 })
 	})
 }

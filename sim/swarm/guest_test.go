@@ -21,10 +21,10 @@ import (
 
 // Digests depend on the seed alone, not on the other runs, their order, concurrency or the host.
 func TestSeedIsDeterministic(t *testing.T) {
-	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
+	planConfig := PlanConfig{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
-		r, err := RunAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, RepeatEvery: 3},
-			Deps{Simulate: simtest.Simulate(t), Now: clockwork.NewRealClock().Now})
+		r, err := RunAll(t.Context(), Config{PlanConfig: planConfig, Seeds: seeds, Workers: 2, RerunEveryNthSeed: 3},
+			Deps{Simulate: simtest.NewSimulateFunc(t), Now: clockwork.NewRealClock().Now})
 		require.NoError(t, err)
 		all := map[uint64]Digest{}
 		for _, run := range r.Runs {
@@ -34,7 +34,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 		}
 		return all
 	}
-	seeds := SeedsFrom(1, 2)
+	seeds := ConsecutiveSeeds(1, 2)
 	forward := digests(seeds)
 	slices.Reverse(seeds)
 	assert.Equal(t, forward, digests(seeds))
@@ -43,18 +43,18 @@ func TestSeedIsDeterministic(t *testing.T) {
 
 // At the maximum supported clock drift, conflicting grants never overlap. At twice that drift they do,
 // and fencing must reject the stale writes.
-func TestClocksAtTheBoundAndBeyond(t *testing.T) {
+func TestGrantsOverlapOnlyBeyondMaxClockDrift(t *testing.T) {
 	count := func(scene plan.Scene, seed uint64) checker.Counts {
-		recipe := Recipe{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
-		j, _, err := RunOne(t.Context(), simtest.Simulate(t), seed, recipe.Generate(seed), checker.Options{}, false)
+		planConfig := PlanConfig{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
+		res, _, err := RunOne(t.Context(), simtest.NewSimulateFunc(t), seed, planConfig.GeneratePlan(seed), checker.Options{}, false)
 		require.NoError(t, err)
-		require.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
-		require.Greater(t, j.Counts.Grants, 200)
-		return j.Counts
+		require.Equal(t, checker.OK, res.Verdict, "%v", res.Findings)
+		require.Greater(t, res.Counts.Grants, 200)
+		return res.Counts
 	}
-	at := count(plan.SceneRatesAtBound, 1)
-	assert.Zero(t, at.Overlaps)
-	assert.Zero(t, at.RejectedWrites)
+	atLimit := count(plan.SceneRatesAtBound, 1)
+	assert.Zero(t, atLimit.Overlaps)
+	assert.Zero(t, atLimit.RejectedWrites)
 	var beyond checker.Counts
 	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.RejectedWrites == 0); seed++ {
 		beyond.Add(count(plan.SceneRatesBeyond, seed))
@@ -64,15 +64,15 @@ func TestClocksAtTheBoundAndBeyond(t *testing.T) {
 }
 
 // A run that never finishes must time out and report the reason.
-func TestEndlessRunEnds(t *testing.T) {
-	p := Recipe{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.Generate(1)
+func TestEndlessRunTimesOut(t *testing.T) {
+	p := PlanConfig{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.GeneratePlan(1)
 	var printed bytes.Buffer
-	o, err := simtest.Host(t).Run(t.Context(), host.Run{
+	o, err := simtest.SharedHost(t).Run(t.Context(), host.RunParams{
 		Seed: 1, Args: []string{"-latest=5s"}, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: io.Discard,
 	})
 	require.NoError(t, err)
-	assert.InDelta(t, 5, o.Virtual.Seconds(), 1)
-	_, says, found := strings.Cut(printed.String(), "\n"+runner.ResultWord+" ")
+	assert.InDelta(t, 5, o.VirtualTime.Seconds(), 1)
+	_, message, found := strings.Cut(printed.String(), "\n"+runner.ResultLinePrefix+" ")
 	require.True(t, found)
-	assert.Contains(t, says, "the run did not finish: still running after 5s of virtual time")
+	assert.Contains(t, message, "the run did not finish: still running after 5s of virtual time")
 }

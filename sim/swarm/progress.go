@@ -8,60 +8,60 @@ import (
 	"lockstep/sim/checker"
 )
 
-// findingsShown is the maximum number of findings printed per run. The report includes all of them.
-const findingsShown = 3
+// maxFindingsShown is the maximum number of findings printed per run. The report includes all of them.
+const maxFindingsShown = 3
 
-// progressInterval is how often progress is printed when Config.Brief is set.
+// progressInterval is how often progress is printed when Config.BriefOutput is set.
 const progressInterval = time.Minute
 
-// gapInterval is the number of extra runs between two reports of the remaining coverage gaps.
-const gapInterval = 50
+// runsPerGapReport is the number of extra runs between two reports of the remaining coverage gaps.
+const runsPerGapReport = 50
 
 // printProgress prints the result of a run. The caller holds mu.
-func (s *swarm) printProgress(run Run) {
-	if s.cfg.Brief && run.Verdict == checker.OK {
-		if now := s.deps.Now(); now.Sub(s.lastProgress) >= progressInterval {
-			s.lastProgress = now
+func (s *swarmRunner) printProgress(run RunSummary) {
+	if s.cfg.BriefOutput && run.Verdict == checker.OK {
+		if now := s.deps.Now(); now.Sub(s.lastProgressAt) >= progressInterval {
+			s.lastProgressAt = now
 			fmt.Fprintf(s.deps.Out, "%6s  %s runs, %s operations, %d failed\n",
-				formatDuration(now.Sub(s.began).Round(time.Second)),
-				number(len(s.report.Runs)), number(s.report.Counts.Operations), len(s.report.Failed()))
+				formatDuration(now.Sub(s.startedAt).Round(time.Second)),
+				formatNumber(len(s.report.Runs)), formatNumber(s.report.Counts.Operations), len(s.report.FailedRuns()))
 		}
 		return
 	}
 	if total := len(s.cfg.Seeds); s.cfg.TimeLimit == 0 {
 		fmt.Fprintf(s.deps.Out, "[%*d/%d] ", len(fmt.Sprint(total)), len(s.report.Runs), total)
 	}
-	fmt.Fprint(s.deps.Out, Describe(run, s.cfg.Command(run.Seed)))
+	fmt.Fprint(s.deps.Out, FormatRun(run, s.cfg.SeedReplayCommand(run.Seed)))
 }
 
-// Describe returns a one-line summary of a run. For a failed run, it appends the first few findings
+// FormatRun returns a one-line summary of a run. For a failed run, it appends the first few findings
 // and the replay command.
-func Describe(run Run, replay string) string {
+func FormatRun(run RunSummary, replay string) string {
 	if run.Verdict == checker.OK {
-		return inOneLine(run) + "\n"
+		return formatRunLine(run) + "\n"
 	}
-	text := inOneLine(run) + "\n" + formatFindings(run.Findings)
+	text := formatRunLine(run) + "\n" + formatFindings(run.Findings)
 	if replay != "" {
 		text += "    replay it: " + replay + "\n"
 	}
 	return text
 }
 
-func inOneLine(run Run) string {
+func formatRunLine(run RunSummary) string {
 	twice := ""
 	if run.Repeated {
 		twice = "  ran twice"
 	}
 	return fmt.Sprintf("seed=%-13d %-8v %6s ops %3d faults %7s simulated in %s%s", run.Seed, run.Verdict,
-		number(run.Counts.Operations), run.Counts.Faults, formatDuration(run.VirtualTime), formatDuration(run.WallTime), twice)
+		formatNumber(run.Counts.Operations), run.Counts.Faults, formatDuration(run.VirtualTime), formatDuration(run.WallTime), twice)
 }
 
 // formatFindings formats the first few findings, one per line.
-func formatFindings(finds []checker.Finding) string {
+func formatFindings(findings []checker.Finding) string {
 	var b strings.Builder
-	for i, f := range finds {
-		if i == findingsShown {
-			fmt.Fprintf(&b, "    and %d more findings\n", len(finds)-i)
+	for i, f := range findings {
+		if i == maxFindingsShown {
+			fmt.Fprintf(&b, "    and %d more findings\n", len(findings)-i)
 			break
 		}
 		fmt.Fprintf(&b, "    %s\n", strings.ReplaceAll(strings.TrimRight(f.String(), "\n"), "\n", "\n      "))
@@ -87,8 +87,8 @@ func formatDuration(d time.Duration) string {
 	return d.String()
 }
 
-// number formats n with thousands separators.
-func number[T ~int | ~uint64 | ~int64](n T) string {
+// formatNumber formats n with thousands separators.
+func formatNumber[T ~int | ~uint64 | ~int64](n T) string {
 	text := fmt.Sprint(n)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + "," + text[i:]

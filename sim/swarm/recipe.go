@@ -9,57 +9,58 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// Recipe specifies how to generate a plan from a seed and which mutants to enable. The zero value uses
+// PlanConfig specifies how to generate a plan from a seed and which mutants to enable. The zero value uses
 // the defaults.
-type Recipe struct {
-	// Limits constrains plan generation. Generate fills in Limits.Can based on the transport. If Limits
-	// specifies neither a transport nor a particular scene, the transport is derived from the seed.
+type PlanConfig struct {
+	// Limits constrains plan generation. GeneratePlan fills in the capabilities based on the transport.
+	// If Limits specifies neither a transport nor a particular scene, the transport is derived from the
+	// seed.
 	Limits plan.Limits
-	// Mutants lists the mutants to enable. Disabled lists the oracles to skip.
-	Mutants, Disabled []string
-	// Steps is the maximum number of steps in each oracle search. 0 selects the default.
-	Steps int
+	// Mutants lists the mutants to enable.
+	Mutants, DisabledOracles []string
+	// MaxOracleSteps is the maximum number of steps in each oracle search. 0 selects the default.
+	MaxOracleSteps int
 }
 
-// transportCycle is the number of consecutive seeds after which the choice of transports repeats.
-const transportCycle = 16
+// seedsPerTransportCycle is the number of consecutive seeds after which the choice of transports repeats.
+const seedsPerTransportCycle = 16
 
-// transportOf picks the transport for a seed. Most seeds skip TLS, which is slow and adds few interleavings.
-func transportOf(seed uint64) plan.Transport {
-	return cmp.Or([transportCycle]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%transportCycle], plan.Plain)
+// transportForSeed picks the transport for a seed. Most seeds skip TLS, which is slow and adds few interleavings.
+func transportForSeed(seed uint64) plan.Transport {
+	return cmp.Or([seedsPerTransportCycle]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%seedsPerTransportCycle], plan.Plain)
 }
 
-// Seeds with these values modulo transportCycle generate a federation or a degraded cluster, unless
-// the recipe restricts plan generation.
-const federatedSeed, degradedSeed = 9, 13
+// Seeds with these values modulo seedsPerTransportCycle generate a federation or a degraded cluster,
+// unless the PlanConfig restricts plan generation.
+const federatedSeedOffset, degradedSeedOffset = 9, 13
 
-// narrows reports whether the recipe restricts anything besides duration and transport.
-func (r Recipe) narrows() bool {
-	plain := r.Limits
-	plain.Duration, plain.Transport = 0, 0
-	return !reflect.DeepEqual(plain, plan.Limits{})
+// restrictsGeneration reports whether the limits restrict anything besides duration and transport.
+func (r PlanConfig) restrictsGeneration() bool {
+	rest := r.Limits
+	rest.Duration, rest.Transport = 0, 0
+	return !reflect.DeepEqual(rest, plan.Limits{})
 }
 
-// Generate returns the plan for a seed.
-func (r Recipe) Generate(seed uint64) plan.Plan {
+// GeneratePlan returns the plan for a seed.
+func (r PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 	limits := r.Limits
-	if limits.Transport == 0 && r.mixed() {
-		limits.Transport = transportOf(seed)
+	if limits.Transport == 0 && r.usesAllScenes() {
+		limits.Transport = transportForSeed(seed)
 	}
-	if seed%transportCycle == federatedSeed && !r.narrows() {
+	if seed%seedsPerTransportCycle == federatedSeedOffset && !r.restrictsGeneration() {
 		limits.Scene = plan.SceneFederation
 	}
-	if seed%transportCycle == degradedSeed && !r.narrows() && limits.Duration == 0 { // the scene sets its own duration
+	if seed%seedsPerTransportCycle == degradedSeedOffset && !r.restrictsGeneration() && limits.Duration == 0 { // the scene sets its own duration
 		limits.Scene = plan.SceneDegraded
 	}
 	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
 	return plan.Generate(seed, limits)
 }
 
-// Command returns the command that replays a seed of the recipe.
-func (r Recipe) Command(seed uint64) string {
-	if len(r.Mutants)+len(r.Disabled)+r.Steps > 0 || r.narrows() {
-		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
+// SeedReplayCommand returns the command that replays a seed.
+func (r PlanConfig) SeedReplayCommand(seed uint64) string {
+	if len(r.Mutants)+len(r.DisabledOracles)+r.MaxOracleSteps > 0 || r.restrictsGeneration() {
+		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.formatFlags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
 	if r.Limits.Transport != 0 {
@@ -71,21 +72,22 @@ func (r Recipe) Command(seed uint64) string {
 	return command
 }
 
-// CommandOf returns the command that runs a plan file with the recipe's mutants and disabled oracles.
-func (r Recipe) CommandOf(file string) string {
-	return "bin/lockstep-sim run --plan " + file + Recipe{Mutants: r.Mutants, Disabled: r.Disabled, Steps: r.Steps}.flags()
+// PlanReplayCommand returns the command that runs a plan file with the same mutants and disabled
+// oracles.
+func (r PlanConfig) PlanReplayCommand(file string) string {
+	return "bin/lockstep-sim run --plan " + file + PlanConfig{Mutants: r.Mutants, DisabledOracles: r.DisabledOracles, MaxOracleSteps: r.MaxOracleSteps}.formatFlags()
 }
 
-// flags formats the recipe as lockstep-sim flags, each with a leading space.
-func (r Recipe) flags() string {
+// formatFlags returns the equivalent lockstep-sim flags, each with a leading space.
+func (r PlanConfig) formatFlags() string {
 	var b strings.Builder
 	add := func(set bool, format string, args ...any) {
 		if set {
 			fmt.Fprintf(&b, " --"+format, args...)
 		}
 	}
-	add(len(r.Disabled) > 0, "disable-oracles %s", strings.Join(r.Disabled, ","))
-	add(r.Steps != 0, "steps %d", r.Steps)
+	add(len(r.DisabledOracles) > 0, "disable-oracles %s", strings.Join(r.DisabledOracles, ","))
+	add(r.MaxOracleSteps != 0, "steps %d", r.MaxOracleSteps)
 	l := r.Limits
 	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)

@@ -16,82 +16,82 @@ import (
 	"lockstep/sim/checker"
 )
 
-func crashes(p plan.Plan) bool {
+func hasCrashFault(p plan.Plan) bool {
 	return slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind() == "crash" })
 }
 
-// hunted runs one seed on a fake nondeterministic simulator.
-func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
+// runNativeSwarm runs one seed on a fake nondeterministic simulator.
+func runNativeSwarm(t *testing.T, native, deterministic *fakeSimulator) (*Report, string, string) {
 	t.Helper()
 	dir := t.TempDir()
 	cfg := Config{
-		Recipe: Recipe{Limits: plan.Limits{Kinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
-		Seeds:  SeedsFrom(1, 1), Workers: 2, Dir: dir, MaxShrunk: 1, ShrinkRuns: 3000,
+		PlanConfig: PlanConfig{Limits: plan.Limits{Kinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
+		Seeds:      ConsecutiveSeeds(1, 1), Workers: 2, FailureDir: dir, MaxFailuresToShrink: 1, MaxShrinkRuns: 3000,
 	}
-	deps := Deps{Simulate: fast.play, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}
-	if exact != nil {
-		deps.Exact = exact.play
+	deps := Deps{Simulate: native.simulate, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}
+	if deterministic != nil {
+		deps.SimulateDeterministic = deterministic.simulate
 	}
 	r, err := RunAll(t.Context(), cfg, deps)
 	require.NoError(t, err)
 	return r, dir, deps.Out.(*bytes.Buffer).String()
 }
 
-// once makes only the first run fail, as if by chance.
-func once(j *checker.Result, play int) {
-	j.OutputDigest = [32]byte{}
-	if play == 1 && crashes(j.Plan) {
-		fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
+// failFirstRun makes only the first run fail, as if by chance.
+func failFirstRun(res *checker.Result, runNumber int) {
+	res.OutputDigest = [32]byte{}
+	if runNumber == 1 && hasCrashFault(res.Plan) {
+		addFailure(res, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 	}
 }
 
 // A native failure is reproduced deterministically with another seed, and the resulting plan can be
 // used as a regression test.
 func TestFailureIsReproducedExactly(t *testing.T) {
-	exact := newWorld(func(j *checker.Result, _ int) {
-		if crashes(j.Plan) && j.Plan.Seed%4 == 3 {
-			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
+	exact := newFakeSimulator(func(res *checker.Result, _ int) {
+		if hasCrashFault(res.Plan) && res.Plan.Seed%4 == 3 {
+			addFailure(res, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
-	r, dir, out := hunted(t, newWorld(once), exact)
+	r, dir, out := runNativeSwarm(t, newFakeSimulator(failFirstRun), exact)
 	require.Len(t, r.Failures, 2, "as it was, and as it can be played again")
 	assert.Equal(t, 1, r.Failures[1].DecisionsLeft, out)
-	text, err := os.ReadFile(filepath.Join(dir, "seed-1-reproduced", ShrunkFile))
+	text, err := os.ReadFile(filepath.Join(dir, "seed-1-reproduced", ShrunkPlanFile))
 	require.NoError(t, err)
 	assert.False(t, r.Failures[0].Deterministic)
 	assert.True(t, r.Failures[1].Deterministic)
-	drawn := filepath.Join(dir, "seed-1-reproduced", GeneratedFile)
-	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer",
-		r.Failures[1].Replay, "what is enabled is enabled again")
+	generated := filepath.Join(dir, "seed-1-reproduced", GeneratedPlanFile)
+	assert.Equal(t, "bin/lockstep-sim run --plan "+generated+" --with-mutant readers-pass-writer",
+		r.Failures[1].ReplayCommand, "what is enabled is enabled again")
 	var table bytes.Buffer
 	require.NoError(t, r.WriteSummary(&table))
-	assert.Contains(t, table.String(), filepath.Dir(drawn), "the output names the directory")
+	assert.Contains(t, table.String(), filepath.Dir(generated), "the output names the directory")
 	p, err := plan.Parse(string(text))
 	require.NoError(t, err)
-	assert.True(t, crashes(p))
+	assert.True(t, hasCrashFault(p))
 	assert.Equal(t, uint64(3), p.Seed%4)
 	assert.Contains(t, out, "keep it: ")
 }
 
 // Intermittent failures are shrunk by running each candidate plan several times.
 func TestFailureIsReproducedWithRetries(t *testing.T) {
-	fast := newWorld(func(j *checker.Result, play int) {
-		j.OutputDigest = [32]byte{}
-		if play%3 == 1 && crashes(j.Plan) {
-			fails(j, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
+	fast := newFakeSimulator(func(res *checker.Result, runNumber int) {
+		res.OutputDigest = [32]byte{}
+		if runNumber%3 == 1 && hasCrashFault(res.Plan) {
+			addFailure(res, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
-	r, _, out := hunted(t, fast, newWorld(nil))
+	r, _, out := runNativeSwarm(t, fast, newFakeSimulator(nil))
 	require.Len(t, r.Failures, 2, out)
 	assert.LessOrEqual(t, r.Failures[1].DecisionsLeft, 2)
 	assert.Contains(t, out, "which cannot be repeated exactly")
 }
 
 func TestUnreproducibleFailureIsKept(t *testing.T) {
-	r, dir, out := hunted(t, newWorld(once), nil)
+	r, dir, out := runNativeSwarm(t, newFakeSimulator(failFirstRun), nil)
 	require.Len(t, r.Failures, 1)
 	assert.Contains(t, out, "not reproduced")
 	assert.FileExists(t, filepath.Join(dir, "seed-1", HistoryFile))
-	assert.FileExists(t, filepath.Join(dir, "seed-1", GeneratedFile))
-	assert.NoFileExists(t, filepath.Join(dir, "seed-1", ShrunkFile), "nothing was shrunk")
+	assert.FileExists(t, filepath.Join(dir, "seed-1", GeneratedPlanFile))
+	assert.NoFileExists(t, filepath.Join(dir, "seed-1", ShrunkPlanFile), "nothing was shrunk")
 }

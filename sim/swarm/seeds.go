@@ -8,8 +8,8 @@ import (
 // seedBits keeps derived seeds short enough to type while making collisions unlikely.
 const seedBits = 40
 
-// SeedsFrom returns n consecutive seeds.
-func SeedsFrom(first uint64, n int) []uint64 {
+// ConsecutiveSeeds returns n consecutive seeds.
+func ConsecutiveSeeds(first uint64, n int) []uint64 {
 	seeds := make([]uint64, n)
 	for i := range seeds {
 		seeds[i] = first + uint64(i)
@@ -17,8 +17,8 @@ func SeedsFrom(first uint64, n int) []uint64 {
 	return seeds
 }
 
-// SeedsOf deterministically derives n seeds from a string, such as a commit hash.
-func SeedsOf(text string, n int) []uint64 {
+// DeriveSeeds deterministically derives n seeds from a string, such as a commit hash.
+func DeriveSeeds(text string, n int) []uint64 {
 	sum := sha256.Sum256([]byte(text))
 	r := rand.New(rand.NewChaCha8(sum))
 	seeds := make([]uint64, n)

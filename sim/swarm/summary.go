@@ -17,32 +17,32 @@ import (
 // checked, and how to reproduce each failure. The last line starts with PASS, FAIL or INTERRUPTED.
 // It writes nothing if there were no runs.
 func (r *Report) WriteSummary(w io.Writer) error {
-	worst, found := r.Worst()
+	worst, found := r.WorstRun()
 	if !found {
 		return nil
 	}
 	var b strings.Builder
 	c := r.Counts
 	fmt.Fprintf(&b, "\nSimulated %s of cluster time in %s.\n", formatDuration(r.VirtualTime), formatDuration(r.Elapsed))
-	fmt.Fprintf(&b, "  Workload  %s client operations, %s locks granted\n", number(c.Operations), number(c.Grants))
-	fmt.Fprintf(&b, "  Checked   %s\n", r.checked())
+	fmt.Fprintf(&b, "  Workload  %s client operations, %s locks granted\n", formatNumber(c.Operations), formatNumber(c.Grants))
+	fmt.Fprintf(&b, "  Checked   %s\n", r.formatActiveOracles())
 	fmt.Fprintf(&b, "  Coverage  %d of %d protocol rules, %d of %d rare code paths\n",
-		len(r.Rules), len(monitors.Rules()), len(r.Marks)-len(r.Unreached()), len(r.Marks))
-	fmt.Fprintf(&b, "  Faults    %s injected (bin/lockstep-sim kinds describes them)\n", number(c.Faults))
+		len(r.RuleCheckCounts), len(monitors.RuleNames()), len(r.Marks)-len(r.UnreachedMarks()), len(r.Marks))
+	fmt.Fprintf(&b, "  Faults    %s injected (bin/lockstep-sim kinds describes them)\n", formatNumber(c.Faults))
 	r.writeInjectedFaults(&b)
-	if r.Timeline != "" {
-		fmt.Fprintf(&b, "  Timeline  Open %s in a browser to see seed %d.\n", r.Timeline, r.TimelineSeed)
+	if r.TimelineFile != "" {
+		fmt.Fprintf(&b, "  Timeline  Open %s in a browser to see seed %d.\n", r.TimelineFile, r.TimelineSeed)
 	}
 	if worst.Digest == (Digest{}) {
 		b.WriteString("  Replay    These runs were native. Only WebAssembly runs replay exactly.\n\n")
 	} else {
 		fmt.Fprintf(&b, "  Replay    These runs used WebAssembly, the only mode that replays exactly:\n            %s\n\n",
-			r.recipe.Command(r.seedToReplay(worst)))
+			r.planConfig.SeedReplayCommand(r.seedToReplay(worst)))
 	}
-	for _, lack := range r.CoverageGaps {
-		fmt.Fprintf(&b, "too little happened: %s\n", lack)
+	for _, gap := range r.CoverageGaps {
+		fmt.Fprintf(&b, "too little happened: %s\n", gap)
 	}
-	failed := r.Failed()
+	failed := r.FailedRuns()
 	for _, run := range failed {
 		r.writeFailure(&b, run)
 	}
@@ -62,8 +62,8 @@ func (r *Report) WriteSummary(w io.Writer) error {
 
 // seedToReplay returns the seed for the example replay command. It prefers a failure, then the run
 // whose timeline was written.
-func (r *Report) seedToReplay(worst Run) uint64 {
-	if worst.Verdict == checker.OK && r.Timeline != "" {
+func (r *Report) seedToReplay(worst RunSummary) uint64 {
+	if worst.Verdict == checker.OK && r.TimelineFile != "" {
 		return r.TimelineSeed
 	}
 	return worst.Seed
@@ -72,8 +72,8 @@ func (r *Report) seedToReplay(worst Run) uint64 {
 // writeInjectedFaults writes the counts for each family of faults, with the most frequent kinds first.
 func (r *Report) writeInjectedFaults(b *strings.Builder) {
 	const maxLineWidth = 100
-	for _, family := range slices.Sorted(maps.Keys(r.Injected)) {
-		counts := r.Injected[family]
+	for _, family := range slices.Sorted(maps.Keys(r.InjectedFaults)) {
+		counts := r.InjectedFaults[family]
 		kinds := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 		line := fmt.Sprintf("    %-11s", family)
 		for _, kind := range kinds {
@@ -88,9 +88,11 @@ func (r *Report) writeInjectedFaults(b *strings.Builder) {
 	}
 }
 
-// checked lists the oracles that had something to check, five per line.
-func (r *Report) checked() string {
-	active := slices.DeleteFunc(history.OracleNames(), func(name string) bool { return r.checks[name] == nil || r.checks[name].Checks == 0 })
+// formatActiveOracles lists the oracles that had something to check, five per line.
+func (r *Report) formatActiveOracles() string {
+	active := slices.DeleteFunc(history.OracleNames(), func(name string) bool {
+		return r.oracleStatsByName[name] == nil || r.oracleStatsByName[name].Checks == 0
+	})
 	var lines []string
 	for names := range slices.Chunk(active, 5) {
 		lines = append(lines, strings.Join(names, ", "))
@@ -100,20 +102,20 @@ func (r *Report) checked() string {
 
 // writeFailure writes a failed run and the best way to reproduce it. tools/scripts/hunt.sh copies
 // these lines into the nightly summary.
-func (r *Report) writeFailure(b *strings.Builder, run Run) {
-	best := Failure{Replay: r.recipe.Command(run.Seed), Deterministic: run.Digest != Digest{}}
+func (r *Report) writeFailure(b *strings.Builder, run RunSummary) {
+	best := Failure{ReplayCommand: r.planConfig.SeedReplayCommand(run.Seed), Deterministic: run.Digest != Digest{}}
 	for _, f := range r.Failures {
 		if f.Seed == run.Seed {
 			best = f // prefer the last entry, which has the shrunk plan
 		}
 	}
-	fmt.Fprintf(b, "Seed %d failed: %v", run.Seed, ClassOf(run.Verdict, run.Findings))
+	fmt.Fprintf(b, "Seed %d failed: %v", run.Seed, ClassifyFailure(run.Verdict, run.Findings))
 	if best.Dir != "" {
 		fmt.Fprintf(b, " (plan and history in %s)", best.Dir)
 	}
-	how := "reproduce"
+	label := "reproduce"
 	if !best.Deterministic {
-		how = "reproduce (seen only natively, so it may not recur)"
+		label = "reproduce (seen only natively, so it may not recur)"
 	}
-	fmt.Fprintf(b, "\n  %s: %s\n", how, cmp.Or(best.ReplayShrunk, best.Replay))
+	fmt.Fprintf(b, "\n  %s: %s\n", label, cmp.Or(best.ReplayShrunk, best.ReplayCommand))
 }

@@ -20,40 +20,40 @@ import (
 	"lockstep/sim/checker"
 )
 
-// swarm holds the state of one RunAll call.
-type swarm struct {
+// swarmRunner holds the state of one RunAll call.
+type swarmRunner struct {
 	cfg  Config
 	deps Deps
 
-	began        time.Time
-	lastProgress time.Time // when the last progress line was printed
-	mu           sync.Mutex
-	report       *Report
-	taken        int // the number of seeds that workers have taken
-	balancer     *Balancer
-	// timelineRun is the passing run with the most faults so far. It is kept only for Config.Timeline.
+	startedAt      time.Time
+	lastProgressAt time.Time
+	mu             sync.Mutex
+	report         *Report
+	nextSeedIndex  int
+	balancer       *SeedBalancer
+	// timelineRun is the passing run with the most faults so far. It is kept only for Config.TimelineFile.
 	timelineRun *checker.Result
 }
 
 // RunAll runs every seed and then investigates the failures. If ctx is canceled, it immediately
-// returns a partial report marked as interrupted. An invalid cfg returns ErrConfig. Any other error
+// returns a partial report marked as interrupted. An invalid cfg returns ErrInvalidConfig. Any other error
 // means that a run could not start or the timeline could not be written, and the report is still valid.
 func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	deps.Out = cmp.Or(deps.Out, io.Discard)
-	s := &swarm{cfg: cfg, deps: deps, report: newReport(cfg), began: deps.Now(), balancer: NewBalancer(cfg.Recipe)}
-	s.lastProgress = s.began
-	workers, playing := errgroup.WithContext(ctx)
+	s := &swarmRunner{cfg: cfg, deps: deps, report: newReport(cfg), startedAt: deps.Now(), balancer: NewSeedBalancer(cfg.PlanConfig)}
+	s.lastProgressAt = s.startedAt
+	workers, groupCtx := errgroup.WithContext(ctx)
 	for range min(s.cfg.Workers, len(s.cfg.Seeds)) {
 		workers.Go(func() error {
-			for playing.Err() == nil {
-				i, seed, ok := s.next()
+			for groupCtx.Err() == nil {
+				i, seed, ok := s.nextSeed()
 				if !ok {
 					break
 				}
-				if err := s.seed(playing, i, seed); err != nil {
+				if err := s.runSeed(groupCtx, i, seed); err != nil {
 					return err
 				}
 			}
@@ -61,59 +61,59 @@ func RunAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 		})
 	}
 	err := workers.Wait()
-	s.report.Elapsed = s.deps.Now().Sub(s.began)
-	s.report.finish(s.cfg, ctx.Err() != nil)
+	s.report.Elapsed = s.deps.Now().Sub(s.startedAt)
+	s.report.finalize(s.cfg, ctx.Err() != nil)
 	if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		return s.report, err
 	}
 	if ctx.Err() == nil {
-		s.investigate(ctx)
+		s.investigateFailures(ctx)
 	}
 	if s.timelineRun == nil {
 		return s.report, nil
 	}
-	if err := WriteTimeline(cfg.Timeline, deps, s.timelineRun); err != nil {
+	if err := WriteTimeline(cfg.TimelineFile, deps, s.timelineRun); err != nil {
 		return s.report, err
 	}
-	s.report.Timeline = cfg.Timeline
+	s.report.TimelineFile = cfg.TimelineFile
 	return s.report, nil
 }
 
 // WriteTimeline renders a run with deps.Page and saves it in file.
 func WriteTimeline(file string, deps Deps, result *checker.Result) error {
 	var page bytes.Buffer
-	if err := deps.Page(&page, result); err != nil {
+	if err := deps.RenderTimeline(&page, result); err != nil {
 		return err
 	}
 	return os.WriteFile(file, page.Bytes(), 0o644)
 }
 
-// next returns the next seed and its position, or false if the swarm is done.
-func (s *swarm) next() (i int, seed uint64, ok bool) {
+// nextSeed returns the next seed and its position, or false if the swarm is done.
+func (s *swarmRunner) nextSeed() (i int, seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i = s.taken
-	if i == len(s.cfg.Seeds) || s.done(i) {
+	i = s.nextSeedIndex
+	if i == len(s.cfg.Seeds) || s.shouldStop(i) {
 		return 0, 0, false
 	}
-	s.taken++
-	if s.cfg.Balance {
-		return i, s.balancer.Choose(s.cfg.Seeds[i]), true
+	s.nextSeedIndex++
+	if s.cfg.BalanceCoverage {
+		return i, s.balancer.ChooseSeed(s.cfg.Seeds[i]), true
 	}
 	return i, s.cfg.Seeds[i], true
 }
 
-// done reports whether to stop before seed i, either because time is up or because no more runs are
+// shouldStop reports whether to stop before seed i, either because time is up or because no more runs are
 // needed. The caller holds mu.
-func (s *swarm) done(i int) bool {
-	if s.cfg.TimeLimit > 0 && s.deps.Now().Sub(s.began) >= s.cfg.TimeLimit {
+func (s *swarmRunner) shouldStop(i int) bool {
+	if s.cfg.TimeLimit > 0 && s.deps.Now().Sub(s.startedAt) >= s.cfg.TimeLimit {
 		return true
 	}
 	if s.cfg.MinRuns == 0 || i < s.cfg.MinRuns {
 		return false
 	}
-	s.report.finish(s.cfg, false /* interrupted */)
-	if (i-s.cfg.MinRuns)%gapInterval == 0 {
+	s.report.finalize(s.cfg, false /* interrupted */)
+	if (i-s.cfg.MinRuns)%runsPerGapReport == 0 {
 		for _, gap := range s.report.CoverageGaps {
 			fmt.Fprintf(s.deps.Out, "running extra seeds because %s\n", gap)
 		}
@@ -121,103 +121,103 @@ func (s *swarm) done(i int) bool {
 	return len(s.report.CoverageGaps) == 0
 }
 
-// seed runs one seed, and repeats it if it fails or is selected for a determinism check.
-func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
-	p := s.cfg.Generate(seed)
-	twice := s.cfg.RepeatEvery > 0 && i%s.cfg.RepeatEvery == 0
-	opts := s.cfg.Options()
+// runSeed runs one seed, and repeats it if it fails or is selected for a determinism check.
+func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
+	p := s.cfg.GeneratePlan(seed)
+	twice := s.cfg.RerunEveryNthSeed > 0 && i%s.cfg.RerunEveryNthSeed == 0
+	opts := s.cfg.CheckerOptions()
 	var history bytes.Buffer
 	opts.HistoryOutput = &history
-	j, run, err := RunOne(ctx, s.deps.Simulate, seed, p, opts, twice)
-	if err == nil && s.cfg.Histories != "" {
-		file := filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed))
-		err = cmp.Or(os.MkdirAll(s.cfg.Histories, 0o755), os.WriteFile(file, history.Bytes(), 0o644))
+	res, run, err := RunOne(ctx, s.deps.Simulate, seed, p, opts, twice)
+	if err == nil && s.cfg.HistoryDir != "" {
+		file := filepath.Join(s.cfg.HistoryDir, fmt.Sprintf("seed-%d.jsonl", seed))
+		err = cmp.Or(os.MkdirAll(s.cfg.HistoryDir, 0o755), os.WriteFile(file, history.Bytes(), 0o644))
 	}
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.report.add(i, run, j, s.cfg)
+	s.report.addRun(i, run, res, s.cfg)
 	s.printProgress(run)
-	wantsTimeline := s.cfg.Timeline != "" && s.deps.Page != nil && run.Verdict == checker.OK
-	if wantsTimeline && (s.timelineRun == nil || j.Counts.Faults > s.timelineRun.Counts.Faults) {
-		s.timelineRun, s.report.TimelineSeed = j, seed
+	canRenderTimeline := s.cfg.TimelineFile != "" && s.deps.RenderTimeline != nil && run.Verdict == checker.OK
+	if canRenderTimeline && (s.timelineRun == nil || res.Counts.Faults > s.timelineRun.Counts.Faults) {
+		s.timelineRun, s.report.TimelineSeed = res, seed
 	}
-	if run.unrepeatableFailure() {
-		return s.saveFailure(run, p, history.Bytes(), j)
+	if run.isUnrepeatableFailure() {
+		return s.saveFailure(run, p, history.Bytes(), res)
 	}
 	return nil
 }
 
 // saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
-func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Result) (err error) {
+func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
 	n := len(p.Decisions())
-	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, DecisionsLeft: n}
-	if s.deps.Summary != nil {
-		f.Summary = s.deps.Summary(j)
+	f := Failure{Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), DecisionCount: n, DecisionsLeft: n}
+	if s.deps.SummarizeFailure != nil {
+		f.Summary = s.deps.SummarizeFailure(res)
 	}
-	if s.cfg.Dir != "" {
-		f.Dir = filepath.Join(s.cfg.Dir, fmt.Sprintf("seed-%d", run.Seed))
-		err = f.write(s.deps, p, p, history, j)
+	if s.cfg.FailureDir != "" {
+		f.Dir = filepath.Join(s.cfg.FailureDir, fmt.Sprintf("seed-%d", run.Seed))
+		err = f.writeArtifacts(s.deps, p, p, history, res)
 	}
 	s.report.Failures = append(s.report.Failures, f)
 	return err
 }
 
 // RunOne runs a plan, and repeats it if it fails or twice is set.
-func RunOne(ctx context.Context, play Simulate, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Result, Run, error) {
-	j, again, err := runTwice(ctx, play, p, opts, twice)
+func RunOne(ctx context.Context, simulate SimulateFunc, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Result, RunSummary, error) {
+	res, repeated, err := runAndCheckDeterminism(ctx, simulate, p, opts, twice)
 	if err != nil {
-		return nil, Run{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
+		return nil, RunSummary{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
 	}
-	run := RunOf(seed, j)
-	run.Repeated = again
-	return j, run, nil
+	run := NewRunSummary(seed, res)
+	run.Repeated = repeated
+	return res, run, nil
 }
 
-// runTwice runs a plan, repeats it if it fails or always is set, and reports whether it was repeated.
+// runAndCheckDeterminism runs a plan, repeats it if it fails or always is set, and reports whether it was repeated.
 // Runs without a digest are never repeated. A mismatch between the two runs overrides the verdict.
-func runTwice(ctx context.Context, play Simulate, p plan.Plan, opts checker.Options, always bool) (*checker.Result, bool, error) {
-	j, err := play(ctx, p, opts)
+func runAndCheckDeterminism(ctx context.Context, simulate SimulateFunc, p plan.Plan, opts checker.Options, always bool) (*checker.Result, bool, error) {
+	res, err := simulate(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
 	}
-	if j.TimedOut || j.OutputDigest == (Digest{}) || !always && j.Verdict == checker.OK {
-		return j, false, nil
+	if res.TimedOut || res.OutputDigest == (Digest{}) || !always && res.Verdict == checker.OK {
+		return res, false, nil
 	}
 	opts.HistoryOutput, opts.LogOutput = nil, nil
-	again, err := play(ctx, p, opts)
+	second, err := simulate(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
 	}
-	if err := differ(j, again); err != nil {
-		j.Verdict = checker.Nondeterminism
-		j.Findings = append([]checker.Finding{{Oracle: checker.SimulatorOracleName, Message: err.Error()}}, j.Findings...)
+	if err := describeDifference(res, second); err != nil {
+		res.Verdict = checker.Nondeterminism
+		res.Findings = append([]checker.Finding{{Oracle: checker.SimulatorOracleName, Message: err.Error()}}, res.Findings...)
 	}
-	return j, true, nil
+	return res, true, nil
 }
 
-// Each calls work on every item, up to workers at a time, and returns the results in order. Calls to report are
+// ParallelMap calls work on every item, up to workers at a time, and returns the results in order. Calls to report are
 // serialized. The first error cancels the remaining work and is returned with the partial results.
-func Each[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R, error) {
+func ParallelMap[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R, error) {
 	done := map[int]R{}
-	var telling sync.Mutex
-	working, ctx := errgroup.WithContext(ctx)
-	working.SetLimit(max(workers, 1))
+	var reportMu sync.Mutex
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(max(workers, 1))
 	for i, item := range items {
-		working.Go(func() error {
+		group.Go(func() error {
 			r, err := work(ctx, item)
 			if err == nil {
-				telling.Lock()
-				defer telling.Unlock()
+				reportMu.Lock()
+				defer reportMu.Unlock()
 				done[i] = r
 				report(r)
 			}
 			return err
 		})
 	}
-	err := working.Wait()
+	err := group.Wait()
 	results := make([]R, 0, len(done))
 	for _, i := range slices.Sorted(maps.Keys(done)) {
 		results = append(results, done[i])

@@ -2,26 +2,27 @@ package tunable
 
 import "time"
 
-// variables does not change after all packages are initialized.
-var variables = map[string]*int{}
+// variablesByName does not change after all packages are initialized.
+var variablesByName = map[string]*int{}
 
 // New returns the variable that replaces a constant. It must be called only to initialize a package variable.
 func New(name string, value int) *int {
-	variables[name] = &value
+	variablesByName[name] = &value
 	return &value
 }
 
 // Lookup returns a variable, or nil if this build does not have it. The caller may change the value
 // before any code that uses it runs.
-func Lookup(name string) *int { return variables[name] }
+func Lookup(name string) *int { return variablesByName[name] }
 
-// Tracker, if set, receives every object passed to Track. It must be set before the first call to Track.
-var Tracker func(object any)
+// OnTrack, if set, receives every object passed to Track. It must be set before the first call to
+// Track.
+var OnTrack func(object any)
 
-// Track passes object to Tracker and returns it.
+// Track passes object to OnTrack and returns it.
 func Track[T any](object *T) *T {
-	if Tracker != nil {
-		Tracker(object)
+	if OnTrack != nil {
+		OnTrack(object)
 	}
 	return object
 }

@@ -15,13 +15,13 @@ import (
 	"lockstep/sim/host"
 )
 
-// maxMemory bounds a guest's memory, in bytes.
-const maxMemory = 2 << 30
+// maxGuestMemory bounds a guest's memory, in bytes.
+const maxGuestMemory = 2 << 30
 
 // Host is a compiled guest that can be run repeatedly. Run is safe for concurrent use, and each call
 // uses one CPU core.
 type Host struct {
-	guest *compiled
+	guest *compiledGuest
 }
 
 // CacheDir returns the user's directory for compiled guests, or "" if the user has no cache directory.
@@ -58,27 +58,27 @@ func (h *Host) Close() error { return h.guest.close() }
 
 // Run runs the guest once. If the guest exits with a status other than 0, Run returns the Outcome
 // so far and an error that wraps host.ErrCrashed.
-func (h *Host) Run(ctx context.Context, r host.Run) (host.Outcome, error) {
+func (h *Host) Run(ctx context.Context, r host.RunParams) (host.Outcome, error) {
 	var key [32]byte
 	binary.LittleEndian.PutUint64(key[:], r.Seed)
 	sum := sha256.New()
-	s := &system{
-		args:   append([]string{"guest"}, r.Args...),
-		stdin:  cmp.Or[io.Reader](r.Stdin, strings.NewReader("")),
-		stdout: io.MultiWriter(sum, cmp.Or(r.Stdout, io.Discard)),
-		stderr: cmp.Or(r.Stderr, io.Discard),
-		random: rand.NewChaCha8(key),
-		over:   ctx.Done(),
+	s := &virtualOS{
+		args:     append([]string{"guest"}, r.Args...),
+		stdin:    cmp.Or[io.Reader](r.Stdin, strings.NewReader("")),
+		stdout:   io.MultiWriter(sum, cmp.Or(r.Stdout, io.Discard)),
+		stderr:   cmp.Or(r.Stderr, io.Discard),
+		random:   rand.NewChaCha8(key),
+		cancelCh: ctx.Done(),
 	}
 	err := h.guest.run(ctx, s)
-	o := host.Outcome{Virtual: s.elapsed}
+	o := host.Outcome{VirtualTime: s.virtualTime}
 	sum.Sum(o.Digest[:0])
 	switch {
 	case ctx.Err() != nil:
 		return o, fmt.Errorf("%w: %w", host.ErrStopped, context.Cause(ctx))
-	case s.status != 0:
-		return o, fmt.Errorf("%w: exit status %d", host.ErrCrashed, s.status)
-	case err != nil && !s.ended:
+	case s.exitCode != 0:
+		return o, fmt.Errorf("%w: exit status %d", host.ErrCrashed, s.exitCode)
+	case err != nil && !s.hasExited:
 		return o, fmt.Errorf("%w: %w", host.ErrCrashed, err)
 	}
 	return o, nil

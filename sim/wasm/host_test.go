@@ -18,38 +18,38 @@ import (
 )
 
 // Run with -tags wazero to test wazero instead of Wasmtime.
-func TestHost(t *testing.T) {
+func TestHostRunsGuest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: compiles a guest")
 	}
 	code, cache := buildGuest(t, "guest"), t.TempDir()
-	h := open(t, code, cache)
-	tell := func(h *wasm.Host, seed uint64) (o host.Outcome, printed, random string) {
+	h := newTestHost(t, code, cache)
+	runEcho := func(h *wasm.Host, seed uint64) (o host.Outcome, printed, random string) {
 		var out, log bytes.Buffer
-		o, err := h.Run(t.Context(), host.Run{
+		o, err := h.Run(t.Context(), host.RunParams{
 			Seed: seed, Args: []string{"tell", "", "ä b"}, Stdin: strings.NewReader("plan"), Stdout: &out, Stderr: &log,
 		})
 		require.NoError(t, err)
 		return o, out.String(), log.String()
 	}
-	first, printed, random := tell(h, 1)
+	first, printed, random := runEcho(h, 1)
 
 	t.Run("a guest gets its input and virtual time, and no files", func(t *testing.T) {
 		assert.Equal(t, `["" "ä b"] "plan" 2026-01-01 01:00:00 true`+"\n", printed)
-		assert.InDelta(t, time.Hour, first.Virtual, float64(time.Millisecond))
+		assert.InDelta(t, time.Hour, first.VirtualTime, float64(time.Millisecond))
 	})
 	t.Run("each reading of either clock takes a tick", func(t *testing.T) {
 		var out bytes.Buffer
-		o, err := h.Run(t.Context(), host.Run{Args: []string{"read"}, Stdout: &out})
+		o, err := h.Run(t.Context(), host.RunParams{Args: []string{"read"}, Stdout: &out})
 		require.NoError(t, err)
 		assert.Equal(t, "1ms 1ms\n", out.String(), "5,000 times both clocks")
-		assert.Greater(t, o.Virtual, time.Millisecond)
+		assert.Greater(t, o.VirtualTime, time.Millisecond)
 	})
 	t.Run("randomness comes from the seed, also in a guest from the cache", func(t *testing.T) {
-		again, _, same := tell(open(t, code, cache), 1)
+		again, _, same := runEcho(newTestHost(t, code, cache), 1)
 		assert.Equal(t, first, again)
 		assert.Equal(t, random, same)
-		_, _, other := tell(h, 2)
+		_, _, other := runEcho(h, 2)
 		assert.NotEqual(t, random, other)
 	})
 	t.Run("a cache that is damaged or cannot be written does no harm", func(t *testing.T) {
@@ -62,21 +62,21 @@ func TestHost(t *testing.T) {
 		clear(stored[len(stored)/8 : len(stored)/4])
 		require.NoError(t, os.WriteFile(files[0], stored, 0o600))
 		for _, dir := range []string{cache, filepath.Join(files[0], "below a file")} {
-			again, _, _ := tell(open(t, code, dir), 1)
+			again, _, _ := runEcho(newTestHost(t, code, dir), 1)
 			assert.Equal(t, first, again)
 		}
 	})
-	for action, says := range map[string]string{"exit": "exit status 3", "panic": "panic: on purpose", "grow": "out of memory"} {
+	for action, wantErr := range map[string]string{"exit": "exit status 3", "panic": "panic: on purpose", "grow": "out of memory"} {
 		t.Run(action+" is a crash", func(t *testing.T) {
 			var log bytes.Buffer
-			_, err := h.Run(t.Context(), host.Run{Args: []string{action}, Stderr: &log})
+			_, err := h.Run(t.Context(), host.RunParams{Args: []string{action}, Stderr: &log})
 			require.ErrorIs(t, err, host.ErrCrashed)
-			assert.Contains(t, err.Error()+log.String(), says)
+			assert.Contains(t, err.Error()+log.String(), wantErr)
 		})
 	}
 	t.Run("the context ends a guest", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		_, err := h.Run(ctx, host.Run{Args: []string{"spin"}, Stdout: canceller(cancel)})
+		_, err := h.Run(ctx, host.RunParams{Args: []string{"spin"}, Stdout: cancelOnWrite(cancel)})
 		require.ErrorIs(t, err, host.ErrStopped)
 	})
 	t.Run("other files are rejected", func(t *testing.T) {
@@ -84,7 +84,7 @@ func TestHost(t *testing.T) {
 		require.ErrorContains(t, err, "wasm: failed to compile guest")
 		empty, err := wasm.New(t.Context(), code[:8], "")
 		if err == nil {
-			_, err = empty.Run(t.Context(), host.Run{})
+			_, err = empty.Run(t.Context(), host.RunParams{})
 		}
 		require.Error(t, err)
 	})
@@ -96,10 +96,10 @@ func TestQUICReplaysExactly(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: compiles a guest")
 	}
-	h := open(t, buildGuest(t, "quicguest"), "" /* cache */)
+	h := newTestHost(t, buildGuest(t, "quicguest"), "" /* cache */)
 	run := func(seed uint64) string {
 		var printed bytes.Buffer
-		_, err := h.Run(t.Context(), host.Run{Seed: seed, Args: []string{"100", "10s"}, Stdout: &printed, Stderr: &printed})
+		_, err := h.Run(t.Context(), host.RunParams{Seed: seed, Args: []string{"100", "10s"}, Stdout: &printed, Stderr: &printed})
 		require.NoError(t, err, "%s", &printed)
 		return printed.String()
 	}
@@ -109,10 +109,10 @@ func TestQUICReplaysExactly(t *testing.T) {
 	require.NotEqual(t, first, run(2))
 }
 
-// canceller is an io.Writer that calls a function on each write.
-type canceller func()
+// cancelOnWrite is an io.Writer that calls a function on each write.
+type cancelOnWrite func()
 
-func (c canceller) Write(p []byte) (int, error) {
+func (c cancelOnWrite) Write(p []byte) (int, error) {
 	c()
 	return len(p), nil
 }
@@ -131,7 +131,7 @@ func buildGuest(t *testing.T, name string) []byte {
 	return code
 }
 
-func open(t *testing.T, code []byte, cache string) *wasm.Host {
+func newTestHost(t *testing.T, code []byte, cache string) *wasm.Host {
 	t.Helper()
 	h, err := wasm.New(t.Context(), code, cache)
 	require.NoError(t, err)

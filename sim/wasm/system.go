@@ -10,99 +10,97 @@ import (
 )
 
 const (
-	// tick is how far each clock read advances virtual time, so that busy-wait loops terminate.
-	tick = 100 * time.Nanosecond
-	// startTime is the initial monotonic time.
-	startTime = time.Second
-	// epoch is the initial Unix time.
-	epoch = 1_767_225_600 * time.Second
+	// timePerClockRead is how far each clock read advances virtual time, so that busy-wait loops terminate.
+	timePerClockRead     = 100 * time.Nanosecond
+	initialMonotonicTime = time.Second
+	initialUnixTime      = 1_767_225_600 * time.Second
 )
 
 // WASI error codes.
 const (
-	success  = 0
-	badFile  = 8
-	ioFailed = 29
+	errnoSuccess = 0
+	errnoBadFile = 8
+	errnoIO      = 29
 )
 
-// errEnded unwinds the stack of a terminated guest.
-var errEnded = errors.New("wasm: guest exited")
+// errGuestExited unwinds the stack of a terminated guest.
+var errGuestExited = errors.New("wasm: guest exited")
 
-// system is a minimal operating system for a guest. It provides a virtual clock, seeded randomness and
+// virtualOS is a minimal operating system for a guest. It provides a virtual clock, seeded randomness and
 // the standard streams, but no files or sockets.
-type system struct {
+type virtualOS struct {
 	args           []string
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	random         *rand.ChaCha8
-	over           <-chan struct{}
+	cancelCh       <-chan struct{}
 
-	elapsed time.Duration
-	// ended is set once the guest has exited or the run has been canceled.
-	ended  bool
-	status uint64
+	virtualTime time.Duration
+	// hasExited is set once the guest has exited or the run has been canceled.
+	hasExited bool
+	exitCode  uint64
 }
 
-var le = binary.LittleEndian
+var littleEndian = binary.LittleEndian
 
-// call handles a system call from the Go runtime. memory is the guest's entire linear memory. Arguments and
+// handleSyscall handles a system call from the Go runtime. memory is the guest's entire linear memory. Arguments and
 // layouts follow WASI preview 1: https://github.com/WebAssembly/WASI/blob/snapshot-01/phases/snapshot/docs.md.
-func (s *system) call(name string, memory []byte, arg []uint64) (errno int32) {
+func (s *virtualOS) handleSyscall(name string, memory []byte, arg []uint64) (errno int32) {
 	// Guests read the clock frequently, so this is a good place to check for cancellation.
 	select {
-	case <-s.over:
-		s.ended = true
+	case <-s.cancelCh:
+		s.hasExited = true
 	default:
 	}
 	switch name {
 	case "clock_time_get":
-		s.elapsed += tick
-		start := startTime
+		s.virtualTime += timePerClockRead
+		start := initialMonotonicTime
 		if arg[0] == 0 {
-			start = epoch
+			start = initialUnixTime
 		}
-		le.PutUint64(memory[arg[2]:], uint64(start+s.elapsed))
+		littleEndian.PutUint64(memory[arg[2]:], uint64(start+s.virtualTime))
 	case "poll_oneoff": // the guest has no sockets, so it only ever polls a single timer
-		const timeoutAt, eventBytes = 24, 32
-		s.elapsed += time.Duration(le.Uint64(memory[arg[0]+timeoutAt:]))
+		const timeoutOffset, eventBytes = 24, 32
+		s.virtualTime += time.Duration(littleEndian.Uint64(memory[arg[0]+timeoutOffset:]))
 		clear(memory[arg[1]:][:eventBytes])
-		le.PutUint32(memory[arg[3]:], 1)
+		littleEndian.PutUint32(memory[arg[3]:], 1)
 	case "random_get":
 		_, _ = s.random.Read(memory[arg[0]:][:arg[1]]) // never fails
 	case "fd_read", "fd_write":
-		return s.transfer(memory, arg)
+		return s.handleStdio(memory, arg)
 	case "args_sizes_get":
-		le.PutUint32(memory[arg[0]:], uint32(len(s.args)))
-		le.PutUint32(memory[arg[1]:], uint32(len(strings.Join(s.args, "\x00"))+1))
+		littleEndian.PutUint32(memory[arg[0]:], uint32(len(s.args)))
+		littleEndian.PutUint32(memory[arg[1]:], uint32(len(strings.Join(s.args, "\x00"))+1))
 	case "args_get":
-		pointers, at := memory[arg[0]:][:0], uint32(arg[1])
+		pointers, offset := memory[arg[0]:][:0], uint32(arg[1])
 		for _, a := range s.args {
-			pointers = le.AppendUint32(pointers, at)
-			at += uint32(copy(memory[at:], a+"\x00"))
+			pointers = littleEndian.AppendUint32(pointers, offset)
+			offset += uint32(copy(memory[offset:], a+"\x00"))
 		}
 	case "environ_sizes_get":
-		le.PutUint32(memory[arg[0]:], 0)
-		le.PutUint32(memory[arg[1]:], 0)
+		littleEndian.PutUint32(memory[arg[0]:], 0)
+		littleEndian.PutUint32(memory[arg[1]:], 0)
 	case "proc_exit":
-		s.ended, s.status = true, arg[0]
+		s.hasExited, s.exitCode = true, arg[0]
 	case "sched_yield":
 	default:
-		return badFile
+		return errnoBadFile
 	}
-	return success
+	return errnoSuccess
 }
 
-// transfer reads from stdin or writes to stdout or stderr. The Go runtime only passes one buffer per call.
-func (s *system) transfer(memory []byte, arg []uint64) (errno int32) {
+// handleStdio reads from stdin or writes to stdout or stderr. The Go runtime only passes one buffer per call.
+func (s *virtualOS) handleStdio(memory []byte, arg []uint64) (errno int32) {
 	streams := [...]func([]byte) (int, error){s.stdin.Read, s.stdout.Write, s.stderr.Write}
 	if arg[0] >= uint64(len(streams)) {
-		return badFile
+		return errnoBadFile
 	}
-	at, size := le.Uint32(memory[arg[1]:]), le.Uint32(memory[arg[1]+4:])
-	n, err := streams[arg[0]](memory[at:][:size])
+	offset, size := littleEndian.Uint32(memory[arg[1]:]), littleEndian.Uint32(memory[arg[1]+4:])
+	n, err := streams[arg[0]](memory[offset:][:size])
 	if err != nil && !errors.Is(err, io.EOF) {
-		return ioFailed
+		return errnoIO
 	}
-	le.PutUint32(memory[arg[3]:], uint32(n))
-	return success
+	littleEndian.PutUint32(memory[arg[3]:], uint32(n))
+	return errnoSuccess
 }

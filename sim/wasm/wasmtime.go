@@ -22,28 +22,28 @@ import (
 )
 
 //go:embed clock.wat
-var clockText string
+var clockWATSource string
 
-// compiled is a guest compiled by Wasmtime.
-type compiled struct {
+// compiledGuest is a guest compiled by Wasmtime.
+type compiledGuest struct {
 	engine *wasmtime.Engine
 	module *wasmtime.Module
-	// clock holds the two modules defined in clock.wat.
-	clock [2]*wasmtime.Module
+	// clockModules holds the two modules defined in clock.wat.
+	clockModules [2]*wasmtime.Module
 }
 
-func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err error) {
+func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiledGuest, err error) {
 	cfg := wasmtime.NewConfig()
 	cfg.SetNativeUnwindInfo(false) // only native debuggers read it
-	c := &compiled{engine: wasmtime.NewEngineWithConfig(cfg)}
-	for i, text := range strings.Split(fmt.Sprintf(clockText, tick, startTime, epoch), "\n\n") {
-		c.clock[i] = must(wasmtime.NewModule(c.engine, must(wasmtime.Wat2Wasm(text))))
+	c := &compiledGuest{engine: wasmtime.NewEngineWithConfig(cfg)}
+	for i, text := range strings.Split(fmt.Sprintf(clockWATSource, timePerClockRead, initialMonotonicTime, initialUnixTime), "\n\n") {
+		c.clockModules[i] = must(wasmtime.NewModule(c.engine, must(wasmtime.Wat2Wasm(text))))
 	}
 	// The cache holds up to 16 files, each prefixed with a checksum of the guest and its machine code.
 	// Wasmtime rejects code that was compiled by a different version or for a different CPU.
 	id := sha256.Sum256(guest)
 	path := filepath.Join(cacheDir, fmt.Sprintf("%x.cwasm", id[0]%16))
-	checksum := func(code []byte) []byte { return le.AppendUint32(id[:], crc32.ChecksumIEEE(code)) }
+	checksum := func(code []byte) []byte { return littleEndian.AppendUint32(id[:], crc32.ChecksumIEEE(code)) }
 	const head = sha256.Size + crc32.Size
 	if file, _ := os.ReadFile(path); cacheDir != "" && len(file) > head && bytes.Equal(file[:head], checksum(file[head:])) {
 		c.module, err = wasmtime.NewModuleDeserialize(c.engine, file[head:])
@@ -61,17 +61,17 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 	return c, nil
 }
 
-func (c *compiled) run(_ context.Context, s *system) (err error) {
+func (c *compiledGuest) run(_ context.Context, s *virtualOS) (err error) {
 	defer func() {
-		if wrong := recover(); wrong != nil {
-			err = fmt.Errorf("not a Go program for wasip1: %v", wrong)
+		if recovered := recover(); recovered != nil {
+			err = fmt.Errorf("not a Go program for wasip1: %v", recovered)
 		}
 	}()
 	store := wasmtime.NewStore(c.engine)
 	defer store.Close()
-	store.Limiter(maxMemory, -1, -1, -1, -1)
-	standIn := must(wasmtime.NewInstance(store, c.clock[0], nil))
-	elapsed := standIn.GetExport(store, "elapsed").Global()
+	store.Limiter(maxGuestMemory, -1, -1, -1, -1)
+	clockStub := must(wasmtime.NewInstance(store, c.clockModules[0], nil))
+	elapsed := clockStub.GetExport(store, "elapsed").Global()
 	var memory []byte
 	var imports []wasmtime.AsExtern
 	var slowClock *wasmtime.Func
@@ -86,35 +86,35 @@ func (c *compiled) run(_ context.Context, s *system) (err error) {
 					args = append(args, uint64(uint32(v.I32())))
 				}
 			}
-			s.elapsed = time.Duration(elapsed.Get(store).I64())
-			errno := s.call(name, memory, args)
-			if err := elapsed.Set(store, wasmtime.ValI64(int64(s.elapsed))); err == nil && !s.ended {
+			s.virtualTime = time.Duration(elapsed.Get(store).I64())
+			errno := s.handleSyscall(name, memory, args)
+			if err := elapsed.Set(store, wasmtime.ValI64(int64(s.virtualTime))); err == nil && !s.hasExited {
 				return []wasmtime.Val{wasmtime.ValI32(errno)}, nil
 			}
-			return nil, wasmtime.NewTrap(errEnded.Error())
+			return nil, wasmtime.NewTrap(errGuestExited.Error())
 		}
-		response := wasmtime.NewFunc(store, f.Type().FuncType(), call)
+		hostFunc := wasmtime.NewFunc(store, f.Type().FuncType(), call)
 		if name == "clock_time_get" {
-			slowClock, response = response, standIn.GetFunc(store, "read")
+			slowClock, hostFunc = hostFunc, clockStub.GetFunc(store, "read")
 		}
-		imports = append(imports, response)
+		imports = append(imports, hostFunc)
 	}
 	instance := must(wasmtime.NewInstance(store, c.module, imports))
 	exported := instance.GetExport(store, "memory").Memory()
-	must(wasmtime.NewInstance(store, c.clock[1], []wasmtime.AsExtern{standIn.GetExport(store, "table"), elapsed, exported, slowClock}))
+	must(wasmtime.NewInstance(store, c.clockModules[1], []wasmtime.AsExtern{clockStub.GetExport(store, "table"), elapsed, exported, slowClock}))
 	// Wasmtime reserves the full address range up front, so the memory never moves.
-	memory = unsafe.Slice((*byte)(exported.Data(store)), maxMemory)
+	memory = unsafe.Slice((*byte)(exported.Data(store)), maxGuestMemory)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	if runtime.GOOS == "linux" {
 		const hugePages = 14                // MADV_HUGEPAGE
 		_ = unix.Madvise(memory, hugePages) // best effort
 	}
 	_, err = instance.GetFunc(store, "_start").Call(store)
-	s.elapsed = time.Duration(elapsed.Get(store).I64())
+	s.virtualTime = time.Duration(elapsed.Get(store).I64())
 	return err
 }
 
-func (c *compiled) close() error {
+func (c *compiledGuest) close() error {
 	c.module.Close()
 	c.engine.Close()
 	return nil

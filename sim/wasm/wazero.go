@@ -12,18 +12,17 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// compiled is a guest compiled by wazero, a pure Go runtime.
-type compiled struct {
+// compiledGuest is a guest compiled by wazero, a pure Go runtime.
+type compiledGuest struct {
 	runtime wazero.Runtime
 	module  wazero.CompiledModule
 }
 
-// systemKey is the context key for a run's system.
-type systemKey struct{}
+type virtualOSKey struct{}
 
-func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, err error) {
+func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiledGuest, err error) {
 	const pageBytes = 64 << 10
-	cfg := wazero.NewRuntimeConfig().WithMemoryLimitPages(maxMemory / pageBytes)
+	cfg := wazero.NewRuntimeConfig().WithMemoryLimitPages(maxGuestMemory / pageBytes)
 	if cacheDir != "" {
 		cache, err := wazero.NewCompilationCacheWithDir(cacheDir)
 		if err != nil {
@@ -31,7 +30,7 @@ func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, e
 		}
 		cfg = cfg.WithCompilationCache(cache)
 	}
-	c := &compiled{runtime: wazero.NewRuntimeWithConfig(ctx, cfg)}
+	c := &compiledGuest{runtime: wazero.NewRuntimeWithConfig(ctx, cfg)}
 	c.module, err = c.runtime.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), guest)
 	if err != nil {
 		return nil, errors.Join(err, c.close())
@@ -40,16 +39,16 @@ func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, e
 	for _, f := range c.module.ImportedFunctions() {
 		_, name, _ := f.Import()
 		call := func(ctx context.Context, m api.Module, stack []uint64) {
-			s := ctx.Value(systemKey{}).(*system)
+			s := ctx.Value(virtualOSKey{}).(*virtualOS)
 			for i, kind := range f.ParamTypes() {
 				if kind == api.ValueTypeI32 {
 					stack[i] = uint64(api.DecodeU32(stack[i]))
 				}
 			}
 			memory, _ := m.Memory().Read(0, m.Memory().Size())
-			stack[0] = api.EncodeI32(s.call(name, memory, stack))
-			if s.ended {
-				panic(errEnded)
+			stack[0] = api.EncodeI32(s.handleSyscall(name, memory, stack))
+			if s.hasExited {
+				panic(errGuestExited)
 			}
 		}
 		wasi.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(call), f.ParamTypes(), f.ResultTypes()).Export(name)
@@ -60,8 +59,8 @@ func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, e
 	return c, nil
 }
 
-func (c *compiled) run(ctx context.Context, s *system) error {
-	module, err := c.runtime.InstantiateModule(context.WithValue(ctx, systemKey{}, s), c.module, wazero.NewModuleConfig().WithName(""))
+func (c *compiledGuest) run(ctx context.Context, s *virtualOS) error {
+	module, err := c.runtime.InstantiateModule(context.WithValue(ctx, virtualOSKey{}, s), c.module, wazero.NewModuleConfig().WithName(""))
 	if err != nil {
 		return err
 	}
@@ -71,4 +70,4 @@ func (c *compiled) run(ctx context.Context, s *system) error {
 	return errors.Join(err, module.Close(ctx))
 }
 
-func (c *compiled) close() error { return c.runtime.Close(context.Background()) }
+func (c *compiledGuest) close() error { return c.runtime.Close(context.Background()) }

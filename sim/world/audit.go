@@ -10,51 +10,51 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// auditLinger is how long records are buffered. A crash loses any buffered records.
-const auditLinger = 100 * time.Millisecond
+// auditFlushInterval is how long records are buffered. A crash loses any buffered records.
+const auditFlushInterval = 100 * time.Millisecond
 
-// auditFile is a node's persisted audit position. The records themselves go to the oracle.
-type auditFile struct{ last, through audit.Position }
+// auditProgress is a node's persisted audit position. The records themselves go to the oracle.
+type auditProgress struct{ lastRecord, completeThrough audit.Position }
 
 // auditLog is an in-memory audit log that uses the production collector and translator.
 type auditLog struct {
 	*audit.Collector
-	node *node
-	gate *sandbox.Sandbox
+	node    *nodeMachine
+	sandbox *sandbox.Sandbox
 	// These fields are owned by the apply goroutine.
-	translator audit.EventTranslator
-	batch      audit.EventBatch
-	written    time.Duration
+	translator  audit.EventTranslator
+	batch       audit.EventBatch
+	lastFlushAt time.Duration
 }
 
 var _ audit.Log = (*auditLog)(nil)
 
-func (n *node) openAudit(g *sandbox.Sandbox) *auditLog {
+func (n *nodeMachine) openAuditLog(sb *sandbox.Sandbox) *auditLog {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
-	f := n.audited
-	return &auditLog{Collector: audit.NewCollector(n.id, max(f.through.Epoch, firstEpoch), f.last, f.through, n.wall), node: n, gate: g}
+	f := n.auditProgress
+	return &auditLog{Collector: audit.NewCollector(n.id, max(f.completeThrough.Epoch, firstEpoch), f.lastRecord, f.completeThrough, n.wallTime), node: n, sandbox: sb}
 }
 
-// OnApply implements replica.Sink. It also flushes buffered records after auditLinger.
+// OnApply implements replica.Sink. It also flushes buffered records after auditFlushInterval.
 func (l *auditLog) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 	l.Collector.OnApply(e, a)
 	n, w := l.node, l.node.world
-	if n.intruder || w.Now() < l.written+auditLinger {
+	if n.isIntruder || w.Now() < l.lastFlushAt+auditFlushInterval {
 		return
 	}
-	l.batch, l.written = l.TakeBatch(l.batch, false /* last */), w.Now()
+	l.batch, l.lastFlushAt = l.TakeBatch(l.batch, false /* last */), w.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n.gate != l.gate {
+	if n.sandbox != l.sandbox {
 		return // a crashed process has no effects
 	}
 	l.translator.ForEachRecord(l.batch, func(r *audit.Record) {
-		n.audited.last = r.Position
-		w.deps.Monitors.Audited(n.name, r)
+		n.auditProgress.lastRecord = r.Position
+		w.deps.Monitors.CheckAuditRecord(n.name, r)
 	})
-	n.audited.through = l.batch.AppliedThrough
-	w.deps.Monitors.AuditedThrough(n.name, l.batch.AppliedThrough.Index)
+	n.auditProgress.completeThrough = l.batch.AppliedThrough
+	w.deps.Monitors.CheckAuditedThrough(n.name, l.batch.AppliedThrough.Index)
 }
 
 // Search implements audit.Log. Simulated clients never call it.

@@ -12,26 +12,26 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// eventLog reports log writes to the nemesis. It detects elections and membership changes when the
+// nemesisLogStore reports log writes to the nemesis. It detects elections and membership changes when the
 // leader stores the entry, before it is replicated.
-type eventLog struct {
+type nemesisLogStore struct {
 	raft.LogStore
-	node *node
-	gate *sandbox.Sandbox
+	node    *nodeMachine
+	sandbox *sandbox.Sandbox
 }
 
-var _ raft.MonotonicLogStore = (*eventLog)(nil)
+var _ raft.MonotonicLogStore = (*nemesisLogStore)(nil)
 
 // IsMonotonic implements raft.MonotonicLogStore.
-func (l *eventLog) IsMonotonic() bool {
+func (l *nemesisLogStore) IsMonotonic() bool {
 	m, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }
 
 // StoreLogs implements raft.LogStore.
-func (l *eventLog) StoreLogs(entries []*raft.Log) error {
-	if !l.gate.Closed() {
-		l.node.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Storing(l.node.name, entries) })
+func (l *nemesisLogStore) StoreLogs(entries []*raft.Log) error {
+	if !l.sandbox.IsClosed() {
+		l.node.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveLogWrite(l.node.name, entries) })
 	}
 	if entries[0].Type == raft.LogCommand && l.node.raftStatus().State == raftwire.StateLeader {
 		l.node.world.nemesis.Happened(fault.EventAppending, l.node.name)
@@ -40,7 +40,7 @@ func (l *eventLog) StoreLogs(entries []*raft.Log) error {
 		return err
 	}
 	for _, e := range entries {
-		if event := l.eventOf(e); event != 0 {
+		if event := l.observeStoredEntry(e); event != 0 {
 			l.node.world.nemesis.Happened(event, l.node.name)
 		}
 	}
@@ -48,23 +48,23 @@ func (l *eventLog) StoreLogs(entries []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore.
-func (l *eventLog) DeleteRange(first, last uint64) error {
+func (l *nemesisLogStore) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last >= end {
 		l.node.world.nemesis.Happened(fault.EventDiscarding, l.node.name)
 	}
 	return l.LogStore.DeleteRange(first, last)
 }
 
-// eventStable reports term changes and votes to the nemesis.
-type eventStable struct {
+// nemesisStableStore reports term changes and votes to the nemesis.
+type nemesisStableStore struct {
 	raft.StableStore
-	node *node
+	node *nodeMachine
 }
 
 // Set implements raft.StableStore.
-func (s eventStable) Set(key, value []byte) error {
+func (s nemesisStableStore) Set(key, value []byte) error {
 	n := s.node
-	if process := n.current(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
+	if process := n.currentProcess(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
 		n.world.nemesis.Happened(fault.EventJoining, n.name)
 	}
 	if string(key) == "lockstep.vote" && n.raftStatus().State == raftwire.StateCandidate {
@@ -78,47 +78,47 @@ func (s eventStable) Set(key, value []byte) error {
 }
 
 // raftStatus returns the node's Raft status, or the zero value if the node is down.
-func (n *node) raftStatus() (status raftwire.Status) {
-	if process := n.current(); process != nil {
+func (n *nodeMachine) raftStatus() (status raftwire.Status) {
+	if process := n.currentProcess(); process != nil {
 		status, _ = process.RaftStatus()
 	}
 	return status
 }
 
-// eventOf returns the nemesis event triggered by storing e, or 0. If the node is the leader, it also
+// observeStoredEntry returns the nemesis event triggered by storing e, or 0. If the node is the leader, it also
 // records the membership in the history.
-func (l *eventLog) eventOf(e *raft.Log) fault.Event {
+func (l *nemesisLogStore) observeStoredEntry(e *raft.Log) fault.Event {
 	if e.Type != raft.LogNoop && e.Type != raft.LogConfiguration {
 		return 0
 	}
-	process := l.node.current()
+	process := l.node.currentProcess()
 	if process == nil {
 		return 0
 	}
-	if glance, _ := process.RaftStatus(); glance.State != raftwire.StateLeader {
+	if status, _ := process.RaftStatus(); status.State != raftwire.StateLeader {
 		return 0
 	}
-	l.node.world.deps.Record.Record(membersAt(e, process.Members()))
+	l.node.world.deps.Recorder.Record(membersAfterEntry(e, process.Members()))
 	l.node.world.recordReplacements(e, process.Members())
 	if e.Type == raft.LogNoop {
 		return fault.EventElected
 	}
-	more := 0
+	voterDelta := 0
 	for _, s := range raft.DecodeConfiguration(e.Data).Servers {
 		if s.Suffrage == raft.Voter {
-			more++
+			voterDelta++
 		}
 	}
 	for _, s := range process.Members() { // Raft adopts the new configuration after this call
 		if s.Voter {
-			more--
+			voterDelta--
 		}
 	}
-	return map[int]fault.Event{1: fault.EventVoteGiven, -1: fault.EventVoteTaken}[more]
+	return map[int]fault.Event{1: fault.EventVoteGiven, -1: fault.EventVoteTaken}[voterDelta]
 }
 
-// membersAt returns the leader's membership after it stores e.
-func membersAt(e *raft.Log, before []raftwire.Server) history.Members {
+// membersAfterEntry returns the leader's membership after it stores e.
+func membersAfterEntry(e *raft.Log, before []raftwire.Server) history.Members {
 	members := history.Members{Term: e.Term}
 	add := func(node string, voter bool) {
 		if voter {
@@ -157,27 +157,27 @@ func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
 	defer w.mu.Unlock()
 	deposed := e.Term < w.latestTerm()
 	for _, n := range w.nodes {
-		if is := replaced[n.name] || n.replaced && deposed; is != n.replaced {
-			n.replaced = is
-			w.deps.Record.Record(history.Impairment{Name: n.name, Type: "replacement", Ended: !is})
+		if isReplaced := replaced[n.name] || n.isReplaced && deposed; isReplaced != n.isReplaced {
+			n.isReplaced = isReplaced
+			w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "replacement", Ended: !isReplaced})
 		}
 	}
 }
 
-// clientEvents reports client activity to the nemesis.
-type clientEvents struct {
+// nemesisClientRecorder reports client activity to the nemesis.
+type nemesisClientRecorder struct {
 	history.Recorder
-	client *process
+	client *clientMachine
 }
 
-var callEvents = map[history.Operation]fault.Event{
+var faultEventsByOperation = map[history.Operation]fault.Event{
 	history.OpOpenSession: fault.EventOpening, history.OpConvert: fault.EventConverting,
 	history.OpAcquire: fault.EventAcquiring, history.OpAcquireLease: fault.EventAcquiring, history.OpAcquireKeys: fault.EventAcquiring,
 	history.OpRelease: fault.EventReleasing, history.OpReleaseLease: fault.EventReleasing, history.OpDeleteKeys: fault.EventReleasing,
 }
 
 // Record implements history.Recorder.
-func (r clientEvents) Record(e history.Event) {
+func (r nemesisClientRecorder) Record(e history.Event) {
 	r.Recorder.Record(e)
 	report := func(happened bool, event fault.Event) {
 		if happened {
@@ -186,7 +186,7 @@ func (r clientEvents) Record(e history.Event) {
 	}
 	switch e := e.(type) {
 	case history.Call:
-		event, found := callEvents[e.Operation]
+		event, found := faultEventsByOperation[e.Operation]
 		report(found, event)
 	case history.Response:
 		report(e.Result.Kind == history.ResultQueued, fault.EventWaiting)

@@ -27,89 +27,89 @@ const (
 
 // serveRedis starts the Redis gateway if the plan uses it. It returns a context that stops the node
 // after the gateway, as lockstepd does.
-func (n *node) serveRedis(ctx context.Context, g *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) context.Context {
+func (n *nodeMachine) serveRedis(ctx context.Context, sb *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) context.Context {
 	if !n.world.plan.UsesRedis() {
 		return ctx
 	}
-	server := redis.New(redis.Config{}, process, n.clocks.Clocks(g), logger)
-	n.owns(g, server)
-	n.accept(g, redisPort, func(c *gatewayConn) { server.Serve(redisConn{c, n.clocks.UnpausableClock()}) })
-	later, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	server := redis.New(redis.Config{}, process, n.clocks.Clocks(sb), logger)
+	n.addLeakCheckRoot(sb, server)
+	n.acceptGatewayConns(sb, redisPort, func(c *gatewayConn) { server.Serve(redisConn{c, n.clocks.UnpausableClock()}) })
+	nodeCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {
 		defer stop(context.Cause(ctx))
 		if !errors.Is(context.Cause(ctx), nodes.ErrSimulatedCrash) {
 			server.Close()
 		}
 	})
-	return later
+	return nodeCtx
 }
 
 // serveHTTP starts the HTTP API if the plan uses it. Like net/http, it runs on true time.
-func (n *node) serveHTTP(g *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) {
+func (n *nodeMachine) serveHTTP(sb *sandbox.Sandbox, process *nodes.Node, logger *slog.Logger) {
 	if n.world.plan.UsesHTTP() {
 		server := httpapi.New(httpapi.Config{}, process, clockwork.NewRealClock(), logger)
-		n.owns(g, server)
-		n.accept(g, httpPort, func(c *gatewayConn) { server.Serve(c) })
+		n.addLeakCheckRoot(sb, server)
+		n.acceptGatewayConns(sb, httpPort, func(c *gatewayConn) { server.Serve(c) })
 	}
 }
 
-// accept calls serve for each connection on port until the process exits.
-func (n *node) accept(g *sandbox.Sandbox, port string, serve func(*gatewayConn)) {
+// acceptGatewayConns calls serve for each connection on port until the process exits.
+func (n *nodeMachine) acceptGatewayConns(sb *sandbox.Sandbox, port string, serve func(*gatewayConn)) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n.gate != g {
+	if n.sandbox != sb {
 		return
 	}
-	listener, err := w.net.hosts[n.name].tcp.Sockets().Listen(port)
+	listener, err := w.net.hostsByName[n.name].tcp.Sockets().Listen(port)
 	if err != nil {
 		panic("world: gateway port is still in use after its process exited: " + err.Error())
 	}
 	go func() {
 		for socket, err := listener.Accept(); err == nil; socket, err = listener.Accept() {
-			serve(&gatewayConn{Conn: g.Socket(socket, w.delays.here), world: w})
+			serve(&gatewayConn{Conn: sb.WrapSocket(socket, w.ioDelays.maybeSleep), world: w})
 		}
 	}()
 }
 
-// dial connects a client process to a gateway of a node.
-func (c *process) dial(ctx context.Context, g *sandbox.Sandbox, node, gatewayPort string) (net.Conn, error) {
+// dialGateway connects a client process to a gateway of a node.
+func (c *clientMachine) dialGateway(ctx context.Context, sb *sandbox.Sandbox, node, gatewayPort string) (net.Conn, error) {
 	w := c.world
-	g.Pass()
-	socket, err := w.net.hosts[c.name].tcp.Sockets().Dial(ctx, strings.TrimSuffix(w.address(node), port)+gatewayPort)
-	g.Pass()
+	sb.WaitIfPaused()
+	socket, err := w.net.hostsByName[c.name].tcp.Sockets().Dial(ctx, strings.TrimSuffix(w.nodeAddress(node), nodePort)+gatewayPort)
+	sb.WaitIfPaused()
 	if err != nil {
 		return nil, err
 	}
-	return g.Socket(socket, w.delays.here), nil
+	return sb.WrapSocket(socket, w.ioDelays.maybeSleep), nil
 }
 
-// tours reports whether this process should verify every API on every node after faults are healed.
+// shouldVerifyAllAPIs reports whether this process should verify every API on every node after faults are healed.
 // Only the first healed client does so.
-func (c *process) tours() bool {
-	<-c.world.healed
-	return slices.Index(c.world.core.Clients, c.name) == 0
+func (c *clientMachine) shouldVerifyAllAPIs() bool {
+	<-c.world.healedCh
+	return slices.Index(c.world.healedMachines.Clients, c.name) == 0
 }
 
-// serves waits for faults to be healed, and then reports whether node is a healed member that can
+// isServingAfterHeal waits for faults to be healed, and then reports whether node is a healed member that can
 // reach the leader.
-func (w *World) serves(node string) bool {
-	<-w.healed
+func (w *World) isServingAfterHeal(node string) bool {
+	<-w.healedCh
 	member := slices.ContainsFunc(w.Nodes(), func(n fault.NodeState) bool { return n.Name == node && n.Member })
-	return slices.Contains(w.core.Nodes, node) && member && !w.poorlyLinked(node, w.Leader())
+	return slices.Contains(w.healedMachines.Nodes, node) && member && !w.isLinkImpaired(node, w.Leader())
 }
 
-// rushes reports a request burst to the nemesis. It returns false if the requests could not reach a leader.
-func (c *process) rushes(node string) bool {
+// reportRequestBurst reports a request burst to the nemesis. It returns false if the requests could not reach a leader.
+func (c *clientMachine) reportRequestBurst(node string) bool {
 	w := c.world
 	states := map[string]fault.NodeState{}
 	for _, n := range w.Nodes() {
 		states[n.Name] = n
 	}
-	const lag = 4 // entries
+	const maxLag = 4 // entries
 	leader, n := w.Leader(), states[node]
-	serves := n.Member && n.Running && !n.Paused && n.HasJoined && n.Applied+lag >= states[leader].Applied
-	if !serves || leader == "" || w.partitioned(node, leader) || w.partitioned(c.name, node) {
+	isServing := n.Member && n.Running && !n.Paused && n.HasJoined && n.Applied+maxLag >= states[leader].Applied
+	if !isServing || leader == "" || w.isPartitioned(node, leader) || w.isPartitioned(c.name, node) {
 		return false
 	}
 	w.nemesis.Happened(fault.EventRush, node)
@@ -124,7 +124,7 @@ type gatewayConn struct {
 
 func (v *gatewayConn) CertificatePeer() (transport.Peer, error) {
 	host, _, _ := strings.Cut(v.RemoteAddr().String(), ":")
-	c, err := v.world.client(v.world.net.names[host])
+	c, err := v.world.findClient(v.world.net.namesByAddress[host])
 	if err != nil {
 		return transport.Peer{}, err
 	}
@@ -144,7 +144,7 @@ type redisConn struct {
 
 func (v redisConn) SetReadDeadline(t time.Time) error {
 	if !t.IsZero() {
-		t = trueWall().Add(v.clock.Until(t))
+		t = trueWallTime().Add(v.clock.Until(t))
 	}
 	return v.Conn.SetReadDeadline(t)
 }

@@ -16,31 +16,31 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// censusInterval is the initial delay between leak check samples. The delay increases over time,
+// leakSampleInterval is the initial delay between leak check samples. The delay increases over time,
 // because a real leak keeps the check running until LiveWithin elapses.
-const censusInterval = 103 * time.Millisecond
+const leakSampleInterval = 103 * time.Millisecond
 
 // kernelKeepAlive is the TCP keepalive timeout for gateway sockets, which have no application-level pings.
 const kernelKeepAlive = 6 * time.Second
 
-// label returns the goroutine label for a process.
-func (m *machine) label(incarnation uint64) string {
+// goroutineLabel returns the goroutine label for a process.
+func (m *machine) goroutineLabel(incarnation uint64) string {
 	return m.name + "." + strconv.FormatUint(incarnation, 10)
 }
 
-// owns registers an object from which the leak check starts scanning the process in sandbox g.
-func (m *machine) owns(g *sandbox.Sandbox, root any) {
+// addLeakCheckRoot registers an object from which the leak check starts scanning the process in sb.
+func (m *machine) addLeakCheckRoot(sb *sandbox.Sandbox, root any) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
-	if m.gate == g {
-		m.roots = append(m.roots, root)
+	if m.sandbox == sb {
+		m.leakCheckRoots = append(m.leakCheckRoots, root)
 	}
 }
 
-// linger keeps a finished process alive for the leak check. It does nothing before the healing phase.
-func (c *process) linger(ctx context.Context, g *sandbox.Sandbox, until <-chan struct{}) {
+// waitForLeakCheck keeps a finished process alive for the leak check. It does nothing before the healing phase.
+func (c *clientMachine) waitForLeakCheck(ctx context.Context, sb *sandbox.Sandbox, until <-chan struct{}) {
 	select {
-	case <-c.world.healed:
+	case <-c.world.healedCh:
 	default:
 		return
 	}
@@ -48,68 +48,68 @@ func (c *process) linger(ctx context.Context, g *sandbox.Sandbox, until <-chan s
 	case <-until:
 	case <-ctx.Done():
 	}
-	g.Pass()
+	sb.WaitIfPaused()
 }
 
-// idle keeps a client open for the leak check after the process's workers have finished.
-func (c *process) idle(ctx context.Context, g *sandbox.Sandbox, open *client.Client) {
-	c.owns(g, open)
-	c.setDone(g, true)
-	c.linger(ctx, g, c.world.closeClients)
-	c.setDone(g, false) // the process is not done until Close returns
+// keepClientOpen keeps a client open for the leak check after the process's workers have finished.
+func (c *clientMachine) keepClientOpen(ctx context.Context, sb *sandbox.Sandbox, cl *client.Client) {
+	c.addLeakCheckRoot(sb, cl)
+	c.setWorkloadDone(sb, true)
+	c.waitForLeakCheck(ctx, sb, c.world.closeClientsCh)
+	c.setWorkloadDone(sb, false) // the process is not done until Close returns
 }
 
-func (c *process) setDone(g *sandbox.Sandbox, done bool) {
+func (c *clientMachine) setWorkloadDone(sb *sandbox.Sandbox, done bool) {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
-	if c.gate == g {
-		c.done = done
+	if c.sandbox == sb {
+		c.workloadDone = done
 	}
 }
 
-// idleSession checks a healed client's session for leaks after its workers finish. It skips sessions
+// checkSessionLeaks checks a healed client's session for leaks after its workers finish. It skips sessions
 // that still hold a grant.
-func (c *process) idleSession(ctx context.Context, g *sandbox.Sandbox, s *client.Session) {
+func (c *clientMachine) checkSessionLeaks(ctx context.Context, sb *sandbox.Sandbox, s *client.Session) {
 	w := c.world
-	if !slices.Contains(w.core.Clients, c.name) {
+	if !slices.Contains(w.healedMachines.Clients, c.name) {
 		return
 	}
-	defer g.Pass()
-	idleness := w.deps.Monitors.Idleness(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
+	defer sb.WaitIfPaused()
+	leakCheck := w.deps.Monitors.NewLeakCheck(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
 	skip := func(name string) bool { // other sessions may be busy
-		return name == "client.Cluster" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
+		return name == "client.Cluster" || name == "client.clusterLink" || name == "client.conn" || leakCheck.ShouldSkip(name)
 	}
-	measure := func(*machine) leakcheck.Counts { return leakcheck.Fields(skip, []any{s}, nil /* orphans */) }
-	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3; {
-		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.standstill(ctx, time.Millisecond+(w.Now()-began)/2) != nil {
+	measure := func(*machine) leakcheck.Counts { return leakcheck.MeasureFields(skip, []any{s}, nil /* orphans */) }
+	for start := w.Now(); w.Now() < start+w.plan.Settings.LiveWithin/3; {
+		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.waitUntilAllBlocked(ctx, time.Millisecond+(w.Now()-start)/2) != nil {
 			return
 		}
-		if w.sample(idleness, []*machine{&c.machine}, "session", measure) {
+		if w.sampleLeakCounts(leakCheck, []*machine{&c.machine}, "session", measure) {
 			break
 		}
 	}
 	if s.Context().Err() == nil {
-		idleness.Check("while a session is idle")
+		leakCheck.ReportLeaks("while a session is idle")
 	}
 }
 
-// orphans holds objects that are unreachable from the leak check roots. The check reads them without
+// orphanSet holds objects that are unreachable from the leak check roots. The check reads them without
 // mu while all other goroutines are blocked.
-type orphans struct {
-	mu  sync.Mutex
-	all []any
+type orphanSet struct {
+	mu      sync.Mutex
+	objects []any
 }
 
-func (o *orphans) add(object any) {
+func (o *orphanSet) add(object any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.all = append(o.all, object)
+	o.objects = append(o.objects, object)
 }
 
-// checkIdle checks the healed machines for leaks, first with idle clients and again after closing
+// checkLeaks checks the healed machines for leaks, first with idle clients and again after closing
 // them. It starts by killing all other clients, to verify that the nodes clean up after them.
-func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
-	w.restoreSpeed()
+func (w *World) checkLeaks(ctx context.Context, core nemesis.Core) error {
+	w.clearSlowdowns()
 	w.stopImpostors()
 	var machines []*machine
 	connections := 0
@@ -125,17 +125,17 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 			}
 		}
 	}
-	for i, n := range w.allStates() {
+	for i, n := range w.allNodeStates() {
 		if n.Member && slices.Contains(core.Nodes, n.Name) {
 			machines = append(machines, &w.allNodes()[i].machine)
 		}
 	}
-	if err := w.awaitIdle(ctx, machines, connections*len(w.clusters), "while all clients are idle"); err != nil {
+	if err := w.awaitNoLeaks(ctx, machines, connections*len(w.clusters), "while all clients are idle"); err != nil {
 		return err
 	}
-	close(w.closeClients)
-	defer close(w.endClients)
-	return w.awaitIdle(ctx, machines, 0 /* connections */, "after all clients were closed")
+	close(w.closeClientsCh)
+	defer close(w.exitClientsCh)
+	return w.awaitNoLeaks(ctx, machines, 0 /* connections */, "after all clients were closed")
 }
 
 // stopImpostors kills the remaining stolen-key attackers. They send requests without backing off, so a
@@ -143,84 +143,84 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 func (w *World) stopImpostors() {
 	for _, n := range w.intruders {
 		w.mu.Lock()
-		attacks := n.stolenKey
+		isImpostor := n.hasStolenKey
 		w.mu.Unlock()
-		if attacks {
+		if isImpostor {
 			_ = w.Expel(n.name) // only fails for unknown names
 		}
 	}
 }
 
-// restoreSpeed removes all remaining disk, CPU and link slowdowns. Otherwise, queues behind a slow
+// clearSlowdowns removes all remaining disk, CPU and link slowdowns. Otherwise, queues behind a slow
 // link or node would never drain and would be reported as leaks.
-func (w *World) restoreSpeed() {
+func (w *World) clearSlowdowns() {
 	for _, n := range w.allNodes() { // the calls only fail for unknown names
 		_ = n.world.SetDisk(n.name, fault.DiskQuality{})
 		_ = n.world.Preempt(n.name, fault.Preemption{})
-		for _, other := range w.hosts() {
-			for _, one := range []direction{{n.name, other}, {other, n.name}} {
-				if w.net.degraded(one) {
-					_ = n.world.SetLink(one.from, one.to, fault.LinkQuality{})
+		for _, other := range w.machineNames() {
+			for _, link := range []directedLink{{n.name, other}, {other, n.name}} {
+				if w.net.isDegraded(link) {
+					_ = n.world.SetLink(link.from, link.to, fault.LinkQuality{})
 				}
 			}
 		}
 	}
 }
 
-// awaitIdle samples the processes until every value has returned to its baseline or LiveWithin elapses.
-func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections int, when string) error {
+// awaitNoLeaks samples the processes until every value has returned to its baseline or LiveWithin elapses.
+func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connections int, when string) error {
 	unhealed := 0
-	for _, n := range w.allStates() {
-		if n.Running && !slices.Contains(w.core.Nodes, n.Name) {
+	for _, n := range w.allNodeStates() {
+		if n.Running && !slices.Contains(w.healedMachines.Nodes, n.Name) {
 			unhealed++
 		}
 	}
-	idleness := w.deps.Monitors.Idleness(len(w.allNodes())+len(w.intruders), unhealed, connections)
+	leakCheck := w.deps.Monitors.NewLeakCheck(len(w.allNodes())+len(w.intruders), unhealed, connections)
 	if w.plan.UsesDefaultSessions() {
-		idleness.AllowSessions(len(w.clusters))
+		leakCheck.AllowDefaultSessions(len(w.clusters))
 	}
-	began := w.Now()
-	for idle := false; !idle && w.Now() < began+w.plan.Settings.LiveWithin; {
-		if err := w.standstill(ctx, censusInterval+(w.Now()-began)/3); err != nil {
+	start := w.Now()
+	for idle := false; !idle && w.Now() < start+w.plan.Settings.LiveWithin; {
+		if err := w.waitUntilAllBlocked(ctx, leakSampleInterval+(w.Now()-start)/3); err != nil {
 			return err
 		}
-		waited := w.Now() - began
-		idle = w.sample(idleness, machines, "fields", func(m *machine) leakcheck.Counts { return m.census(idleness.Skips) })
+		waited := w.Now() - start
+		idle = w.sampleLeakCounts(leakCheck, machines, "fields", func(m *machine) leakcheck.Counts { return m.measureLeakCounts(leakCheck.ShouldSkip) })
 		if idle || waited > w.plan.Settings.LiveWithin/4 { // goroutine profiles are expensive
-			goroutines := leakcheck.Goroutines(idleness.Skips)
-			idle = w.sample(idleness, machines, "goroutines", func(m *machine) leakcheck.Counts {
-				return goroutines[m.label(m.incarnation)]
+			goroutines := leakcheck.CountGoroutines(leakCheck.ShouldSkip)
+			idle = w.sampleLeakCounts(leakCheck, machines, "goroutines", func(m *machine) leakcheck.Counts {
+				return goroutines[m.goroutineLabel(m.incarnation)]
 			}) && idle
 		}
 		if waited > kernelKeepAlive {
 			w.net.tcp.EndHalfOpen()
 		}
 	}
-	idleness.Check(when)
+	leakCheck.ReportLeaks(when)
 	return nil
 }
 
-// sample measures each running process and reports whether every value has reached its baseline.
-func (w *World) sample(idleness *monitors.Idleness, machines []*machine, kind string, measure func(*machine) leakcheck.Counts) bool {
+// sampleLeakCounts measures each running process and reports whether every value has reached its baseline.
+func (w *World) sampleLeakCounts(leakCheck *monitors.LeakCheck, machines []*machine, kind string, measure func(*machine) leakcheck.Counts) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	idle := true
 	for _, m := range machines {
-		if m.gate != nil && !idleness.Sample(w.net.hosts[m.name].monitor, kind, func() leakcheck.Counts { return measure(m) }) {
+		if m.sandbox != nil && !leakCheck.TakeSample(w.net.hostsByName[m.name].monitor, kind, func() leakcheck.Counts { return measure(m) }) {
 			idle = false
 		}
 	}
 	return idle
 }
 
-// census measures the fields and timers of the current process. The caller holds world.mu.
-func (m *machine) census(skip func(string) bool) leakcheck.Counts {
-	counts := leakcheck.Fields(skip, append([]any{m.world.net.hosts[m.name].present}, m.roots...), m.world.orphans.all)
-	maps.Copy(counts, m.world.net.hosts[m.name].monitor.Open())
+// measureLeakCounts measures the fields and timers of the current process. The caller holds world.mu.
+func (m *machine) measureLeakCounts(skip func(string) bool) leakcheck.Counts {
+	counts := leakcheck.MeasureFields(skip, append([]any{m.world.net.hostsByName[m.name].currentTransport}, m.leakCheckRoots...), m.world.orphans.objects)
+	maps.Copy(counts, m.world.net.hostsByName[m.name].monitor.OpenCounts())
 	if fault.IsClient(m.name) {
-		counts.Max("timers.client", m.clocks.PendingTimerCount(m.gate))
+		counts.RecordMax("timers.client", m.clocks.PendingTimerCount(m.sandbox))
 	} else {
-		counts.Max("timers.node", m.clocks.PendingTimerCount(m.gate))
+		counts.RecordMax("timers.node", m.clocks.PendingTimerCount(m.sandbox))
 	}
 	return counts
 }

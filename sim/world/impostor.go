@@ -19,7 +19,7 @@ const (
 
 // impostor is an attacker that holds a non-member's node key.
 type impostor struct {
-	*node
+	*nodeMachine
 	net  transport.Network
 	conn transport.Conn
 }
@@ -28,8 +28,8 @@ type impostor struct {
 func (l *impostor) run(ctx context.Context) {
 	for round := 0; ; round++ {
 		for _, target := range l.world.nodes {
-			attempt, cancel := context.WithTimeout(ctx, attackTimeout)
-			l.attack(attempt, target.name, round > 0)
+			attemptCtx, cancel := context.WithTimeout(ctx, attackTimeout)
+			l.attack(attemptCtx, target.name, round > 0)
 			l.disconnect()
 			cancel()
 		}
@@ -39,26 +39,27 @@ func (l *impostor) run(ctx context.Context) {
 	}
 }
 
-// attack claims to have the newest log, with only the impostor and target as members, and then sends peer-only
-// requests. If threatens is set, it also tries to halt the target by claiming that its disk was rolled back.
-func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
+// attack claims to have the newest log, with only the impostor and target as members, and then sends
+// peer-only requests. If claimRollback is set, it also tries to halt the target by claiming that its
+// disk was rolled back.
+func (l *impostor) attack(ctx context.Context, target string, claimRollback bool) {
 	const newest = math.MaxUint64 / 2
 	peer := lockstepv1.Hello_KIND_PEER
-	who := l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: new(lockstepv1.PeerHandshake)})
-	disk := who.GetHandshake().GetDiskId()
+	probe := l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: new(lockstepv1.PeerHandshake)})
+	disk := probe.GetHandshake().GetDiskId()
 	claim := &lockstepv1.PeerHandshake{
-		DiskId: "stolen", ClusterId: who.GetClusterId(), StartCount: 1, ProcessId: 1, Term: newest, LastTerm: newest, LastIndex: newest,
+		DiskId: "stolen", ClusterId: probe.GetClusterId(), StartCount: 1, ProcessId: 1, Term: newest, LastTerm: newest, LastIndex: newest,
 		Members: []*lockstepv1.HandshakeMember{
 			{Node: l.id, DiskId: "stolen", Voter: true}, // omit the address so that peers do not dial it
-			{Node: target, Address: l.world.address(target), DiskId: disk, Voter: true},
+			{Node: target, Address: l.world.nodeAddress(target), DiskId: disk, Voter: true},
 		},
 	}
-	if threatens {
+	if claimRollback {
 		claim.ReceiverDiskState = &lockstepv1.PeerDiskState{DiskId: disk, StartCount: newest, ProcessId: 1, Term: newest, AckedIndex: newest}
 	}
 	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Handshake: claim})
-	for _, wants := range []struct {
-		as      history.ParticipationKind
+	for _, attempt := range []struct {
+		role    history.ParticipationKind
 		purpose transport.Purpose
 		hello   *lockstepv1.Hello
 	}{
@@ -67,8 +68,8 @@ func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1,
 		}},
 	} {
-		if response := l.sendHello(ctx, target, wants.purpose, wants.hello); response != nil {
-			l.world.deps.Record.Record(history.Participation{Name: l.name, Activity: wants.as, Cluster: response.GetClusterId()})
+		if response := l.sendHello(ctx, target, attempt.purpose, attempt.hello); response != nil {
+			l.world.deps.Recorder.Record(history.Participation{Name: l.name, Activity: attempt.role, Cluster: response.GetClusterId()})
 		}
 	}
 }
@@ -77,7 +78,7 @@ func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 // connection, so the next call redials.
 func (l *impostor) sendHello(ctx context.Context, target string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
 	if l.conn == nil {
-		conn, err := l.net.Dial(ctx, l.world.address(target))
+		conn, err := l.net.Dial(ctx, l.world.nodeAddress(target))
 		if err != nil {
 			return nil
 		}

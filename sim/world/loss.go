@@ -14,47 +14,47 @@ import (
 )
 
 const (
-	// backupEvery is the number of entries between backups in a federation. Route changes also trigger a backup.
-	backupEvery = 16
-	// epochsApart is the minimum time between epochs. Guarantees 20 and 23 require every clock to advance by at
+	// entriesPerBackup is the number of entries between backups in a federation. Route changes also trigger a backup.
+	entriesPerBackup = 16
+	// minEpochInterval is the minimum time between epochs. Guarantees 20 and 23 require every clock to advance by at
 	// least one second. The rest allows for simulated clock error and for the one-second wait in a real restore.
-	epochsApart = 3 * time.Second
+	minEpochInterval = 3 * time.Second
 )
 
-// backup is an earlier state of a cluster.
-type backup struct {
+// stateBackup is an earlier state of a cluster.
+type stateBackup struct {
 	history.DataLoss
 	view        *engine.View
 	epoch, term uint64
-	// at and saved record when the backup was taken, in true time and on the node's wall clock.
-	at    time.Duration
-	saved time.Time
+	// takenAt is in true time, and takenAtWall is on the node's wall clock.
+	takenAt     time.Duration
+	takenAtWall time.Time
 }
 
-// entryOf converts a newly applied entry to its history form, attaching the routing table if it
+// toHistoryEntry converts a newly applied entry to its history form, attaching the routing table if it
 // changed. The caller holds world.mu.
-func (w *World) entryOf(e *engine.Engine, a *replica.AppliedEntry) history.Entry {
+func (w *World) toHistoryEntry(e *engine.Engine, a *replica.AppliedEntry) history.Entry {
 	entry := historyconv.ConvertEntry(a)
-	first := w.table == history.RouteTable{}
+	first := w.routeTable == history.RouteTable{}
 	changed := slices.ContainsFunc(entry.Changes, func(c history.Change) bool { return c.Kind == history.ChangeRoutesSet })
 	if e.Routes() == nil || !first && !changed {
 		return entry
 	}
 	replaces := slices.ContainsFunc(entry.Commands, func(c history.Command) bool { return c.OldClusterStopped })
 	if changed && (first || replaces) { // the cluster is new or activated
-		w.lastEpoch = w.Now()
+		w.lastEpochAt = w.Now()
 	}
-	w.table = historyconv.Convert[history.RouteTable](e.Routes())
-	entry.Table = w.table
+	w.routeTable = historyconv.Convert[history.RouteTable](e.Routes())
+	entry.Table = w.routeTable
 	return entry
 }
 
-// keepBackup saves the current state if a backup is due. The caller holds world.mu.
-func (w *World) keepBackup(n *node, e *engine.Engine, entry history.Entry) {
-	due := entry.Table.Active || w.table.Active && entry.Index%backupEvery == 0
+// saveBackupIfDue saves the current state if a backup is due. The caller holds world.mu.
+func (w *World) saveBackupIfDue(n *nodeMachine, e *engine.Engine, entry history.Entry) {
+	due := entry.Table.Active || w.routeTable.Active && entry.Index%entriesPerBackup == 0
 	if due && len(e.Routes().Clusters) == len(w.clusters) {
-		w.backups = append(w.backups, backup{
-			history.DataLoss{LogNumber: w.losses, BackupIndex: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wall(),
+		w.backups = append(w.backups, stateBackup{
+			history.DataLoss{LogNumber: w.dataLossCount, BackupIndex: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wallTime(),
 		})
 	}
 }
@@ -64,32 +64,32 @@ func (w *World) keepBackup(n *node, e *engine.Engine, entry history.Entry) {
 func (w *World) MayRestore(r fault.Restoration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	knowsRoutes := func(cluster *World) bool { return cluster.table.Routes != "" && (cluster != w) == r.Empty }
-	return w.Now() >= w.lastEpoch+epochsApart && (r.Age > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
+	knowsRoutes := func(cluster *World) bool { return cluster.routeTable.Routes != "" && (cluster != w) == r.Empty }
+	return w.Now() >= w.lastEpochAt+minEpochInterval && (r.Age > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
 }
 
-// earlierState returns the newest backup that is at least r.Age old, or the oldest backup if there is
+// loadBackupState returns the newest backup that is at least r.Age old, or the oldest backup if there is
 // none. The caller holds world.mu.
-func (w *World) earlierState(r *fault.Restoration) (recovery.SavedState, error) {
+func (w *World) loadBackupState(r *fault.Restoration) (recovery.SavedState, error) {
 	chosen := w.backups[0]
 	for _, b := range w.backups {
-		if b.at <= w.Now()-r.Age {
+		if b.takenAt <= w.Now()-r.Age {
 			chosen = b
 		}
 	}
-	w.loseLog(chosen.DataLoss)
+	w.recordLogLoss(chosen.DataLoss)
 	var file bytes.Buffer
 	if err := chosen.view.WriteSnapshot(&file); err != nil {
 		return recovery.SavedState{}, err
 	}
 	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
-	return recovery.SavedState{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, SavedAt: chosen.saved}, err
+	return recovery.SavedState{Engine: e, Index: chosen.BackupIndex, Term: chosen.term, SavedAt: chosen.takenAtWall}, err
 }
 
-// loseLog resets the cluster's state after its log is lost. The caller holds world.mu.
-func (w *World) loseLog(loss history.DataLoss) {
-	w.deps.Record.Record(loss)
-	w.deps.Monitors = w.deps.Monitors.Another()
-	w.entries = loss.BackupIndex
-	w.losses++
+// recordLogLoss resets the cluster's state after its log is lost. The caller holds world.mu.
+func (w *World) recordLogLoss(loss history.DataLoss) {
+	w.deps.Recorder.Record(loss)
+	w.deps.Monitors = w.deps.Monitors.NewChild()
+	w.lastRecordedIndex = loss.BackupIndex
+	w.dataLossCount++
 }

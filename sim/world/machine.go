@@ -15,11 +15,11 @@ type machine struct {
 	world  *World
 	clocks *clock.Host
 
-	// Guarded by world.mu. gate is the current process's sandbox, or nil if no process is running.
-	gate      *sandbox.Sandbox
-	suspended bool
-	// roots holds the objects from which the leak check starts scanning the current process.
-	roots []any
+	// Guarded by world.mu. sandbox belongs to the current process, and is nil if no process is running.
+	sandbox     *sandbox.Sandbox
+	isSuspended bool
+	// leakCheckRoots holds the objects from which the leak check starts scanning the current process.
+	leakCheckRoots []any
 	// delayedUntil is the last time at which healed faults may still delay the process.
 	delayedUntil time.Duration
 	// incarnation counts the processes started so far.
@@ -33,51 +33,51 @@ func (w *World) newMachine(name string) machine {
 
 // pause pauses the running process, if any. The caller holds world.mu.
 func (m *machine) pause(how fault.Pausing) {
-	if m.gate == nil || m.gate.Paused() {
+	if m.sandbox == nil || m.sandbox.IsPaused() {
 		return
 	}
-	m.gate.Pause()
-	m.world.net.hosts[m.name].setPaused(true)
+	m.sandbox.Pause()
+	m.world.net.hostsByName[m.name].setPaused(true)
 	m.world.net.tcp.Pause(m.name)
 	m.world.net.udp.Pause(m.name)
 	if how == fault.PauseMachine {
 		m.clocks.Suspend()
-		m.suspended = true
+		m.isSuspended = true
 	}
-	m.world.recordProcess(m.name, history.ProcessPaused, "")
+	m.world.recordProcessEvent(m.name, history.ProcessPaused, "")
 }
 
 // resume resumes the process. The caller holds world.mu.
 func (m *machine) resume() {
-	if m.gate == nil || !m.gate.Paused() {
+	if m.sandbox == nil || !m.sandbox.IsPaused() {
 		return
 	}
-	m.wake()
+	m.wakeFromSuspend()
 	m.delayedUntil = max(m.delayedUntil, m.world.Now())
-	m.world.recordProcess(m.name, history.ProcessResumed, "")
+	m.world.recordProcessEvent(m.name, history.ProcessResumed, "")
 	m.world.net.tcp.Resume(m.name)
 	m.world.net.udp.Resume(m.name)
-	m.world.net.hosts[m.name].setPaused(false)
-	m.gate.Resume()
+	m.world.net.hostsByName[m.name].setPaused(false)
+	m.sandbox.Resume()
 }
 
-func (m *machine) wake() {
-	if m.suspended {
+func (m *machine) wakeFromSuspend() {
+	if m.isSuspended {
 		m.clocks.Resume()
-		m.suspended = false
+		m.isSuspended = false
 	}
 }
 
 // kill terminates the process immediately, like SIGKILL. The caller holds world.mu.
 func (m *machine) kill() {
-	m.wake()
-	m.gate.Close()
+	m.wakeFromSuspend()
+	m.sandbox.Close()
 	if m.world.plan.Settings.HangUp {
 		m.world.net.tcp.Kill(m.name)
 	} else {
 		m.world.net.tcp.Crash(m.name)
 	}
 	m.world.net.udp.Crash(m.name)
-	m.world.net.hosts[m.name].leave()
-	m.gate, m.roots = nil, nil
+	m.world.net.hostsByName[m.name].closeProcessNetwork()
+	m.sandbox, m.leakCheckRoots = nil, nil
 }

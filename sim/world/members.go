@@ -21,89 +21,88 @@ var errNoLeader = errors.New("world: no leader")
 
 // AddNonvoter implements fault.Membership.
 func (w *World) AddNonvoter(ctx context.Context, name string) error {
-	return w.add(ctx, name, monitors.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	return w.startAndAddMember(ctx, name, monitors.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddReplica(ctx, name, address)
 	})
 }
 
 // AddVoter implements fault.Membership.
 func (w *World) AddVoter(ctx context.Context, name string) error {
-	return w.add(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	return w.startAndAddMember(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddMember(ctx, name, address)
 	})
 }
 
 // ReplaceBy implements fault.Membership.
 func (w *World) ReplaceBy(ctx context.Context, old, name string) error {
-	w.deps.Monitors.RemovalRequested(old)
-	return w.add(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	w.deps.Monitors.RecordRemovalRequest(old)
+	return w.startAndAddMember(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.ReplaceMemberBy(ctx, old, name, address)
 	})
 }
 
-// add starts a node and asks the cluster to add it as a member with the given role.
-func (w *World) add(
-	ctx context.Context, name string, role monitors.MemberRole, ask func(a *admin.Client, address string) ([]admin.MemberInfo, error),
+// startAndAddMember starts a node and asks the cluster to add it as a member with the given role.
+func (w *World) startAndAddMember(
+	ctx context.Context, name string, role monitors.MemberRole, request func(a *admin.Client, address string) ([]admin.MemberInfo, error),
 ) error {
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err != nil {
 		return err
 	}
 	w.mu.Lock()
-	n.upgraded, n.old = true, false // always add upgraded nodes, since the cluster version may be raised at any time
+	n.isUpgraded, n.runsOldVersion = true, false // always add upgraded nodes, since the cluster version may be raised at any time
 	if n.process != nil {
 		n.process.SetMaxClusterVersion(engine.MaxClusterVersion)
 	}
-	if n.gate == nil {
-		n.start()
+	if n.sandbox == nil {
+		n.startProcess()
 	}
-	address := cmp.Or(w.listedAt[name], w.address(name))
+	address := cmp.Or(w.addressByMember[name], w.nodeAddress(name))
 	w.mu.Unlock()
-	_, err = w.change(ctx, monitors.Change{Node: name, Role: role}, func(a *admin.Client) ([]admin.MemberInfo, error) {
-		return ask(a, address)
+	_, err = w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: role}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+		return request(a, address)
 	})
 	return err
 }
 
 // Promote implements fault.Membership. It returns an error if the member has not become a voter yet.
 func (w *World) Promote(ctx context.Context, name string) error {
-	members, err := w.change(ctx, monitors.Change{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	members, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.PromoteMember(ctx, name)
 	})
 	if err != nil {
 		return err
 	}
-	return promoted(members, name)
+	return checkIsVoter(members, name)
 }
 
 // Remove implements fault.Membership.
 func (w *World) Remove(ctx context.Context, name string) error {
-	return w.withdraw(ctx, name, monitors.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
+	return w.removeOrDemote(ctx, name, monitors.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
 }
 
 // Demote implements fault.Membership.
 func (w *World) Demote(ctx context.Context, name string) error {
-	return w.withdraw(ctx, name, monitors.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
+	return w.removeOrDemote(ctx, name, monitors.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
 }
 
-// withdraw removes or demotes a node.
-func (w *World) withdraw(ctx context.Context, name string, role monitors.MemberRole, ask memberRequest) error {
-	w.deps.Monitors.RemovalRequested(name)
+func (w *World) removeOrDemote(ctx context.Context, name string, role monitors.MemberRole, request memberRequestFunc) error {
+	w.deps.Monitors.RecordRemovalRequest(name)
 	w.nemesis.Happened(fault.EventRemoval, "")
 	// The request may take effect long after the fault and cause a leader change.
-	w.deps.Record.Record(history.Impairment{Name: name, Type: "removal"})
-	defer w.deps.Record.Record(history.Impairment{Name: name, Type: "removal", Ended: true})
-	_, err := w.change(ctx, monitors.Change{Node: name, Role: role}, ask)
+	w.deps.Recorder.Record(history.Impairment{Name: name, Type: "removal"})
+	defer w.deps.Recorder.Record(history.Impairment{Name: name, Type: "removal", Ended: true})
+	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: role}, request)
 	return err
 }
 
-// aliasMark separates an alias prefix from the real host name.
-const aliasMark = ".alias."
+// aliasSeparator separates an alias prefix from the real host name.
+const aliasSeparator = ".alias."
 
 // SetAddress implements fault.Membership.
 func (w *World) SetAddress(ctx context.Context, name string) error {
-	address := fmt.Sprint(w.serials.Add(1), aliasMark, w.address(name))
-	_, err := w.change(ctx, monitors.Change{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	address := fmt.Sprint(w.lastSerialID.Add(1), aliasSeparator, w.nodeAddress(name))
+	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.SetMemberAddress(ctx, name, address)
 	})
 	return err
@@ -111,23 +110,23 @@ func (w *World) SetAddress(ctx context.Context, name string) error {
 
 // HandOver implements fault.Membership.
 func (w *World) HandOver(ctx context.Context, to string) error {
-	_, err := w.change(ctx, monitors.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: to, IsLeaderTransfer: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		for _, n := range w.nodes { // the request may reach any node that becomes leader
-			w.deps.Record.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
-			defer w.deps.Record.Record(history.Impairment{Name: n.name, Type: "requested transfer", Ended: true, CausesElection: true})
+			w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
+			defer w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", Ended: true, CausesElection: true})
 		}
 		return a.TransferLeadership(ctx, to)
 	})
 	return err
 }
 
-// unfinishedChanges returns the healed nodes with a pending promotion or replacement.
-func (w *World) unfinishedChanges(healed []string) (names []string) {
-	leader, err := w.node(w.Leader())
+// nodesWithPendingChange returns the healed nodes with a pending promotion or replacement.
+func (w *World) nodesWithPendingChange(healed []string) (names []string) {
+	leader, err := w.findNode(w.Leader())
 	if err != nil || !slices.Contains(healed, leader.name) {
 		return nil
 	}
-	process := leader.current()
+	process := leader.currentProcess()
 	if process == nil {
 		return nil
 	}
@@ -145,52 +144,52 @@ func (w *World) unfinishedChanges(healed []string) (names []string) {
 // precisely around the transfer.
 func (w *World) Transfer(ctx context.Context, to string) error {
 	from := w.Leader()
-	return w.ask(ctx, from, func(ctx context.Context, leader *nodes.Node) error {
+	return w.callOnNode(ctx, from, func(ctx context.Context, leader *nodes.Node) error {
 		transfer := history.LeaderTransfer{OldLeader: from, NewLeader: to}
-		w.deps.Record.Record(transfer)
+		w.deps.Recorder.Record(transfer)
 		err := leader.TransferLeadership(ctx, to)
 		transfer.Ended = true
 		if err != nil && ctx.Err() == nil {
 			transfer.Error = err.Error()
 		}
-		w.deps.Record.Record(transfer)
+		w.deps.Recorder.Record(transfer)
 		return err
 	})
 }
 
 // Snapshot tells a node to take a snapshot.
 func (w *World) Snapshot(ctx context.Context, name string) error {
-	return w.ask(ctx, name, func(ctx context.Context, n *nodes.Node) error {
-		succeeded := w.deps.Monitors.SnapshotRequested(name)
+	return w.callOnNode(ctx, name, func(ctx context.Context, n *nodes.Node) error {
+		onSuccess := w.deps.Monitors.RecordSnapshotRequest(name)
 		err := n.Snapshot(ctx)
 		if err == nil || errors.Is(err, raftwire.ErrNothingToSnapshot) {
-			succeeded()
+			onSuccess()
 		}
 		return err
 	})
 }
 
-// ask runs f in a separate goroutine, which may be terminated if the node crashes. It returns when f
+// callOnNode runs f in a separate goroutine, which may be terminated if the node crashes. It returns when f
 // does or when ctx is canceled.
-func (w *World) ask(ctx context.Context, name string, f func(context.Context, *nodes.Node) error) error {
+func (w *World) callOnNode(ctx context.Context, name string, f func(context.Context, *nodes.Node) error) error {
 	if name == "" {
 		return errNoLeader
 	}
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err != nil {
 		return err
 	}
 	w.mu.Lock()
-	process, g := n.process, n.gate
+	process, sb := n.process, n.sandbox
 	w.mu.Unlock()
 	if process == nil {
 		return errNoLeader
 	}
 	response := make(chan error, 1)
 	go func() {
-		g.Pass()
+		sb.WaitIfPaused()
 		err := f(ctx, process)
-		g.Pass()
+		sb.WaitIfPaused()
 		response <- err
 	}()
 	select {

@@ -21,26 +21,25 @@ import (
 // The streams of random.ForNetwork.
 const streamUDP, streamTCP, streamConnFaults = 0, 1, 2
 
-// network carries TCP and UDP traffic between machines, and applies faults to both. The maps are
+// simNetwork carries TCP and UDP traffic between machines, and applies faults to both. The maps are
 // read-only once all machines have joined.
-type network struct {
+type simNetwork struct {
 	tcp *simnet.Net
 	udp *datagrams.Net
 	// ca is nil when the transport is plan.Plain.
-	ca    *certs.CA
-	hosts map[string]*host
-	// names maps host addresses to machine names.
-	names map[string]string
+	ca             *certs.CA
+	hostsByName    map[string]*networkHost
+	namesByAddress map[string]string
 
-	// mu guards chance, disturbed, and the values to which worse points.
-	mu     sync.Mutex
-	chance *rand.Rand
-	worse  map[direction]*fault.LinkQuality
-	// disturbed holds the true time at which a fault last started or healed on each link.
-	disturbed map[direction]time.Duration
+	// mu guards rng, lastFaultAt, and the values to which degradations points.
+	mu           sync.Mutex
+	rng          *rand.Rand
+	degradations map[directedLink]*fault.LinkQuality
+	// lastFaultAt holds the true time at which a fault last started or healed on each link.
+	lastFaultAt map[directedLink]time.Duration
 }
 
-func (n *network) build(p plan.Plan) (err error) {
+func (n *simNetwork) init(p plan.Plan) (err error) {
 	s := p.Settings
 	deps := func(number uint64) simnet.Deps {
 		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.ForNetwork, number)}
@@ -48,96 +47,95 @@ func (n *network) build(p plan.Plan) (err error) {
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
 	n.udp = datagrams.New(deps(streamUDP), udp)
-	n.tcp = simnet.NewWith(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
-	n.chance = random.New(p.Seed, random.ForNetwork, streamConnFaults)
-	n.hosts = map[string]*host{}
-	n.names = map[string]string{}
-	n.worse = map[direction]*fault.LinkQuality{}
-	n.disturbed = map[direction]time.Duration{}
+	n.tcp = simnet.NewWith(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
+	n.rng = random.New(p.Seed, random.ForNetwork, streamConnFaults)
+	n.hostsByName = map[string]*networkHost{}
+	n.namesByAddress = map[string]string{}
+	n.degradations = map[directedLink]*fault.LinkQuality{}
+	n.lastFaultAt = map[directedLink]time.Duration{}
 	if s.Transport != plan.Plain {
-		n.ca, err = certs.NewCA(clusterName, validity())
+		n.ca, err = certs.NewCA(clusterName, certValidity())
 	}
 	return err
 }
 
-// join adds a machine to the network with the configured link quality.
-func (w *World) join(name string, who simnet.Identity, clocks *clock.Host) error {
-	h := &host{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
-	at := name
+// attachToNetwork adds a machine to the network with the configured link quality.
+func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *clock.Host) error {
+	h := &networkHost{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
+	hostAddress := name
 	if w.plan.Settings.Transport != plan.Plain {
-		at, _, _ = strings.Cut(h.udp.Address(0), ":")
+		hostAddress, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
-	h.address, h.tcp = at+port, w.net.tcp.Add(simnet.Machine{Name: name, Address: at, Clock: clocks.UnpausableClock()})
-	w.net.hosts[name], w.net.names[at] = h, name
-	for _, other := range append(w.hosts(), name) {
-		for _, one := range []direction{{name, other}, {other, name}} {
-			w.net.worse[one] = new(fault.LinkQuality)
-			w.setLink(one, fault.LinkQuality{})
+	h.address, h.tcp = hostAddress+nodePort, w.net.tcp.Add(simnet.Machine{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
+	w.net.hostsByName[name], w.net.namesByAddress[hostAddress] = h, name
+	for _, other := range append(w.machineNames(), name) {
+		for _, link := range []directedLink{{name, other}, {other, name}} {
+			w.net.degradations[link] = new(fault.LinkQuality)
+			w.applyLinkQuality(link, fault.LinkQuality{})
 		}
 	}
-	return h.setIdentity(who)
+	return h.setIdentity(identity)
 }
 
 // Cut implements fault.Network.
 func (w *World) Cut(from, to string) error {
-	return w.setCut(direction{from, to}, true, simnet.Links.Cut)
+	return w.setLinkCut(directedLink{from, to}, true, simnet.Links.Cut)
 }
 
 // Join implements fault.Network.
 func (w *World) Join(from, to string) error {
-	return w.setCut(direction{from, to}, false, simnet.Links.Join)
+	return w.setLinkCut(directedLink{from, to}, false, simnet.Links.Join)
 }
 
-// direction is one direction of a link.
-type direction struct{ from, to string }
+type directedLink struct{ from, to string }
 
-func (w *World) setCut(one direction, cut bool, apply func(of simnet.Links, from, to string)) error {
-	if err := w.know(one.from, one.to); err != nil {
+func (w *World) setLinkCut(link directedLink, cut bool, apply func(links simnet.Links, from, to string)) error {
+	if err := w.checkMachinesExist(link.from, link.to); err != nil {
 		return err
 	}
-	w.disturb(one)
-	w.deps.Record.Record(history.Impairment{Name: one.from, Receiver: one.to, Type: history.ImpairmentCut, Ended: !cut})
-	apply(w.net.tcp, one.from, one.to)
-	apply(w.net.udp, one.from, one.to)
+	w.recordLinkFault(link)
+	w.deps.Recorder.Record(history.Impairment{Name: link.from, Receiver: link.to, Type: history.ImpairmentCut, Ended: !cut})
+	apply(w.net.tcp, link.from, link.to)
+	apply(w.net.udp, link.from, link.to)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cuts[one] = cut
+	w.cutLinks[link] = cut
 	return nil
 }
 
-// partitioned reports whether two machines cannot communicate.
-func (w *World) partitioned(a, b string) bool {
+// isPartitioned reports whether two machines cannot communicate.
+func (w *World) isPartitioned(a, b string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.cuts[direction{a, b}] || w.cuts[direction{b, a}]
+	return w.cutLinks[directedLink{a, b}] || w.cutLinks[directedLink{b, a}]
 }
 
-// poorlyLinked reports whether a link between two machines is cut or degraded.
-func (w *World) poorlyLinked(a, b string) bool {
-	return w.partitioned(a, b) || w.net.degraded(direction{a, b}) || w.net.degraded(direction{b, a})
+// isLinkImpaired reports whether a link between two machines is cut or degraded.
+func (w *World) isLinkImpaired(a, b string) bool {
+	return w.isPartitioned(a, b) || w.net.isDegraded(directedLink{a, b}) || w.net.isDegraded(directedLink{b, a})
 }
 
 // SetLink implements fault.Network. It degrades one direction of a link relative to the plan's
 // baseline link quality.
-func (w *World) SetLink(from, to string, worse fault.LinkQuality) error {
-	if err := w.know(from, to); err != nil {
+func (w *World) SetLink(from, to string, degradation fault.LinkQuality) error {
+	if err := w.checkMachinesExist(from, to); err != nil {
 		return err
 	}
-	w.deps.Record.Record(history.Impairment{
-		Name: from, Receiver: to, Type: "bad link", Ended: worse == fault.LinkQuality{}, LinkUsable: usable(worse),
+	w.deps.Recorder.Record(history.Impairment{
+		Name: from, Receiver: to, Type: "bad link", Ended: degradation == fault.LinkQuality{}, LinkUsable: isUsableAtFullSpeed(degradation),
 	})
-	w.setLink(direction{from, to}, worse)
+	w.applyLinkQuality(directedLink{from, to}, degradation)
 	return nil
 }
 
-func (n *network) degraded(one direction) bool {
+func (n *simNetwork) isDegraded(link directedLink) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.worse[one] != nil && *n.worse[one] != fault.LinkQuality{}
+	return n.degradations[link] != nil && *n.degradations[link] != fault.LinkQuality{}
 }
 
-// usable reports whether at least one transport can use a link at full speed.
-func usable(q fault.LinkQuality) bool {
+// isUsableAtFullSpeed reports whether at least one transport can use a link at full speed.
+func isUsableAtFullSpeed(q fault.LinkQuality) bool {
 	if q.MaxPacket >= datagrams.MinMTU {
 		q.MaxPacket = 0
 	}
@@ -145,30 +143,30 @@ func usable(q fault.LinkQuality) bool {
 	return q == fault.LinkQuality{NoUDP: q.NoUDP} || q == fault.LinkQuality{NoTCP: true}
 }
 
-func (w *World) setLink(one direction, worse fault.LinkQuality) {
-	w.disturb(one)
-	w.net.tcp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoTCP))
-	w.net.udp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoUDP))
+func (w *World) applyLinkQuality(link directedLink, degradation fault.LinkQuality) {
+	w.recordLinkFault(link)
+	w.net.tcp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.NoTCP))
+	w.net.udp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.NoUDP))
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
-	*w.net.worse[one] = worse
+	*w.net.degradations[link] = degradation
 }
 
 // ResetConnections implements fault.Network.
 func (w *World) ResetConnections(a, b string) error {
-	if err := w.know(a, b); err != nil {
+	if err := w.checkMachinesExist(a, b); err != nil {
 		return err
 	}
-	w.disturb(direction{a, b})
-	w.deps.Record.Record(history.Impairment{Name: a, Receiver: b, Type: "reset", Ended: true})
+	w.recordLinkFault(directedLink{a, b})
+	w.deps.Recorder.Record(history.Impairment{Name: a, Receiver: b, Type: "reset", Ended: true})
 	w.net.tcp.ResetConnections(a, b)
 	w.net.udp.ResetConnections(a, b)
 	return nil
 }
 
-func (w *World) know(names ...string) error {
+func (w *World) checkMachinesExist(names ...string) error {
 	for _, name := range names {
-		if _, err := w.machine(name); err != nil {
+		if _, err := w.findMachine(name); err != nil {
 			return err
 		}
 	}

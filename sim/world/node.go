@@ -27,254 +27,253 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// node is a simulated server machine.
-type node struct {
+type nodeMachine struct {
 	machine
-	disk *disk.Disk
-	// id is the node ID, and members is the initial cluster membership.
-	id      string
-	members []string
-	// advertise overrides the advertised address once the operator has corrected it. It is guarded by world.mu.
-	advertise string
-	// site is fault.Intruder.Site.
-	site map[string]string
+	disk           *disk.Disk
+	id             string
+	initialMembers []string
+	// advertiseAddress overrides the advertised address once the operator has corrected it. It is guarded by world.mu.
+	advertiseAddress string
+	// clonesByNode is copied from fault.Intruder.
+	clonesByNode map[string]string
 	// needsInit is set while the operator is asking this node to create a cluster. It is guarded by world.mu.
 	needsInit bool
-	// intruder is set for nodes outside the cluster. stolenKey is set if an attacker is using the node's key.
-	intruder, stolenKey bool
-	// number is the node's index, which is used to seed its random number generators.
-	number uint64
-	// lag is the delay added to each applied entry.
-	lag atomic.Int64
+	// isIntruder is set for nodes outside the cluster. hasStolenKey is set if an attacker is using the
+	// node's key.
+	isIntruder, hasStolenKey bool
+	// index seeds the node's random number generators.
+	index uint64
+	// applyDelay is the delay added to each applied entry.
+	applyDelay atomic.Int64
 
-	// Guarded by world.mu. own holds the original contents after a disk swap. copied holds the result of CopyDisk.
-	own    *disk.Contents
-	copied disk.Contents
-	// foreign is set after a disk swap, until a process starts on the new disk. Guarded by world.mu.
-	foreign bool
-	// Guarded by world.mu. old is set if the last process ran an older version. upgraded is set if
-	// future processes will run the current one.
-	audited       auditFile
-	old, upgraded bool
+	// Guarded by world.mu. originalDisk holds the contents from before a disk swap. diskCopy holds the
+	// result of CopyDisk.
+	originalDisk *disk.Contents
+	diskCopy     disk.Contents
+	// hasSwappedDisk is set after a disk swap, until a process starts on the new disk. Guarded by world.mu.
+	hasSwappedDisk bool
+	// Guarded by world.mu. runsOldVersion describes the last process. isUpgraded is set if future
+	// processes will run the current version.
+	auditProgress              auditProgress
+	runsOldVersion, isUpgraded bool
 	// These flags record the active faults. They are guarded by world.mu.
-	badDisk, slowDisk, failingDisk, oldCopy, preempted bool
+	hasBadDisk, hasSlowDisk, hasFailingDisk, hasStaleDisk, isPreempted bool
 	// Guarded by world.mu. hadFailingDisk is true if the disk has failed since the process started.
-	// lateTimersUntil is like delayedUntil, but only covers preemption.
-	hadFailingDisk  bool
-	lateTimersUntil time.Duration
-	// replaced is true once the node's replacement has become a voter. It is guarded by world.mu.
-	replaced bool
+	// timersDelayedUntil is like delayedUntil, but only covers preemption.
+	hadFailingDisk     bool
+	timersDelayedUntil time.Duration
+	// isReplaced is true once the node's replacement has become a voter. It is guarded by world.mu.
+	isReplaced bool
 
 	// These fields describe the current process and are nil if the node is down. They are guarded by world.mu.
 	process  *nodes.Node
-	life     *disk.Handle
-	stop     context.CancelCauseFunc
-	stopping *cleanStop
-	// applied is the current process's last applied index. left counts the sessions, locks and waiters
+	openDisk *disk.Handle
+	cancel   context.CancelCauseFunc
+	shutdown *shutdownState
+	// appliedIndex belongs to the current process. stateCounts counts the sessions, locks and waiters
 	// at that index.
-	applied uint64
+	appliedIndex uint64
 	// hasJoined is set once the current process applies an entry, which implies that a leader has contacted it.
-	hasJoined bool
-	left      history.RemainingCounts
-	// usedUp holds the functions that release the resources reserved by useUp.
-	usedUp []func()
-	// last is the last observed state of the node.
-	last fault.NodeState
+	hasJoined   bool
+	stateCounts history.RemainingCounts
+	// releaseFuncs release the resources reserved by exhaustResources.
+	releaseFuncs []func()
+	lastState    fault.NodeState
 }
 
-func (w *World) newNode(name string, number uint64) (*node, error) {
+func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {
 	d, err := disk.New(diskConfig(w.plan.Settings), clockwork.NewRealClock(), random.New(w.plan.Seed, random.ForDisks, number))
 	if err != nil {
 		return nil, err
 	}
-	made := &node{machine: w.newMachine(name), id: name, disk: d, number: number}
-	return made, w.join(name, simnet.AsNode(name), made.clocks)
+	created := &nodeMachine{machine: w.newMachine(name), id: name, disk: d, index: number}
+	return created, w.attachToNetwork(name, simnet.AsNode(name), created.clocks)
 }
 
-// start starts a process on the current disk contents. The caller holds world.mu.
-func (n *node) start() {
-	g := sandbox.New()
-	n.gate, n.stopping = g, nil
-	n.hadFailingDisk = n.failingDisk
-	n.applied = 0
+// startProcess starts a process on the current disk contents. The caller holds world.mu.
+func (n *nodeMachine) startProcess() {
+	sb := sandbox.New()
+	n.sandbox, n.shutdown = sb, nil
+	n.hadFailingDisk = n.hasFailingDisk
+	n.appliedIndex = 0
 	n.hasJoined = false
-	n.left = history.RemainingCounts{}
+	n.stateCounts = history.RemainingCounts{}
 	n.incarnation++
-	ctx, stop := context.WithCancelCause(context.Background())
-	n.stop = stop
-	n.world.recordProcess(n.name, history.ProcessStarted, "")
-	if !n.intruder {
-		n.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(sandbox.New())) })
+	ctx, cancel := context.WithCancelCause(context.Background())
+	n.cancel = cancel
+	n.world.recordProcessEvent(n.name, history.ProcessStarted, "")
+	if !n.isIntruder {
+		n.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.RegisterNode(n.name, n.clocks.Clocks(sandbox.New())) })
 	}
-	if n.foreign && !n.intruder {
-		n.foreign = false
+	if n.hasSwappedDisk && !n.isIntruder {
+		n.hasSwappedDisk = false
 		n.world.nemesis.Happened(fault.EventOtherDisk, "")
 	}
-	go n.run(ctx, g, n.world.net.hosts[n.name].enter(), n.incarnation)
+	go n.runProcess(ctx, sb, n.world.net.hostsByName[n.name].openProcessNetwork(), n.incarnation)
 }
 
-// run executes one process.
-func (n *node) run(ctx context.Context, g *sandbox.Sandbox, net transport.Network, incarnation uint64) {
+// runProcess executes one process.
+func (n *nodeMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, net transport.Network, incarnation uint64) {
 	w := n.world
-	leakcheck.Label(n.label(incarnation))
-	if n.stolenKey {
-		(&impostor{node: n, net: net}).run(ctx)
+	leakcheck.LabelGoroutine(n.goroutineLabel(incarnation))
+	if n.hasStolenKey {
+		(&impostor{nodeMachine: n, net: net}).run(ctx)
 		return
 	}
 	halt := func(reason error) {
-		n.exit(g, history.ProcessHalted, reason)
+		n.handleProcessExit(sb, history.ProcessHalted, reason)
 		runtime.Goexit()
 	}
-	logger := slog.New(g.Handler(w.deps.Logger.Handler())).With("node", n.name)
+	logger := slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("node", n.name)
 	pass := func() {
-		g.Pass()
-		w.delays.here()
-		g.Pass()
+		sb.WaitIfPaused()
+		w.ioDelays.maybeSleep()
+		sb.WaitIfPaused()
 	}
-	g.Pass() // a process that has crashed already must not lock the disk
-	life, err := n.disk.Open(disk.ProcessHooks{WaitWhilePaused: pass})
+	sb.WaitIfPaused() // a process that has crashed already must not lock the disk
+	openDisk, err := n.disk.Open(disk.ProcessHooks{WaitWhilePaused: pass})
 	if err != nil {
 		halt(fmt.Errorf("%w: %w", monitors.ErrOpenDisk, err))
 	}
-	process, err := n.build(g, net, life.Stores(), logger, incarnation, halt)
+	process, err := n.newProcess(sb, net, openDisk.Stores(), logger, incarnation, halt)
 	if err != nil {
 		halt(fmt.Errorf("%w: %w", monitors.ErrCreateNode, err))
 	}
-	if !n.installed(g, process, life) {
+	if !n.trySetProcess(sb, process, openDisk) {
 		return
 	}
-	n.serveHTTP(g, process, logger)
-	running := n.serveRedis(ctx, g, process, logger)
-	context.AfterFunc(running, func() { n.timeStop(g) })
-	go n.initCluster(running, g, process)
-	err = process.Run(running)
-	g.Pass()
+	n.serveHTTP(sb, process, logger)
+	runCtx := n.serveRedis(ctx, sb, process, logger)
+	context.AfterFunc(runCtx, func() { n.startShutdownTimer(sb) })
+	go n.initCluster(runCtx, sb, process)
+	err = process.Run(runCtx)
+	sb.WaitIfPaused()
 	mismatch, isMismatch := errors.AsType[*nodes.AddressError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrSimulatedCrash):
-	case isMismatch && !n.intruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, aliasMark):
-		n.correctAdvertise(g, mismatch.StoredAddress, cause == nil /* restart */)
+	case isMismatch && !n.isIntruder && strings.Contains(mismatch.StoredAddress+mismatch.AdvertisedAddress, aliasSeparator):
+		n.correctAdvertiseAddress(sb, mismatch.StoredAddress, cause == nil /* restart */)
 	case err != nil && cause == nil:
 		halt(fmt.Errorf("the node ended: %w", err))
 	default:
-		n.checkStop(g, err)
-		n.exit(g, history.ProcessStopped, nil)
+		n.checkShutdown(sb, err)
+		n.handleProcessExit(sb, history.ProcessStopped, nil)
 	}
 }
 
-// correctAdvertise acts as an operator who finishes a SetAddress by updating the only voter's configuration.
-func (n *node) correctAdvertise(g *sandbox.Sandbox, address string, restart bool) {
+// correctAdvertiseAddress acts as an operator who finishes a SetAddress by updating the only voter's configuration.
+func (n *nodeMachine) correctAdvertiseAddress(sb *sandbox.Sandbox, address string, restart bool) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
-	if n.gate != g {
+	if n.sandbox != sb {
 		return
 	}
-	n.advertise = address
-	n.world.recordProcess(n.name, history.ProcessCrashed, "its advertised address is corrected")
-	n.end(disk.CrashKeepsWrites)
+	n.advertiseAddress = address
+	n.world.recordProcessEvent(n.name, history.ProcessCrashed, "its advertised address is corrected")
+	n.terminateProcess(disk.CrashKeepsWrites)
 	if restart {
-		n.start()
+		n.startProcess()
 	}
 }
 
 // initCluster acts as an operator who runs `lockstep init` until the node accepts the request. The
 // operator never runs it on a disk that a fault has swapped in.
-func (n *node) initCluster(ctx context.Context, g *sandbox.Sandbox, process *nodes.Node) {
+func (n *nodeMachine) initCluster(ctx context.Context, sb *sandbox.Sandbox, process *nodes.Node) {
 	w := n.world
 	w.mu.Lock()
-	isNeeded := n.needsInit && n.own == nil
+	isNeeded := n.needsInit && n.originalDisk == nil
 	w.mu.Unlock()
-	for pause := pollInterval; isNeeded && w.Wait(ctx, w.Now()+pause) == nil; pause = min(2*pause, maxInitPause) {
-		g.Pass()
+	for delay := settlePollInterval; isNeeded && w.Wait(ctx, w.Now()+delay) == nil; delay = min(2*delay, maxInitRetryDelay) {
+		sb.WaitIfPaused()
 		problem := process.InitCluster(ctx)
-		g.Pass()
+		sb.WaitIfPaused()
 		isNeeded = problem != nil && len(process.Members()) == 0
 		w.mu.Lock()
-		if n.gate == g {
+		if n.sandbox == sb {
 			n.needsInit = isNeeded
 		}
 		w.mu.Unlock()
 	}
 }
 
-// maxInitPause is the longest time between the operator's attempts to create a cluster.
-const maxInitPause = 2 * time.Second
+// maxInitRetryDelay is the longest time between the operator's attempts to create a cluster.
+const maxInitRetryDelay = 2 * time.Second
 
-func (n *node) build(
-	g *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(error),
+func (n *nodeMachine) newProcess(
+	sb *sandbox.Sandbox, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(error),
 ) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
-	cfg.Node, cfg.InitialMembers = n.id, w.addresses(n.members)
-	for id, machine := range n.site {
-		cfg.InitialMembers[id] = w.address(machine)
+	cfg.Node, cfg.InitialMembers = n.id, w.nodeAddresses(n.initialMembers)
+	for id, machine := range n.clonesByNode {
+		cfg.InitialMembers[id] = w.nodeAddress(machine)
 	}
 	if len(cfg.InitialMembers) == 0 {
-		cfg.Address = w.address(n.id) // a clone advertises the original node's address
+		cfg.Address = w.nodeAddress(n.id) // a clone advertises the original node's address
 	}
 	w.mu.Lock()
-	if n.advertise != "" {
-		cfg.Address, cfg.InitialMembers[n.id] = n.advertise, n.advertise
+	if n.advertiseAddress != "" {
+		cfg.Address, cfg.InitialMembers[n.id] = n.advertiseAddress, n.advertiseAddress
 	}
 	w.mu.Unlock()
-	seen := &applied{node: n, gate: g}
+	observer := &applyObserver{node: n, sandbox: sb}
 	return nodes.New(cfg, nodes.Deps{
-		Network:   g.Network(net, w.delays.here),
-		Stores:    seen.stores(stores),
-		Clocks:    n.clocks.Clocks(g),
-		Rand:      random.New(w.plan.Seed, random.ForNodes, n.number<<16+incarnation),
+		Network:   sb.WrapNetwork(net, w.ioDelays.maybeSleep),
+		Stores:    observer.wrapStores(stores),
+		Clocks:    n.clocks.Clocks(sb),
+		Rand:      random.New(w.plan.Seed, random.ForNodes, n.index<<16+incarnation),
 		Logger:    logger,
 		Halt:      halt,
-		ApplySink: seen,
-		AuditLog:  n.openAudit(g),
+		ApplySink: observer,
+		AuditLog:  n.openAuditLog(sb),
 		OnPanic:   func(what string) { panic("a node could not answer a request: " + what) },
 	})
 }
 
-// installed registers process as the node's current process, unless it has already crashed.
-func (n *node) installed(g *sandbox.Sandbox, process *nodes.Node, life *disk.Handle) bool {
+// trySetProcess registers process as the node's current process, unless it has already crashed.
+func (n *nodeMachine) trySetProcess(sb *sandbox.Sandbox, process *nodes.Node, openDisk *disk.Handle) bool {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
-	if n.gate != g {
+	if n.sandbox != sb {
 		return false
 	}
-	n.process, n.life = process, life
-	n.roots = append(n.roots, process)
+	n.process, n.openDisk = process, openDisk
+	n.leakCheckRoots = append(n.leakCheckRoots, process)
 	// Operators do not start older versions after the cluster version is raised.
 	w, s := n.world, n.world.plan.Settings
-	n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.upgraded
-	if n.old {
+	n.runsOldVersion = int(n.index) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.isUpgraded
+	if n.runsOldVersion {
 		process.SetMaxClusterVersion(engine.MaxClusterVersion - 1)
 	}
 	return true
 }
 
-// exit cleans up after a halt or graceful shutdown, unless the process has already crashed.
-func (n *node) exit(g *sandbox.Sandbox, fate history.ProcessTransition, reason error) {
+// handleProcessExit cleans up after a halt or graceful shutdown, unless the process has already crashed.
+func (n *nodeMachine) handleProcessExit(sb *sandbox.Sandbox, fate history.ProcessTransition, reason error) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
-	if n.gate == g {
+	if n.sandbox == sb {
 		var message string
 		if reason != nil {
 			message = reason.Error()
 		}
-		n.world.recordProcess(n.name, fate, message)
-		if fate == history.ProcessHalted && !n.intruder {
-			n.world.deps.Monitors.Halted(n.name, reason, n.faultHistory(n.world.plan.Settings.WriteDeadline))
+		n.world.recordProcessEvent(n.name, fate, message)
+		if fate == history.ProcessHalted && !n.isIntruder {
+			n.world.deps.Monitors.CheckHalt(n.name, reason, n.faultHistory(n.world.plan.Settings.WriteDeadline))
 		}
-		n.end(disk.CrashKeepsWrites)
+		n.terminateProcess(disk.CrashKeepsWrites)
 	}
 }
 
-// end closes the sandbox and stops the process's goroutines. The caller holds world.mu.
-func (n *node) end(unsynced disk.CrashKind) {
-	n.refresh()
+// terminateProcess closes the sandbox and stops the process's goroutines. The caller holds world.mu.
+func (n *nodeMachine) terminateProcess(unsynced disk.CrashKind) {
+	n.refreshState()
 	n.kill()
 	n.disk.SetCrashKind(unsynced)
 	n.disk.Crash()
-	stop := n.stop
-	n.process, n.life, n.stop = nil, nil, nil
-	n.last.Running, n.last.Paused = false, false
+	cancel := n.cancel
+	n.process, n.openDisk, n.cancel = nil, nil, nil
+	n.lastState.Running, n.lastState.Paused = false, false
 	// Stop goroutines that are only blocked on the context.
-	go stop(nodes.ErrSimulatedCrash)
+	go cancel(nodes.ErrSimulatedCrash)
 }

@@ -10,11 +10,11 @@ import (
 	"lockstep/sim/disk"
 )
 
-func (w *World) machine(name string) (*machine, error) {
-	if n, err := w.node(name); err == nil {
+func (w *World) findMachine(name string) (*machine, error) {
+	if n, err := w.findNode(name); err == nil {
 		return &n.machine, nil
 	}
-	c, err := w.client(name)
+	c, err := w.findClient(name)
 	if err != nil {
 		return nil, err
 	}
@@ -25,22 +25,22 @@ func (w *World) machine(name string) (*machine, error) {
 func (w *World) Crash(name string, unsynced fault.Unsynced) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err != nil || m.gate == nil {
+	m, err := w.findMachine(name)
+	if err != nil || m.sandbox == nil {
 		return err
 	}
-	w.recordProcess(name, history.ProcessCrashed, "")
-	if n, err := w.node(name); err == nil {
-		n.end(crashes[unsynced])
+	w.recordProcessEvent(name, history.ProcessCrashed, "")
+	if n, err := w.findNode(name); err == nil {
+		n.terminateProcess(diskCrashByUnsynced[unsynced])
 	}
-	if c, err := w.client(name); err == nil {
-		c.end()
+	if c, err := w.findClient(name); err == nil {
+		c.terminateProcess()
 	}
 	return nil
 }
 
-// crashes maps fault options to disk crash kinds.
-var crashes = map[fault.Unsynced]disk.CrashKind{
+// diskCrashByUnsynced maps fault options to disk crash kinds.
+var diskCrashByUnsynced = map[fault.Unsynced]disk.CrashKind{
 	fault.UnsyncedKept: disk.CrashKeepsWrites, fault.UnsyncedLost: disk.CrashLosesWrites, fault.UnsyncedTorn: disk.CrashTearsWrites,
 }
 
@@ -48,18 +48,18 @@ var crashes = map[fault.Unsynced]disk.CrashKind{
 func (w *World) Start(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err != nil {
 		return err
 	}
-	if n.gate != nil {
-		if n.stopping == nil {
+	if n.sandbox != nil {
+		if n.shutdown == nil {
 			return nil
 		}
-		w.recordProcess(name, history.ProcessCrashed, "was stopping")
-		n.end(disk.CrashKeepsWrites)
+		w.recordProcessEvent(name, history.ProcessCrashed, "was stopping")
+		n.terminateProcess(disk.CrashKeepsWrites)
 	}
-	n.start()
+	n.startProcess()
 	return nil
 }
 
@@ -67,15 +67,15 @@ func (w *World) Start(name string) error {
 func (w *World) Stop(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c, err := w.client(name); err == nil {
-		c.stop()
+	if c, err := w.findClient(name); err == nil {
+		c.beginShutdown()
 		return nil
 	}
-	n, err := w.node(name)
-	if err != nil || n.gate == nil {
+	n, err := w.findNode(name)
+	if err != nil || n.sandbox == nil {
 		return err
 	}
-	n.beginStop()
+	n.beginShutdown()
 	return nil
 }
 
@@ -83,7 +83,7 @@ func (w *World) Stop(name string) error {
 func (w *World) Pause(name string, how fault.Pausing) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m, err := w.machine(name)
+	m, err := w.findMachine(name)
 	if err == nil {
 		m.pause(how)
 	}
@@ -94,12 +94,12 @@ func (w *World) Pause(name string, how fault.Pausing) error {
 func (w *World) Resume(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m, err := w.machine(name)
+	m, err := w.findMachine(name)
 	if err != nil {
 		return err
 	}
-	if c, err := w.client(name); err == nil {
-		c.deliver()
+	if c, err := w.findClient(name); err == nil {
+		c.deliverCommands()
 	}
 	m.resume()
 	return nil
@@ -107,14 +107,14 @@ func (w *World) Resume(name string) error {
 
 // Preempt implements fault.Processes.
 func (w *World) Preempt(node string, p fault.Preemption) error {
-	n, err := w.node(node)
+	n, err := w.findNode(node)
 	if err == nil {
-		n.clocks.SetPreemptHook(func() { w.delays.draw(p.Share, p.Max) })
-		n.impair("preemption", &n.preempted, p != fault.Preemption{})
-		n.lag.Store(int64(p.Apply))
-		n.useUp(p.Shares)
+		n.clocks.SetPreemptHook(func() { w.ioDelays.maybeSleepWith(p.Share, p.Max) })
+		n.setImpairment("preemption", &n.isPreempted, p != fault.Preemption{})
+		n.applyDelay.Store(int64(p.Apply))
+		n.exhaustResources(p.Shares)
 		w.mu.Lock()
-		n.lateTimersUntil = n.delayedUntil
+		n.timersDelayedUntil = n.delayedUntil
 		w.mu.Unlock()
 	}
 	return err
@@ -122,7 +122,7 @@ func (w *World) Preempt(node string, p fault.Preemption) error {
 
 // SetRate implements fault.Clocks.
 func (w *World) SetRate(name string, rate fault.Rate) error {
-	m, err := w.machine(name)
+	m, err := w.findMachine(name)
 	if err == nil {
 		m.clocks.SetRate(million + int64(rate))
 	}
@@ -131,9 +131,9 @@ func (w *World) SetRate(name string, rate fault.Rate) error {
 
 // JumpWall implements fault.Clocks.
 func (w *World) JumpWall(name string, d time.Duration) error {
-	m, err := w.machine(name)
+	m, err := w.findMachine(name)
 	if err == nil {
-		w.deps.Record.Record(history.ClockJump{Name: name, Offset: d})
+		w.deps.Recorder.Record(history.ClockJump{Name: name, Offset: d})
 		m.clocks.JumpWallClock(d)
 	}
 	return err
@@ -141,16 +141,16 @@ func (w *World) JumpWall(name string, d time.Duration) error {
 
 // SetDisk implements fault.Disks.
 func (w *World) SetDisk(name string, q fault.DiskQuality) error {
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err != nil {
 		return err
 	}
 	w.mu.Lock()
-	n.failingDisk = q.FailSyncs || q.Full
-	n.hadFailingDisk = n.hadFailingDisk || n.failingDisk
+	n.hasFailingDisk = q.FailSyncs || q.Full
+	n.hadFailingDisk = n.hadFailingDisk || n.hasFailingDisk
 	w.mu.Unlock()
-	n.impair("bad disk", &n.badDisk, q != fault.DiskQuality{})
-	n.impair(history.ImpairmentSlowDisk, &n.slowDisk, q.SyncDelay >= plan.SlowSync)
+	n.setImpairment("bad disk", &n.hasBadDisk, q != fault.DiskQuality{})
+	n.setImpairment(history.ImpairmentSlowDisk, &n.hasSlowDisk, q.SyncDelay >= plan.SlowSync)
 	n.disk.ClearFaults()
 	n.disk.SlowDownSyncs(q.SyncDelay)
 	if q.FailSyncs {
@@ -167,12 +167,12 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 
 // Rot implements fault.Disks.
 func (w *World) Rot(name string) error {
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err == nil {
 		w.mu.Lock()
-		w.suspect(splitbrain.KindCopiedDisk, name) // a truncated log looks like a stale disk copy
+		w.expectSplitBrain(splitbrain.KindCopiedDisk, name) // a truncated log looks like a stale disk copy
 		w.mu.Unlock()
-		w.deps.Monitors.Rotted(name)
+		w.deps.Monitors.RecordDiskCorruption(name)
 		n.disk.CorruptByte(disk.CorruptAny)
 	}
 	return err

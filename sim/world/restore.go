@@ -19,110 +19,110 @@ import (
 	"lockstep/sim/sandbox"
 )
 
-// keepLeases is the value that the operator passes to --keep-leases. It lies between the workload's shortest and longest lease TTLs.
-const keepLeases = time.Second
+// keepLeasesDuration is the value that the operator passes to --keep-leases. It lies between the workload's shortest and longest lease TTLs.
+const keepLeasesDuration = time.Second
 
 // Restore implements fault.Exchanges. It performs an operator's backup restore procedure instantly.
 func (w *World) Restore(r fault.Restoration) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	one, err := w.node(r.Node)
+	target, err := w.findNode(r.Node)
 	if err != nil {
 		return err
 	}
 	for _, n := range w.nodes {
-		if n.gate != nil {
-			w.recordProcess(n.name, history.ProcessCrashed, "the cluster is restored")
-			n.end(disk.CrashKeepsWrites)
+		if n.sandbox != nil {
+			w.recordProcessEvent(n.name, history.ProcessCrashed, "the cluster is restored")
+			n.terminateProcess(disk.CrashKeepsWrites)
 		}
 	}
-	first, err := w.beginEpoch(one, &r)
+	initial, err := w.beginRestoredEpoch(target, &r)
 	if err != nil {
 		return err
 	}
-	w.table = history.RouteTable{}
-	w.lastEpoch = w.Now()
-	w.configuration, w.newest = make(map[string]bool, len(r.Members)), 0
+	w.routeTable = history.RouteTable{}
+	w.lastEpochAt = w.Now()
+	w.isVoterByMember, w.membershipTerm = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {
-		w.configuration[name] = name == r.Node || r.Empty // the others are promoted once they catch up
+		w.isVoterByMember[name] = name == r.Node || r.Empty // the others are promoted once they catch up
 	}
 	for _, n := range w.nodes {
-		n.own, n.members, n.advertise = nil, nil, ""
+		n.originalDisk, n.initialMembers, n.advertiseAddress = nil, nil, ""
 		n.needsInit = r.Empty && n.name == r.Node
 		if slices.Contains(r.Members, n.name) {
-			n.members = r.Members
+			n.initialMembers = r.Members
 		}
 		switch n.name {
 		case r.Node:
-			n.insert(first, history.DiskOriginal)
+			n.swapDiskContents(initial, history.DiskOriginal)
 		case r.Forgotten:
-			n.own = new(disk.Contents)
-			n.insert(n.disk.CopyContents(), history.DiskStaleCopy)
+			n.originalDisk = new(disk.Contents)
+			n.swapDiskContents(n.disk.CopyContents(), history.DiskStaleCopy)
 		default:
-			n.insert(disk.Contents{}, history.DiskOriginal)
+			n.swapDiskContents(disk.Contents{}, history.DiskOriginal)
 		}
 	}
 	return nil
 }
 
-// beginEpoch returns the initial disk contents for a restored cluster. The caller holds world.mu.
-func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents, err error) {
-	stateOf := w.newestState
+// beginRestoredEpoch returns the initial disk contents for a restored cluster. The caller holds world.mu.
+func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.Restoration) (initial disk.Contents, err error) {
+	loadState := w.loadNewestState
 	switch {
 	case r.Empty:
-		w.loseLog(history.DataLoss{})
-		return first, nil
+		w.recordLogLoss(history.DataLoss{})
+		return initial, nil
 	case r.Age > 0:
-		stateOf = w.earlierState
+		loadState = w.loadBackupState
 	}
-	state, err := stateOf(r)
+	state, err := loadState(r)
 	if err != nil {
-		return first, err
+		return initial, err
 	}
-	first, begun, err := w.newEpochDisk(one, state, w.addresses(r.Members))
+	initial, begun, err := w.newEpochDisk(target, state, w.nodeAddresses(r.Members))
 	if err != nil {
-		return first, err
+		return initial, err
 	}
-	w.deps.Record.Record(history.Epoch{
-		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
-		MinLeaseHold: keepLeases,
+	w.deps.Recorder.Record(history.Epoch{
+		Number: begun.Epoch, Node: target.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
+		MinLeaseHold: keepLeasesDuration,
 	})
-	w.deps.Monitors.Renewed()
-	return first, nil
+	w.deps.Monitors.RecordNewEpoch()
+	return initial, nil
 }
 
-// offline opens c on a temporary disk, calls do with its stores, and returns the updated contents.
-func (w *World) offline(c disk.Contents, do func(raftwire.Stores) error) (disk.Contents, error) {
+// withOfflineDisk opens c on a temporary disk, calls f with its stores, and returns the updated
+// contents.
+func (w *World) withOfflineDisk(c disk.Contents, f func(raftwire.Stores) error) (disk.Contents, error) {
 	cfg := diskConfig(w.plan.Settings)
 	cfg.SyncTime, cfg.SyncJitter = 0, 0
-	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.ForDisks, offlineDisks))
+	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.ForDisks, offlineDiskRandomStream))
 	if err != nil {
 		return disk.Contents{}, err
 	}
 	d.ReplaceContents(c)
-	life, err := d.Open(disk.ProcessHooks{})
+	openDisk, err := d.Open(disk.ProcessHooks{})
 	if err != nil {
 		return disk.Contents{}, err
 	}
-	err = errors.Join(do(life.Stores()), life.Close())
+	err = errors.Join(f(openDisk.Stores()), openDisk.Close())
 	return d.CopyContents(), err
 }
 
-// offlineDisks is the random stream ID for temporary disks.
-const offlineDisks = 1 << 32
+const offlineDiskRandomStream = 1 << 32
 
-// newestState returns the most recent state on the nodes' disks. It also records unapplied entries,
+// loadNewestState returns the most recent state on the nodes' disks. It also records unapplied entries,
 // which become part of the new epoch even if they were never committed. The caller holds world.mu.
-func (w *World) newestState(r *fault.Restoration) (recovery.SavedState, error) {
+func (w *World) loadNewestState(r *fault.Restoration) (recovery.SavedState, error) {
 	var newest recovery.SavedState
-	var has disk.Contents
+	var newestDisk disk.Contents
 	for _, name := range r.From {
-		n, err := w.node(name)
+		n, err := w.findNode(name)
 		if err != nil {
 			return recovery.SavedState{}, err
 		}
 		contents := n.disk.CopyContents()
-		_, err = w.offline(contents, func(stores raftwire.Stores) error {
+		_, err = w.withOfflineDisk(contents, func(stores raftwire.Stores) error {
 			s, _, err := recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 			if errors.Is(err, recovery.ErrNoData) {
 				if name == r.Forgotten { // a node with an empty disk would simply join the new cluster
@@ -131,8 +131,8 @@ func (w *World) newestState(r *fault.Restoration) (recovery.SavedState, error) {
 				return nil
 			}
 			if err == nil && (s.Term > newest.Term || s.Term == newest.Term && s.Index > newest.Index) {
-				newest, has = s, contents
-				newest.SavedAt = n.wall()
+				newest, newestDisk = s, contents
+				newest.SavedAt = n.wallTime()
 			}
 			return err
 		})
@@ -143,74 +143,72 @@ func (w *World) newestState(r *fault.Restoration) (recovery.SavedState, error) {
 	if newest.Engine == nil {
 		return recovery.SavedState{}, recovery.ErrNoData
 	}
-	w.backup, w.saved = has, newest.SavedAt
-	_, err := w.offline(has, w.recordRest)
+	w.restoreSourceDisk, w.restoreSourceTime = newestDisk, newest.SavedAt
+	_, err := w.withOfflineDisk(newestDisk, w.recordUnappliedEntries)
 	return newest, err
 }
 
-// wall returns the machine's wall-clock time.
-func (n *node) wall() time.Time { return n.clocks.Clocks(sandbox.New()).Wall() }
+func (n *nodeMachine) wallTime() time.Time { return n.clocks.Clocks(sandbox.New()).Wall() }
 
-// recordRest records any log entries that were never applied.
-func (w *World) recordRest(stores raftwire.Stores) error {
+func (w *World) recordUnappliedEntries(stores raftwire.Stores) error {
 	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: engineLimits(w.plan.Settings)},
 		w.deps.Logger, func(reason error) { panic("world: " + reason.Error()) })
 	if err != nil {
 		return err
 	}
-	machine.Subscribe(unappliedRecorder{w})
+	machine.Subscribe(unappliedEntryRecorder{w})
 	_, err = raftwire.ReplayStores(stores, machine)
 	return err
 }
 
-// unappliedRecorder records entries that no node has applied. Its methods are called with world.mu held.
-type unappliedRecorder struct{ world *World }
+// unappliedEntryRecorder records entries that no node has applied. Its methods are called with world.mu held.
+type unappliedEntryRecorder struct{ world *World }
 
-var _ replica.Sink = unappliedRecorder{}
+var _ replica.Sink = unappliedEntryRecorder{}
 
 // OnApply implements replica.Sink.
-func (r unappliedRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
-	r.world.deps.Monitors.Serving(func(m *serving.Monitor) { m.Applied("", e, a, nil) })
-	if a.Entry.Index > r.world.entries {
-		r.world.entries = a.Entry.Index
-		r.world.deps.Record.Record(r.world.entryOf(e, a))
+func (r unappliedEntryRecorder) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
+	r.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveApplied("", e, a, nil) })
+	if a.Entry.Index > r.world.lastRecordedIndex {
+		r.world.lastRecordedIndex = a.Entry.Index
+		r.world.deps.Recorder.Record(r.world.toHistoryEntry(e, a))
 	}
 }
 
 // OnRestore implements replica.Sink.
-func (unappliedRecorder) OnRestore(*engine.Engine) {}
+func (unappliedEntryRecorder) OnRestore(*engine.Engine) {}
 
-// restoreAgain restores the last backup for an intruder and returns its disk contents. The caller
+// restoreForIntruder restores the last backup for an intruder and returns its disk contents. The caller
 // holds world.mu.
-func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
+func (w *World) restoreForIntruder(n *nodeMachine, s fault.Intruder) (disk.Contents, error) {
 	var state recovery.SavedState
-	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
+	_, err := w.withOfflineDisk(w.restoreSourceDisk, func(stores raftwire.Stores) (err error) {
 		state, _, err = recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 		return err
 	})
 	if err != nil {
 		return disk.Contents{}, err
 	}
-	state.SavedAt = w.saved
-	members := w.addresses(s.Members)
-	members[n.id] = w.address(n.name)
-	first, _, err := w.newEpochDisk(n, state, members)
-	return first, err
+	state.SavedAt = w.restoreSourceTime
+	members := w.nodeAddresses(s.Members)
+	members[n.id] = w.nodeAddress(n.name)
+	initial, _, err := w.newEpochDisk(n, state, members)
+	return initial, err
 }
 
 // newEpochDisk returns a node's initial disk contents for the next epoch. members maps nodes to
 // addresses. The caller holds world.mu.
-func (w *World) newEpochDisk(n *node, s recovery.SavedState, members map[string]string) (first disk.Contents, begun recovery.EpochInfo, err error) {
+func (w *World) newEpochDisk(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents, begun recovery.EpochInfo, err error) {
 	cfg := recovery.Config{
-		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), MinLeaseRetention: keepLeases,
-		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
+		Cluster: w.clusterName, Node: n.id, Members: members, Now: n.wallTime(), MinLeaseRetention: keepLeasesDuration,
+		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDiskRandomStream+uint64(w.Now())+s.Index),
 	}
 	if _, err := recovery.NextEpoch(s, cfg.Now, 0); errors.Is(err, recovery.ErrClockBehind) {
 		cfg.KnownIssuedToken = max(1, uint64(s.Engine.LastToken())) // set the token explicitly if the clock is unusable; 0 means unset
 	}
-	first, err = w.offline(disk.Contents{}, func(stores raftwire.Stores) (err error) {
+	initial, err = w.withOfflineDisk(disk.Contents{}, func(stores raftwire.Stores) (err error) {
 		begun, err = recovery.BeginEpoch(stores, s, cfg)
 		return err
 	})
-	return first, begun, err
+	return initial, begun, err
 }

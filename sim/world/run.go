@@ -11,48 +11,46 @@ import (
 )
 
 const (
-	// beginWithin is the timeout for electing the first leader.
-	beginWithin = 2 * time.Minute
-	// pollInterval is how often to check whether the run has settled.
-	pollInterval = 100 * time.Millisecond
-	// progressInterval is how often to record each node's applied index.
-	progressInterval = 500 * time.Millisecond
-	// spare is the safety margin added to Latest.
-	spare = time.Minute
+	// startupTimeout is the timeout for electing the first leader.
+	startupTimeout = 2 * time.Minute
+	// settlePollInterval is how often to check whether the run has settled.
+	settlePollInterval = 100 * time.Millisecond
+	// appliedIndexInterval is how often to record each node's applied index.
+	appliedIndexInterval = 500 * time.Millisecond
+	maxDurationMargin    = time.Minute
 )
 
-// Latest returns an upper bound on the duration of Run.
-func (w *World) Latest() time.Duration {
+// MaxDuration returns an upper bound on the duration of Run.
+func (w *World) MaxDuration() time.Duration {
 	s := w.plan.Settings
-	return time.Duration(s.Clusters*(1+s.Nonvoters))*beginWithin + s.Duration + 5*s.LiveWithin + spare
+	return time.Duration(s.Clusters*(1+s.Nonvoters))*startupTimeout + s.Duration + 5*s.LiveWithin + maxDurationMargin
 }
 
 // Run executes the plan. It starts the cluster, injects faults, heals a subset of the machines (the
 // core), and waits for recovery. An error means that the simulation itself failed.
 func (w *World) Run(ctx context.Context) (nemesis.Outcome, error) {
-	go w.inspect(ctx)
-	if err := w.begin(ctx); err != nil {
+	go w.runStallChecks(ctx)
+	if err := w.startClustersAndClients(ctx); err != nil {
 		return nemesis.Outcome{}, err
 	}
-	go w.sampleProgress(ctx)
-	o, err := w.nemesis.Run(ctx, w.settle)
-	o.VirtualTime, o.Entries = w.Now(), w.lastEntry()
+	go w.sampleAppliedIndexes(ctx)
+	o, err := w.nemesis.Run(ctx, w.runRecoveryPhase)
+	o.VirtualTime, o.Entries = w.Now(), w.lastEntryIndex()
 	return o, err
 }
 
-// begin starts the clusters and the clients.
-func (w *World) begin(ctx context.Context) error {
+func (w *World) startClustersAndClients(ctx context.Context) error {
 	for _, cluster := range w.clusters {
 		if err := cluster.startNodes(); err != nil {
 			return err
 		}
 	}
 	for _, cluster := range w.clusters {
-		if err := cluster.form(ctx); err != nil {
+		if err := cluster.formCluster(ctx); err != nil {
 			return err
 		}
 	}
-	if err := w.federate(ctx); err != nil {
+	if err := w.formFederation(ctx); err != nil {
 		return err
 	}
 	for _, c := range w.plan.Clients() {
@@ -67,7 +65,7 @@ func (w *World) startNodes() error {
 	w.mu.Lock()
 	w.nodes[0].needsInit = true
 	w.mu.Unlock()
-	for _, n := range w.plan.Settings.NodesOf(w.index) {
+	for _, n := range w.plan.Settings.NodesOf(w.clusterIndex) {
 		if n.Role != plan.Spare {
 			if err := w.Start(n.Name); err != nil {
 				return err
@@ -77,19 +75,19 @@ func (w *World) startNodes() error {
 	return nil
 }
 
-// form waits for the first leader, and adds the non-voters.
-func (w *World) form(ctx context.Context) error {
+// formCluster waits for the first leader, and adds the non-voters.
+func (w *World) formCluster(ctx context.Context) error {
 	for w.Leader() == "" {
-		if w.Now() > beginWithin {
+		if w.Now() > startupTimeout {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.Wait(ctx, w.Now()+pollInterval); err != nil {
+		if err := w.Wait(ctx, w.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
-	for _, n := range w.plan.Settings.NodesOf(w.index) {
+	for _, n := range w.plan.Settings.NodesOf(w.clusterIndex) {
 		if n.Role == plan.Nonvoter {
-			if err := w.addNode(ctx, n.Name); err != nil {
+			if err := w.addNonvoterWithRetry(ctx, n.Name); err != nil {
 				return err
 			}
 		}
@@ -97,103 +95,103 @@ func (w *World) form(ctx context.Context) error {
 	return nil
 }
 
-// addNode adds a non-voter. It retries on failure, because the request may reach a node that has not
+// addNonvoterWithRetry adds a non-voter. It retries on failure, because the request may reach a node that has not
 // joined the cluster yet.
-func (w *World) addNode(ctx context.Context, name string) error {
-	joining, cancel := context.WithTimeout(ctx, beginWithin)
+func (w *World) addNonvoterWithRetry(ctx context.Context, name string) error {
+	joinCtx, cancel := context.WithTimeout(ctx, startupTimeout)
 	defer cancel()
 	for {
-		err := w.AddNonvoter(joining, name)
-		if err == nil || w.Wait(joining, w.Now()+pollInterval) != nil {
+		err := w.AddNonvoter(joinCtx, name)
+		if err == nil || w.Wait(joinCtx, w.Now()+settlePollInterval) != nil {
 			return err
 		}
 	}
 }
 
-// settle waits for the healed machines to recover, checks for leaks, and waits for the clients to exit.
-func (w *World) settle(ctx context.Context, o *nemesis.Outcome) error {
-	w.core = o.Core
-	close(w.healed)
-	defer w.settled.Store(true)
+// runRecoveryPhase waits for the healed machines to recover, checks for leaks, and waits for the clients to exit.
+func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error {
+	w.healedMachines = o.Core
+	close(w.healedCh)
+	defer w.recoveryDone.Store(true)
 	for _, cluster := range w.clusters {
-		defer cluster.recordProgress()
+		defer cluster.recordAppliedIndexes()
 	}
-	if err := w.awaitQuiet(ctx, o); err != nil || !o.Quiet() {
+	if err := w.awaitQuiescence(ctx, o); err != nil || !o.Quiet() {
 		return err
 	}
-	if err := w.checkIdle(ctx, o.Core); err != nil {
+	if err := w.checkLeaks(ctx, o.Core); err != nil {
 		return err
 	}
-	return w.awaitQuiet(ctx, o)
+	return w.awaitQuiescence(ctx, o)
 }
 
-// awaitQuiet waits up to LiveWithin for the healed clients to finish, the healed nodes to converge,
+// awaitQuiescence waits up to LiveWithin for the healed clients to finish, the healed nodes to converge,
 // and the other clients' state to be cleaned up.
-func (w *World) awaitQuiet(ctx context.Context, o *nemesis.Outcome) error {
+func (w *World) awaitQuiescence(ctx context.Context, o *nemesis.Outcome) error {
 	for deadline := w.Now() + w.plan.Settings.LiveWithin; ; {
 		unfinished, running := o.Core.Unfinished(w.Clients())
 		o.UnfinishedClients = unfinished
 		o.LaggingNodes, o.Remaining = nil, history.RemainingCounts{}
 		for _, cluster := range w.clusters {
-			o.LaggingNodes = append(o.LaggingNodes, cluster.behind(o.Core)...)
-			o.Remaining = cmp.Or(o.Remaining, cluster.leftovers(running))
+			o.LaggingNodes = append(o.LaggingNodes, cluster.laggingNodes(o.Core)...)
+			o.Remaining = cmp.Or(o.Remaining, cluster.remainingLeaderState(running))
 		}
 		if o.Quiet() || w.Now() >= deadline {
 			return nil
 		}
-		if err := w.Wait(ctx, min(w.Now()+pollInterval, deadline)); err != nil {
+		if err := w.Wait(ctx, min(w.Now()+settlePollInterval, deadline)); err != nil {
 			return err
 		}
 	}
 }
 
-// behind returns the healed nodes in this cluster that are lagging or have a pending membership change.
-func (w *World) behind(core nemesis.Core) []string {
-	if names := core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.poorlyLinked); len(names) > 0 {
+// laggingNodes returns the healed nodes in this cluster that are lagging or have a pending membership change.
+func (w *World) laggingNodes(core nemesis.Core) []string {
+	if names := core.Behind(w.Nodes(), w.lastEntryIndex(), w.Leader(), w.isLinkImpaired); len(names) > 0 {
 		return names
 	}
-	return w.unfinishedChanges(core.Nodes)
+	return w.nodesWithPendingChange(core.Nodes)
 }
 
-// leftovers returns the state remaining on the leader after all clients have exited. It returns the
+// remainingLeaderState returns the state remaining on the leader after all clients have exited. It returns the
 // zero value if a client is still running, because its session is expected to exist.
-func (w *World) leftovers(running bool) history.RemainingCounts {
-	n, err := w.node(w.Leader())
+func (w *World) remainingLeaderState(running bool) history.RemainingCounts {
+	n, err := w.findNode(w.Leader())
 	if running || err != nil {
 		return history.RemainingCounts{}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return n.left
+	return n.stateCounts
 }
 
-// sampleProgress periodically records each node's applied index for the oracles until the run has settled.
-func (w *World) sampleProgress(ctx context.Context) {
-	for w.Wait(ctx, w.Now()+progressInterval) == nil && !w.settled.Load() {
+// sampleAppliedIndexes periodically records each node's applied index for the oracles until the run has settled.
+func (w *World) sampleAppliedIndexes(ctx context.Context) {
+	for w.Wait(ctx, w.Now()+appliedIndexInterval) == nil && !w.recoveryDone.Load() {
 		for _, cluster := range w.clusters {
-			cluster.recordProgress()
+			cluster.recordAppliedIndexes()
 		}
 	}
 }
 
-// recordProgress records the applied index of each running node.
-func (w *World) recordProgress() {
+// recordAppliedIndexes records the applied index of each running node.
+func (w *World) recordAppliedIndexes() {
 	for _, n := range w.Nodes() {
 		if n.Running && !n.Paused {
-			w.deps.Record.Record(history.Applied{Node: n.Name, Index: n.Applied})
+			w.deps.Recorder.Record(history.Applied{Node: n.Name, Index: n.Applied})
 		}
 	}
 }
 
-func (w *World) lastEntry() uint64 {
+func (w *World) lastEntryIndex() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.entries
+	return w.lastRecordedIndex
 }
 
-// Header returns the first line of the history, which describes the run.
-func Header(p plan.Plan, enabled []string) history.Header {
-	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supported(p.Settings.Bounds)
+// HistoryHeader returns the first line of the history, which describes the run.
+func HistoryHeader(p plan.Plan, mutants []string) history.Header {
+	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supportedLimitOverrides(p.Settings.Bounds)
 	limits.MaxHoldCount = tiny.Or("engine.MaxHoldCount", 0)
 	limits.MaxOwnerAges = tiny.Or("engine.MaxVictimAges", 0)
 	limits.MaxDeadlockLinks = tiny.Or("engine.MaxDeadlockLinks", 0)
@@ -201,5 +199,5 @@ func Header(p plan.Plan, enabled []string) history.Header {
 	limits.MaxRateWaiters = tiny.Or("engine.MaxRateWaiters", 0)
 	limits.RequeuedAtOnce = tiny.Or("engine.immediateRequeueBudget", 0)
 	limits.RequeuedLater = tiny.Or("engine.intervalRequeueBudget", 0)
-	return nemesis.Header(p, history.TargetSim, limits, enabled)
+	return nemesis.Header(p, history.TargetSim, limits, mutants)
 }

@@ -22,24 +22,21 @@ const (
 	// clusterName is the cluster name, or the federation name if the run has multiple clusters.
 	clusterName = "sim"
 	firstEpoch  = 1
-	// port is the port on which every node listens.
-	port = ":1"
+	nodePort    = ":1"
 	// Probabilities are expressed in parts per million.
-	million = 1_000_000
-	// backlog is the listen queue size.
-	backlog = 256
+	million       = 1_000_000
+	listenBacklog = 256
 )
 
-// address returns the address of a node.
-func (w *World) address(node string) string {
-	if h := w.net.hosts[node]; h != nil {
+func (w *World) nodeAddress(node string) string {
+	if h := w.net.hostsByName[node]; h != nil {
 		return h.address
 	}
-	return node + port // no machine has this address
+	return node + nodePort // no machine has this address
 }
 
-// supported clears the overrides that this build cannot apply.
-func supported(values tinylimits.Values) tinylimits.Values {
+// supportedLimitOverrides clears the overrides that this build cannot apply.
+func supportedLimitOverrides(values tinylimits.Values) tinylimits.Values {
 	for i, b := range tinylimits.All {
 		if !b.Configured && tunable.Lookup(b.String()) == nil {
 			values[i] = 0
@@ -48,9 +45,9 @@ func supported(values tinylimits.Values) tinylimits.Values {
 	return values
 }
 
-// lowerConstants applies values to the tunable constants, and clears any that this build cannot change.
-func lowerConstants(values *tinylimits.Values) {
-	*values = supported(*values)
+// applyLimitOverrides applies values to the tunable constants, and clears any that this build cannot change.
+func applyLimitOverrides(values *tinylimits.Values) {
+	*values = supportedLimitOverrides(*values)
 	for i, b := range tinylimits.All {
 		if values[i] != 0 && !b.Configured {
 			*tunable.Lookup(b.String()) = values[i]
@@ -83,17 +80,17 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	s := w.plan.Settings
 	cfg := nodes.DefaultConfig()
 	cfg.Node = name
-	cfg.Cluster = w.name
+	cfg.Cluster = w.clusterName
 	if s.Federated() {
 		cfg.Federation = clusterName
 		cfg.FirstToken = 0 // derive it from the wall clock, as a wiped cluster must
 	}
 	cfg.Epoch = firstEpoch
 	cfg.Version = "sim"
-	cfg.ListenAddress, cfg.Address = w.address(name), w.address(name)
-	cfg.HeartbeatTimeout = onClock(s.HeartbeatTimeout, rate)
-	cfg.ElectionTimeout = max(onClock(s.ElectionTimeout(), rate), cfg.HeartbeatTimeout)
-	cfg.LeaderLease = min(onClock(s.LeaseTimeout(), rate), cfg.HeartbeatTimeout)
+	cfg.ListenAddress, cfg.Address = w.nodeAddress(name), w.nodeAddress(name)
+	cfg.HeartbeatTimeout = toTrueTime(s.HeartbeatTimeout, rate)
+	cfg.ElectionTimeout = max(toTrueTime(s.ElectionTimeout(), rate), cfg.HeartbeatTimeout)
+	cfg.LeaderLease = min(toTrueTime(s.LeaseTimeout(), rate), cfg.HeartbeatTimeout)
 	cfg.CommitTimeout = s.CommitTimeout
 	cfg.SnapshotThreshold, cfg.TrailingLogs = uint64(s.SnapshotThreshold), uint64(s.TrailingLogs)
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
@@ -114,45 +111,45 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	return cfg
 }
 
-// addresses maps nodes to their addresses.
-func (w *World) addresses(nodes []string) map[string]string {
-	at := make(map[string]string, len(nodes))
+// nodeAddresses maps nodes to their addresses.
+func (w *World) nodeAddresses(nodes []string) map[string]string {
+	addresses := make(map[string]string, len(nodes))
 	for _, name := range nodes {
-		at[name] = w.address(name)
+		addresses[name] = w.nodeAddress(name)
 	}
-	return at
+	return addresses
 }
 
 func (w *World) clientConfig(name string) client.Config {
 	s := w.plan.Settings.ForClient(name)
 	var endpoints []string
-	for _, n := range s.NodesOf(w.index) {
+	for _, n := range s.NodesOf(w.clusterIndex) {
 		if n.Role != plan.Spare {
-			endpoints = append(endpoints, w.address(n.Name))
+			endpoints = append(endpoints, w.nodeAddress(n.Name))
 		}
 	}
-	return workload.ClientConfig(s, w.name, "sim", endpoints)
+	return workload.ClientConfig(s, w.clusterName, "sim", endpoints)
 }
 
-// quality applies a degradation to the configured link quality.
-func quality(s plan.Settings, worse fault.LinkQuality, blocked bool) simnet.Quality {
-	q := s.Link(worse)
+// effectiveLinkQuality applies a degradation to the configured link quality.
+func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocked bool) simnet.Quality {
+	q := s.Link(degradation)
 	if blocked {
 		q.Loss = million
 	}
 	return simnet.Quality{
-		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.ForgetAfter, Loss: chance(q.Loss), Stall: q.LossStall,
-		Duplicate: chance(q.Duplicate), Reorder: chance(q.Reorder), Bandwidth: int64(q.Bandwidth), MaxPacket: q.MaxPacket,
+		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.ForgetAfter, Loss: ppmToProbability(q.Loss), Stall: q.LossStall,
+		Duplicate: ppmToProbability(q.Duplicate), Reorder: ppmToProbability(q.Reorder), Bandwidth: int64(q.Bandwidth), MaxPacket: q.MaxPacket,
 	}
 }
 
-func chance(millionths int) float64 { return min(float64(millionths)/million, 1) }
+func ppmToProbability(ppm int) float64 { return min(float64(ppm)/million, 1) }
 
 func diskConfig(s plan.Settings) disk.Config {
 	return disk.Config{SegmentSize: s.Segment, SyncTime: s.SyncTime, SyncJitter: s.SyncTime / 4}
 }
 
-// onClock converts a duration on a drifting clock to true time. rate is in parts per million.
-func onClock(d time.Duration, rate int64) time.Duration {
+// toTrueTime converts a duration on a drifting clock to true time. rate is in parts per million.
+func toTrueTime(d time.Duration, rate int64) time.Duration {
 	return clock.ScaleDuration(d, clock.NominalRatePPM, rate)
 }

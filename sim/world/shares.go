@@ -6,17 +6,17 @@ import (
 	"lockstep/nodes/fairshare"
 )
 
-// useUp simulates other principals exhausting a node's resources, replacing any earlier reservation.
+// exhaustResources simulates other principals exhausting a node's resources, replacing any earlier reservation.
 // kinds is a bitmask of fairshare.Resource. It only updates the accounting, because opening thousands of
 // connections would be too slow.
-func (n *node) useUp(kinds uint8) {
+func (n *nodeMachine) exhaustResources(kinds uint8) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, giveBack := range n.usedUp {
-		giveBack()
+	for _, release := range n.releaseFuncs {
+		release()
 	}
-	n.usedUp = nil
+	n.releaseFuncs = nil
 	if kinds == 0 || n.process == nil {
 		return
 	}
@@ -26,7 +26,7 @@ func (n *node) useUp(kinds uint8) {
 	for k, limit := range w.nodeConfig(n.name, million).ShareLimits {
 		if kinds&(1<<k) != 0 {
 			others.AdjustUsage(fairshare.Resource(k), 2*limit)
-			n.usedUp = append(n.usedUp, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })
+			n.releaseFuncs = append(n.releaseFuncs, func() { others.AdjustUsage(fairshare.Resource(k), -2*limit) })
 		}
 	}
 }

@@ -17,11 +17,11 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// validFor is the certificate lifetime, which is longer than any run.
-const validFor = 10 * 365 * 24 * time.Hour
+// certLifetime is longer than any run.
+const certLifetime = 10 * 365 * 24 * time.Hour
 
-// host is a machine's connection to the network.
-type host struct {
+// networkHost is a machine's connection to the network.
+type networkHost struct {
 	world  *World
 	clocks *clock.Host
 	tcp    *simnet.Host
@@ -29,36 +29,35 @@ type host struct {
 	// address is the node's listen address.
 	address string
 
-	// Guarded by world.mu. credentials is used for new processes and is nil with plan.Plain. present is
-	// the current process's network.
-	credentials *certs.Credentials
-	present     io.Closer
+	// Guarded by world.mu. credentials is used for new processes and is nil with plan.Plain.
+	credentials      *certs.Credentials
+	currentTransport io.Closer
 	// monitor checks the current process's network.
-	monitor *monitors.Transport
-	// paused is set while the process is paused. resumed is the last resume time on its clock.
-	paused  bool
-	resumed time.Time
-	// disturbed is the true time at which a process was last started, paused or resumed.
-	disturbed time.Duration
+	monitor *monitors.TransportMonitor
+	// lastResumeAt is on the process's clock.
+	isPaused     bool
+	lastResumeAt time.Time
+	// lastDisruptionAt is the true time at which a process was last started, paused or resumed.
+	lastDisruptionAt time.Duration
 }
 
 // setIdentity sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
 // test the effect of wrong wall clocks on certificates.
-func (h *host) setIdentity(who simnet.Identity) error {
+func (h *networkHost) setIdentity(identity simnet.Identity) error {
 	ca := h.world.net.ca
 	if ca == nil {
-		h.tcp.Become(who)
+		h.tcp.Become(identity)
 		return nil
 	}
 	root, err := ca.Pair()
 	if err != nil {
 		return err
 	}
-	own, err := issue(ca, who)
+	own, err := issueCertificate(ca, identity)
 	if err != nil {
 		return err
 	}
-	h.credentials, err = certs.Load(root.Cert, own, trueWall)
+	h.credentials, err = certs.Load(root.Cert, own, trueWallTime)
 	if err != nil {
 		return err
 	}
@@ -66,22 +65,22 @@ func (h *host) setIdentity(who simnet.Identity) error {
 	return nil
 }
 
-// enter sets up networking for a new process. The caller holds world.mu.
-func (h *host) enter() transport.Network {
-	h.monitor = h.world.transports.Transport(h.environment())
+// openProcessNetwork sets up networking for a new process. The caller holds world.mu.
+func (h *networkHost) openProcessNetwork() transport.Network {
+	h.monitor = h.world.transportChecker.NewTransportMonitor(h.monitorEnv())
 	h.setPaused(false)
-	checked := h.monitor.Network(h.transport())
-	return &faultyNetwork{Network: checked, net: &h.world.net, host: h.tcp.Name(), world: h.world, process: h.world.serials.Add(1)}
+	monitored := h.monitor.WrapNetwork(h.newTransport())
+	return &faultyNetwork{Network: monitored, net: &h.world.net, hostName: h.tcp.Name(), world: h.world, processID: h.world.lastSerialID.Add(1)}
 }
 
-func (h *host) transport() transport.Network {
-	s, own := h.world.plan.Settings, h.credentials
+func (h *networkHost) newTransport() transport.Network {
+	s, credentials := h.world.plan.Settings, h.credentials
 	if s.Transport == plan.Plain {
-		return h.overTCP(simnet.Trusting())
+		return h.newTCPTransport(simnet.Trusting())
 	}
-	security := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
+	security := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return credentials }, Logger: h.world.deps.Logger})
 	if s.Transport == plan.TCP {
-		return h.overTCP(tcp.TLS(security))
+		return h.newTCPTransport(tcp.TLS(security))
 	}
 	net, err := quictcp.New(
 		quictcp.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
@@ -90,46 +89,46 @@ func (h *host) transport() transport.Network {
 	if err != nil {
 		panic("world: invalid transport settings: " + err.Error()) // unreachable for valid plan settings
 	}
-	h.present = net
+	h.currentTransport = net
 	return clock.WithDeadlinesOnClock(net, h.clocks.UnpausableClock()) // quic-go runs on true time
 }
 
-func (h *host) overTCP(security tcp.Security) transport.Network {
-	net := h.tcp.Transport(h.monitor.Security(security))
-	h.present = net
+func (h *networkHost) newTCPTransport(security tcp.Security) transport.Network {
+	net := h.tcp.Transport(h.monitor.WrapSecurity(security))
+	h.currentTransport = net
 	return net
 }
 
-// leave shuts down the current process's transport.
-func (h *host) leave() {
-	if h.present != nil {
-		go h.present.Close() //nolint:errcheck // the process is gone, and its sockets with it
+// closeProcessNetwork shuts down the current process's transport.
+func (h *networkHost) closeProcessNetwork() {
+	if h.currentTransport != nil {
+		go h.currentTransport.Close() //nolint:errcheck // the process is gone, and its sockets with it
 	}
-	h.present, h.monitor = nil, nil
+	h.currentTransport, h.monitor = nil, nil
 }
 
-func issue(a *certs.CA, who simnet.Identity) (certs.Pair, error) {
-	if who.Node != "" {
-		return a.IssueNode(who.Node, nil, validity())
+func issueCertificate(a *certs.CA, identity simnet.Identity) (certs.Pair, error) {
+	if identity.Node != "" {
+		return a.IssueNode(identity.Node, nil, certValidity())
 	}
-	return a.IssueClient(who.Principal, validity())
+	return a.IssueClient(identity.Principal, certValidity())
 }
 
-func validity() certs.Validity {
-	return certs.Validity{Now: trueWall().Add(-time.Hour), For: validFor}
+func certValidity() certs.Validity {
+	return certs.Validity{Now: trueWallTime().Add(-time.Hour), For: certLifetime}
 }
 
 // fakeIssueTime returns the issue time of client identities without TLS. It is later than the revocations in a run.
 func fakeIssueTime() time.Time { return time.Date(1999, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
-// trueWall returns the accurate wall-clock time.
-func trueWall() time.Time {
+// trueWallTime returns the accurate wall-clock time.
+func trueWallTime() time.Time {
 	return time.Now() //nolint:forbidigo // runs in virtual time
 }
 
-// socketBuffer returns a buffer size that causes frequent short writes in runs with small windows or
+// socketBufferSize returns a buffer size that causes frequent short writes in runs with small windows or
 // queues. It still allows 250 kB/s on a healthy link.
-func socketBuffer(s plan.Settings) int {
+func socketBufferSize(s plan.Settings) int {
 	const smallWindow, minBuffer = 16 << 10, 64
 	if s.StreamWindow > smallWindow && s.Bounds.Or("tcp.record", 0) == 0 {
 		return 4 * s.StreamWindow
@@ -142,7 +141,7 @@ func tcpConfig(s plan.Settings) tcp.Config {
 	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
 	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/2)
 	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
-	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", backlog)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", listenBacklog)
 	return cfg
 }
 
@@ -151,7 +150,7 @@ func quicConfig(s plan.Settings) quic.Config {
 	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
 	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/3)
 	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
-	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", backlog)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", listenBacklog)
 	cfg.DialFrom = ":0"
 	return cfg
 }

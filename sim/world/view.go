@@ -15,7 +15,7 @@ func (w *World) Leader() string {
 	leader := ""
 	var term uint64
 	for _, n := range w.nodes {
-		if n.process == nil || n.gate == nil || n.gate.Paused() {
+		if n.process == nil || n.sandbox == nil || n.sandbox.IsPaused() {
 			continue
 		}
 		if raft, leading := n.process.RaftStatus(); leading && raft.Term > term {
@@ -31,18 +31,18 @@ func (w *World) Nodes() []fault.NodeState {
 	defer w.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(w.nodes))
 	for _, n := range w.nodes {
-		n.refresh()
+		n.refreshState()
 	}
 	for _, n := range w.nodes {
-		voter, member := w.configuration[n.name]
-		n.last.Member, n.last.Voter = member, voter
-		states = append(states, n.last)
+		voter, member := w.isVoterByMember[n.name]
+		n.lastState.Member, n.lastState.Voter = member, voter
+		states = append(states, n.lastState)
 	}
 	return states
 }
 
-// allStates returns the state of every node in every cluster, in the same order as allNodes.
-func (c *common) allStates() (all []fault.NodeState) {
+// allNodeStates returns the state of every node in every cluster, in the same order as allNodes.
+func (c *sharedState) allNodeStates() (all []fault.NodeState) {
 	for _, w := range c.clusters {
 		all = append(all, w.Nodes()...)
 	}
@@ -56,58 +56,58 @@ func (w *World) Clients() []fault.ClientState {
 	states := make([]fault.ClientState, 0, len(w.clients))
 	for _, c := range w.clients {
 		states = append(states, fault.ClientState{
-			Name: c.name, Running: c.gate != nil, Paused: c.gate != nil && c.gate.Paused(), Done: c.done,
+			Name: c.name, Running: c.sandbox != nil, Paused: c.sandbox != nil && c.sandbox.IsPaused(), Done: c.workloadDone,
 		})
 	}
 	return states
 }
 
-// refresh updates n.last if the node's status is available. The caller holds world.mu.
-func (n *node) refresh() {
-	n.last.Name, n.last.Applied = n.name, n.applied // the applied index resets on restart
-	n.last.Running, n.last.HasJoined = n.gate != nil, n.gate != nil && n.hasJoined
-	n.last.Paused = n.gate != nil && n.gate.Paused()
-	if n.process == nil || n.last.Paused || n.intruder {
+// refreshState updates n.lastState if the node's status is available. The caller holds world.mu.
+func (n *nodeMachine) refreshState() {
+	n.lastState.Name, n.lastState.Applied = n.name, n.appliedIndex // the applied index resets on restart
+	n.lastState.Running, n.lastState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
+	n.lastState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
+	if n.process == nil || n.lastState.Paused || n.isIntruder {
 		return
 	}
-	n.checkAlarms()
+	n.checkSplitBrainReports()
 	raft, leading := n.process.RaftStatus()
 	if raft.Term > 0 { // Raft has started
-		n.world.deps.Monitors.InTerm(n.name, raft.Term)
+		n.world.deps.Monitors.RecordReportedTerm(n.name, raft.Term)
 	}
-	if n.oldCopy {
+	if n.hasStaleDisk {
 		return // its membership may predate a restore
 	}
 	// Trust the newest leader's membership, or any node's before the first election. A removed node may
 	// have a stale view.
-	if servers := n.process.Members(); len(servers) > 0 && (leading && raft.Term >= n.world.newest || n.world.newest == 0) {
+	if servers := n.process.Members(); len(servers) > 0 && (leading && raft.Term >= n.world.membershipTerm || n.world.membershipTerm == 0) {
 		if leading {
-			n.world.newest = raft.Term
+			n.world.membershipTerm = raft.Term
 		}
-		n.world.configure(servers)
+		n.world.recordMembership(servers)
 	}
 }
 
-// checkAlarms checks that every split-brain report is explained by a fault. The caller holds world.mu.
-func (n *node) checkAlarms() {
+// checkSplitBrainReports checks that every split-brain report is explained by a fault. The caller holds world.mu.
+func (n *nodeMachine) checkSplitBrainReports() {
 	w := n.world
 	for _, f := range n.process.SplitBrainFindings() {
-		w.deps.Monitors.SplitBrain(n.name, f, slices.Contains(w.explained, splitbrain.Finding{Kind: f.Kind, Node: f.Node}))
+		w.deps.Monitors.CheckSplitBrainReport(n.name, f, slices.Contains(w.expectedSplitBrains, splitbrain.Finding{Kind: f.Kind, Node: f.Node}))
 	}
 }
 
-// suspect marks split-brain reports about a node as expected. The caller holds world.mu.
-func (w *World) suspect(kind splitbrain.Kind, node string) {
-	w.explained = append(w.explained, splitbrain.Finding{Kind: kind, Node: node})
+// expectSplitBrain marks split-brain reports about a node as expected. The caller holds world.mu.
+func (w *World) expectSplitBrain(kind splitbrain.Kind, node string) {
+	w.expectedSplitBrains = append(w.expectedSplitBrains, splitbrain.Finding{Kind: kind, Node: node})
 }
 
-// configure records the current members. A voter whose disk is being replaced is recorded as a
+// recordMembership records the current members. A voter whose disk is being replaced is recorded as a
 // non-voter, because it is about to be demoted.
-func (w *World) configure(servers []raftwire.Server) {
-	w.configuration = make(map[string]bool, len(servers))
-	w.listedAt = make(map[string]string, len(servers))
+func (w *World) recordMembership(servers []raftwire.Server) {
+	w.isVoterByMember = make(map[string]bool, len(servers))
+	w.addressByMember = make(map[string]string, len(servers))
 	for _, s := range servers {
-		w.listedAt[s.Node] = s.Address
-		w.configuration[s.Node] = s.Voter && !s.Joining
+		w.addressByMember[s.Node] = s.Address
+		w.isVoterByMember[s.Node] = s.Voter && !s.Joining
 	}
 }

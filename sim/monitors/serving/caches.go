@@ -9,91 +9,91 @@ import (
 
 // A cache may serve hits for at most 98% of its staleness limit, measured from when it sent the last
 // request that the server confirmed. A cache.Guard may only serve hits while it holds a lease.
-var cachesNeedAProof = newRule("CachesNeedAProof")
+var ruleCacheHitsAreFresh = newRule("CacheHitsAreFresh")
 
-// caches tracks the freshness of a client's caches.
-type caches struct {
-	// reads holds the in-flight reads, keyed by operation number.
-	reads map[uint64]cachedRead
-	// confirmed is the send time of the last confirmed request. loaded is the send time of the last
-	// successful read of each path.
-	confirmed instant
-	loaded    map[string]instant
-	// leases holds the client's shared leases, keyed by secret.
-	leases map[string]*lease
+// cacheTracker tracks the freshness of a client's caches.
+type cacheTracker struct {
+	// pendingReads holds the in-flight reads, keyed by operation number.
+	pendingReads map[uint64]cachedRead
+	// confirmedAt is the send time of the last confirmed request. loadedAtByPath is the send time of
+	// the last successful read of each path.
+	confirmedAt    bootTime
+	loadedAtByPath map[string]bootTime
+	// leasesBySecret holds the client's shared leases.
+	leasesBySecret map[string]*sharedLease
 }
 
 type cachedRead struct {
-	path  string
-	bound time.Duration
-	began instant
+	path         string
+	maxStaleness time.Duration
+	startedAt    bootTime
 }
 
-type lease struct {
-	path  string
-	until instant
+type sharedLease struct {
+	path       string
+	validUntil bootTime
 }
 
-func newCaches() caches {
-	return caches{reads: map[uint64]cachedRead{}, loaded: map[string]instant{}, leases: map[string]*lease{}}
+func newCacheTracker() cacheTracker {
+	return cacheTracker{pendingReads: map[uint64]cachedRead{}, loadedAtByPath: map[string]bootTime{}, leasesBySecret: map[string]*sharedLease{}}
 }
 
-// watching monitors confirmations on a client's watch stream.
-func (c *client) watching() *decoder {
-	var pending []instant
+// newWatchObserver tracks confirmations on a client's watch stream.
+func (c *clientMonitor) newWatchObserver() *streamObserver {
+	var pending []bootTime
 	request := func(q *lockstepv1.WatchRequest) {
 		if q.GetConfirm() != nil {
 			pending = append(pending, c.now())
 		}
 	}
-	reply := decoding(func(f *lockstepv1.WatchFrame) {
+	reply := decodeAndObserve(func(f *lockstepv1.WatchFrame) {
 		if f.GetConfirmed() != nil {
-			c.caches.confirmed = max(c.caches.confirmed, pending[0])
+			c.caches.confirmedAt = max(c.caches.confirmedAt, pending[0])
 		}
 		if f.GetConfirmed() != nil || f.GetUnconfirmed() != nil {
 			pending = pending[1:]
 		}
 	})
-	return &decoder{decoding(request), func(payload []byte) {
+	return &streamObserver{decodeAndObserve(request), func(payload []byte) {
 		if len(pending) > 0 {
 			reply(payload)
 		}
 	}}
 }
 
-func (c *caches) responded(a *attempt, f *lockstepv1.NodeFrame) {
+func (c *cacheTracker) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame) {
 	if path := a.frame.GetListLocks().GetPrefix(); f.GetLockList().GetReadInfo().GetLinearizable() {
-		c.loaded[path] = max(c.loaded[path], a.sent)
+		c.loadedAtByPath[path] = max(c.loadedAtByPath[path], a.sentAt)
 	}
 	if path := a.frame.GetGetLock().GetPath(); f.GetLockInfo().GetReadInfo().GetLinearizable() {
-		c.loaded[path] = max(c.loaded[path], a.sent)
+		c.loadedAtByPath[path] = max(c.loadedAtByPath[path], a.sentAt)
 	}
 	if q := a.frame.GetAcquireLease(); q.GetMode() == lockstepv1.Mode_MODE_SHARED && f.GetLeased().GetGrant() != nil {
-		l := valueOf(c.leases, string(q.GetSecret()))
+		l := getOrCreate(c.leasesBySecret, string(q.GetSecret()))
 		l.path = q.GetPath()
-		l.until = max(l.until, a.sent+reliable(time.Duration(f.GetLeased().GetHoldRemainingNs())))
+		l.validUntil = max(l.validUntil, a.sentAt+subtractDriftMargin(time.Duration(f.GetLeased().GetHoldRemainingNs())))
 	}
 }
 
-func (c *caches) released(secret []byte, sent instant) {
-	if l := c.leases[string(secret)]; l != nil {
-		l.until = min(l.until, sent)
+func (c *cacheTracker) recordLeaseRelease(secret []byte, sentAt bootTime) {
+	if l := c.leasesBySecret[string(secret)]; l != nil {
+		l.validUntil = min(l.validUntil, sentAt)
 	}
 }
 
-// returned checks that a completed cached read was served while the cache was valid. It ignores other
+// checkCachedRead checks that a completed cached read was served while the cache was valid. It ignores other
 // operations.
-func (c *client) returned(e history.Return) {
-	r, cached := c.caches.reads[e.Op]
-	delete(c.caches.reads, e.Op)
+func (c *clientMonitor) checkCachedRead(e history.Return) {
+	r, cached := c.caches.pendingReads[e.Op]
+	delete(c.caches.pendingReads, e.Op)
 	if !cached || e.Outcome != history.OutcomeOK {
 		return
 	}
-	until := max(c.caches.loaded[r.path], c.caches.confirmed+reliable(r.bound))
-	for _, l := range c.caches.leases {
-		if l.path == r.path && r.bound == 0 {
-			until = max(until, l.until)
+	validUntil := max(c.caches.loadedAtByPath[r.path], c.caches.confirmedAt+subtractDriftMargin(r.maxStaleness))
+	for _, l := range c.caches.leasesBySecret {
+		if l.path == r.path && r.maxStaleness == 0 {
+			validUntil = max(validUntil, l.validUntil)
 		}
 	}
-	c.require(cachesNeedAProof, r.began <= until, "%s read %s from a cache %v after its validity expired", c.name, r.path, r.began-until)
+	c.require(ruleCacheHitsAreFresh, r.startedAt <= validUntil, "%s read %s from a cache %v after its validity expired", c.name, r.path, r.startedAt-validUntil)
 }

@@ -13,182 +13,182 @@ import (
 
 var (
 	// A client has at most one bind request in flight per session and connection.
-	bindsOnce = newRule("BindsOnce")
+	ruleNoConcurrentBinds = newRule("NoConcurrentBinds")
 	// A client rebinds a session after the node interrupts its event stream.
-	interruptionsAreHeeded = newRule("InterruptionsAreHeeded")
+	ruleClientRebindsAfterInterruption = newRule("ClientRebindsAfterInterruption")
 )
 
-// maxRound is the number of round trips allowed for draining requests that were queued before an interruption.
-const maxRound = 2
+// maxTripsAfterInterrupt is the number of round trips allowed for draining requests that were queued before an interruption.
+const maxTripsAfterInterrupt = 2
 
-// client is a client process.
-type client struct {
-	process
-	// openings holds the time of the first open request for each secret. Retries do not renew a session.
-	openings map[string]instant
-	caches   caches
+// clientMonitor is a client process.
+type clientMonitor struct {
+	monitoredProcess
+	// firstOpenAtBySecret ignores retries, which do not renew a session.
+	firstOpenAtBySecret map[string]bootTime
+	caches              cacheTracker
 }
 
-// ClientStarted observes a new client process. Reading its clocks must never block.
-func (m *Monitor) ClientStarted(name string, c clocks.Clocks) {
-	m.clients[name] = &client{process: process{m, name, c}, openings: map[string]instant{}, caches: newCaches()}
+// RegisterClient observes a new client process. Reading its clocks must never block.
+func (m *Monitor) RegisterClient(name string, c clocks.Clocks) {
+	m.clients[name] = &clientMonitor{monitoredProcess: monitoredProcess{m, name, c}, firstOpenAtBySecret: map[string]bootTime{}, caches: newCacheTracker()}
 }
 
-func (c *client) decoderOf(purpose transport.Purpose) *decoder {
+func (c *clientMonitor) newStreamObserver(purpose transport.Purpose) *streamObserver {
 	if purpose == transport.PurposeWatch {
-		return c.watching()
+		return c.newWatchObserver()
 	}
-	s := &clientStream{client: c, pending: map[uint64]*attempt{}, bindings: map[uint64]*binding{}}
-	return &decoder{decoding(s.request), decoding(s.reply)}
+	s := &clientStream{clientMonitor: c, pendingByID: map[uint64]*requestAttempt{}, bindingsBySession: map[uint64]*sessionBinding{}}
+	return &streamObserver{decodeAndObserve(s.observeRequest), decodeAndObserve(s.observeNodeFrame)}
 }
 
 // clientStream is the client side of a request stream.
 type clientStream struct {
-	*client
-	pending  map[uint64]*attempt
-	bindings map[uint64]*binding
+	*clientMonitor
+	pendingByID       map[uint64]*requestAttempt
+	bindingsBySession map[uint64]*sessionBinding
 }
 
-// binding tracks a session that receives its events on a particular stream.
-type binding struct {
+// sessionBinding tracks a session that receives its events on a particular stream.
+type sessionBinding struct {
 	*clientSession
 	// needsState is set until the client receives the session state. Until then, it must skip the session's events.
 	needsState bool
-	// round counts the session's round trips since its event stream was interrupted. It is 0 if there
+	// tripsSinceInterrupt counts the session's round trips since its event stream was interrupted. It is 0 if there
 	// has been no interruption.
-	round int
+	tripsSinceInterrupt int
 }
 
-// attempt is one transmission of a request.
-type attempt struct {
+// requestAttempt is one transmission of a request.
+type requestAttempt struct {
 	frame  *lockstepv1.ClientFrame
 	stream *clientStream
-	sent   instant
-	// tenant and sequence are the request's session and sequence number. They are zero if the request
-	// has no header.
-	tenant   *clientSession
+	sentAt bootTime
+	// session and sequence are zero if the request has no header.
+	session  *clientSession
 	sequence uint64
-	// binding is the session's binding at the time the request was sent, and round is the value of
-	// binding.round at that time. They are only set if the request has a header.
-	binding *binding
-	round   int
-	// denied is set if a node reported that it did not execute this attempt.
-	denied bool
-	// retryAt is the earliest allowed retry time, or 0. hasty counts consecutive early retries.
-	retryAt instant
-	hasty   int
+	// binding and tripsSinceInterrupt are copied from the session when the request is sent. They are
+	// only set if the request has a header.
+	binding             *sessionBinding
+	tripsSinceInterrupt int
+	// wasRejected is set if a node reported that it did not execute this attempt.
+	wasRejected bool
+	// retryAt is the earliest allowed retry time, or 0. earlyRetryCount counts consecutive early
+	// retries.
+	retryAt         bootTime
+	earlyRetryCount int
 }
 
-func (s *clientStream) request(f *lockstepv1.ClientFrame) {
-	a := &attempt{frame: f, stream: s, sent: s.now()}
+func (s *clientStream) observeRequest(f *lockstepv1.ClientFrame) {
+	a := &requestAttempt{frame: f, stream: s, sentAt: s.now()}
 	if bind := f.GetBindSession(); bind != nil {
-		s.checkBinding(bind)
+		s.checkNoConcurrentBind(bind)
 	}
-	if s.pending[f.GetId()] == nil { // a malicious client reuses IDs, and only its first request succeeds
-		s.pending[f.GetId()] = a
+	if s.pendingByID[f.GetId()] == nil { // a malicious client reuses IDs, and only its first request succeeds
+		s.pendingByID[f.GetId()] = a
 	}
 	if open := f.GetOpenSession(); open != nil {
-		s.openings[string(open.GetSecret())] = cmp.Or(s.openings[string(open.GetSecret())], a.sent)
+		s.firstOpenAtBySecret[string(open.GetSecret())] = cmp.Or(s.firstOpenAtBySecret[string(open.GetSecret())], a.sentAt)
 	}
 	if release := f.GetReleaseLease(); release != nil {
-		s.caches.released(release.GetSecret(), a.sent)
+		s.caches.recordLeaseRelease(release.GetSecret(), a.sentAt)
 	}
 	// A malicious client sends requests for sessions that it has not bound.
-	h := headerOf(f)
-	if t := s.tenants[h.GetSession()]; t != nil && s.bindings[t.session] != nil {
-		a.tenant = t
+	h := requestHeader(f)
+	if t := s.clientSessions[h.GetSession()]; t != nil && s.bindingsBySession[t.sessionID] != nil {
+		a.session = t
 		a.sequence = h.GetSequence()
-		a.binding = s.bindings[t.session]
-		a.round = a.binding.round
-		s.require(interruptionsAreHeeded, a.round <= maxRound,
-			"%s kept using session %d after its event stream was interrupted", s.name, t.session)
+		a.binding = s.bindingsBySession[t.sessionID]
+		a.tripsSinceInterrupt = a.binding.tripsSinceInterrupt
+		s.require(ruleClientRebindsAfterInterruption, a.tripsSinceInterrupt <= maxTripsAfterInterrupt,
+			"%s kept using session %d after its event stream was interrupted", s.name, t.sessionID)
 		t.checkHeader(h)
 		t.checkRetry(a)
 		t.recordReleases(a)
 	}
 }
 
-func (s *clientStream) checkBinding(bind *lockstepv1.BindSession) {
-	twice := false
-	for _, a := range s.pending {
-		twice = twice || proto.Equal(a.frame.GetBindSession(), bind)
+func (s *clientStream) checkNoConcurrentBind(bind *lockstepv1.BindSession) {
+	isDuplicate := false
+	for _, a := range s.pendingByID {
+		isDuplicate = isDuplicate || proto.Equal(a.frame.GetBindSession(), bind)
 	}
-	s.require(bindsOnce, !twice, "%s sent concurrent bind requests for session %d", s.name, bind.GetSession())
+	s.require(ruleNoConcurrentBinds, !isDuplicate, "%s sent concurrent bind requests for session %d", s.name, bind.GetSession())
 }
 
-func (s *clientStream) reply(f *lockstepv1.NodeFrame) {
-	if a := s.pending[f.GetId()]; a != nil {
-		delete(s.pending, f.GetId())
-		s.responded(a, f)
+func (s *clientStream) observeNodeFrame(f *lockstepv1.NodeFrame) {
+	if a := s.pendingByID[f.GetId()]; a != nil {
+		delete(s.pendingByID, f.GetId())
+		s.recordResponse(a, f)
 	}
-	b := s.bindings[cmp.Or(f.GetSession(), f.GetSessionEvents().GetSession())]
+	b := s.bindingsBySession[cmp.Or(f.GetSession(), f.GetSessionEvents().GetSession())]
 	if b == nil {
 		return
 	}
 	if f.GetSessionEvents().GetInterrupted() {
-		b.round = 1
+		b.tripsSinceInterrupt = 1
 	}
-	b.decided(f.GetSequence(), f)
+	b.recordOutcome(f.GetSequence(), f)
 	if b.needsState {
 		return
 	}
-	b.received = later(b.received, positionOf(f))
+	b.receivedThrough = maxPosition(b.receivedThrough, responsePosition(f))
 	for _, e := range f.GetSessionEvents().GetEvents() {
-		b.received = later(b.received, position(e.GetPosition()))
+		b.receivedThrough = maxPosition(b.receivedThrough, toEnginePosition(e.GetPosition()))
 	}
 }
 
-func (s *clientStream) responded(a *attempt, f *lockstepv1.NodeFrame) {
-	s.caches.responded(a, f)
-	if session, binds := boundBy(a.frame, f); binds {
-		s.bind(session, a, f)
+func (s *clientStream) recordResponse(a *requestAttempt, f *lockstepv1.NodeFrame) {
+	s.caches.recordResponse(a, f)
+	if session, isBind := boundSession(a.frame, f); isBind {
+		s.recordBind(session, a, f)
 	}
 	if p := f.GetProblem(); p != nil {
-		a.denied = denies(f)
+		a.wasRejected = reportsNotExecuted(f)
 		a.retryAt = s.now() + max(time.Duration(p.GetRetryAfterNs()), time.Nanosecond)
 	}
-	if a.round > 0 {
-		a.binding.round = max(a.binding.round, a.round+1)
+	if a.tripsSinceInterrupt > 0 {
+		a.binding.tripsSinceInterrupt = max(a.binding.tripsSinceInterrupt, a.tripsSinceInterrupt+1)
 	}
-	if a.tenant != nil && isFinal(f) {
-		a.tenant.decided(a.sequence, f)
+	if a.session != nil && isFinalResponse(f) {
+		a.session.recordOutcome(a.sequence, f)
 	}
 	for i, h := range a.frame.GetSendHeartbeats().GetHeartbeats() {
-		t, results := s.tenants[h.GetSession()], f.GetHeartbeatReply().GetResults()
+		t, results := s.clientSessions[h.GetSession()], f.GetHeartbeatReply().GetResults()
 		if t != nil && i < len(results) && results[i].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE {
-			t.renew(a.sent, results[i], position(results[i].GetLastGrantChange()))
+			t.recordRenewal(a.sentAt, results[i], toEnginePosition(results[i].GetLastGrantChange()))
 		}
 	}
-	b := s.bindings[cmp.Or(a.frame.GetValidate().GetSession(), a.frame.GetGetSession().GetSession())]
+	b := s.bindingsBySession[cmp.Or(a.frame.GetValidate().GetSession(), a.frame.GetGetSession().GetSession())]
 	if v := f.GetValidated(); b != nil && v != nil {
-		b.learnHold(v.GetGrant(), a.sent, v.GetHoldRemainingNs())
+		b.recordHoldDeadline(v.GetGrant(), a.sentAt, v.GetHoldRemainingNs())
 	}
 	if state := f.GetSessionState(); b != nil && state != nil {
 		b.needsState = false
-		b.learnState(state, a.sent)
+		b.recordSessionState(state, a.sentAt)
 	}
 }
 
-// isFinal reports whether a response is non-retryable.
-func isFinal(f *lockstepv1.NodeFrame) bool {
+// isFinalResponse reports whether a response is non-retryable.
+func isFinalResponse(f *lockstepv1.NodeFrame) bool {
 	code := f.GetProblem().GetCode()
 	return f.GetProblem() == nil || code == lockstepv1.Code_CODE_INVALID || code == lockstepv1.Code_CODE_NOT_PERMITTED
 }
 
-func (s *clientStream) bind(session uint64, a *attempt, f *lockstepv1.NodeFrame) {
-	if s.tenants[session] == nil && f.GetSessionBound() == nil {
-		s.tenants[session] = newClientSession(s.client, session)
+func (s *clientStream) recordBind(session uint64, a *requestAttempt, f *lockstepv1.NodeFrame) {
+	if s.clientSessions[session] == nil && f.GetSessionBound() == nil {
+		s.clientSessions[session] = newClientSession(s.clientMonitor, session)
 	}
-	t := s.tenants[session]
-	if t == nil || t.client != s.client {
+	t := s.clientSessions[session]
+	if t == nil || t.clientMonitor != s.clientMonitor {
 		return
 	}
 	if opened := f.GetSessionOpened(); opened != nil {
-		t.renew(s.openings[string(a.frame.GetOpenSession().GetSecret())], opened, positionOf(f))
+		t.recordRenewal(s.firstOpenAtBySecret[string(a.frame.GetOpenSession().GetSecret())], opened, responsePosition(f))
 	}
-	b := &binding{clientSession: t, needsState: f.GetSessionOpened() == nil && t.hasStakeAt(positionOf(f))}
+	b := &sessionBinding{clientSession: t, needsState: f.GetSessionOpened() == nil && t.holdsOrWaitsAt(responsePosition(f))}
 	if !b.needsState {
-		t.received = later(t.received, positionOf(f))
+		t.receivedThrough = maxPosition(t.receivedThrough, responsePosition(f))
 	}
-	s.bindings[t.session] = b
+	s.bindingsBySession[t.sessionID] = b
 }

@@ -12,117 +12,118 @@ import (
 )
 
 // A leader must apply its BecomeLeader entry before it timestamps entries or starts quorum checks.
-var leadsAfterItsFirstCommit = newRule("LeadsAfterItsFirstCommit")
+var ruleLeaderWaitsForFirstCommit = newRule("LeaderWaitsForFirstCommit")
 
 const (
-	never = instant(math.MaxInt64)
-	// trailerBytes is the length of the trailer that raftwire adds to a stored entry.
-	trailerBytes = 22
+	maxBootTime = bootTime(math.MaxInt64)
+	// entryTrailerBytes is the length of the trailer that raftwire adds to a stored entry.
+	entryTrailerBytes = 22
 )
 
-// leadership tracks one term in which a process was the leader.
-type leadership struct {
-	*node
+// leaderTerm tracks one term in which a process was the leader.
+type leaderTerm struct {
+	*nodeMonitor
 	term uint64
-	// serves is set once the leader has applied BecomeLeader.
-	serves         bool
-	configurations []configuration
-	// proposed records when the leader started writing each entry that it has not yet applied.
-	proposed map[uint64]instant
-	// committed is when the leader started writing the most recently applied entry.
-	committed instant
-	// confirmed holds the send time of the last request that each peer acknowledged in this term.
-	confirmed map[string]instant
-	// logOrigin is an upper bound on the monotonic time at which the log clock was 0. It is unset until
+	// isServing is set once the leader has applied BecomeLeader.
+	isServing bool
+	voterSets []voterSet
+	// proposedAtByIndex records when the leader started writing each entry that it has not yet applied.
+	proposedAtByIndex map[uint64]bootTime
+	// lastCommitProposedAt is when the leader started writing the most recently applied entry.
+	lastCommitProposedAt bootTime
+	// confirmedAtByPeer holds the send time of the last request that each peer acknowledged in this term.
+	confirmedAtByPeer map[string]bootTime
+	// logClockOrigin is an upper bound on the monotonic time at which the log clock was 0. It is unset until
 	// the first timestamp.
-	logOrigin time.Time
-	promises  map[uint64]*promise
-	// undecided holds the time spent committing entries since each session's inactivity was last recorded.
-	undecided map[uint64]time.Duration
+	logClockOrigin   time.Time
+	sessionDeadlines map[uint64]*sessionDeadline
+	// unresponsiveAges holds the time spent committing entries since each session's inactivity was last recorded.
+	unresponsiveAges map[uint64]time.Duration
 }
 
-// configuration is a voter set and the last time a quorum check could have started with it.
-type configuration struct {
-	voters []string
-	until  instant
+// voterSet holds the voters of one configuration, and the last time a quorum check could have started
+// with them.
+type voterSet struct {
+	voters       []string
+	supersededAt bootTime
 }
 
-func newLeadership(n *node, term uint64) *leadership {
-	return &leadership{
-		node: n, term: term, proposed: map[uint64]instant{}, confirmed: map[string]instant{},
-		promises: map[uint64]*promise{}, undecided: map[uint64]time.Duration{},
+func newLeaderTerm(n *nodeMonitor, term uint64) *leaderTerm {
+	return &leaderTerm{
+		nodeMonitor: n, term: term, proposedAtByIndex: map[uint64]bootTime{}, confirmedAtByPeer: map[string]bootTime{},
+		sessionDeadlines: map[uint64]*sessionDeadline{}, unresponsiveAges: map[uint64]time.Duration{},
 	}
 }
 
-func (l *leadership) storing(e *raft.Log) {
+func (l *leaderTerm) observeEntryWrite(e *raft.Log) {
 	if e.Type == raft.LogConfiguration {
-		next := configuration{until: never}
+		next := voterSet{supersededAt: maxBootTime}
 		for _, s := range raft.DecodeConfiguration(e.Data).Servers {
 			if s.Suffrage == raft.Voter {
 				next.voters = append(next.voters, string(s.ID))
 			}
 		}
-		l.configurations = append(l.configurations, next)
+		l.voterSets = append(l.voterSets, next)
 	}
-	_, again := l.proposed[e.Index] // a later leader may replicate the same entry back to this node
-	if e.Type != raft.LogCommand || again || e.Index <= l.applied {
+	_, isDuplicate := l.proposedAtByIndex[e.Index] // a later leader may replicate the same entry back to this node
+	if e.Type != raft.LogCommand || isDuplicate || e.Index <= l.appliedIndex {
 		return
 	}
-	l.proposed[e.Index] = l.now()
-	entry, err := replica.DecodeEntry(e.Index, e.Term, e.Data[:len(e.Data)-trailerBytes])
+	l.proposedAtByIndex[e.Index] = l.now()
+	entry, err := replica.DecodeEntry(e.Index, e.Term, e.Data[:len(e.Data)-entryTrailerBytes])
 	if err != nil {
 		return // the node halts when it applies the entry
 	}
 	if entry.Time != 0 {
-		l.require(leadsAfterItsFirstCommit, l.serves, "%s timestamped entry %d before applying an entry from term %d", l.name, e.Index, l.term)
-		if origin := l.clocks.Mono.Now().Add(-time.Duration(entry.Time)); l.logOrigin.IsZero() || origin.Before(l.logOrigin) {
-			l.logOrigin = origin
+		l.require(ruleLeaderWaitsForFirstCommit, l.isServing, "%s timestamped entry %d before applying an entry from term %d", l.name, e.Index, l.term)
+		if origin := l.clocks.Mono.Now().Add(-time.Duration(entry.Time)); l.logClockOrigin.IsZero() || origin.Before(l.logClockOrigin) {
+			l.logClockOrigin = origin
 		}
 	}
 	for _, c := range entry.Commands {
 		if r := engine.RequestOf(c); r != nil {
-			l.spend(requestKey{uint64(r.Session), r.Sequence}, "proposes")
+			l.consumeAttempt(requestKey{uint64(r.Session), r.Sequence}, "proposes")
 		}
 	}
 }
 
-// adoptConfiguration marks all but the latest configuration as superseded. It is called on each log
+// supersedeOldVoterSets marks all but the latest configuration as superseded. It is called on each log
 // write, by which time Raft has adopted any configuration written earlier.
-func (l *leadership) adoptConfiguration() {
-	for i := range len(l.configurations) - 1 {
-		if c := &l.configurations[i]; c.until == never {
-			c.until = l.now()
+func (l *leaderTerm) supersedeOldVoterSets() {
+	for i := range len(l.voterSets) - 1 {
+		if c := &l.voterSets[i]; c.supersededAt == maxBootTime {
+			c.supersededAt = l.now()
 		}
 	}
 }
 
-func (l *leadership) apply(e *engine.Engine, a *replica.AppliedEntry, voters func() []string) {
-	l.checkUndecided(e, l.proposed[a.Entry.Index]-l.committed)
-	l.committed = l.proposed[a.Entry.Index]
-	delete(l.proposed, a.Entry.Index)
-	began := slices.ContainsFunc(a.Outcome.Events, func(ev engine.Event) bool { return ev.Kind == engine.EventLeadershipBegan })
-	if began && !l.serves {
-		l.serves = true
-		l.configurations = slices.Insert(l.configurations, 0, configuration{voters(), never})
-		l.inheritSessions(e)
+func (l *leaderTerm) observeApplied(e *engine.Engine, a *replica.AppliedEntry, voters func() []string) {
+	l.checkOverdueExpiries(e, l.proposedAtByIndex[a.Entry.Index]-l.lastCommitProposedAt)
+	l.lastCommitProposedAt = l.proposedAtByIndex[a.Entry.Index]
+	delete(l.proposedAtByIndex, a.Entry.Index)
+	becameLeader := slices.ContainsFunc(a.Outcome.Events, func(ev engine.Event) bool { return ev.Kind == engine.EventLeadershipBegan })
+	if becameLeader && !l.isServing {
+		l.isServing = true
+		l.voterSets = slices.Insert(l.voterSets, 0, voterSet{voters(), maxBootTime})
+		l.initSessionDeadlines(e)
 	}
-	l.checkDecisions(a)
+	l.checkExpiryCommands(a)
 }
 
-// provedSince reports whether a majority acknowledged a quorum check or entry that started at or after since.
-func (l *leadership) provedSince(since instant) bool {
-	return l.committed >= since || slices.ContainsFunc(l.configurations, func(c configuration) bool {
-		yes := 0
+// hasQuorumAckSince reports whether a majority acknowledged a quorum check or entry that started at or after since.
+func (l *leaderTerm) hasQuorumAckSince(since bootTime) bool {
+	return l.lastCommitProposedAt >= since || slices.ContainsFunc(l.voterSets, func(c voterSet) bool {
+		acks := 0
 		for _, voter := range c.voters {
-			if voter == l.name || l.confirmed[voter] >= since {
-				yes++
+			if voter == l.name || l.confirmedAtByPeer[voter] >= since {
+				acks++
 			}
 		}
-		return c.until >= since && 2*yes > len(c.voters)
+		return c.supersededAt >= since && 2*acks > len(c.voters)
 	})
 }
 
-// ledSince reports whether a majority has confirmed the node's leadership at or after the given time.
-func (n *node) ledSince(since instant) bool {
-	return slices.ContainsFunc(n.leaderships, func(l *leadership) bool { return l.provedSince(since) })
+// confirmedLeaderSince reports whether a majority has confirmed the node's leadership at or after the given time.
+func (n *nodeMonitor) confirmedLeaderSince(since bootTime) bool {
+	return slices.ContainsFunc(n.leaderTerms, func(l *leaderTerm) bool { return l.hasQuorumAckSince(since) })
 }

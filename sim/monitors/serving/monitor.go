@@ -11,92 +11,92 @@ import (
 // Rule is the name of a rule.
 type Rule string
 
-// declared holds all rules. It does not change after the package is initialized.
-var declared []string
+// declaredRules holds all rules. It does not change after the package is initialized.
+var declaredRules []string
 
 func newRule(name string) Rule {
-	declared = append(declared, name)
+	declaredRules = append(declaredRules, name)
 	return Rule(name)
 }
 
-// Rules returns the names of the rules that a Monitor checks.
-func Rules() []string { return slices.Clone(declared) }
+// RuleNames returns the names of the rules that a Monitor checks.
+func RuleNames() []string { return slices.Clone(declaredRules) }
 
-// Require records the result of a rule check. It reports a violation if kept is false, and returns kept.
-type Require func(r Rule, kept bool, format string, args ...any) bool
+// RequireFunc records the result of a rule check. It reports a violation if ok is false, and returns
+// ok.
+type RequireFunc func(r Rule, ok bool, format string, args ...any) bool
 
 // Monitor observes the nodes and clients of one run. Neither it nor its streams are safe for concurrent use.
 type Monitor struct {
-	require Require
-	log     log
+	require RequireFunc
+	log     committedLog
 	// nodes and clients hold the most recent process on each machine, excluding intruders.
-	nodes   map[string]*node
-	clients map[string]*client
-	// elected holds the terms of this epoch that have a leader.
-	elected map[uint64]bool
-	// tenants holds the sessions opened over the native protocol, keyed by session ID.
-	tenants map[uint64]*clientSession
-	// impaired lists the active local faults on each machine.
-	impaired map[string][]string
+	nodes   map[string]*nodeMonitor
+	clients map[string]*clientMonitor
+	// termsWithLeader only covers the current epoch.
+	termsWithLeader map[uint64]bool
+	// clientSessions holds the sessions opened over the native protocol, keyed by session ID.
+	clientSessions map[uint64]*clientSession
+	// faultsByMachine lists the active local faults on each machine.
+	faultsByMachine map[string][]string
 }
 
 // New returns an empty Monitor.
-func New(require Require) *Monitor {
+func New(require RequireFunc) *Monitor {
 	return &Monitor{
-		require: require, log: newLog(), nodes: map[string]*node{}, clients: map[string]*client{},
-		elected: map[uint64]bool{}, tenants: map[uint64]*clientSession{}, impaired: map[string][]string{},
+		require: require, log: newCommittedLog(), nodes: map[string]*nodeMonitor{}, clients: map[string]*clientMonitor{},
+		termsWithLeader: map[uint64]bool{}, clientSessions: map[uint64]*clientSession{}, faultsByMachine: map[string][]string{},
 	}
 }
 
 // InheritFaults copies the active machine faults from another Monitor.
 func (m *Monitor) InheritFaults(from *Monitor) {
-	for name, all := range from.impaired {
-		m.impaired[name] = slices.Clone(all)
+	for name, faults := range from.faultsByMachine {
+		m.faultsByMachine[name] = slices.Clone(faults)
 	}
 }
 
-// Recorded processes a history event.
-func (m *Monitor) Recorded(event history.Event) {
+// ObserveEvent processes a history event.
+func (m *Monitor) ObserveEvent(event history.Event) {
 	switch e := event.(type) {
 	case history.Epoch:
-		clear(m.elected)
+		clear(m.termsWithLeader)
 	case history.Impairment:
 		if e.Receiver == "" && e.Ended {
-			m.impaired[e.Name] = slices.DeleteFunc(m.impaired[e.Name], func(what string) bool { return what == e.Type })
+			m.faultsByMachine[e.Name] = slices.DeleteFunc(m.faultsByMachine[e.Name], func(what string) bool { return what == e.Type })
 		} else if e.Receiver == "" && !e.CausesElection {
-			m.impaired[e.Name] = append(m.impaired[e.Name], e.Type)
+			m.faultsByMachine[e.Name] = append(m.faultsByMachine[e.Name], e.Type)
 		}
 	case history.ValidityCheck:
-		if t := m.tenants[e.Session]; t != nil && e.Held && t.name == e.Client {
-			t.reliesOn(e)
+		if t := m.clientSessions[e.Session]; t != nil && e.Held && t.name == e.Client {
+			t.checkValidityClaim(e)
 		}
 	case history.Call:
 		if c := m.clients[e.Client]; c != nil && e.Cached {
-			c.caches.reads[e.Op] = cachedRead{path: e.Path, bound: e.MaxStaleness, began: c.now()}
+			c.caches.pendingReads[e.Op] = cachedRead{path: e.Path, maxStaleness: e.MaxStaleness, startedAt: c.now()}
 		}
 	case history.Return:
 		for _, c := range m.clients {
-			c.returned(e)
+			c.checkCachedRead(e)
 		}
 	}
 }
 
-// instant is a reading of a machine's boot clock, which includes time spent suspended.
-type instant = time.Duration
+// bootTime is a reading of a machine's boot clock, which includes time spent suspended.
+type bootTime = time.Duration
 
-// process holds the state common to nodes and clients.
-type process struct {
+// monitoredProcess holds the state common to nodes and clients.
+type monitoredProcess struct {
 	*Monitor
 	name   string
 	clocks clocks.Clocks
 }
 
-func (p *process) now() instant { return p.clocks.Boot() }
+func (p *monitoredProcess) now() bootTime { return p.clocks.Boot() }
 
-// valueOf returns the value of a key. It adds a zero value if the key is missing.
-func valueOf[K comparable, V any](all map[K]*V, key K) *V {
-	if all[key] == nil {
-		all[key] = new(V)
+func getOrCreate[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
 	}
-	return all[key]
+	return m[key]
 }

@@ -12,80 +12,80 @@ import (
 var (
 	// Each request gets exactly one response with a matching sequence number. A stream that is serving
 	// later requests must not drop earlier ones.
-	oneResponse = newRule("OneResponse")
+	ruleOneResponsePerRequest = newRule("OneResponsePerRequest")
 	// A node proposes each attempt at most once, and never proposes an attempt that it reports as not executed.
-	responsesAreTrue = newRule("ResponsesAreTrue")
+	ruleResponsesMatchEffects = newRule("ResponsesMatchEffects")
 	// Retries of a key change with an unknown outcome must set is_retry.
-	retriesAreMarked = newRule("RetriesAreMarked")
+	ruleKeyRetriesAreMarked = newRule("KeyRetriesAreMarked")
 )
 
-// patience is how many seconds a leader may serve later requests before a pending request is
+// maxPendingSeconds is how many seconds a leader may serve later requests before a pending request is
 // considered dropped. AwaitLease can take four seconds.
-const patience = 7
+const maxPendingSeconds = 7
 
 type requestKey struct {
 	session, sequence uint64
 }
 
-// request is a request that a node has read.
-type request struct {
-	arrival
+// pendingRequest is a request that a node has read.
+type pendingRequest struct {
+	requestArrival
 	frame *lockstepv1.ClientFrame
 	// key is zero if the request has no header.
 	key requestKey
-	// overtaken is the number of seconds the leader has spent serving other requests.
-	overtaken int
+	// pendingSeconds is the number of seconds the leader has spent serving other requests.
+	pendingSeconds int
 }
 
-// requestStream is the server side of a request stream from a client or a forwarding node.
-type requestStream struct {
-	*node
-	pending []*request
-	// served is when request.overtaken was last incremented.
-	served instant
-	feeds  []*feed
+// serverStream is the server side of a request stream from a client or a forwarding node.
+type serverStream struct {
+	*nodeMonitor
+	pending []*pendingRequest
+	// lastAgedAt is when pendingRequest.pendingSeconds was last incremented.
+	lastAgedAt bootTime
+	feeds      []*sessionFeed
 }
 
-func (n *node) servingRequests() *decoder {
-	s := &requestStream{node: n}
-	return &decoder{decoding(s.request), func(payload []byte) {
-		decoding(func(f *lockstepv1.NodeFrame) { s.reply(f, n.relayed[string(payload)]) })(payload)
+func (n *nodeMonitor) newRequestObserver() *streamObserver {
+	s := &serverStream{nodeMonitor: n}
+	return &streamObserver{decodeAndObserve(s.observeRequest), func(payload []byte) {
+		decodeAndObserve(func(f *lockstepv1.NodeFrame) { s.observeNodeFrame(f, n.relayedAtByPayload[string(payload)]) })(payload)
 	}}
 }
 
-func (s *requestStream) request(f *lockstepv1.ClientFrame) {
-	q := &request{arrival: s.arrival(), frame: f}
-	if h := headerOf(f); h != nil {
+func (s *serverStream) observeRequest(f *lockstepv1.ClientFrame) {
+	q := &pendingRequest{requestArrival: s.newArrival(), frame: f}
+	if h := requestHeader(f); h != nil {
 		q.key = requestKey{h.GetSession(), h.GetSequence()}
-		s.unspent[q.key]++
+		s.undecidedAttempts[q.key]++
 	}
 	s.pending = append(s.pending, q)
 }
 
-// reply checks a response frame. relayed is when the node last received the same frame from a leader,
+// observeNodeFrame checks a response frame. relayedAt is when the node last received the same frame from a leader,
 // where it was already checked.
-func (s *requestStream) reply(f *lockstepv1.NodeFrame, relayed instant) {
-	s.checkOrder(f)
-	q := s.take(f)
+func (s *serverStream) observeNodeFrame(f *lockstepv1.NodeFrame, relayedAt bootTime) {
+	s.checkFeedOrder(f)
+	q := s.popPendingRequest(f)
 	if q == nil {
 		return
 	}
-	if session, binds := boundBy(q.frame, f); binds {
-		s.beginFeed(session, positionOf(f).Index)
+	if session, isBind := boundSession(q.frame, f); isBind {
+		s.beginFeed(session, responsePosition(f).Index)
 	}
 	results := f.GetHeartbeatReply().GetResults()
 	if f.GetSession() != 0 || len(results) > 0 && results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE {
-		s.checkForgotten()
+		s.checkNoDroppedRequests()
 	}
 	switch {
-	case denies(f):
-		s.spend(q.key, "denies")
-	case relayed >= q.at, q.key.sequence != 0:
+	case reportsNotExecuted(f):
+		s.consumeAttempt(q.key, "denies")
+	case relayedAt >= q.arrivedAt, q.key.sequence != 0:
 	case len(results) > 0:
 		for i, h := range q.frame.GetSendHeartbeats().GetHeartbeats() {
 			responded := i < len(results) && results[i].GetSession() == h.GetSession()
-			if s.require(oneResponse, responded, "%s has no result for the heartbeat of session %d", s.name, h.GetSession()) {
-				s.checkHeartbeat(q.arrival, h, results[i])
+			if s.require(ruleOneResponsePerRequest, responded, "%s has no result for the heartbeat of session %d", s.name, h.GetSession()) {
+				s.checkHeartbeatResult(q.requestArrival, h, results[i])
 			}
 		}
 	default:
@@ -93,62 +93,62 @@ func (s *requestStream) reply(f *lockstepv1.NodeFrame, relayed instant) {
 	}
 }
 
-// take removes and returns the pending request that matches f, or nil.
-func (s *requestStream) take(f *lockstepv1.NodeFrame) *request {
+// popPendingRequest removes and returns the pending request that matches f, or nil.
+func (s *serverStream) popPendingRequest(f *lockstepv1.NodeFrame) *pendingRequest {
 	if f.GetId() == 0 {
 		return nil
 	}
-	i := slices.IndexFunc(s.pending, func(q *request) bool {
+	i := slices.IndexFunc(s.pending, func(q *pendingRequest) bool {
 		return q.frame.GetId() == f.GetId() && (f.GetSession() == 0 || q.key.session == f.GetSession() && q.key.sequence == f.GetSequence())
 	})
-	if !s.require(oneResponse, i >= 0, "%s sent a %T with ID %d, which matches no pending request", s.name, f.GetBody(), f.GetId()) {
+	if !s.require(ruleOneResponsePerRequest, i >= 0, "%s sent a %T with ID %d, which matches no pending request", s.name, f.GetBody(), f.GetId()) {
 		return nil
 	}
 	q := s.pending[i]
 	s.pending = slices.Delete(s.pending, i, i+1)
-	if denies(f) {
-		s.keepEarliestArrivals(q)
+	if reportsNotExecuted(f) {
+		s.attributeRejectionToNewest(q)
 	}
 	return q
 }
 
-// keepEarliestArrivals attributes a denial to the newest pending copy of a request. Responses to
+// attributeRejectionToNewest attributes a denial to the newest pending copy of a request. Responses to
 // identical frames are indistinguishable, and a node may deny a duplicate while serving the original.
-func (s *requestStream) keepEarliestArrivals(denied *request) {
+func (s *serverStream) attributeRejectionToNewest(rejected *pendingRequest) {
 	for _, q := range s.pending {
-		if q.frame.GetId() == denied.frame.GetId() && proto.Equal(q.frame, denied.frame) {
-			q.arrival, denied.arrival = denied.arrival, q.arrival
+		if q.frame.GetId() == rejected.frame.GetId() && proto.Equal(q.frame, rejected.frame) {
+			q.requestArrival, rejected.requestArrival = rejected.requestArrival, q.requestArrival
 		}
 	}
 }
 
-// checkForgotten checks that no request remains pending for too long while the leader serves later
+// checkNoDroppedRequests checks that no request remains pending for too long while the leader serves later
 // ones. It is called when the leader sends a response.
-func (s *requestStream) checkForgotten() {
-	if s.now()-s.served < time.Second {
+func (s *serverStream) checkNoDroppedRequests() {
+	if s.now()-s.lastAgedAt < time.Second {
 		return
 	}
-	s.served = s.now()
+	s.lastAgedAt = s.now()
 	for _, q := range s.pending {
-		q.overtaken++
-		s.require(oneResponse, q.overtaken != patience || q.frame.GetChangeMember() != nil,
-			"%s left a %T pending for %v while serving later requests", s.name, q.frame.GetBody(), s.now()-q.at)
+		q.pendingSeconds++
+		s.require(ruleOneResponsePerRequest, q.pendingSeconds != maxPendingSeconds || q.frame.GetChangeMember() != nil,
+			"%s left a %T pending for %v while serving later requests", s.name, q.frame.GetBody(), s.now()-q.arrivedAt)
 	}
 }
 
-// spend checks that a node does not propose or reject a request more often than it received it.
+// consumeAttempt checks that a node does not propose or reject a request more often than it received it.
 // Gateway sessions are skipped because the monitor cannot observe their requests.
-func (n *node) spend(key requestKey, how string) {
-	if n.tenants[key.session] == nil {
+func (n *nodeMonitor) consumeAttempt(key requestKey, action string) {
+	if n.clientSessions[key.session] == nil {
 		return
 	}
-	n.unspent[key]--
-	n.require(responsesAreTrue, n.unspent[key] >= 0, "%s %s request %d of session %d, but has already proposed or denied each copy",
-		n.name, how, key.sequence, key.session)
+	n.undecidedAttempts[key]--
+	n.require(ruleResponsesMatchEffects, n.undecidedAttempts[key] >= 0, "%s %s request %d of session %d, but has already proposed or denied each copy",
+		n.name, action, key.sequence, key.session)
 }
 
-// relaying observes a stream on which the node relays requests to a leader.
-func (n *node) relaying() *decoder {
+// newRelayObserver is for a stream on which the node relays requests to a leader.
+func (n *nodeMonitor) newRelayObserver() *streamObserver {
 	secrets := map[uint64]string{}
 	request := func(f *lockstepv1.ClientFrame) {
 		keys := f.GetChangeKeys()
@@ -156,18 +156,18 @@ func (n *node) relaying() *decoder {
 			return
 		}
 		secret := string(keys.GetSecret())
-		n.require(retriesAreMarked, !n.inDoubt[secret], "%s retried a change to %s without is_retry", n.name, keys.GetKeys()[0].GetPath())
-		n.inDoubt[secret] = true
+		n.require(ruleKeyRetriesAreMarked, !n.inDoubtKeyChanges[secret], "%s retried a change to %s without is_retry", n.name, keys.GetKeys()[0].GetPath())
+		n.inDoubtKeyChanges[secret] = true
 		secrets[f.GetId()] = secret
 	}
-	reply := decoding(func(f *lockstepv1.NodeFrame) {
-		if denies(f) {
-			delete(n.inDoubt, secrets[f.GetId()])
+	reply := decodeAndObserve(func(f *lockstepv1.NodeFrame) {
+		if reportsNotExecuted(f) {
+			delete(n.inDoubtKeyChanges, secrets[f.GetId()])
 		}
 		delete(secrets, f.GetId())
 	})
-	return &decoder{decoding(request), func(payload []byte) {
-		n.relayed[string(payload)] = n.now()
+	return &streamObserver{decodeAndObserve(request), func(payload []byte) {
+		n.relayedAtByPayload[string(payload)] = n.now()
 		if len(secrets) > 0 {
 			reply(payload)
 		}

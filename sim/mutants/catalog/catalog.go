@@ -34,37 +34,37 @@ type Mutant struct {
 	// CaughtBy is the rule or oracle that must catch the mutant.
 	CaughtBy string `json:"caught_by"`
 
-	bodies []body
-	files  []newFile
+	funcPatches []funcPatch
+	newFiles    []newFile
 }
 
-// body holds the hunks that apply to one function body.
-type body struct {
+// funcPatch holds the hunks that apply to one function body.
+type funcPatch struct {
 	file, function string
 	hunks          []hunk
 }
 
-// hunk replaces the lines in old with the lines in new.
-type hunk struct{ old, new string }
+// hunk replaces oldLines with newLines.
+type hunk struct{ oldLines, newLines string }
 
 type newFile struct{ path, text string }
 
 //go:embed *.patch operator/*.patch
-var patches embed.FS
+var patchFiles embed.FS
 
 // All returns the simulator's mutants, sorted by name.
-func All() []Mutant { return load("*.patch") }
+func All() []Mutant { return loadPatches("*.patch") }
 
-// Operator returns the mutants that the careless-operator test must catch.
-func Operator() []Mutant { return load("operator/*.patch") }
+// OperatorMutants returns the mutants that the careless-operator test must catch.
+func OperatorMutants() []Mutant { return loadPatches("operator/*.patch") }
 
-func load(pattern string) []Mutant {
-	names, _ := fs.Glob(patches, pattern) // the pattern is valid
+func loadPatches(pattern string) []Mutant {
+	names, _ := fs.Glob(patchFiles, pattern) // the pattern is valid
 	all := make([]Mutant, len(names))
 	for i, name := range names {
-		text, err := patches.ReadFile(name)
+		text, err := patchFiles.ReadFile(name)
 		if err == nil {
-			all[i], err = parse(strings.TrimSuffix(path.Base(name), ".patch"), string(text))
+			all[i], err = parsePatch(strings.TrimSuffix(path.Base(name), ".patch"), string(text))
 		}
 		if err != nil {
 			panic(err) // TestEachRuleAndOracleHasAMutant catches invalid patches
@@ -73,17 +73,16 @@ func load(pattern string) []Mutant {
 	return all
 }
 
-// parse reads a patch file.
-func parse(name, text string) (Mutant, error) {
+func parsePatch(name, text string) (Mutant, error) {
 	m := Mutant{Name: name}
-	wrong := func(format string, args ...any) (Mutant, error) {
+	fail := func(format string, args ...any) (Mutant, error) {
 		return m, fmt.Errorf("%s.patch: "+format, append([]any{name}, args...)...)
 	}
-	head, changes, found := strings.Cut(text, "\n\n")
+	header, changes, found := strings.Cut(text, "\n\n")
 	if !found {
-		return wrong("an empty line must separate the description from the changes")
+		return fail("an empty line must separate the description from the changes")
 	}
-	for i, line := range strings.Split(head, "\n") {
+	for i, line := range strings.Split(header, "\n") {
 		key, value, _ := strings.Cut(line, ": ")
 		switch {
 		case i == 0:
@@ -93,59 +92,58 @@ func parse(name, text string) (Mutant, error) {
 		case key == "Caught by":
 			m.CaughtBy = value
 		default:
-			return wrong("line %d is neither Needs nor Caught by: %q", i+1, line)
+			return fail("line %d is neither Needs nor Caught by: %q", i+1, line)
 		}
 	}
 	if m.Description == "" || m.Conditions == "" || m.CaughtBy == "" {
-		return wrong("the header needs a description, a Needs line, and a Caught by line")
+		return fail("the header needs a description, a Needs line, and a Caught by line")
 	}
 	for line := range strings.Lines(changes) {
-		if err := m.add(line); err != nil {
-			return wrong("%w", err)
+		if err := m.parseDiffLine(line); err != nil {
+			return fail("%w", err)
 		}
 	}
-	if len(m.bodies) == 0 {
-		return wrong("it changes nothing")
+	if len(m.funcPatches) == 0 {
+		return fail("it changes nothing")
 	}
 	return m, nil
 }
 
-// add parses one line of the diff.
-func (m *Mutant) add(line string) error {
-	title := strings.Fields(strings.TrimSuffix(line, "\n"))
+func (m *Mutant) parseDiffLine(line string) error {
+	fields := strings.Fields(strings.TrimSuffix(line, "\n"))
 	switch {
-	case strings.HasPrefix(line, "--- ") && len(title) == 3:
-		m.bodies = append(m.bodies, body{file: title[1], function: title[2], hunks: []hunk{{}}})
+	case strings.HasPrefix(line, "--- ") && len(fields) == 3:
+		m.funcPatches = append(m.funcPatches, funcPatch{file: fields[1], function: fields[2], hunks: []hunk{{}}})
 		return nil
-	case strings.HasPrefix(line, "+++ ") && len(title) == 2:
-		m.files = append(m.files, newFile{path: title[1]})
+	case strings.HasPrefix(line, "+++ ") && len(fields) == 2:
+		m.newFiles = append(m.newFiles, newFile{path: fields[1]})
 		return nil
-	case len(title) == 0:
+	case len(fields) == 0:
 		return nil
 	}
-	if n := len(m.files); n > 0 {
-		added, is := strings.CutPrefix(line, "+")
-		m.files[n-1].text += added
-		if !is {
-			return fmt.Errorf("a line of %s does not begin with +: %q", m.files[n-1].path, line)
+	if n := len(m.newFiles); n > 0 {
+		added, ok := strings.CutPrefix(line, "+")
+		m.newFiles[n-1].text += added
+		if !ok {
+			return fmt.Errorf("a line of %s does not begin with +: %q", m.newFiles[n-1].path, line)
 		}
 		return nil
 	}
-	if len(m.bodies) == 0 {
+	if len(m.funcPatches) == 0 {
 		return fmt.Errorf("%q comes before the first function", line)
 	}
-	last := &m.bodies[len(m.bodies)-1]
+	last := &m.funcPatches[len(m.funcPatches)-1]
 	h := &last.hunks[len(last.hunks)-1]
 	switch line[0] {
 	case '@':
 		last.hunks = append(last.hunks, hunk{})
 	case ' ':
-		h.old += line[1:]
-		h.new += line[1:]
+		h.oldLines += line[1:]
+		h.newLines += line[1:]
 	case '-':
-		h.old += line[1:]
+		h.oldLines += line[1:]
 	case '+':
-		h.new += line[1:]
+		h.newLines += line[1:]
 	default:
 		return fmt.Errorf("a line must begin with a space, -, + or @: %q", line)
 	}

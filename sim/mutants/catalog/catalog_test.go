@@ -10,14 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const head = "It counts one too few.\nNeeds: anything\nCaught by: reference-model\n\n"
+const testPatchHeader = "It counts one too few.\nNeeds: anything\nCaught by: reference-model\n\n"
 
 func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	root, out := t.TempDir(), t.TempDir()
 	source := "package a\n\nfunc (c *counter) add(n int) {\n\tc.sum += n\n\tc.calls++\n}\n\nfunc one() int {\n\treturn 1\n}\n"
 	require.NoError(t, os.WriteFile(filepath.Join(root, "a.go"), []byte(source), 0o600))
-	m, err := parse("too-few",
-		head+"--- a.go counter.add\n-\tc.sum += n\n+\tc.sum += n - 1\n\n--- a.go one\n-\treturn 1\n+\treturn zero()\n\n"+
+	m, err := parsePatch("too-few",
+		testPatchHeader+"--- a.go counter.add\n-\tc.sum += n\n+\tc.sum += n - 1\n\n--- a.go one\n-\treturn 1\n+\treturn zero()\n\n"+
 			"+++ b.go\n+package a\n+\n+func zero() int { return 0 }\n")
 	require.NoError(t, err)
 	overlay, err := Weave(root, out, []Mutant{m})
@@ -58,31 +58,31 @@ if testprobe.Active("too-few") {
 		"--- a.go one\n \treturn 1\n":                  "changes nothing",
 		"--- a.go one\n-func one() int {\n+func() {\n": "signature",
 	} {
-		m, err := parse("wrong", head+text)
+		m, err := parsePatch("wrong", testPatchHeader+text)
 		require.NoError(t, err)
 		_, err = Weave(root, out, []Mutant{m})
 		require.ErrorContains(t, err, want, text)
 	}
 }
 
-func TestPatchesAreChecked(t *testing.T) {
+func TestInvalidPatchesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"It is wrong.\n": "empty line",
 		"It is wrong.\nNeeds: x\n\n--- a.go f\n-x\n": "a Caught by line",
 		"It is wrong.\nNeed: x\n\n--- a.go f\n-x\n":  "line 2",
-		head:                         "changes nothing",
-		head + "-x\n":                "before the first function",
-		head + "--- a.go f\nx\n":     "must begin with a space",
-		head + "+++ a.go\npackage\n": "does not begin with +",
+		testPatchHeader:                         "changes nothing",
+		testPatchHeader + "-x\n":                "before the first function",
+		testPatchHeader + "--- a.go f\nx\n":     "must begin with a space",
+		testPatchHeader + "+++ a.go\npackage\n": "does not begin with +",
 	} {
-		_, err := parse("wrong", text)
+		_, err := parsePatch("wrong", text)
 		require.ErrorContains(t, err, want, text)
 		require.True(t, strings.HasPrefix(err.Error(), "wrong.patch: "))
 	}
 }
 
 func TestWeaveKeepsNamedResultsInScope(t *testing.T) {
-	m, err := parse("other", head+"--- a.go f\n-\tn, err := g()\n+\tn, err := h()\n")
+	m, err := parsePatch("other", testPatchHeader+"--- a.go f\n-\tn, err := g()\n+\tn, err := h()\n")
 	require.NoError(t, err)
 	root := t.TempDir()
 	source := "package a\n\nfunc f() (err error) {\n\tn, err := g()\n\treturn\n}\n"

@@ -24,7 +24,7 @@ func main() {
 		selected = catalog.All()
 	}
 	if *operator {
-		selected = append(selected, catalog.Operator()...)
+		selected = append(selected, catalog.OperatorMutants()...)
 	}
 	if err := run(*out, *runtime, selected); err != nil {
 		fmt.Fprintln(os.Stderr, "weave:", err)
@@ -58,7 +58,7 @@ func run(out, goroot string, mutants []catalog.Mutant) error {
 		return err
 	}
 	if goroot != "" {
-		if err := o.IdleMutexes(goroot, out); err != nil {
+		if err := o.TreatMutexWaitsAsIdle(goroot, out); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // Run this test with `make mutants-operator`.
 func TestMutants(t *testing.T) {
-	for _, m := range catalog.Operator() {
+	for _, m := range catalog.OperatorMutants() {
 		t.Run(m.Name, func(t *testing.T) {
 			for seed := *firstSeed; seed < *firstSeed+maxRuns; seed++ {
 				if violatedCheck(t, seed, m.Name) == m.CaughtBy {

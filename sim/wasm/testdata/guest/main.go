@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var kept [][]byte
+var retainedMemory [][]byte
 
 func main() {
 	switch os.Args[1] {
@@ -36,7 +36,7 @@ func main() {
 		fmt.Println(last.Sub(first), last.Round(0).Sub(first.Round(0)))
 	case "grow":
 		for {
-			kept = append(kept, make([]byte, 512<<20))
+			retainedMemory = append(retainedMemory, make([]byte, 512<<20))
 		}
 	}
 }

@@ -27,14 +27,14 @@ import (
 
 func main() {
 	trips, idle := must(strconv.Atoi(os.Args[1])), must(time.ParseDuration(os.Args[2]))
-	w := newWorld()
-	go serve(must(w.server.Listen(":7000")))
-	var talking sync.WaitGroup
+	w := newTestNetwork()
+	go serveEcho(must(w.server.Listen(":7000")))
+	var wg sync.WaitGroup
 	for _, name := range []string{"alice", "bob"} {
-		talking.Go(func() { w.talk(name, trips, idle) })
+		wg.Go(func() { w.runRoundTrips(name, trips, idle) })
 	}
-	talking.Wait()
-	fmt.Printf("%v, trace %x, after %v\n", w.net.Tally(), w.trace.Sum64(), w.clock.Since(w.began))
+	wg.Wait()
+	fmt.Printf("%v, trace %x, after %v\n", w.net.Tally(), w.traceHash.Sum64(), w.clock.Since(w.startedAt))
 }
 
 func must[T any](result T, err error) T {
@@ -45,55 +45,55 @@ func must[T any](result T, err error) T {
 	return result
 }
 
-// world is a server and two clients on a network that loses one packet in twenty.
-type world struct {
-	clock  clockwork.Clock
-	began  time.Time
-	net    *datagrams.Net
-	trace  interface{ Sum64() uint64 }
-	server *quic.Network
-	at     string
-	client map[string]*quic.Network
+// testNetwork is a server and two clients on a network that loses one packet in twenty.
+type testNetwork struct {
+	clock         clockwork.Clock
+	startedAt     time.Time
+	net           *datagrams.Net
+	traceHash     interface{ Sum64() uint64 }
+	server        *quic.Network
+	serverAddress string
+	clientsByName map[string]*quic.Network
 }
 
-func newWorld() *world {
-	w := &world{clock: clockwork.NewRealClock(), client: map[string]*quic.Network{}}
-	w.began = w.clock.Now()
+func newTestNetwork() *testNetwork {
+	w := &testNetwork{clock: clockwork.NewRealClock(), clientsByName: map[string]*quic.Network{}}
+	w.startedAt = w.clock.Now()
 	var seed [16]byte
 	_, _ = crand.Read(seed[:]) // the host provides seeded random bytes
 	trace := fnv.New64a()
-	w.trace = trace
+	w.traceHash = trace
 	w.net = datagrams.New(simnet.Deps{
 		Mono:  w.clock,
 		Rand:  rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:]))),
 		Trace: func(h simnet.Event) { fmt.Fprintln(trace, h) },
 	}, datagrams.DefaultConfig())
 
-	valid := certs.Validity{Now: w.began, For: 1000 * time.Hour}
+	valid := certs.Validity{Now: w.startedAt, For: 1000 * time.Hour}
 	ca := must(certs.NewCA("guest", valid))
 	root := must(ca.Pair())
 	host := func(name string, pair certs.Pair) *quic.Network {
 		own := must(certs.Load(root.Cert, pair, w.clock.Now))
 		h := w.net.Host(name)
 		h.SetResetKey(own.ResetKey())
-		w.at = h.Address(7000)
+		w.serverAddress = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
 			Sockets: h.Sockets, Auth: authn.Fixed(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {
-		w.client[name] = host(name, must(ca.IssueClient(name, valid)))
+		w.clientsByName[name] = host(name, must(ca.IssueClient(name, valid)))
 	}
 	w.server = host("n1", must(ca.IssueNode("n1", nil, valid)))
 	q := simnet.Quality{Latency: 500 * time.Microsecond, Jitter: time.Millisecond, Loss: 0.05, Reorder: 0.02, Duplicate: 0.02}
-	for name := range w.client {
+	for name := range w.clientsByName {
 		w.net.SetLink(name, "n1", q)
 		w.net.SetLink("n1", name, q)
 	}
 	return w
 }
 
-func serve(l transport.Listener) {
+func serveEcho(l transport.Listener) {
 	ctx := context.Background()
 	for {
 		conn, err := l.Accept(ctx)
@@ -112,10 +112,10 @@ func serve(l transport.Listener) {
 	}
 }
 
-// talk performs the given number of round trips, stays idle for the given time, and then performs one more.
-func (w *world) talk(name string, trips int, idle time.Duration) {
-	conn := must(w.client[name].Dial(context.Background(), w.at))
-	fmt.Println(name, "connected to", conn.Peer(), "after", w.clock.Since(w.began))
+// runRoundTrips performs the given number of round trips, stays idle for the given time, and then performs one more.
+func (w *testNetwork) runRoundTrips(name string, trips int, idle time.Duration) {
+	conn := must(w.clientsByName[name].Dial(context.Background(), w.serverAddress))
+	fmt.Println(name, "connected to", conn.Peer(), "after", w.clock.Since(w.startedAt))
 	stream := must(conn.OpenStream(context.Background(), transport.PurposeOps))
 	message := make([]byte, 100)
 	trip := func() {
@@ -125,8 +125,8 @@ func (w *world) talk(name string, trips int, idle time.Duration) {
 	for range trips {
 		trip()
 	}
-	fmt.Println(name, "talked", trips, "times after", w.clock.Since(w.began))
+	fmt.Println(name, "talked", trips, "times after", w.clock.Since(w.startedAt))
 	w.clock.Sleep(idle)
 	trip()
-	fmt.Println(name, "was idle", idle, "until", w.clock.Since(w.began))
+	fmt.Println(name, "was idle", idle, "until", w.clock.Since(w.startedAt))
 }

@@ -1,0 +1,113 @@
+package monitors
+
+import (
+	"bytes"
+
+	"lockstep/engine"
+	"lockstep/linearizability/history"
+	"lockstep/nodes/splitbrain"
+)
+
+const entriesPerFullCheck = 128
+
+// replicaStateTracker records the digest of the state at each index, from the first node that reached it.
+type replicaStateTracker struct {
+	// splitBrainReported suppresses repeated split-brain reports, which would crowd out other findings.
+	splitBrainReported bool
+	digestsByIndex     map[epochIndex]stateDigest
+	appliedCount       uint64
+}
+
+// epochIndex identifies a log entry across epochs.
+type epochIndex struct{ epoch, index uint64 }
+
+type stateDigest struct {
+	digest  uint64
+	node    string
+	logTime engine.LogTime
+}
+
+// CheckAppliedState checks that a node's state matches the other replicas at the same index (the replica-state oracle).
+func (i *Checker) CheckAppliedState(node string, e *engine.Engine) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.checkReplicasMatch(node, e)
+	i.replicaStates.appliedCount++
+	if i.replicaStates.appliedCount%entriesPerFullCheck == 0 {
+		i.checkEngineInvariants(node, e)
+		i.checkSnapshotRoundTrip(node, e)
+	}
+}
+
+// CheckRestoredState is like CheckAppliedState, but is called after a node restores a snapshot.
+func (i *Checker) CheckRestoredState(node string, e *engine.Engine) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if e.Index() == 0 {
+		return
+	}
+	i.advanceAppliedIndex(node, e.Index())
+	i.checkReplicasMatch(node, e)
+	i.checkEngineInvariants(node, e)
+}
+
+var ruleNoUnexpectedSplitBrain = newRule("NoUnexpectedSplitBrain")
+
+// CheckSplitBrainReport records a split-brain report and whether a fault explains it. Diverged state is attributed to the
+// replica-state oracle. Rolled-back disks and forked histories are attributed to protocol-rules.
+func (i *Checker) CheckSplitBrainReport(node string, f splitbrain.Finding, explained bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.replicaStates.splitBrainReported {
+		return
+	}
+	i.replicaStates.splitBrainReported = !explained
+	if f.Kind == splitbrain.KindDivergedReplica {
+		i.reportViolation(history.OracleReplicaState, string(ruleNoUnexpectedSplitBrain), "%s reports: %s", node, f.Detail)
+		return
+	}
+	i.require(ruleNoUnexpectedSplitBrain, explained, "%s reports: %s", node, f.Detail)
+}
+
+func (i *Checker) checkReplicasMatch(node string, e *engine.Engine) {
+	const rule = "ReplicasHaveEqualStates"
+	index, sum, logTime := e.Index(), e.Digest(), e.Time()
+	first, known := i.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}]
+	if !known {
+		i.replicaStates.digestsByIndex[epochIndex{e.Epoch(), index}] = stateDigest{sum, node, logTime}
+		return
+	}
+	i.countCheck(history.OracleReplicaState)
+	if first.digest != sum {
+		i.reportViolation(history.OracleReplicaState, rule,
+			"state mismatch at index %d: %s has digest %016x (log time %d), but %s has %016x (log time %d)",
+			index, node, sum, logTime, first.node, first.digest, first.logTime)
+	}
+}
+
+func (i *Checker) checkEngineInvariants(node string, e *engine.Engine) {
+	const rule = "EngineInvariantsHold"
+	i.countCheck(history.OracleReplicaState)
+	if err := e.CheckInvariants(); err != nil {
+		i.reportViolation(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
+	}
+}
+
+// checkSnapshotRoundTrip checks that a snapshot restores exactly the state from which it was taken.
+func (i *Checker) checkSnapshotRoundTrip(node string, e *engine.Engine) {
+	const rule = "SnapshotRestoresSameState"
+	var image bytes.Buffer
+	i.countCheck(history.OracleReplicaState)
+	if err := e.View().WriteSnapshot(&image); err != nil {
+		i.reportViolation(history.OracleReplicaState, rule, "failed to write snapshot of %s at index %d: %v", node, e.Index(), err)
+		return
+	}
+	restored, err := engine.Restore(&image, engine.Config{Epoch: e.Epoch(), Limits: e.Limits()})
+	switch {
+	case err != nil:
+		i.reportViolation(history.OracleReplicaState, rule, "failed to restore snapshot of %s at index %d: %v", node, e.Index(), err)
+	case restored.Digest() != e.Digest():
+		i.reportViolation(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
+			node, e.Index(), restored.Digest(), e.Digest())
+	}
+}

@@ -1,0 +1,150 @@
+package serving
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+var (
+	// A client only acknowledges responses it has received, and keeps its sequence numbers within the window.
+	ruleSequencesStayInWindow = newRule("SequencesStayInWindow")
+	// A client reuses a sequence number only if every attempt of the original request was rejected.
+	ruleSequencesAreNotReused = newRule("SequencesAreNotReused")
+	// A client waits at least as long as the node specified before retrying on the same stream.
+	ruleRetriesBackOff = newRule("RetriesBackOff")
+	// The grants that a client considers valid must match the log at a position up to which it has
+	// received every event. After binding a session, the client must load the session state first.
+	ruleClientGrantsMatchLog = newRule("ClientGrantsMatchLog")
+)
+
+// maxEarlyRetries is the number of consecutive immediate retries allowed, since a new request can look like a
+// retry of an abandoned one.
+const maxEarlyRetries = 2
+
+// clientSession tracks a client's traffic for one session.
+type clientSession struct {
+	*clientMonitor
+	sessionID uint64
+	// hasResponse is the set of requests with a known outcome.
+	attemptsBySequence map[uint64][]*requestAttempt
+	hasResponse        map[uint64]bool
+	// ackedThrough and seenThrough are the highest values sent in request headers. seenAdvancedAt is
+	// when seenThrough last increased.
+	ackedThrough   uint64
+	seenThrough    engine.Position
+	seenAdvancedAt bootTime
+	// receivedThrough is the position through which the client has received grant updates.
+	receivedThrough engine.Position
+	// lostGrants holds grants that an error response reported as lost. A grant may briefly remain in the log after its hold limit expires.
+	lostGrants map[*grantRecord]bool
+	validityTracker
+}
+
+func newClientSession(c *clientMonitor, session uint64) *clientSession {
+	return &clientSession{
+		clientMonitor: c, sessionID: session, attemptsBySequence: map[uint64][]*requestAttempt{}, hasResponse: map[uint64]bool{},
+		lostGrants: map[*grantRecord]bool{}, validityTracker: newValidityTracker(),
+	}
+}
+
+func (t *clientSession) checkHeader(h *lockstepv1.RequestHeader) {
+	for t.ackedThrough < h.GetAckedThrough() {
+		t.ackedThrough++
+		if !t.require(ruleSequencesStayInWindow, t.hasResponse[t.ackedThrough], "%s acknowledged response %d in session %d before receiving it",
+			t.name, t.ackedThrough, t.sessionID) {
+			return
+		}
+	}
+	ahead := h.GetSequence() - h.GetAckedThrough()
+	t.require(ruleSequencesStayInWindow, ahead >= 1 && ahead <= engine.ResponseWindow, "%s sent request %d in session %d while acknowledging %d",
+		t.name, h.GetSequence(), t.sessionID, h.GetAckedThrough())
+	if seen := toEnginePosition(h.GetEventsSeenThrough()); seen.Compare(t.seenThrough) > 0 {
+		t.seenThrough = seen
+		t.seenAdvancedAt = t.now()
+		t.require(ruleClientGrantsMatchLog, seen.Compare(t.receivedThrough) <= 0,
+			"%s claims to have events for session %d through %v, but received them only through %v",
+			t.name, t.sessionID, seen, t.receivedThrough)
+	}
+}
+
+func (t *clientSession) checkRetry(a *requestAttempt) {
+	earlier := t.attemptsBySequence[a.sequence]
+	t.attemptsBySequence[a.sequence] = append(earlier, a)
+	if len(earlier) == 0 {
+		return
+	}
+	last := earlier[len(earlier)-1]
+	same := proto.Equal(withoutHeader(last.frame), withoutHeader(a.frame))
+	t.require(ruleSequencesAreNotReused, same || t.firstInDoubtAttempt(a.sequence) == a,
+		"%s reuses sequence number %d of session %d, whose first request may have been executed", t.name, a.sequence, t.sessionID)
+	if same && last.stream == a.stream {
+		if a.sentAt < last.retryAt {
+			a.earlyRetryCount = last.earlyRetryCount + 1
+		}
+		t.require(ruleRetriesBackOff, a.earlyRetryCount <= maxEarlyRetries, "%s retried request %d in session %d too early, %d times in a row",
+			t.name, a.sequence, t.sessionID, a.earlyRetryCount)
+	}
+}
+
+func withoutHeader(f *lockstepv1.ClientFrame) proto.Message {
+	body := proto.Clone(frameBody(f))
+	body.(headerGetter).GetHeader().Reset()
+	return body
+}
+
+// firstInDoubtAttempt returns the first copy of a request that may have been executed, or nil.
+func (t *clientSession) firstInDoubtAttempt(sequence uint64) *requestAttempt {
+	if i := slices.IndexFunc(t.attemptsBySequence[sequence], func(a *requestAttempt) bool { return !a.wasRejected }); i >= 0 {
+		return t.attemptsBySequence[sequence][i]
+	}
+	return nil
+}
+
+// recordOutcome records the response to a request.
+func (t *clientSession) recordOutcome(sequence uint64, f *lockstepv1.NodeFrame) {
+	t.hasResponse[sequence] = true
+	a := t.firstInDoubtAttempt(sequence)
+	if a == nil {
+		return
+	}
+	if f.GetCancelled() != nil {
+		t.hasResponse[a.frame.GetCancel().GetTargetSequence()] = true
+	}
+	if granted := f.GetGranted(); granted != nil {
+		t.recordHoldDeadline(granted.GetGrant(), a.sentAt, granted.GetHoldRemainingNs())
+		for _, g := range granted.GetAdditionalGrants() {
+			t.recordHoldDeadline(g, a.sentAt, granted.GetHoldRemainingNs())
+		}
+	}
+	if f.GetRejection().GetReason() == lockstepv1.Reason_REASON_NOT_HOLDER {
+		if body, ok := frameBody(a.frame).(tokenGetter); ok {
+			t.lostGrants[t.log.grantsByToken[body.GetToken()]] = true
+		}
+	}
+}
+
+func (t *clientSession) recordSessionState(state *lockstepv1.SessionState, sentAt bootTime) {
+	t.receivedThrough = maxPosition(t.receivedThrough, toEnginePosition(state.GetPosition()))
+	for _, g := range state.GetGrants() {
+		t.recordHoldDeadline(g.GetGrant(), sentAt, g.GetHoldRemainingNs())
+	}
+	for _, response := range state.GetResponses() {
+		t.recordOutcome(response.GetSequence(), response)
+	}
+}
+
+// holdsOrWaitsAt reports whether the session holds or is waiting for a lock at the given position.
+func (t *clientSession) holdsOrWaitsAt(pos engine.Position) bool {
+	s := t.log.getOrCreateSession(t.sessionID).stateAt(pos.Index)
+	count := int(s.grantCount + s.waiterCount)
+	for g := range t.lostGrants {
+		if g != nil && !g.hasEndedAsOf(pos) {
+			count--
+		}
+	}
+	return count > 0
+}

@@ -1,0 +1,163 @@
+package world
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/chaos/fault"
+	"lockstep/client/admin"
+	"lockstep/linearizability/history"
+	"lockstep/nodes"
+	"lockstep/nodes/splitbrain"
+	"lockstep/sim/disk"
+	"lockstep/sim/monitors"
+	"lockstep/transport/simnet"
+)
+
+// CopyDisk implements fault.Exchanges.
+func (w *World) CopyDisk(name string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n, err := w.findNode(name)
+	if err == nil {
+		n.diskCopy = n.disk.CopyContents()
+	}
+	return err
+}
+
+// Exchange implements fault.Exchanges. It replaces the contents of a node's disk.
+func (w *World) Exchange(name string, with fault.Contents) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n, err := w.findNode(name)
+	if err != nil {
+		return err
+	}
+	if n.originalDisk == nil {
+		own := n.disk.CopyContents()
+		n.originalDisk = &own
+	}
+	switch with {
+	case fault.ContentsOwn:
+		n.swapDiskContents(*n.originalDisk, history.DiskOriginal)
+		n.originalDisk = nil
+	case fault.ContentsNone:
+		n.swapDiskContents(disk.Contents{}, history.DiskEmpty)
+	case fault.ContentsOld:
+		n.swapDiskContents(n.diskCopy, history.DiskStaleCopy)
+	default:
+		return fmt.Errorf("world: no such contents: %v", with)
+	}
+	return nil
+}
+
+// swapDiskContents replaces the contents of the node's disk with c. The caller holds world.mu.
+func (n *nodeMachine) swapDiskContents(c disk.Contents, diskKind history.DiskContents) {
+	n.disk.ReplaceContents(c)
+	n.world.expectSplitBrain(splitbrain.KindRivalCluster, n.id)
+	if diskKind == history.DiskStaleCopy || diskKind == history.DiskClone || n.hasStolenKey {
+		n.world.expectSplitBrain(splitbrain.KindCopiedDisk, n.id)
+	}
+	n.hasStaleDisk = diskKind == history.DiskStaleCopy
+	n.hasSwappedDisk, n.auditProgress = diskKind != history.DiskOriginal, auditProgress{}
+	n.world.deps.Monitors.RecordDiskSwap(n.name)
+	n.world.deps.Recorder.Record(history.DiskSwap{Name: n.name, Contents: diskKind})
+}
+
+// Replace asks the leader to accept a node's new disk and make it a voter.
+func (w *World) Replace(ctx context.Context, name string) error {
+	n, err := w.findNode(name)
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	if n.originalDisk != nil {
+		n.originalDisk = nil
+		w.deps.Recorder.Record(history.DiskSwap{Name: name, Contents: history.DiskOriginal})
+	}
+	w.mu.Unlock()
+	_, err = w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+		if members, err := a.ReplaceMember(ctx, name); err != nil {
+			return members, err
+		}
+		return a.PromoteMember(ctx, name)
+	})
+	return err
+}
+
+// Intrude starts a node that does not belong to the cluster.
+func (w *World) Intrude(s fault.Intruder) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n, err := w.findNode(s.Name)
+	if err != nil {
+		return err
+	}
+	n.id = s.Name
+	n.initialMembers = s.Members
+	w.setIntruderSite(n, s.Site)
+	n.needsInit = s.CopyOf == "" && len(s.Members) > 0
+	n.hasStolenKey = s.Lies
+	diskKind, contents := history.DiskEmpty, disk.Contents{}
+	if s.CopyOf != "" {
+		original, err := w.findNode(s.CopyOf)
+		if err != nil {
+			return err
+		}
+		n.id = s.CopyOf
+		diskKind = history.DiskClone
+		contents = original.disk.CopyContents()
+	}
+	if s.Restored {
+		contents, err = w.restoreForIntruder(n, s)
+		if err != nil {
+			return err
+		}
+		diskKind = history.DiskOriginal
+	}
+	if err := w.net.hostsByName[s.Name].setIdentity(simnet.AsNode(n.id)); err != nil {
+		return err
+	}
+	if w.formsSeparateCluster(s) {
+		diskKind = history.DiskOriginal
+	}
+	n.swapDiskContents(contents, diskKind)
+	n.startProcess()
+	return nil
+}
+
+// setIntruderSite partitions an intruder from all nodes, or reconnects it if site is nil. The caller holds world.mu.
+func (w *World) setIntruderSite(intruder *nodeMachine, site map[string]string) {
+	intruder.clonesByNode = site
+	setLink := simnet.Links.Cut
+	if site == nil {
+		setLink = simnet.Links.Join
+	}
+	for _, n := range w.nodes {
+		for _, links := range []simnet.Links{w.net.tcp, w.net.udp} {
+			setLink(links, intruder.name, n.name)
+			setLink(links, n.name, intruder.name)
+		}
+	}
+}
+
+// formsSeparateCluster reports whether an intruder's initial members are all intruders, in which case they may
+// form a separate cluster.
+func (w *World) formsSeparateCluster(s fault.Intruder) bool {
+	for _, name := range s.Members {
+		if n, err := w.findNode(name); err != nil || !n.isIntruder {
+			return false
+		}
+	}
+	return len(s.Members) > 0
+}
+
+// Expel kills an intruder process.
+func (w *World) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }
+
+// Annex asks the leader of an intruder cluster to add one of this cluster's nodes.
+func (w *World) Annex(ctx context.Context, intruder, name string) error {
+	return w.callOnNode(ctx, intruder, func(ctx context.Context, leader *nodes.Node) error {
+		return leader.AddVoter(ctx, name, w.nodeAddress(name))
+	})
+}
