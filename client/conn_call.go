@@ -206,7 +206,7 @@ func (l *clusterLink) dispatchResponse(c *rpcCall, n *conn, f *lockstepv1.NodeFr
 	case actionRetry, actionRebind:
 		l.scheduleRetry(c, p, err, false /* uncertain */)
 	case actionRetryUncertain:
-		testprobe.Reached(testprobe.ClientOutcomeUnknown)
+		testprobe.Reached(testprobe.ClientRetriedUnknownOutcome)
 		l.scheduleRetry(c, p, err, true /* uncertain */)
 	case actionFail:
 		if l.markDone(c) {

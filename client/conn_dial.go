@@ -229,7 +229,7 @@ func (l *clusterLink) runNodeSearch(n *conn, g nodeSearch) {
 	}
 	l.mu.Lock()
 	if better != nil && g.hasRecoveredLocked(n) {
-		testprobe.Reached(testprobe.ClientNodeWasOnlySlow)
+		testprobe.Reached(testprobe.ClientPresumedDeadNodeResponded)
 		n.detector.roundTrip = max(n.detector.roundTrip, pingTimeout)
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil

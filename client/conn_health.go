@@ -172,7 +172,7 @@ func (c *conn) handlePong(id uint64) bool {
 	if c.detector.state != detectorPingSent || id != c.detector.pingID {
 		return false
 	}
-	testprobe.Reached(testprobe.ClientPinged)
+	testprobe.Reached(testprobe.ClientReceivedPong)
 	c.detector.recordFrame()
 	return true
 }
@@ -274,12 +274,12 @@ func (l *clusterLink) checkDeadlines(last sweepMode) sweepMode {
 		return sweepIdle
 	}
 	if unresponsive {
-		testprobe.Reached(testprobe.ClientNodeFellSilent)
+		testprobe.Reached(testprobe.ClientNodeUnresponsive)
 		l.startNodeSearch(n, nodeSearch{isUnresponsive: true, cause: fmt.Errorf("node %s is not responding to requests", n.nodeID())})
 	}
 	dead, next := l.tickFailureDetector(n, last, maxIdle)
 	if dead {
-		testprobe.Reached(testprobe.ClientNodeDied)
+		testprobe.Reached(testprobe.ClientPingTimedOut)
 		l.startNodeSearch(n, nodeSearch{isUnresponsive: true, pingTimedOut: true, cause: fmt.Errorf("node %s: %w", n.nodeID(), errPingTimeout)})
 	}
 	if awaitsLeader {
@@ -349,7 +349,7 @@ func (q *leaderQuery) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err error)
 	if leader.GetNode() == "" {
 		// The node may have been removed from the cluster. It still relays requests, but has no
 		// events for watches.
-		testprobe.Reached(testprobe.ClientNodeKnowsNoLeader)
+		testprobe.Reached(testprobe.ClientNodeReportedNoLeader)
 		q.link.startNodeSearch(q.conn, nodeSearch{wantOtherLeader: true})
 		return
 	}

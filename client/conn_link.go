@@ -121,7 +121,7 @@ func (l *clusterLink) useConn(c *conn) (hasResponded bool) {
 			l.cluster.markLeaderSuspect(c)
 			return hasResponded
 		}
-		testprobe.Reached(testprobe.ClientFoundABetterNode)
+		testprobe.Reached(testprobe.ClientSwitchedToBetterNode)
 		c = next
 	}
 }
@@ -194,7 +194,7 @@ func (l *clusterLink) detachConn(c *conn, cause error) (hasResponded bool) {
 		kept = append(kept, k)
 	}
 	if len(kept) > 0 {
-		testprobe.Reached(testprobe.ClientLostAConnectionWithRequests)
+		testprobe.Reached(testprobe.ClientConnLostWithPendingRequests)
 	}
 	l.unsentCalls = slices.DeleteFunc(l.unsentCalls, func(k *rpcCall) bool { return k.isPinnedToConn }) // these were waiting for a retry
 	l.unsentCalls = append(kept, l.unsentCalls...)

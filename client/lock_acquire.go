@@ -144,9 +144,9 @@ func (a *acquireRequest) onOutcomeLocked(d requestOutcome) {
 		a.attachGrantLocked(&a.locks[i], d.token+Token(i), time.Duration(d.response.GetGranted().GetHoldRemainingNs()))
 	}
 	if a.isAbandoned {
-		testprobe.Reached(testprobe.ClientCancelledTooLate)
+		testprobe.Reached(testprobe.ClientGrantedBeforeCancel)
 		if a.callerNotified {
-			testprobe.Reached(testprobe.ClientGrantBehindATimeout)
+			testprobe.Reached(testprobe.ClientGrantAfterCallerTimeout)
 		}
 	}
 	if a.isAbandoned || a.failure != nil {
@@ -169,7 +169,7 @@ func (a *acquireRequest) advanceSendOrderLocked(queued bool, err error) {
 func (a *acquireRequest) attachGrantLocked(p *requestedLock, token Token, remaining time.Duration) {
 	h := a.session.grants.findByToken(a.owner(), p.lock.path, token)
 	if h == nil {
-		testprobe.Reached(testprobe.ClientHeardOfTheEndFirst)
+		testprobe.Reached(testprobe.ClientGrantEndedBeforeDelivery)
 		a.failure = cmp.Or(a.failure, newGrantEndedError(p.lock.path))
 		return
 	}
@@ -215,7 +215,7 @@ func (a *acquireRequest) awaitValidityLocked(ctx context.Context) bool {
 				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
 			return false
 		}
-		testprobe.Reached(testprobe.ClientGrantWaitedForValidity)
+		testprobe.Reached(testprobe.ClientGrantWaitedForValidSession)
 		if !s.awaitChangeLocked(ctx) {
 			return false
 		}
@@ -239,7 +239,7 @@ func (a *acquireRequest) releaseGrantsLocked() {
 			g.releaseLocked(nil)
 		default:
 			if a.failure != nil {
-				testprobe.Reached(testprobe.ClientGaveBackTheOthers)
+				testprobe.Reached(testprobe.ClientReleasedPartialMultiLock)
 			}
 			a.pendingReleases++
 			g.releaseLocked(a)

@@ -74,7 +74,7 @@ type holdQuery struct {
 }
 
 func (h *grantRecord) queryHoldLocked() {
-	testprobe.Reached(testprobe.ClientAskedWhatRemains)
+	testprobe.Reached(testprobe.ClientQueriedRemainingHoldTime)
 	s, q := h.session, &holdQuery{record: h}
 	q.handler = q
 	q.session = s

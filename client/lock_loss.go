@@ -46,7 +46,7 @@ func (h *grantRecord) checkValidLocked(now validity.Reading) error {
 		h.cancelContextLocked(cause)
 		return cause
 	case h.hasHoldLimit && h.holdValidity.Remaining(now) <= 0:
-		testprobe.Reached(testprobe.ClientHoldRanOut)
+		testprobe.Reached(testprobe.ClientHoldLimitExpired)
 		cause.Detail = "the hold has expired"
 		recoverable = recoverable && h.pendingExtends > 0
 	default:

@@ -267,7 +267,7 @@ func (a *acquireRequest) awaitIdleOwnerLocked(ctx context.Context) error {
 		if err := s.checkOpenLocked(a.op, a.path); err != nil || a.isOwnerIdleLocked() {
 			return err
 		}
-		testprobe.Reached(testprobe.ClientAwaitedItsOwner)
+		testprobe.Reached(testprobe.ClientAcquireWaitedForIdleOwner)
 		if s.awaitChangeLocked(limited) {
 			continue
 		}

@@ -186,7 +186,7 @@ func (r *releaseRequest) reportResultLocked(err error) {
 // onTimeout implements responseHandler. It returns an error to waiting callers while the release continues in
 // the background.
 func (r *releaseRequest) onTimeout(*rpcCall) bool {
-	testprobe.Reached(testprobe.ClientReleaseGoesOn)
+	testprobe.Reached(testprobe.ClientReleaseContinuedAfterTimeout)
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.reportResultLocked(r.newStillPendingError())

@@ -38,7 +38,7 @@ func (h *grantRecord) onRevokingLocked(number uint64) {
 	}
 	h.revocationID = number
 	if h.isConverting {
-		testprobe.Reached(testprobe.ClientRevokedWhileItConverts)
+		testprobe.Reached(testprobe.ClientRevokedDuringConversion)
 	}
 	var yielding []*Grant
 	for _, g := range h.handles {
@@ -50,7 +50,7 @@ func (h *grantRecord) onRevokingLocked(number uint64) {
 		h.markRevokedLocked()
 		return
 	}
-	testprobe.Reached(testprobe.ClientYielded)
+	testprobe.Reached(testprobe.ClientYieldCallbackStarted)
 	go h.runYieldCallbacks(yielding)
 }
 
@@ -71,7 +71,7 @@ func (h *grantRecord) runYieldCallbacks(yielding []*Grant) {
 			select {
 			case <-done:
 			case <-ctx.Done():
-				testprobe.Reached(testprobe.ClientYieldedTooSlowly)
+				testprobe.Reached(testprobe.ClientYieldCallbackTimedOut)
 			}
 		})
 	}

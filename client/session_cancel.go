@@ -74,7 +74,7 @@ func (r *sessionRequest) dropIfUnexecutedLocked() bool {
 	if !s.link.discardIfUnexecuted(&r.rpcCall) {
 		return false
 	}
-	testprobe.Reached(testprobe.ClientTookBackWhatNobodyHeard)
+	testprobe.Reached(testprobe.ClientWithdrewUnsent)
 	r.sequence = 0
 	s.window.recycleSequence(sequence)
 	return true

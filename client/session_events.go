@@ -42,7 +42,7 @@ func (f *eventApplier) applyFrame(frame *lockstepv1.NodeFrame, from *conn) (appl
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f.stateFetch != nil {
-		testprobe.Reached(testprobe.ClientSkippedToTheState)
+		testprobe.Reached(testprobe.ClientSkippedFrameDuringStateFetch)
 		return false
 	}
 	for _, e := range frame.GetSessionEvents().GetEvents() {
@@ -190,7 +190,7 @@ func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 	for _, hg := range state.GetGrants() {
 		info := grantInfo(hg.GetGrant())
 		if before := s.grants.findByToken(info.Owner, info.Path, info.firstToken()); before != nil && before.info.Token != info.Token {
-			testprobe.Reached(testprobe.ClientFollowedAConversion)
+			testprobe.Reached(testprobe.ClientFoundConversionInFetchedState)
 		}
 		h := s.grants.addOrUpdate(s, info)
 		present[h] = true
@@ -198,7 +198,7 @@ func (f *eventApplier) replaceGrantsLocked(state *lockstepv1.SessionState, sentA
 			h.setHoldLimit(sentAt, time.Duration(hg.GetHoldRemainingNs()))
 		}
 		if info.RevocationNumber != 0 && h.revocationID == 0 {
-			testprobe.Reached(testprobe.ClientFoundARevocation)
+			testprobe.Reached(testprobe.ClientFoundRevocationInFetchedState)
 			h.onRevokingLocked(info.RevocationNumber)
 		}
 	}
@@ -221,7 +221,7 @@ func (f *eventApplier) completeRequestsLocked(state *lockstepv1.SessionState, fr
 		case o.GetToken() == 0:
 			r.onWaitEndedLocked(EndReason(o.GetReason()))
 		default:
-			testprobe.Reached(testprobe.ClientFoundItsGrantByAsking)
+			testprobe.Reached(testprobe.ClientFoundGrantInFetchedState)
 			r.completeLocked(requestOutcome{token: Token(o.GetToken())})
 		}
 	}

@@ -238,7 +238,7 @@ func (l *clusterLink) rebindSession(s *Session, n *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.boundConn == n {
-		testprobe.Reached(testprobe.ClientBoundAnew)
+		testprobe.Reached(testprobe.ClientReboundSession)
 		s.boundConn = nil
 	}
 	l.bindSessionLocked(s)

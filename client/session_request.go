@@ -135,7 +135,7 @@ func (r *sessionRequest) submitLocked() {
 		if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 {
 			r.deadline = s.cluster.clock().Now().Add(timeout)
 		}
-		testprobe.Reached(testprobe.ClientWindowFull)
+		testprobe.Reached(testprobe.ClientRequestWindowFull)
 		s.window.backlog = append(s.window.backlog, r)
 		return
 	}
@@ -165,7 +165,7 @@ func (r *sessionRequest) onResponse(_ *rpcCall, f *lockstepv1.NodeFrame, err err
 
 func (r *sessionRequest) handleResponseLocked(f *lockstepv1.NodeFrame) {
 	if r.isAbandoned {
-		testprobe.Reached(testprobe.ClientResponseBehindACancellation)
+		testprobe.Reached(testprobe.ClientResponseAfterWithdrawal)
 	}
 	switch {
 	case f.GetQueued() != nil && r.isLockRequest():

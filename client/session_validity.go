@@ -53,12 +53,12 @@ func (s *Session) onHeartbeatAck(from validity.Reading, observerSentAt time.Dura
 	changed := positionFromProto(r.GetLastGrantChange())
 	behind := changed.Compare(s.applier.appliedThrough) > 0
 	if behind {
-		testprobe.Reached(testprobe.ClientBeatOvertookEvents)
+		testprobe.Reached(testprobe.ClientHeartbeatAckOvertookEvents)
 	}
 	s.observeAck(clientapi.KeepAliveHeartbeat, observerSentAt, behind)
 	now := s.cluster.readClocks()
 	if s.state == StateJeopardy && s.validity.sessionSpan != (validity.Span{}) {
-		testprobe.Reached(testprobe.ClientHeardWhileInJeopardy)
+		testprobe.Reached(testprobe.ClientHeartbeatAckedInJeopardy)
 	}
 	s.validity.extend(from, changed, now)
 	if !s.tryExtendGrantsLocked() {

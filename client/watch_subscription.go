@@ -107,7 +107,7 @@ func (h *watchHub) subscribeLocked(w *watch) {
 	t.catchUpSub, h.subscriptionsByID[s.wireID] = s, s
 	start := &lockstepv1.StartWatch{Watch: s.wireID, Prefix: t.prefix, Exact: t.isExactPath, WithListing: w.needsListing}
 	if w.resumeAfter != nil && !w.needsListing {
-		testprobe.Reached(testprobe.ClientResumedAWatch)
+		testprobe.Reached(testprobe.ClientResumedWatch)
 		s.receivedThrough, start.AfterPosition = w.resumeAfter, positionToProto(*w.resumeAfter)
 	}
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}})
@@ -274,7 +274,7 @@ func (h *watchHub) onEndedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	}
 	switch end.GetReason() {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
-		testprobe.Reached(testprobe.ClientHistoryWasGone)
+		testprobe.Reached(testprobe.ClientWatchHistoryCompacted)
 		oldest := positionFromProto(end.GetOldestPosition())
 		h.originLocked().tagPosition(&oldest)
 		for w := range s.watches {

@@ -35,7 +35,7 @@ func (e *Engine) acquireLocks(s *session, c *Acquire) Result {
 		case isExpired:
 			// Wait for the expired grant to be removed regardless of mode, because an owner cannot have two grants
 			// on the same lock.
-			testprobe.Reached(testprobe.EngineMetItsOwnOverdueGrant)
+			testprobe.Reached(testprobe.EngineBlockedByOwnExpiredGrant)
 			w.ownOverlaps = 1
 		case len(w.requested) == 1:
 			return e.reenterGrant(s, l, g, &w.requested[0])
@@ -90,13 +90,13 @@ func (e *Engine) grantImmediately(s *session, w *waiter) Result {
 func (e *Engine) newGrantsResponse(w *waiter, first Token) Result {
 	response := &Granted{HoldRemaining: w.holdLimit, Position: e.position()}
 	if len(w.requested) > 1 {
-		testprobe.Reached(testprobe.EngineGrantedSeveralAtOnce)
+		testprobe.Reached(testprobe.EngineGrantedMultiLockRequest)
 	}
 	for i := range w.requested {
 		l, _ := e.findLock(w.requested[i].Path)
 		g, _ := l.holders.get(first + Token(i))
 		if l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
-			testprobe.Reached(testprobe.EngineGrantedBesideALockDelay)
+			testprobe.Reached(testprobe.EngineGrantedDuringLockDelay)
 		}
 		if i == 0 {
 			response.Grant = l.exportGrant(g)
@@ -128,7 +128,7 @@ func (e *Engine) reenterGrant(s *session, l *lock, g *grant, req *LockRequest) R
 	if g.holdCount >= MaxHoldCount {
 		return e.rejectExhausted(limitHoldCount)
 	}
-	testprobe.Reached(testprobe.EngineReentered)
+	testprobe.Reached(testprobe.EngineReentrantAcquire)
 	l = e.mutableLock(l)
 	g = l.holders.updateGrant(e.viewGeneration, g.token, func(g *grant) { g.holdCount++ })
 	s.lastGrantChange = e.emitEvent(Event{
@@ -143,11 +143,11 @@ func (e *Engine) checkPermitsAndOrder(s *session, w *waiter) Result {
 	for i := range w.requested {
 		req := &w.requested[i]
 		if l, found := e.findLock(req.Path); found && l.requestCount() > 0 && l.totalPermits != req.TotalPermits {
-			testprobe.Reached(testprobe.EngineRejectedOtherPermits)
+			testprobe.Reached(testprobe.EngineRejectedWrongSemaphoreSize)
 			return e.reject(ReasonPermitsMismatch)
 		}
 		if e.effectiveRules(req.Path).DeadlockScheme == SchemeOrdered && s.holdsLaterPath(w.owner, req.Path) {
-			testprobe.Reached(testprobe.EngineRejectedOutOfOrder)
+			testprobe.Reached(testprobe.EngineRejectedLockOrderViolation)
 			return e.reject(ReasonLockOrder)
 		}
 	}
@@ -210,7 +210,7 @@ func (e *Engine) firstBlockingGrant(w *waiter) (first *Grant) {
 func (e *Engine) startWait(s *session, w *waiter, slot int, timeout WaitTimeout) Result {
 	scheme := e.effectiveRules(w.firstPath()).DeadlockScheme
 	if scheme == SchemeWaitDie && e.isBlockedByOlderOwner(w) {
-		testprobe.Reached(testprobe.EngineLetAnElderGoFirst)
+		testprobe.Reached(testprobe.EngineWaitDieRejected)
 		s.saveVictimAge(w.owner, w.ownerAge)
 		rejection := e.reject(ReasonWaitDie)
 		rejection.OwnerAge = w.ownerAge

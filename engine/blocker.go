@@ -72,11 +72,11 @@ func (lr *lockReader) spendSearchSteps(n int) bool {
 // queued until they are cleaned up (see acquire).
 func (lr *lockReader) isEligible(s *session, w *waiter) bool {
 	if logtime.HasPassed(w.deadline, lr.logTime) {
-		testprobe.Reached(testprobe.EnginePassedOverALateWaiter)
+		testprobe.Reached(testprobe.EngineSkippedTimedOutWaiter)
 		return false // its client may already have given up
 	}
 	if s.state == SessionExpired {
-		testprobe.Reached(testprobe.EnginePassedOverADeadWaiter)
+		testprobe.Reached(testprobe.EngineSkippedWaiterOfEndedSession)
 		return false // its session has ended
 	}
 	if w.convertingToken != 0 {
@@ -93,7 +93,7 @@ func (lr *lockReader) firstBlockedSlot(s *session, w *waiter) (slot int, blocked
 	for i := len(w.slots) - 1; i >= 0; i-- {
 		if l, found := lr.findLock(w.slots[i].path); found && !lr.canGrantSlot(l, s, w, w.slots[i].mode) {
 			if i < len(w.slots)-1 && l.queue != nil && cow.Len(&l.queue.lockDelays) > 0 {
-				testprobe.Reached(testprobe.EngineLockDelayAbove)
+				testprobe.Reached(testprobe.EngineBlockedByAncestorLockDelay)
 			}
 			return i, true
 		}
@@ -136,7 +136,7 @@ func (l *lock) modesAhead(k queue.Key) mode.Set {
 func (lr *lockReader) canGrantDespiteOwnLocks(l *lock, s *session, w *waiter, m Mode, ahead mode.Set) bool {
 	others, own := lr.splitModesByOwner(l, s, w.owner)
 	if coversMode(own, m) && mode.CompatibleWithAll(m, others) {
-		testprobe.Reached(testprobe.EngineHadItsPlaceAlready)
+		testprobe.Reached(testprobe.EngineHolderBypassedQueue)
 		return true
 	}
 	return queue.CanGrant(m, others, lr.unskippableModes(l.path, s, w.owner, ahead))

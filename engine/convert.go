@@ -76,7 +76,7 @@ func (e *Engine) upgradeGrant(s *session, l *lock, g *grant, c *Convert) Result 
 		return e.rejectHeld(w)
 	}
 	if other := cmp.Or(e.findUpgradeConflict(l, g, w), e.findConversionBlockedBy(l, w)); other != nil {
-		testprobe.Reached(testprobe.EngineRejectedASecondUpgrade)
+		testprobe.Reached(testprobe.EngineRejectedConflictingUpgrade)
 		rejection, holder := e.reject(ReasonUpgradeConflict), l.exportGrant(other)
 		rejection.Holder = &holder
 		return rejection
@@ -176,7 +176,7 @@ func (e *Engine) convertNow(s *session, l *lock, t Token, m Mode) Result {
 	e.markPathDirty(l)
 	e.grantUnblocked()
 	if e.grantCount > grants {
-		testprobe.Reached(testprobe.EngineConversionMadeRoom)
+		testprobe.Reached(testprobe.EngineConversionUnblockedWaiters)
 	}
 	l, _ = e.findLock(path)
 	g, _ := l.holders.get(token)
@@ -222,7 +222,7 @@ func (e *Engine) changeGrantMode(s *session, l *lock, t Token, m Mode, w *waiter
 	g.setPosition(e.emitEvent(ev))
 	s.lastGrantChange = g.position()
 	if w != nil {
-		testprobe.Reached(testprobe.EngineConvertedAfterAWait)
+		testprobe.Reached(testprobe.EngineConversionGrantedAfterWait)
 		e.recordWaitOutcome(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: token, Position: g.position()})
 	}
 	l.holders.add(e.viewGeneration, g)

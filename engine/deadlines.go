@@ -66,7 +66,7 @@ func (e *Engine) processDeadlines() {
 			e.endUnclaimedLease(SessionID(key.createdPosition.Index - claimSortOffset))
 		}
 	}
-	testprobe.Reached(testprobe.EngineFiredAllItMay)
+	testprobe.Reached(testprobe.EngineDeadlineBudgetExhausted)
 }
 
 // NextDeadline returns the log time at which the engine next has work to do, either for a deadline or for

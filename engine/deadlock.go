@@ -135,7 +135,7 @@ func (dd *deadlockDetector) findDeadlock(w *waiter, kind searchKind, budget int)
 		}
 		links, length := g.cycleLinks(cycle, victim)
 		result.deadlock = Deadlock{Time: dd.logTime, Links: links, Labels: dd.sessionLabels(links), CycleLength: length}
-		testprobe.Reached(testprobe.EngineBrokeADeadlock)
+		testprobe.Reached(testprobe.EngineDeadlockVictimRejected)
 	case isComplete || kind == searchAfterRules:
 		return result
 	}

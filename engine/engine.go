@@ -123,7 +123,7 @@ func (e *Engine) Apply(entry Entry) ApplyResult {
 	}
 	e.appliedIndex, e.appliedTerm = entry.Index, entry.Term
 	if entry.Time < e.logTime {
-		testprobe.Reached(testprobe.EngineTimeStoodStill)
+		testprobe.Reached(testprobe.EngineLogTimeClamped)
 	}
 	before := e.logTime
 	e.logTime = max(e.logTime, entry.Time)

@@ -224,7 +224,7 @@ func (e *Engine) cancelConversion(s *session, g *grant, reason EndReason) {
 		return
 	}
 	if w, isWaiting := cow.Get(&s.index.waitersByOwner, g.owner); isWaiting && w.convertingToken == g.token {
-		testprobe.Reached(testprobe.EngineConversionLostItsGrant)
+		testprobe.Reached(testprobe.EngineConversionEndedWithGrant)
 		e.removeWaiter(w, reason)
 	}
 }
@@ -272,7 +272,7 @@ func (e *Engine) endLockDelay(path string, since Position) {
 	l.queue.delayFingerprintSum -= c.fingerprint()
 	e.uncountLockIfUnused(l)
 	if queue.Len(&l.queue.waiters) > 0 {
-		testprobe.Reached(testprobe.EngineReopenedForWaiters)
+		testprobe.Reached(testprobe.EngineLockDelayEndedWithWaiters)
 	}
 	cow.Delete(&e.deadlines, 0, deadlineKey{c.ExpiresAt, c.startPosition})
 	e.chargeUsage(e.removeOrphan(OrphanedResource{path, OrphanedDelay, c.Token}), -lockShare(path), -lockEntryBytes)

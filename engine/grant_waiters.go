@@ -66,7 +66,7 @@ func (e *Engine) grantUnblocked() {
 		}
 	}
 	if granted > 1 {
-		testprobe.Reached(testprobe.EngineWokeSeveral)
+		testprobe.Reached(testprobe.EngineUnblockedMultipleWaiters)
 	}
 	for _, path := range reevaluated {
 		if l, found := e.findLock(path); found {

@@ -316,7 +316,7 @@ var keysChangedReceipt, keysUnchangedReceipt = receipt{reason: ReasonSecretReuse
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.ensureUsage(c.Principal)
 	if r, repeated := e.receiptStore.findReceipt(c.SecretHash); repeated {
-		testprobe.Reached(testprobe.EngineRepeatedKeys)
+		testprobe.Reached(testprobe.EngineKeyChangeRetried)
 		defer e.dropUsageIfEmpty(u)
 		if rejection := e.checkRoutes(nil, c); rejection != nil && r.reason != keysChangedReceipt.reason {
 			return cmp.Or(e.checkKeysReadable(u, c), rejection) // do not report the state of keys owned by another cluster
@@ -324,7 +324,7 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 		return cmp.Or(e.checkKeysReadable(u, c), e.keysResponse(c, r.reason == keysChangedReceipt.reason))
 	}
 	if response := e.validateKeys(u, c); response != nil {
-		testprobe.Reached(testprobe.EngineFoundOtherKeys)
+		testprobe.Reached(testprobe.EngineKeyChangeFailedValidation)
 		// Record a receipt so that a delayed duplicate cannot create an orphaned key.
 		return cmp.Or(e.receiptStore.tryAddReceipt(c.SecretHash, c.Principal, keysUnchangedReceipt), response)
 	}

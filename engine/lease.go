@@ -181,7 +181,7 @@ func (e *Engine) setClaimDeadline(s *session, by LogTime) {
 // endUnclaimedLease ends a lease whose caller has stopped retrying. This is safe even if the lease was granted,
 // because the caller never received the grants.
 func (e *Engine) endUnclaimedLease(id SessionID) {
-	testprobe.Reached(testprobe.EngineAbandonedALease)
+	testprobe.Reached(testprobe.EngineUnclaimedLeaseEnded)
 	s, _ := cow.Get(&e.sessions, id)
 	s = e.mutableSession(s)
 	e.setClaimDeadline(s, 0)

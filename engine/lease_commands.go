@@ -109,7 +109,7 @@ func (e *Engine) leaseFingerprint(c *AcquireLease) uint64 {
 
 func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if r, used := e.receiptStore.findReceipt(c.SecretHash); used {
-		testprobe.Reached(testprobe.EngineAnsweredFromAReceipt)
+		testprobe.Reached(testprobe.EngineLeaseRetryMatchedReceipt)
 		return e.replayRejection(r)
 	}
 	if s, found := e.findLease(c.SecretHash); found {
@@ -172,7 +172,7 @@ func (e *Engine) handleRetriedLease(s *session, c *AcquireLease) Result {
 	}
 	s = e.mutableSession(s)
 	if rejection == nil && s.grantCount > 0 {
-		testprobe.Reached(testprobe.EngineClaimedALease)
+		testprobe.Reached(testprobe.EngineLeaseClaimedAfterWait)
 		rejection = e.checkLeaseValue(s, c)
 	}
 	if rejected, ok := rejection.(*Rejected); ok { // the caller never saw the grants, so release them

@@ -250,7 +250,7 @@ func (l *lock) findGrantByAnyToken(s *session, owner OwnerID, t Token) (*grant, 
 		if !found || g.terms().originalToken == 0 || t < g.terms().originalToken || t > g.token {
 			return nil, false
 		}
-		testprobe.Reached(testprobe.EngineNamedAnEarlierToken)
+		testprobe.Reached(testprobe.EngineMatchedPreConversionToken)
 	}
 	return g, g.session == s.id && g.owner == owner
 }

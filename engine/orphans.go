@@ -145,7 +145,7 @@ func (e *Engine) orphanPersistentGrant(s *session, path string, token Token, rea
 	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocationNumber != 0 {
 		return false
 	}
-	testprobe.Reached(testprobe.EngineLeftAGrantBehind)
+	testprobe.Reached(testprobe.EngineGrantOutlivedSession)
 	l = e.mutableLock(l)
 	g, _ := l.holders.get(token)
 	s.removeGrant(l, g)

@@ -58,7 +58,7 @@ func (es *entryState) rejectInvalid(detail string) *Rejected {
 
 // rejectExhausted rejects a request that would exceed the named limit.
 func (es *entryState) rejectExhausted(limit string) *Rejected {
-	testprobe.Reached(testprobe.EngineReachedALimit)
+	testprobe.Reached(testprobe.EngineRejectedOverLimit)
 	rejection := es.rejectWithCause(ReasonResourceExhausted, Cause{Limit: limit})
 	rejection.RetryAfter = DefaultRetryAfter
 	return rejection

@@ -71,7 +71,7 @@ func (e *Engine) deduplicateRequest(r *Request, fingerprint uint64) (*session, R
 	s = e.mutableSession(s)
 	e.processAcks(s, r)
 	if r.Sequence <= s.ackedThrough {
-		testprobe.Reached(testprobe.EngineRejectedWhatWasAcknowledged)
+		testprobe.Reached(testprobe.EngineRejectedAckedSequence)
 		return nil, e.reject(ReasonSequenceAcknowledged)
 	}
 	if r.Sequence > s.ackedThrough+ResponseWindow {
@@ -83,9 +83,9 @@ func (e *Engine) deduplicateRequest(r *Request, fingerprint uint64) (*session, R
 			return nil, e.reject(ReasonSequenceReused)
 		}
 		if cached.fingerprint == wildcardFingerprint {
-			testprobe.Reached(testprobe.EngineCameAfterItsCancellation)
+			testprobe.Reached(testprobe.EngineRequestArrivedAfterCancel)
 		}
-		testprobe.Reached(testprobe.EngineAnsweredAgain)
+		testprobe.Reached(testprobe.EngineReplayedStoredResponse)
 		return nil, cached.result
 	}
 	return s, nil

@@ -25,7 +25,7 @@ func (e *Engine) revokeGrant(s *session, c *Revoke) Result {
 	by := &Revoker{Client: s.client, Reason: c.Reason, ForMove: c.ForMove}
 	switch {
 	case g.session == 0: // no holder to notify
-		testprobe.Reached(testprobe.EngineClearedWhatWasLeftBehind)
+		testprobe.Reached(testprobe.EngineRevokedOrphanedGrant)
 		e.endGrantWithRevoker(c.Path, c.Token, EndRevoked, by)
 	case c.Immediate:
 		e.endGrantWithRevoker(c.Path, c.Token, EndBroken, by)
@@ -44,7 +44,7 @@ func (e *Engine) revokeGrant(s *session, c *Revoke) Result {
 // The caller must call grantUnblocked, because canceling a pending conversion may unblock other requests.
 func (e *Engine) startRevocation(l *lock, g *grant, reason EndReason, by *Revoker) uint64 {
 	if number := g.terms().revocationNumber; number != 0 {
-		testprobe.Reached(testprobe.EngineRevokedAgain)
+		testprobe.Reached(testprobe.EngineRevocationAlreadyPending)
 		return number
 	}
 	l = e.mutableLock(l)
@@ -74,7 +74,7 @@ func (e *Engine) startRevocation(l *lock, g *grant, reason EndReason, by *Revoke
 func (e *Engine) ackRevocation(s *session, c *AckRevocation) Result {
 	token, revoking := cow.Get(&s.index.tokensByRevocation, c.RevocationNumber)
 	if !revoking {
-		testprobe.Reached(testprobe.EngineSawTheRevocationTooLate)
+		testprobe.Reached(testprobe.EngineRevocationAckAfterGrantEnd)
 		return &Done{Position: e.position()}
 	}
 	path, _ := s.grantPath(token)
@@ -133,11 +133,11 @@ func (e *Engine) woundYoungerBlockers(w *waiter) (waits bool) {
 		switch l, _ := cow.Get(&e.locks, v.path); {
 		case v.ahead != nil:
 			if ahead, waits := cow.Get(&e.waitersByID, v.ahead.id); waits { // a conversion may already have been canceled along with its grant
-				testprobe.Reached(testprobe.EngineWoundedAWaiter)
+				testprobe.Reached(testprobe.EngineWoundWaitAbortedWaiter)
 				e.removeWaiter(ahead, EndWounded)
 			}
 		case !v.permit || l.lacksPermits(w.requestFor(v.path)):
-			testprobe.Reached(testprobe.EngineWoundedAHolder)
+			testprobe.Reached(testprobe.EngineWoundWaitRevokedHolder)
 			g, _ := l.holders.get(v.token)
 			e.startRevocation(l, g, EndWounded, nil)
 		}

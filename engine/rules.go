@@ -122,7 +122,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		valued, locked := e.valueOnlyLocks(namespace)
 		switch {
 		case locked:
-			testprobe.Reached(testprobe.EngineKeptHierarchy)
+			testprobe.Reached(testprobe.EngineRejectedHierarchyChange)
 			return e.reject(ReasonNamespaceInUse)
 		case len(valued) > MaxValuesOnHierarchyChange:
 			return e.rejectExhausted(limitHierarchyValues)
@@ -308,7 +308,7 @@ func (e *Engine) requeueWaiters(budget int) {
 		s := e.dequeueWaiter(w)
 		e.insertWaiter(s, &next)
 		requeued = append(requeued, &next)
-		testprobe.Reached(testprobe.EngineQueuedAnew)
+		testprobe.Reached(testprobe.EngineRuleChangeRequeuedWaiter)
 	}
 	for _, w := range requeued {
 		e.reevaluateWaiter(w)

@@ -70,7 +70,7 @@ func (e *Engine) handleRetriedOpen(id SessionID, c *OpenSession) Result {
 	case s.state == SessionExpired:
 		return e.reject(ReasonSessionExpired)
 	default:
-		testprobe.Reached(testprobe.EngineOpenedAgain)
+		testprobe.Reached(testprobe.EngineOpenSessionRetried)
 		return s.openedResponse()
 	}
 }
@@ -106,7 +106,7 @@ func (e *Engine) findOpenSessionInTerm(term uint64, id SessionID) (*session, Res
 }
 
 func (es *entryState) rejectStaleTerm() Result {
-	testprobe.Reached(testprobe.EngineRejectedALateDecision)
+	testprobe.Reached(testprobe.EngineRejectedStaleTermCommand)
 	return es.reject(ReasonStaleTerm)
 }
 
@@ -190,7 +190,7 @@ func (e *Engine) continueSessionCleanup() {
 		if !found {
 			return
 		}
-		testprobe.Reached(testprobe.EngineFreedInPortions)
+		testprobe.Reached(testprobe.EngineSessionCleanupContinued)
 		s, _ := cow.Get(&e.sessions, id)
 		e.cleanUpSession(e.mutableSession(s))
 	}
@@ -204,7 +204,7 @@ func (e *Engine) cleanUpSession(s *session) {
 		reason = EndSessionEnded
 	}
 	for s.waiterCount > 0 && e.cleanupBudget > 0 && e.workBudget > 0 {
-		testprobe.Reached(testprobe.EngineDiedWaiting)
+		testprobe.Reached(testprobe.EngineSessionEndedWithWaiter)
 		e.cleanupBudget--
 		_, w, _ := cow.Min(&s.index.waitersByID)
 		e.chargeWork(workPerRemoval * workCost(w))

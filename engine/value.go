@@ -118,7 +118,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 		return e.rejectForbidden(authz.Force, c.Path)
 	}
 	if c.CheckVersion && c.IfVersion != l.valueVersion() {
-		testprobe.Reached(testprobe.EngineRejectedAnOldVersion)
+		testprobe.Reached(testprobe.EngineRejectedStaleVersion)
 		return e.reject(ReasonVersionMismatch)
 	}
 	if c.Data == "" {
@@ -206,7 +206,7 @@ func (lr *lockReader) checkWriteToken(path string, t Token) (*grant, Reason) {
 	}
 	g, found := l.holders.get(t)
 	if !found || !lr.isGrantLive(g) {
-		testprobe.Reached(testprobe.EngineRejectedAWriteOfThePast)
+		testprobe.Reached(testprobe.EngineRejectedStaleTokenWrite)
 		return nil, ReasonNotHolder
 	}
 	if g.mode != Exclusive {
@@ -236,7 +236,7 @@ func (e *Engine) clearEphemeralValue(l *lock, g *grant, reason EndReason, holder
 	if l.value == nil || l.value.GrantToken == 0 || !g.hadToken(l.value.GrantToken) {
 		return
 	}
-	testprobe.Reached(testprobe.EngineValueWentWithItsGrant)
+	testprobe.Reached(testprobe.EngineEphemeralValueCleared)
 	e.clearValue(l, Event{Session: g.session, Token: g.token, Reason: reason, Client: holder})
 }
 

@@ -168,7 +168,7 @@ func (e *Engine) cancelRequest(s *session, c *Cancel) Result {
 	if c.TargetSequence > s.ackedThrough+ResponseWindow {
 		return e.reject(ReasonSequenceTooHigh)
 	}
-	testprobe.Reached(testprobe.EngineCancelledBeforeItCame)
+	testprobe.Reached(testprobe.EngineCancelArrivedBeforeRequest)
 	e.cacheResponse(s, c.TargetSequence, wildcardFingerprint, e.reject(ReasonCancelled))
 	return &Cancelled{Outcome: NeverExecuted, Position: e.position()}
 }
@@ -204,7 +204,7 @@ func (e *Engine) lateCancelResponse(s *session, first, last Token, waiterID Wait
 		case response.Outcome == WasGranted:
 			response.AdditionalGrants = append(response.AdditionalGrants, grant)
 		default:
-			testprobe.Reached(testprobe.EngineCancelledTooLate)
+			testprobe.Reached(testprobe.EngineCancelArrivedAfterGrant)
 			response.Outcome, response.Grant = WasGranted, grant
 			if grant.ExpiresAt != 0 {
 				response.HoldRemaining = max(0, grant.ExpiresAt.Sub(e.logTime))
@@ -212,7 +212,7 @@ func (e *Engine) lateCancelResponse(s *session, first, last Token, waiterID Wait
 		}
 	}
 	if len(response.AdditionalGrants) > 0 {
-		testprobe.Reached(testprobe.EngineCancelledSeveralTooLate)
+		testprobe.Reached(testprobe.EngineCancelAfterMultiLockGrant)
 	}
 	return response
 }

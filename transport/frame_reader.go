@@ -125,7 +125,7 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 	}
 	if err := f.fill(whole); err != nil {
 		if f.end-f.start > FrameHeader && errors.Is(err, ErrReset) {
-			testprobe.Reached(testprobe.TransportFrameTornByReset)
+			testprobe.Reached(testprobe.TransportStreamResetMidFrame)
 		}
 		return nil, false, err
 	}

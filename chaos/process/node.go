@@ -47,7 +47,7 @@ func (n *node) start() error {
 	w.applied = append(w.applied, appliedBy{n.name, applied})
 	return n.run(localcluster.Command{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
-		Env: []string{appliedVariable + "=" + applied, testprobe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
+		Env: []string{appliedVariable + "=" + applied, testprobe.MutantsEnvVar + "=" + strings.Join(w.cfg.Mutants, ",")},
 	}, n.ended)
 }
 

@@ -111,7 +111,7 @@ func validate(resource string, token, floor client.Token) error {
 
 func checkToken(resource string, token, highest client.Token) error {
 	if token <= highest {
-		testprobe.Reached(testprobe.FenceRejectedThePast)
+		testprobe.Reached(testprobe.FenceRejectedStaleToken)
 		return &StaleError{Resource: resource, Token: token, Highest: highest}
 	}
 	return nil

@@ -54,7 +54,7 @@ func (r Reading) Elapsed(now Reading) time.Duration {
 	// Round(0) strips the monotonic reading, which would otherwise make Sub ignore wall clock jumps.
 	wall := now.Wall.Round(0).Sub(r.Wall.Round(0))
 	if max(wall, now.Boot-r.Boot)-now.Mono.Sub(r.Mono) > time.Second {
-		testprobe.Reached(testprobe.ValidityShortenedByAnotherClock)
+		testprobe.Reached(testprobe.ValidityShortenedByClockJump)
 	}
 	return max(now.Mono.Sub(r.Mono), now.Boot-r.Boot, wall, 0)
 }

@@ -71,7 +71,7 @@ func TestUndecidedRunFails(t *testing.T) {
 
 func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 	dir := t.TempDir()
-	const unreached = "engine: an ended session had more grants and waiters than one entry may free"
+	const unreached = "engine: an ended session had more grants and waiters than one entry can release"
 	for name, text := range map[string]string{
 		"right": "# reaches engine: an owner acquired a lock that it already held\n" + again,
 		"mark":  "# reaches " + unreached + "\n" + once,

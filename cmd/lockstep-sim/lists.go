@@ -78,7 +78,7 @@ To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 
 func (a *app) marksCommand() *cobra.Command {
 	var marks []string
-	for _, m := range testprobe.AllCoverage() {
+	for _, m := range testprobe.AllMarks() {
 		marks = append(marks, m.String())
 	}
 	return a.list("marks", "List the coverage marks that a swarm must reach",

@@ -8,23 +8,23 @@ type Mark uint16
 
 // String returns the mark's description.
 func (m Mark) String() string {
-	if int(m) < len(markNames) {
-		return markNames[m]
+	if int(m) < len(markDescriptions) {
+		return markDescriptions[m]
 	}
 	return fmt.Sprintf("mark(%d)", uint16(m))
 }
 
-// AllCoverage returns all marks in numerical order, in any build.
-func AllCoverage() []Mark {
-	all := make([]Mark, lastMark)
-	for m := range lastMark {
+// AllMarks returns all marks in numerical order, in any build.
+func AllMarks() []Mark {
+	all := make([]Mark, markCount)
+	for m := range markCount {
 		all[m] = m
 	}
 	return all
 }
 
-// Count is the number of times a mark was reached.
-type Count struct {
+// MarkCount is the number of times a mark was reached.
+type MarkCount struct {
 	Mark string `json:"mark"`
 	Hits uint64 `json:"hits"`
 }

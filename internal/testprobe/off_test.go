@@ -9,8 +9,8 @@ import (
 )
 
 func TestProductionHasNoMutantsToActivate(t *testing.T) {
-	require.NoError(t, Activate())
-	require.ErrorContains(t, Activate("any"), "this build has no mutants")
-	Reached(EngineReentered)
-	require.Empty(t, Coverage())
+	require.NoError(t, ActivateMutants())
+	require.ErrorContains(t, ActivateMutants("any"), "this build has no mutants")
+	Reached(EngineReentrantAcquire)
+	require.Empty(t, MarkCounts())
 }

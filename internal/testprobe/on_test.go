@@ -8,40 +8,42 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOnlyActivatedMutantsAct(t *testing.T) {
-	t.Cleanup(func(before []string) func() { return func() { woven = before; require.NoError(t, Activate()) } }(woven))
-	woven = []string{"one", "other", "third"}
-	require.False(t, Active("one"))
-	require.NoError(t, Activate("one", "other"))
-	require.True(t, Active("one"))
-	require.True(t, Active("other"))
-	require.False(t, Active("third"))
-	require.ErrorContains(t, Activate("fourth"), `no mutant "fourth"`)
-	require.NoError(t, Activate())
-	require.False(t, Active("one"))
+func TestOnlyActivatedMutantsAreActive(t *testing.T) {
+	t.Cleanup(func(before []string) func() {
+		return func() { compiledMutants = before; require.NoError(t, ActivateMutants()) }
+	}(compiledMutants))
+	compiledMutants = []string{"one", "other", "third"}
+	require.False(t, IsMutantActive("one"))
+	require.NoError(t, ActivateMutants("one", "other"))
+	require.True(t, IsMutantActive("one"))
+	require.True(t, IsMutantActive("other"))
+	require.False(t, IsMutantActive("third"))
+	require.ErrorContains(t, ActivateMutants("fourth"), `no mutant "fourth"`)
+	require.NoError(t, ActivateMutants())
+	require.False(t, IsMutantActive("one"))
 }
 
-func TestMarksCount(t *testing.T) {
-	before := Coverage()[EngineReentered].Hits
-	Reached(EngineReentered)
-	Reached(EngineReentered)
-	require.Equal(t, before+2, Coverage()[EngineReentered].Hits)
-	require.Len(t, Coverage(), int(lastMark))
+func TestReachedIncrementsMarkCount(t *testing.T) {
+	before := MarkCounts()[EngineReentrantAcquire].Hits
+	Reached(EngineReentrantAcquire)
+	Reached(EngineReentrantAcquire)
+	require.Equal(t, before+2, MarkCounts()[EngineReentrantAcquire].Hits)
+	require.Len(t, MarkCounts(), int(markCount))
 }
 
-func TestKeepKeepsByOwnerAndType(t *testing.T) {
+func TestMutantStateIsKeyedByOwnerAndType(t *testing.T) {
 	a, b := new(int), new(int)
-	*Keep[int](a) = 1
-	*Keep[string](a) = "one"
-	require.Equal(t, 1, *Keep[int](a))
-	require.Equal(t, "one", *Keep[string](a))
-	require.Zero(t, *Keep[int](b))
+	*MutantState[int](a) = 1
+	*MutantState[string](a) = "one"
+	require.Equal(t, 1, *MutantState[int](a))
+	require.Equal(t, "one", *MutantState[string](a))
+	require.Zero(t, *MutantState[int](b))
 }
 
-func TestListenerReceivesMark(t *testing.T) {
-	heard := 0
-	Listen(ConfirmAsked, func() { heard++ })
-	Reached(ConfirmAsked)
-	Reached(EngineReentered)
-	require.Equal(t, 1, heard)
+func TestCallbackRunsOnlyForItsMark(t *testing.T) {
+	calls := 0
+	OnReached(QuorumCheckRequestSent, func() { calls++ })
+	Reached(QuorumCheckRequestSent)
+	Reached(EngineReentrantAcquire)
+	require.Equal(t, 1, calls)
 }

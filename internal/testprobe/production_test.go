@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sentinel is a string that only builds with probes contain; see on.go.
-const sentinel = "lockstep: this build has probes"
+// probeBuildSentinel is a string that only builds with probes contain; see on.go.
+const probeBuildSentinel = "lockstep: this build has probes"
 
-// symbols matches the symbols of this package and of mutants.
-var symbols = regexp.MustCompile(`lockstep/internal/testprobe\.|lockstep/.*[.)][mM]utant\w*\b`)
+// probeSymbolPattern matches the symbols of this package and of mutants.
+var probeSymbolPattern = regexp.MustCompile(`lockstep/internal/testprobe\.|lockstep/.*[.)][mM]utant\w*\b`)
 
 func TestProductionHasNoProbes(t *testing.T) {
 	if testing.Short() {
@@ -26,16 +26,16 @@ func TestProductionHasNoProbes(t *testing.T) {
 	}
 	for _, command := range []string{"lockstepd", "lockstep"} {
 		t.Run(command, func(t *testing.T) {
-			binary := build(t, "../../cmd/"+command)
-			assert.Empty(t, symbols.FindAllString(names(t, binary), -1), "symbols")
+			binary := buildBinary(t, "../../cmd/"+command)
+			assert.Empty(t, probeSymbolPattern.FindAllString(listSymbols(t, binary), -1), "symbols")
 			content, err := os.ReadFile(binary)
 			require.NoError(t, err)
-			sentences := []string{sentinel}
-			for m := range lastMark {
-				sentences = append(sentences, m.String())
+			descriptions := []string{probeBuildSentinel}
+			for m := range markCount {
+				descriptions = append(descriptions, m.String())
 			}
-			for _, sentence := range sentences {
-				assert.False(t, bytes.Contains(content, []byte(sentence)), "%q is in the binary", sentence)
+			for _, description := range descriptions {
+				assert.False(t, bytes.Contains(content, []byte(description)), "%q is in the binary", description)
 			}
 		})
 	}
@@ -46,12 +46,12 @@ func TestProbesAreDetected(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: builds binaries")
 	}
-	binary := build(t, "-tags", "probes", "../../cmd/lockstepd")
-	found := symbols.FindAllString(names(t, binary), -1)
+	binary := buildBinary(t, "-tags", "probes", "../../cmd/lockstepd")
+	found := probeSymbolPattern.FindAllString(listSymbols(t, binary), -1)
 	assert.Contains(t, found, "lockstep/internal/testprobe.")
 }
 
-func build(t *testing.T, arguments ...string) (binary string) {
+func buildBinary(t *testing.T, arguments ...string) (binary string) {
 	t.Helper()
 	binary = filepath.Join(t.TempDir(), "binary")
 	out, err := exec.Command("go", append([]string{"build", "-o", binary}, arguments...)...).CombinedOutput()
@@ -59,7 +59,7 @@ func build(t *testing.T, arguments ...string) (binary string) {
 	return binary
 }
 
-func names(t *testing.T, binary string) string {
+func listSymbols(t *testing.T, binary string) string {
 	t.Helper()
 	out, err := exec.Command("go", "tool", "nm", binary).Output()
 	require.NoError(t, err)

@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// uses maps each testprobe identifier to the directories that use it, with one entry per call.
-type uses map[string][]string
+// dirsByMark maps each mark to the directories that use it, with one entry per call.
+type dirsByMark map[string][]string
 
-// sources finds the coverage marks used in production code.
-func sources(t *testing.T) (reached uses) {
+// findMarkCallSites finds the coverage marks used in production code.
+func findMarkCallSites(t *testing.T) (reached dirsByMark) {
 	t.Helper()
-	reached = uses{}
+	reached = dirsByMark{}
 	require.NoError(t, filepath.WalkDir("../..", func(file string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -36,10 +36,10 @@ func sources(t *testing.T) (reached uses) {
 		if err != nil {
 			return err
 		}
-		folder := strings.TrimPrefix(path.Dir(filepath.ToSlash(file)), "../../")
+		dir := strings.TrimPrefix(path.Dir(filepath.ToSlash(file)), "../../")
 		ast.Inspect(parsed, func(n ast.Node) bool {
-			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 1 && ofProbe(call.Fun) == "Reached" {
-				reached.add(call.Args[0], folder)
+			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 1 && testprobeSelectorName(call.Fun) == "Reached" {
+				reached.add(call.Args[0], dir)
 			}
 			return true
 		})
@@ -48,13 +48,13 @@ func sources(t *testing.T) (reached uses) {
 	return reached
 }
 
-func (u uses) add(argument ast.Expr, folder string) {
-	name := ofProbe(argument)
-	u[name] = append(u[name], folder)
+func (u dirsByMark) add(argument ast.Expr, dir string) {
+	name := testprobeSelectorName(argument)
+	u[name] = append(u[name], dir)
 }
 
-// ofProbe returns the name of e if it is a testprobe identifier, or "" otherwise.
-func ofProbe(e ast.Expr) string {
+// testprobeSelectorName returns the name of e if it is a testprobe identifier, or "" otherwise.
+func testprobeSelectorName(e ast.Expr) string {
 	if s, ok := e.(*ast.SelectorExpr); ok {
 		if x, ok := s.X.(*ast.Ident); ok && x.Name == "testprobe" {
 			return s.Sel.Name
@@ -63,9 +63,9 @@ func ofProbe(e ast.Expr) string {
 	return ""
 }
 
-// declared returns this package's constants of the given type. Constants in an iota block inherit the
+// declaredConstants returns this package's constants of the given type. Constants in an iota block inherit the
 // preceding type.
-func declared(t *testing.T, kind string) (names []string) {
+func declaredConstants(t *testing.T, kind string) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob("*.go")
 	require.NoError(t, err)
@@ -96,21 +96,21 @@ func declared(t *testing.T, kind string) (names []string) {
 	return names
 }
 
-func TestEveryMarkIsReachedSomewhere(t *testing.T) {
-	reached := sources(t)
-	marks := declared(t, "Mark")
-	require.Len(t, marks, int(lastMark))
+func TestEveryMarkHasACallSite(t *testing.T) {
+	reached := findMarkCallSites(t)
+	marks := declaredConstants(t, "Mark")
+	require.Len(t, marks, int(markCount))
 	for _, name := range marks {
 		assert.NotEmpty(t, reached[name], "nothing reaches the mark %s", name)
 	}
-	for name, folders := range reached {
-		assert.Contains(t, marks, name, "reached in %v; hand a constant of this package to Reached", folders)
+	for name, dirs := range reached {
+		assert.Contains(t, marks, name, "reached in %v; hand a constant of this package to Reached", dirs)
 	}
-	for m, sentence := range markNames {
-		pkg, _, _ := strings.Cut(sentence, ": ")
-		somewhere := slices.ContainsFunc(reached[marks[m]], func(folder string) bool {
-			return strings.HasSuffix(folder, pkg) || strings.Contains(folder+"/", pkg+"/")
+	for m, description := range markDescriptions {
+		pkg, _, _ := strings.Cut(description, ": ")
+		inPackage := slices.ContainsFunc(reached[marks[m]], func(dir string) bool {
+			return strings.HasSuffix(dir, pkg) || strings.Contains(dir+"/", pkg+"/")
 		})
-		assert.True(t, somewhere, "%q is reached in %v", sentence, reached[marks[m]])
+		assert.True(t, inPackage, "%q is reached in %v", description, reached[marks[m]])
 	}
 }

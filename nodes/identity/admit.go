@@ -66,7 +66,7 @@ func (k *Manager) checkPeerWithData(node string, hs *lockstepv1.PeerHandshake) (
 	case findMember(members, node) == nil && newer > 0 && findMember(hs.GetMembers(), node) != nil:
 		return node, k.unconfirmedPeerProblem(node)
 	case findMember(members, node) == nil:
-		testprobe.Reached(testprobe.IdentityExpelled)
+		testprobe.Reached(testprobe.IdentityRejectedRemovedMember)
 		return node, removedMemberProblem(node, k.cfg.Cluster)
 	case newer < 0 && !allowsDisk(members, node, hs.GetDiskId()):
 		return node, replacedDiskProblem(node, k.cfg.Cluster)
@@ -106,7 +106,7 @@ func (k *Manager) checkEmptyDisk(node, disk string, members []*lockstepv1.Handsh
 		case m.GetDiskId() == disk, m.GetDiskId() == "" && !m.GetVoter():
 			return nil
 		}
-		testprobe.Reached(testprobe.IdentityWiped)
+		testprobe.Reached(testprobe.IdentityRejectedWipedDisk)
 		return wipedDiskProblem(node, k.cfg.Cluster)
 	}
 	return nonMemberProblem(node, k.cfg.Cluster, members)
@@ -130,7 +130,7 @@ func (k *Manager) tryJoinCluster(node string, hs *lockstepv1.PeerHandshake) *loc
 	if k.learnedConfig == nil || k.learnedConfig.clusterID != hs.GetClusterId() || findMember(k.learnedConfig.members, node) == nil {
 		return transientProblem("%s will join cluster %q once a majority of voters confirms the invitation from %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
-	testprobe.Reached(testprobe.IdentityJoined)
+	testprobe.Reached(testprobe.IdentityNewDiskJoinedCluster)
 	k.diskIdentity.ClusterID = hs.GetClusterId()
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)
 	k.deps.Logger.Info("joining cluster", "cluster", k.cfg.Cluster, "cluster_id", k.diskIdentity.ClusterID, "through", node)

@@ -145,7 +145,7 @@ func (k *Manager) ConfirmMembership(node string, hs *lockstepv1.PeerHandshake, w
 	if old == nil || old.hasSingleWitness && !next.hasSingleWitness || old.hasSingleWitness == next.hasSingleWitness && (joins || compareLogs(next.oldestConfirmingLog, old.oldestConfirmingLog) > 0) {
 		k.learnedConfig = &next
 		if !next.hasSingleWitness {
-			testprobe.Reached(testprobe.IdentityLearned)
+			testprobe.Reached(testprobe.IdentityLearnedMembershipChange)
 			k.deps.Logger.Info("membership changed while this node was offline", "members", formatMemberNames(next.members))
 		}
 	}

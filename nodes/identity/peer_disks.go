@@ -35,7 +35,7 @@ func (k *Manager) haltIfRolledBack(node string, m *lockstepv1.PeerDiskState) {
 	default:
 		return
 	}
-	testprobe.Reached(testprobe.IdentityRolledBack)
+	testprobe.Reached(testprobe.IdentityDetectedDiskRollback)
 	k.diskIdentity.DisabledReason = fmt.Sprintf("%s; %s reports that %s", staleDiskMessage(k.cfg.Node), node, lost)
 	k.diskIdentity.RolledBack = true
 	saveJSON(k.deps.Raft, diskIdentityKey, k.diskIdentity)

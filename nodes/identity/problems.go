@@ -63,7 +63,7 @@ func staleDiskMessage(node string) string {
 
 // replacedDiskProblem reports that the node is using a disk that has since been replaced.
 func replacedDiskProblem(node, cluster string) *lockstepv1.Problem {
-	testprobe.Reached(testprobe.IdentityReplaced)
+	testprobe.Reached(testprobe.IdentityRejectedReplacedDisk)
 	return diskProblem("%s is using a disk that has been replaced in cluster %q: restart it with its most recent data directory; "+
 		"if that directory is lost, and %s", node, cluster, raftwire.ReplaceDiskAdvice(node))
 }
@@ -76,13 +76,13 @@ func removedMemberProblem(node, cluster string) *lockstepv1.Problem {
 
 // unconfirmedPeerProblem reports that a peer's claim to be a member has not been confirmed yet.
 func (k *Manager) unconfirmedPeerProblem(node string) *lockstepv1.Problem {
-	testprobe.Reached(testprobe.IdentityUnknown)
+	testprobe.Reached(testprobe.IdentityMemberNotYetConfirmed)
 	return transientProblem("%s does not recognize %s yet, and will accept it once a majority of voters confirms its membership", k.cfg.Node, node)
 }
 
 // nonMemberProblem reports that the cluster is running and does not list the node as a member.
 func nonMemberProblem(node, cluster string, members []*lockstepv1.HandshakeMember) *lockstepv1.Problem {
-	testprobe.Reached(testprobe.IdentityNonMember)
+	testprobe.Reached(testprobe.IdentityRejectedNonMember)
 	return noMemberProblem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form a separate cluster, use a different cluster name and different nodes", node, cluster, formatMemberNames(members), node)
 }
@@ -97,7 +97,7 @@ func formatMemberNames(members []*lockstepv1.HandshakeMember) string {
 
 // foreignClusterProblem reports that the two disks belong to different clusters.
 func (k *Manager) foreignClusterProblem(node string, hs *lockstepv1.PeerHandshake) *lockstepv1.Problem {
-	testprobe.Reached(testprobe.IdentityForeign)
+	testprobe.Reached(testprobe.IdentityRejectedForeignCluster)
 	return noMemberProblem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one must start with empty data directories",

@@ -168,7 +168,7 @@ func (l *peerStream) run() {
 		l.endpoint.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
 	}
 	for _, reply := range pending {
-		testprobe.Reached(testprobe.PeerCallsLost)
+		testprobe.Reached(testprobe.PeerRPCStreamFailedMidCall)
 		reply(nil)
 	}
 }

@@ -90,7 +90,7 @@ func (l *peerLink) waitBeforeDial(ctx context.Context, d time.Duration) bool {
 func (l *peerLink) dial(ctx context.Context, expiring transport.Conn) error {
 	l.manager.counters.dials.Add(1)
 	if l.manager.cfg.Node > l.peerID {
-		testprobe.Reached(testprobe.PeersDialedTheLower)
+		testprobe.Reached(testprobe.PeersDialedLowerNodeID)
 	}
 	l.mu.Lock()
 	address := l.address

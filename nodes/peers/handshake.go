@@ -172,7 +172,7 @@ func (l *peerLink) checkDuplicateProcess(ctx context.Context, from transport.Pee
 			"no process with this disk is responding at %s, the address of %s; %s is waiting a few seconds to rule out a duplicate",
 			address, l.peerID, l.manager.cfg.Node)
 	case found.GetDiskId() == hs.GetDiskId() && found.GetProcessId() != hs.GetProcessId():
-		testprobe.Reached(testprobe.PeersFoundACopy)
+		testprobe.Reached(testprobe.PeersRejectedClonedDisk)
 		if report := l.manager.deps.OnDuplicateProcess; report != nil {
 			report(l.peerID, hs.GetProcessId(), peerHost(from))
 		}

@@ -76,10 +76,10 @@ func (l *peerLink) replaceConn(conn transport.Conn, dialedByLower bool, now time
 		// A second connection within dialTimeout may be a simultaneous dial. After that, the peer must
 		// have lost the old connection or be renewing it.
 		if l.dialedByLowerID && !dialedByLower && now.Sub(l.connectedAt) < dialTimeout {
-			testprobe.Reached(testprobe.PeersBothDialed)
+			testprobe.Reached(testprobe.PeersSimultaneousDial)
 			return nil, false
 		}
-		testprobe.Reached(testprobe.PeersReplacedAConnection)
+		testprobe.Reached(testprobe.PeersReplacedOpenConnection)
 		old = l.conn
 	}
 	l.conn = conn

@@ -37,7 +37,7 @@ func bindSession(q *request) {
 			return
 		}
 		if rejected := q.tryBindSession(); rejected != nil {
-			testprobe.Reached(testprobe.ServeSessionWasGone)
+			testprobe.Reached(testprobe.ServeBindSessionRejected)
 			q.reject(rejected)
 		}
 	})

@@ -25,7 +25,7 @@ func (s *Server) awaitElection(ctx context.Context) *leadership.Leadership {
 		node, _ := s.raft.Leader()
 		switch {
 		case node == s.identity.Node:
-			testprobe.Reached(testprobe.ServeBecomingLeader)
+			testprobe.Reached(testprobe.ServeRequestWhileBecomingLeader)
 		case node != "", s.cluster.NotReadyReason() != nil:
 			return nil // the caller relays the request or reports why the node is not ready
 		}
@@ -72,7 +72,7 @@ const stepDownDrainTimeout = 50 * time.Millisecond
 func (c *Caller) disconnectOnStepDown(current *leadership.Leadership) {
 	if c.stopLeadershipWatch == nil {
 		c.stopLeadershipWatch = current.AfterLoss(func() {
-			testprobe.Reached(testprobe.ServeStreamsOfALeadershipEnded)
+			testprobe.Reached(testprobe.ServeStreamClosedOnLeadershipLoss)
 			c.server.clocks.Mono.AfterFunc(stepDownDrainTimeout, func() { c.sink.disconnect(errLeadershipLost) })
 		})
 	}

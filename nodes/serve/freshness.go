@@ -105,10 +105,10 @@ func (s *Server) ensureMaxStaleness(ctx context.Context, limit time.Duration) (t
 	age, known = s.stalenessBound()
 	switch {
 	case known && age <= limit:
-		testprobe.Reached(testprobe.ServeProvedToBeFresh)
+		testprobe.Reached(testprobe.ServeStaleReadConfirmedFresh)
 		return age, nil
 	case known:
-		testprobe.Reached(testprobe.ServeTooStale)
+		testprobe.Reached(testprobe.ServeStaleReadRejected)
 		return 0, tooStaleProblem(fmt.Sprintf("data on %s may be up to %s old: %v", s.identity.Node, age.Round(time.Millisecond), err))
 	default:
 		return 0, tooStaleProblem(fmt.Sprintf("%s cannot determine how stale its data is: %v", s.identity.Node, err))

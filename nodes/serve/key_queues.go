@@ -99,7 +99,7 @@ func (queue *keyQueue) handOffIfReleased(k *engine.KeyChange, successors []*keyC
 	if k.Action != engine.KeyDelete || len(queue.waitingAttempts) == 0 {
 		return successors
 	}
-	testprobe.Reached(testprobe.ServeHandedOffAKey)
+	testprobe.Reached(testprobe.ServeKeyHandedToNextWaiter)
 	queue.inFlightChange = queue.waitingAttempts[0]
 	queue.waitingAttempts[0] = nil
 	queue.waitingAttempts = queue.waitingAttempts[1:]

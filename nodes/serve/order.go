@@ -123,7 +123,7 @@ func (c *Caller) pushResponse(header *engine.Request, result engine.Result) {
 			q.auditIfForbidden(rejected)
 		}
 	} else {
-		testprobe.Reached(testprobe.ServeAnsweredUnasked)
+		testprobe.Reached(testprobe.ServeSentUnsolicitedResponse)
 	}
 	c.sendInOrder(f)
 }

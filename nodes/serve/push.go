@@ -36,7 +36,7 @@ func (p *sessionPusher) subscribe(id engine.SessionID, c *Caller) {
 	}
 	if previous := p.subscribers[id]; previous != nil && previous.Caller != c {
 		// Usually the client has abandoned the old caller, but this may also be a late request from an earlier connection.
-		testprobe.Reached(testprobe.ServeMovedASession)
+		testprobe.Reached(testprobe.ServeSessionMovedToAnotherStream)
 		previous.sendInterrupted(id)
 	}
 	p.unsubscribeSession(id)

@@ -113,7 +113,7 @@ func (c *Caller) relayToLeader(ctx context.Context, payload []byte) error {
 func (c *Caller) relayResponses(r *leaderRelay) {
 	defer func() {
 		// Bindings do not carry over to a new leader, so force the client to reconnect and rebind its sessions.
-		testprobe.Reached(testprobe.ServeRelayEnded)
+		testprobe.Reached(testprobe.ServeLeaderRelayEnded)
 		if c.sink.Err() == nil {
 			c.sink.disconnect(errRelayClosed)
 		}

@@ -240,7 +240,7 @@ func (q *request) authorize(arrivedAt time.Time) (err error) {
 	}
 	if q.spec.access == accessBoundSession || q.command != nil && engine.RequestOf(q.command) != nil {
 		if !q.conn.isSessionBound(q.leadership, q.sessionID) {
-			testprobe.Reached(testprobe.ServeNotBound)
+			testprobe.Reached(testprobe.ServeSessionNotBound)
 			return &ProblemError{notBoundProblem(uint64(q.sessionID))}
 		}
 		q.conn.countRequest(q.sessionID, arrivedAt)

@@ -77,7 +77,7 @@ func Parse(name, text string) (Plan, error) {
 }
 
 func (p *Plan) addRequiredMark(name string) error {
-	if !slices.ContainsFunc(testprobe.AllCoverage(), func(m testprobe.Mark) bool { return m.String() == name }) {
+	if !slices.ContainsFunc(testprobe.AllMarks(), func(m testprobe.Mark) bool { return m.String() == name }) {
 		return fmt.Errorf("%w %q; run `lockstep-sim marks` for a list", ErrUnknownMark, name)
 	}
 	p.RequiredMarks = append(p.RequiredMarks, name)

@@ -51,7 +51,7 @@ func Run(d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := testprobe.Activate(splitCommaList(*mutantList)...); err != nil {
+	if err := testprobe.ActivateMutants(splitCommaList(*mutantList)...); err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(d.History, historyBufferSize)

@@ -105,7 +105,7 @@ func newReport(cfg Config) *Report {
 	if !cfg.BriefOutput && cfg.MinRuns == 0 {
 		r.PlannedRuns = len(cfg.Seeds)
 	}
-	for _, m := range testprobe.AllCoverage() {
+	for _, m := range testprobe.AllMarks() {
 		r.markStatsByName[m.String()] = &MarkStats{Mark: m.String()}
 	}
 	return r

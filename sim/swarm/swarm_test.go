@@ -62,8 +62,8 @@ func (w *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.
 		res.Assessments[o] = oracle.Assessment{Checks: 7}
 	}
 	res.Assessments[history.OracleReferenceModel] = oracle.Assessment{Checks: 7, WallTime: 20 * time.Millisecond}
-	for _, m := range testprobe.AllCoverage() {
-		res.RunnerResult.Marks = append(res.RunnerResult.Marks, testprobe.Count{Mark: m.String(), Hits: 3})
+	for _, m := range testprobe.AllMarks() {
+		res.RunnerResult.Marks = append(res.RunnerResult.Marks, testprobe.MarkCount{Mark: m.String(), Hits: 3})
 	}
 	res.RunnerResult.Monitors.CheckCountByRule = map[string]uint64{}
 	for _, rule := range monitors.RuleNames() {
@@ -118,7 +118,7 @@ func TestSwarmRunsEverySeedAndRepeatsSome(t *testing.T) {
 		Oracle: history.OracleReferenceModel, Checks: 140, WallTime: 400 * time.Millisecond,
 		SlowestTime: 20 * time.Millisecond, SlowestSeed: modelStats.SlowestSeed,
 	}, modelStats)
-	require.Len(t, r.Marks, len(testprobe.AllCoverage()))
+	require.Len(t, r.Marks, len(testprobe.AllMarks()))
 	assert.Equal(t, MarkStats{r.Marks[0].Mark, 20, 60}, r.Marks[0])
 	assert.Empty(t, r.UnreachedMarks())
 	assert.Equal(t, 20, strings.Count(out, "seed="))
@@ -311,7 +311,7 @@ func TestCoverageRequirements(t *testing.T) {
 	}
 	unmarked := func(res *checker.Result, _ int) { res.RunnerResult.Marks[0].Hits = 0 }
 	idle := func(res *checker.Result, _ int) { delete(res.Assessments, history.OracleWatches) }
-	first := testprobe.AllCoverage()[0].String()
+	first := testprobe.AllMarks()[0].String()
 	minCoverage, coverage := Config{RequireMinCoverage: true}, Config{RequireFullCoverage: true}
 	budget := Config{RequireFullCoverage: true, MinRuns: 20}
 	for _, c := range []struct {
@@ -336,7 +336,7 @@ func TestCoverageRequirements(t *testing.T) {
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
 			"a guest without marks", coverage, 60, func(res *checker.Result, _ int) { res.RunnerResult.Marks = nil },
-			fmt.Sprintf("%d marks were not reached", len(testprobe.AllCoverage())),
+			fmt.Sprintf("%d marks were not reached", len(testprobe.AllMarks())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches performed no checks in 60 runs"},
 		{"a disabled oracle", Config{RequireFullCoverage: true, MinRuns: 20, PlanConfig: PlanConfig{DisabledOracles: []string{history.OracleWatches}}}, 2000, idle, ""},

@@ -152,7 +152,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	tunable.Delay = c.clusters[0].delayAtMutex
 	tunable.CPUTime = c.clusters[0].chargedCPUTime
 	c.nemesis = nemesis.New(p, targets[0], c.recorder, targets[1:]...)
-	testprobe.Listen(testprobe.ConfirmAsked, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
+	testprobe.OnReached(testprobe.QuorumCheckRequestSent, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
 	return c.clusters[0], c.clusters[0].addExternalMachines()
 }
 

@@ -102,7 +102,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		_ = won.conn.Close("switching to the preferred transport")
 		return conn, nil
 	}
-	testprobe.Reached(testprobe.TransportFellBack)
+	testprobe.Reached(testprobe.TransportUsedFallback)
 	d.remember(address, ctx.Err() == nil)
 	return won.conn, nil
 }

@@ -67,7 +67,7 @@ func (w *link) post(p *segment, now time.Duration) {
 	if len(w.sendQueue) == 1 {
 		w.passNext(now)
 	} else {
-		testprobe.Reached(testprobe.SimnetTookTurns)
+		testprobe.Reached(testprobe.SimnetConnsSharedBandwidth)
 	}
 }
 

@@ -75,7 +75,7 @@ func (p ports) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return s, nil
 	}
 	if s.remote.established {
-		testprobe.Reached(testprobe.SimnetDialGivenUpTooLate)
+		testprobe.Reached(testprobe.SimnetDialCanceledAfterAccept)
 	}
 	s.closeSilently(context.Cause(ctx))
 	return nil, s.err

@@ -58,7 +58,7 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	p.data = append(p.data, data...)
 	n.note(Sent, p)
 	if limit := w.quality.ForgetAfter; s.conn.forgotten || limit > 0 && now-s.conn.lastUsed > limit {
-		testprobe.Reached(testprobe.SimnetMiddleboxForgot)
+		testprobe.Reached(testprobe.SimnetMiddleboxDroppedIdleConn)
 		s.conn.forgotten = true
 		n.note(Dropped, p)
 		return
@@ -85,7 +85,7 @@ func (n *Net) arrive(p *segment) {
 	s, w := p.from, p.from.out
 	switch {
 	case p.resent && s.vanished:
-		testprobe.Reached(testprobe.SimnetNobodyToSendAgain)
+		testprobe.Reached(testprobe.SimnetRetransmitSenderGone)
 		n.note(Dropped, p) // leave it in the list to block later segments
 	case w.blocked() || !w.quality.Delivers(min(len(p.data), PacketSize)):
 		n.note(Stopped, p)
@@ -95,7 +95,7 @@ func (n *Net) arrive(p *segment) {
 	default:
 		p.arrived = true
 		if p != s.first {
-			testprobe.Reached(testprobe.SimnetTooEarly)
+			testprobe.Reached(testprobe.SimnetSegmentArrivedOutOfOrder)
 		}
 		for p = s.first; p != nil && p.arrived; p = s.first {
 			s.first = p.next
@@ -112,7 +112,7 @@ func (n *Net) deliver(p *segment) {
 	case s.err != nil:
 		n.note(Dropped, p)
 		if (p.kind == segmentData || p.kind == segmentSynAck) && !s.local.host.down {
-			testprobe.Reached(testprobe.SimnetForgottenConnection)
+			testprobe.Reached(testprobe.SimnetDataOnClosedConnection)
 			s.abort()
 		}
 		return
@@ -140,7 +140,7 @@ func (s *socket) receive(p *segment) {
 	case segmentFin:
 		s.peerEnded = true
 		if s.local.host.paused && s.unread.Len() > 0 {
-			testprobe.Reached(testprobe.SimnetHeardOfTheLost)
+			testprobe.Reached(testprobe.SimnetFinWithUnreadDataWhilePaused)
 		}
 	case segmentReset:
 		if s.established {

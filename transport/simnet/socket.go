@@ -107,7 +107,7 @@ func (s *socket) Write(p []byte) (written int, err error) {
 		if err != nil || written == len(p) {
 			return written, err
 		}
-		testprobe.Reached(testprobe.SimnetSocketFull)
+		testprobe.Reached(testprobe.SimnetSocketBufferFull)
 		s.full = true
 		s.changed.Wait()
 	}

@@ -206,7 +206,7 @@ func (c *conn) step() {
 	case c.socket.heard.Swap(false):
 		c.silent = 0
 	case time.Duration(c.silent)*cfg.step() >= cfg.IdleTimeout:
-		testprobe.Reached(testprobe.TCPPeerSilent)
+		testprobe.Reached(testprobe.TCPIdleTimeoutExpired)
 		c.lose(errSilent)
 	case c.silent >= 2:
 		c.send(header{kind: kindPing}, nil)

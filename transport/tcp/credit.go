@@ -26,7 +26,7 @@ func (c *credit) add(h header) error {
 // has reports whether any flow control credit is left. If not, it asks the peer for more.
 func (c *conn) has(credit *credit, stream uint32) bool {
 	if credit.left == 0 && !credit.asked {
-		testprobe.Reached(testprobe.TCPOutOfCredit)
+		testprobe.Reached(testprobe.TCPBlockedByFlowControl)
 		credit.asked = true
 		c.send(header{kind: kindBlocked, stream: stream}, nil)
 	}

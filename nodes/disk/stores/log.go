@@ -81,7 +81,7 @@ func (l *walStore) GetLog(index uint64, e *raft.Log) error {
 func (l *walStore) DeleteRange(first, last uint64) error {
 	return l.withOpenLog(func() error {
 		if l.rotation.waitIfPending() {
-			testprobe.Reached(testprobe.DiskDeletedBeforeANewSegment)
+			testprobe.Reached(testprobe.DiskDeleteWaitedForRotation)
 		}
 		return l.WAL.DeleteRange(first, last)
 	})
@@ -127,7 +127,7 @@ func (l *walStore) StoreLogs(entries []*raft.Log) error {
 		return nil
 	}
 	if cause := l.segmentVFS.lastCreateErr.Load(); cause != nil {
-		testprobe.Reached(testprobe.DiskSegmentNotMade)
+		testprobe.Reached(testprobe.DiskSegmentCreationFailed)
 		return fmt.Errorf("disk: %w: failed to create the next segment: %w", err, *cause)
 	}
 	return fmt.Errorf("disk: %w", err)

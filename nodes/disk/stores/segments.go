@@ -43,7 +43,7 @@ func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	if info.IndexStart != 0 {
 		return f.SegmentFiler.Open(info)
 	}
-	testprobe.Reached(testprobe.DiskSegmentWithoutIndex)
+	testprobe.Reached(testprobe.DiskRebuiltSegmentIndex)
 	return f.RecoverTail(info)
 }
 
@@ -63,7 +63,7 @@ func finishInterruptedSeal(meta types.MetaStore, files types.SegmentFiler, logDi
 	if err != nil || !sealed {
 		return err
 	}
-	testprobe.Reached(testprobe.DiskSegmentEndedLate)
+	testprobe.Reached(testprobe.DiskFinishedInterruptedSeal)
 	now := clock.Now() // the timestamps are only informational
 	next := types.SegmentInfo{
 		ID: state.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,

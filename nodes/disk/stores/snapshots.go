@@ -55,7 +55,7 @@ func openSnapshotStore(files Files, dir string, logger *slog.Logger) (*snapshotS
 		if !strings.HasSuffix(name, temporarySuffix) {
 			continue
 		}
-		testprobe.Reached(testprobe.DiskSnapshotLeftUnfinished)
+		testprobe.Reached(testprobe.DiskDeletedUnfinishedSnapshot)
 		if err := files.Delete(dir, name); err != nil {
 			return nil, fmt.Errorf("disk: %w", err)
 		}

@@ -222,7 +222,7 @@ func (d *Detector) maybeCampaignLocked(minVoters int) {
 		}
 	}
 	d.lastCampaignTerm = d.term
-	testprobe.Reached(testprobe.DetectorStartedAnElection)
+	testprobe.Reached(testprobe.DetectorStartedEarlyElection)
 	d.deps.Logger.Warn("leader is unresponsive; starting an election", "leader", d.leader, "term", d.term)
 	go func() {
 		if err := d.raft.Campaign(); err != nil {

@@ -124,7 +124,7 @@ func (t *Table) SessionState(id engine.SessionID) SessionState {
 	case row == nil:
 		return StateUnknown
 	case row.isExpiring:
-		testprobe.Reached(testprobe.ExpiryHeardOfTheExpiring)
+		testprobe.Reached(testprobe.ExpiryHeartbeatForExpiringSession)
 		return StateExpiring
 	case row.isUnresponsive:
 		return StateNeedsAlive
@@ -165,7 +165,7 @@ func (t *Table) RecordAlive(id engine.SessionID, unresponsiveCount uint64, recei
 	case row.isExpiring:
 		return StateExpiring
 	case row.unresponsiveCount != unresponsiveCount:
-		testprobe.Reached(testprobe.ExpirySilentAgainBeforeAlive)
+		testprobe.Reached(testprobe.ExpiryUnresponsiveAgainBeforeAlive)
 		return StateNeedsAlive
 	}
 	row.isUnresponsive = false
@@ -208,7 +208,7 @@ func (t *Table) Advance(now Instant) []Decision {
 				break
 			}
 			if row.isUnresponsive && row.unresponsiveCount == 0 {
-				testprobe.Reached(testprobe.LeaseSilenceOfTwoLeaderships)
+				testprobe.Reached(testprobe.ExpiryUnresponsiveAcrossLeaders)
 			}
 			decisions = append(decisions, Decision{Session: row.id, UnresponsiveFor: now - row.accountedUntil})
 			row.accountedUntil, row.isUnresponsive = now, true
@@ -247,7 +247,7 @@ func (t *Table) compensateForLocalStall(now Instant) {
 	if late <= engine.MinTTL/stallTTLDivisor || late <= t.smallestTTL()/stallTTLDivisor {
 		return
 	}
-	testprobe.Reached(testprobe.LeaseForgaveItsOwnStall)
+	testprobe.Reached(testprobe.ExpiryExtendedAfterLeaderStall)
 	for _, row := range t.timersBySession {
 		// A session that was opened or renewed after the stall began only lost the time since then.
 		lost := min(late, max(now-row.accountedUntil, 0))

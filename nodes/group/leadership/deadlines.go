@@ -126,7 +126,7 @@ func (c expiryCompletion) OnFailure(error) {
 	if !c.decision.ShouldExpire {
 		return
 	}
-	testprobe.Reached(testprobe.LeadershipExpiryRejected)
+	testprobe.Reached(testprobe.LeadershipExpiryProposalFailed)
 	c.leadership.scheduleRetry(func() { c.leadership.rejectedExpiries = append(c.leadership.rejectedExpiries, c.decision) })
 }
 
@@ -142,7 +142,7 @@ func (c tickCompletion) OnResult(engine.Result) {
 
 // OnFailure implements propose.Completion.
 func (c tickCompletion) OnFailure(error) {
-	testprobe.Reached(testprobe.LeadershipTickRejected)
+	testprobe.Reached(testprobe.LeadershipTickProposalFailed)
 	c.leadership.scheduleRetry(func() { c.leadership.isTickPending = false })
 }
 

@@ -61,7 +61,7 @@ func (t *Leadership) acknowledgeHeartbeat(id engine.SessionID, receivedAt expiry
 	t.observeHeartbeatLatency(receivedAt)
 	t.mu.Unlock()
 	if state == expiry.StateNeedsAlive {
-		testprobe.Reached(testprobe.LeadershipSilentDuringARound)
+		testprobe.Reached(testprobe.LeadershipUnresponsiveDuringQuorumCheck)
 		t.proposeAlive(id, receivedAt, done)
 		return
 	}

@@ -158,7 +158,7 @@ func (o *Tracker) firstToken() engine.Token {
 // duplicate is harmless, since it only recreates the Leadership.
 func (o *Tracker) awaitBecomeLeader(proposal *raftwire.Proposal, term uint64) {
 	if _, _, err := proposal.Wait(); err != nil {
-		testprobe.Reached(testprobe.LeadershipNeverBegan)
+		testprobe.Reached(testprobe.LeadershipBecomeLeaderFailed)
 		o.deps.Logger.Info("failed to establish leadership", "term", term, "reason", err)
 		o.proposedTerm.CompareAndSwap(term, 0)
 	}

@@ -50,7 +50,7 @@ func (p *Proposer) run() {
 		p.completeOldestEntry()
 	}
 	for _, w := range p.drainQueues() {
-		testprobe.Reached(testprobe.ProposeOverInTheQueue)
+		testprobe.Reached(testprobe.ProposeLeadershipLostWhileQueued)
 		w.completion.OnFailure(ErrNotProposed)
 	}
 }

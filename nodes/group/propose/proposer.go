@@ -265,7 +265,7 @@ func (p *Proposer) nextBatch() []queuedCommand {
 			if w.callerCtx.Err() == nil {
 				return false
 			}
-			testprobe.Reached(testprobe.ProposeNobodyWaits)
+			testprobe.Reached(testprobe.ProposeDroppedCanceledCommand)
 			w.completion.OnFailure(ErrNotProposed)
 			return true
 		})
@@ -313,7 +313,7 @@ func (p *Proposer) dequeueClientCommands(limit int) []queuedCommand {
 		clear(p.queuedByPrincipal)
 		return batch
 	}
-	testprobe.Reached(testprobe.ProposeMoreThanAnEntryTakes)
+	testprobe.Reached(testprobe.ProposeQueueExceededBatchLimit)
 	if len(p.queuedByPrincipal) > 1 {
 		p.queue, n = reorderRoundRobin(p.queue, limit, len(p.queuedByPrincipal))
 	}
@@ -431,7 +431,7 @@ func (p *Proposer) completeEntry(e *inFlightEntry, response any, err error) {
 	case errors.Is(err, raftwire.ErrNotLeader), errors.Is(err, raftwire.ErrEntryTooLarge):
 		failBatch(e.batch, ErrNotProposed)
 	default:
-		testprobe.Reached(testprobe.ProposeLostInFlight)
+		testprobe.Reached(testprobe.ProposeLeadershipLostInFlight)
 		failBatch(e.batch, ErrUnknownOutcome)
 	}
 	clear(e.batch)

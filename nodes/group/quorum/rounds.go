@@ -128,7 +128,7 @@ func (r *Checker) RecordCommit(lastConfirmSeq, index uint64) {
 	var callbacks []func()
 	if !r.closed && r.voters.Term() == r.term {
 		if len(r.waitingRequests) > 0 && r.waitingRequests[0].seq <= lastConfirmSeq {
-			testprobe.Reached(testprobe.ConfirmServedByACommit)
+			testprobe.Reached(testprobe.QuorumCheckSatisfiedByCommit)
 		}
 		callbacks = r.completeRequestsLocked(lastConfirmSeq, index)
 	}
@@ -149,7 +149,7 @@ func (r *Checker) recordResponseLocked(node string, term, nonce uint64) []func()
 		return nil
 	}
 	if term != r.term {
-		testprobe.Reached(testprobe.ConfirmHeardOfAnotherTerm)
+		testprobe.Reached(testprobe.QuorumCheckTermMismatch)
 		return nil // Raft will discover the higher term on its own
 	}
 	for _, round := range r.activeRounds {
@@ -164,7 +164,7 @@ func (r *Checker) recordResponseLocked(node string, term, nonce uint64) []func()
 		round.ackCount++
 		return r.completeIfMajorityLocked(round)
 	}
-	testprobe.Reached(testprobe.ConfirmAnsweredTooLate)
+	testprobe.Reached(testprobe.QuorumCheckLateResponse)
 	return nil
 }
 
@@ -195,7 +195,7 @@ func (r *Checker) startRoundLocked() []func() {
 		return r.closeLocked()
 	}
 	if len(r.activeRounds) > 0 {
-		testprobe.Reached(testprobe.ConfirmAskedAgain)
+		testprobe.Reached(testprobe.QuorumCheckRoundsOverlapped)
 	}
 	r.lastNonce++
 	voters := r.voters.VoterIDs()
@@ -211,7 +211,7 @@ func (r *Checker) startRoundLocked() []func() {
 	for _, v := range voters {
 		if v != r.selfID {
 			r.voters.RequestTerm(v, r.term, next.nonce)
-			testprobe.Reached(testprobe.ConfirmAsked)
+			testprobe.Reached(testprobe.QuorumCheckRequestSent)
 		}
 	}
 	r.resetTimerLocked()
@@ -326,7 +326,7 @@ func (r *Checker) onTimerLocked() []func() {
 		r.waitingRequests = r.waitingRequests[1:]
 	}
 	if len(late) > 0 {
-		testprobe.Reached(testprobe.ConfirmNoQuorum)
+		testprobe.Reached(testprobe.QuorumCheckTimedOut)
 	}
 	callbacks := failureCallbacks(late, ErrNoQuorum)
 	if len(r.waitingRequests) == 0 {

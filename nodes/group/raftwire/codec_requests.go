@@ -21,7 +21,7 @@ func encodeAppend(dst []byte, a *raft.AppendEntriesRequest) []byte {
 	dst = append(dst, byte(msgAppend))
 	commit := min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 	if commit < a.LeaderCommitIndex {
-		testprobe.Reached(testprobe.RaftCommitClamped)
+		testprobe.Reached(testprobe.RaftCommitIndexClamped)
 	}
 	dst = appendUvarints(dst, a.Term, a.PrevLogEntry, a.PrevLogTerm, commit, uint64(len(a.Entries)))
 	for _, e := range a.Entries {

@@ -147,7 +147,7 @@ func (g *rpcDispatcher) deliverToRaft(
 ) (raft.RPCResponse, error) {
 	left := until.Sub(g.clock.Now())
 	if left <= 0 {
-		testprobe.Reached(testprobe.RaftRequestTooLate)
+		testprobe.Reached(testprobe.RaftRequestTimedOutInQueue)
 		return raft.RPCResponse{}, errQueueTimeout
 	}
 	if ctx.Err() != nil { // may have been canceled while waiting for a snapshot install
@@ -171,7 +171,7 @@ func (g *rpcDispatcher) awaitRaftAccept(ctx context.Context, left time.Duration,
 	case g.consumerCh <- rpc:
 		return nil
 	case <-timer.Chan():
-		testprobe.Reached(testprobe.RaftRequestTooLate)
+		testprobe.Reached(testprobe.RaftRequestTimedOutInQueue)
 		return errQueueTimeout
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -197,7 +197,7 @@ func (g *rpcDispatcher) trimSnapshottedEntries(a *raft.AppendEntriesRequest) {
 	case covered > 0 && covered <= uint64(len(a.Entries)) && a.Entries[covered-1].Term != newest.term:
 		return
 	}
-	testprobe.Reached(testprobe.RaftAppendTrimmed)
+	testprobe.Reached(testprobe.RaftAppendTrimmedToSnapshot)
 	a.Entries = a.Entries[min(covered, uint64(len(a.Entries))):]
 	a.PrevLogEntry, a.PrevLogTerm = 0, 0
 }
@@ -217,7 +217,7 @@ func (g *rpcDispatcher) installSnapshot(
 	term, _ := g.stable.GetUint64([]byte(keyCurrentTerm))
 	// Requests from older terms are passed on, so that Raft can reject them.
 	if request.Term >= term && g.hasEntriesThrough(pos) {
-		testprobe.Reached(testprobe.RaftSnapshotNotNeeded)
+		testprobe.Reached(testprobe.RaftSkippedRedundantSnapshot)
 		if _, err := io.Copy(io.Discard, data); err != nil {
 			return raft.RPCResponse{}, true, fmt.Errorf("raftwire: failed to discard snapshot: %w", err)
 		}
@@ -268,7 +268,7 @@ func (r *installLoopDetector) recordInstall(pos logPosition) bool {
 		r.snapshotPosition, r.installCount = pos, 0
 	}
 	if r.installCount > 0 {
-		testprobe.Reached(testprobe.RaftSnapshotAgain)
+		testprobe.Reached(testprobe.RaftReceivedDuplicateSnapshot)
 	}
 	r.installCount++
 	return r.installCount >= r.maxInstalls

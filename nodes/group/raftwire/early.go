@@ -70,7 +70,7 @@ func (s *logStore) sync() {
 // follower's acknowledgment to Raft, because Raft already counts the leader's copy toward the quorum (rule E1).
 func (s *logStore) syncBeforeCommit(index uint64) {
 	if w := s.pendingWrite.Load(); w != nil && index >= w.firstIndex {
-		testprobe.Reached(testprobe.RaftFollowerSyncedFirst)
+		testprobe.Reached(testprobe.RaftFollowerAckedBeforeLeaderSync)
 		s.awaitWrite(w)
 	}
 }

@@ -85,7 +85,7 @@ func (p *appendPipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool 
 	if running := log.configs.raft.Load(); running != nil && running.State() != raft.Leader {
 		return false // idling would keep the former leader's heartbeats running
 	}
-	testprobe.Reached(testprobe.RaftPipelineRested)
+	testprobe.Reached(testprobe.RaftPipelineIdled)
 	timer := p.transport.clock.NewTimer(maxPipelineIdleTime)
 	defer timer.Stop()
 	select {

@@ -148,7 +148,7 @@ func (s *logStore) writeSync(entries []*raft.Log) {
 	s.writeTimes.endWrite(s.guard.clock.Now())
 	watchdog.Stop()
 	if err != nil {
-		testprobe.Reached(testprobe.RaftStoreFailed)
+		testprobe.Reached(testprobe.RaftLogStoreWriteFailed)
 		s.guard.haltWithStoreError("log store: failed to write %d entries: %w (the outcome is unknown); check the disk and restart the node",
 			len(entries), err)
 	}

@@ -96,10 +96,10 @@ func translateProposalError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		testprobe.Reached(testprobe.RaftRejectedInATransfer)
+		testprobe.Reached(testprobe.RaftProposalRejectedInTransfer)
 		return fmt.Errorf("%w: leadership transfer in progress", ErrNotLeader)
 	default:
-		testprobe.Reached(testprobe.RaftOutcomeUnknown)
+		testprobe.Reached(testprobe.RaftProposalOutcomeUnknown)
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 }

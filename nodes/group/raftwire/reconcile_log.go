@@ -37,7 +37,7 @@ func reconcileLogWithSnapshot(log *logStore, newest logPosition, logger *slog.Lo
 			return nil
 		}
 	}
-	testprobe.Reached(testprobe.RaftLogDeletedAtTheStart)
+	testprobe.Reached(testprobe.RaftDiscardedLogAtStartup)
 	logger.Warn("discarding Raft log superseded by the latest snapshot",
 		"log_first", first, "log_last", last, "snapshot_index", newest.index, "snapshot_term", newest.term)
 	return log.DeleteRange(first, last)

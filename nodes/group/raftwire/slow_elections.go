@@ -130,7 +130,7 @@ func (e *electionTimer) setTimeout(timeout time.Duration) {
 
 // extendForPendingVote keeps the election open for a voter that is still waiting for its disk.
 func (e *electionTimer) extendForPendingVote() {
-	testprobe.Reached(testprobe.RaftVoteAwaited)
+	testprobe.Reached(testprobe.RaftElectionWaitedForSlowVoter)
 	e.mu.Lock()
 	e.lastPendingVoteAt = e.clock.Now()
 	e.mu.Unlock()

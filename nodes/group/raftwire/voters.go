@@ -64,7 +64,7 @@ func (g *rpcDispatcher) rejectIfAbstaining(request any) any {
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
 		if r.Term <= bounds.MaxTerm || g.mayLackAckedEntries(bounds, logPosition{r.LastLogIndex, r.LastLogTerm}) {
-			testprobe.Reached(testprobe.RaftAbstained)
+			testprobe.Reached(testprobe.RaftAbstainedFromVote)
 			return &raft.RequestVoteResponse{Term: r.Term}
 		}
 	case *raft.RequestPreVoteRequest:
@@ -108,7 +108,7 @@ func substituteKnownVoterID(running *raft.Raft, sender *raft.RPCHeader) {
 		return
 	}
 	if i := slices.IndexFunc(servers, isVoter); i >= 0 {
-		testprobe.Reached(testprobe.RaftCandidateUnknown)
+		testprobe.Reached(testprobe.RaftVoteRequestFromUnknownVoter)
 		sender.ID = []byte(servers[i].ID)
 	}
 }

@@ -42,7 +42,7 @@ func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	}
 	if stampedIn != term {
 		if stampedIn != 0 {
-			testprobe.Reached(testprobe.ReplicaIgnoredALateStamp)
+			testprobe.Reached(testprobe.ReplicaIgnoredStaleTermTimestamp)
 		}
 		batch.Time = 0 // log time never decreases, so a zero timestamp is ignored
 	}

@@ -141,7 +141,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	restored.AdvanceIndex(index)
 	r.mu.Lock()
 	if r.engine.Index() > 0 {
-		testprobe.Reached(testprobe.ReplicaReplacedAState)
+		testprobe.Reached(testprobe.ReplicaSnapshotReplacedState)
 	}
 	r.engine = restored
 	r.epoch.Store(restored.Epoch())
@@ -200,7 +200,7 @@ func (r *Replica) AppliedIndex() uint64 {
 func (r *Replica) AfterApplied(index uint64, f func()) {
 	r.mu.Lock()
 	if r.engine.Index() < index {
-		testprobe.Reached(testprobe.ReplicaReadWaited)
+		testprobe.Reached(testprobe.ReplicaReadWaitedForIndex)
 		heap.Push(&r.indexWaiters, indexWaiter{index: index, onApplied: f})
 		r.mu.Unlock()
 		return

@@ -121,7 +121,7 @@ func (h *Hub) OnRestore(e *engine.Engine) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.firstSeq < h.nextSeq {
-		testprobe.Reached(testprobe.WatchHistoryRestored)
+		testprobe.Reached(testprobe.WatchHistoryClearedBySnapshot)
 	}
 	for h.firstSeq < h.nextSeq {
 		h.dropOldestEvent()
@@ -209,7 +209,7 @@ func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if after.Compare(h.lastDropped) < 0 {
-		testprobe.Reached(testprobe.WatchHistoryGone)
+		testprobe.Reached(testprobe.WatchPositionCompacted)
 		return 0, &HistoryGoneError{OldestPosition: h.lastDropped}
 	}
 	kept := int(h.nextSeq - h.firstSeq)
@@ -217,7 +217,7 @@ func (h *Hub) Seek(after engine.Position) (uint64, error) {
 		return h.eventAt(h.firstSeq+uint64(i)).Position.Compare(after) > 0
 	})
 	if n < kept {
-		testprobe.Reached(testprobe.WatchResumedInHistory)
+		testprobe.Reached(testprobe.WatchResumedFromHistory)
 	}
 	return h.firstSeq + uint64(n), nil
 }

@@ -196,7 +196,7 @@ func (p *eventPump) catchUpAndAddWatch(w *activeWatch) bool {
 		p.cursorSeq, p.examinedThrough = w.startSeq, w.startAfter
 	}
 	if w.startSeq < p.cursorSeq {
-		testprobe.Reached(testprobe.WatchJoinedFromBehind)
+		testprobe.Reached(testprobe.WatchCaughtUpWithStream)
 	}
 	for seq := w.startSeq; seq < p.cursorSeq; {
 		if p.stoppingWatchID.Load() == w.id { // don't block the other watches to catch up a canceled one
@@ -257,7 +257,7 @@ func (w *activeWatch) matchesEvent(e *engine.Event) bool {
 func (p *eventPump) queueEvent(w *activeWatch, e *engine.Event, message *lockstepv1.Event) *lockstepv1.Event {
 	// Skip events that the watcher already received from a more up-to-date node.
 	if e.Position.Compare(w.startAfter) <= 0 {
-		testprobe.Reached(testprobe.WatchKnewMoreThanTheNode)
+		testprobe.Reached(testprobe.WatchSkippedAlreadySeenEvent)
 		return message
 	}
 	if w.isForeignEvent(e) {

@@ -27,7 +27,7 @@ func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	assert.Equal(t, `package a; import "lockstep/internal/testprobe"
 
 func (c *counter) add(n int) {
-if testprobe.Active("too-few") {
+if testprobe.IsMutantActive("too-few") {
 	c.sum += n - 1
 	c.calls++
 	return
@@ -39,7 +39,7 @@ if testprobe.Active("too-few") {
 }
 
 func one() int {
-if testprobe.Active("too-few") {
+if testprobe.IsMutantActive("too-few") {
 	return zero()
 }
 //line a.go:8

@@ -21,7 +21,7 @@ import (
 // Each affected function contains both versions of its body:
 //
 //	func (e *Engine) admits(...) bool {
-//		if testprobe.Active("readers-pass-writer") {
+//		if testprobe.IsMutantActive("readers-pass-writer") {
 //			... mutated body
 //		}
 //		... original body
@@ -62,7 +62,7 @@ func Weave(root, out string, mutants []Mutant) (overlay.Overlay, error) {
 			return o, err
 		}
 	}
-	list := "package testprobe\n\nfunc init() { weave(" + strings.Join(names, ", ") + ") }\n"
+	list := "package testprobe\n\nfunc init() { registerMutants(" + strings.Join(names, ", ") + ") }\n"
 	return o, write("internal/testprobe/woven.go", []byte(list))
 }
 
@@ -115,7 +115,7 @@ func weaveFile(file string, source []byte, changes []mutantFuncPatch) ([]byte, e
 		} else if results.List[0].Names != nil { // in a plain block, := would shadow a named result
 			text = fmt.Sprintf("return func() %s%s}()", source[fset.Position(results.Pos()).Offset:open], text)
 		}
-		inserted = append(inserted, textInsertion{open, fmt.Sprintf("\nif testprobe.Active(%q) {%s}\n//line %s:%d\n",
+		inserted = append(inserted, textInsertion{open, fmt.Sprintf("\nif testprobe.IsMutantActive(%q) {%s}\n//line %s:%d\n",
 			c.mutantName, text, path.Base(file), fset.Position(f.Body.Lbrace).Line)})
 	}
 	slices.SortStableFunc(inserted, func(a, b textInsertion) int { return a.offset - b.offset })

@@ -28,7 +28,7 @@ func TestMutants(t *testing.T) {
 }
 
 func violatedCheck(t *testing.T, seed int, mutants ...string) (check string) {
-	require.NoError(t, testprobe.Activate(mutants...))
+	require.NoError(t, testprobe.ActivateMutants(mutants...))
 	t.Run("run", func(t *testing.T) { check = run(t, seed).violated })
 	return check
 }
