@@ -5,41 +5,41 @@ import (
 	"sync"
 )
 
-// background runs slow fault actions, such as membership changes, asynchronously.
-type background struct {
-	// ctx is canceled to stop the actions, and running tracks their goroutines.
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	// last is closed when the most recent spawnSerial action finishes.
-	last chan struct{}
+// backgroundTasks runs slow fault actions, such as membership changes, asynchronously.
+type backgroundTasks struct {
+	// ctx is canceled to stop the actions.
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	// lastSerialDone is closed when the most recent spawnSerial action finishes.
+	lastSerialDone chan struct{}
 }
 
-func newBackground() *background {
+func newBackgroundTasks() *backgroundTasks {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &background{ctx: ctx, cancel: cancel}
+	return &backgroundTasks{ctx: ctx, cancel: cancel}
 }
 
 // spawn runs do in a goroutine. do must have no effect after its context is canceled.
-func (b *background) spawn(do func(ctx context.Context)) {
-	b.running.Go(func() { do(b.ctx) })
+func (b *backgroundTasks) spawn(do func(ctx context.Context)) {
+	b.wg.Go(func() { do(b.ctx) })
 }
 
 // spawnSerial is like spawn, but runs functions one at a time in submission order.
-func (b *background) spawnSerial(do func(ctx context.Context)) {
-	before, through := b.last, make(chan struct{})
-	b.last = through
+func (b *backgroundTasks) spawnSerial(do func(ctx context.Context)) {
+	prevDone, done := b.lastSerialDone, make(chan struct{})
+	b.lastSerialDone = done
 	b.spawn(func(ctx context.Context) {
-		defer close(through)
-		if before != nil {
-			<-before
+		defer close(done)
+		if prevDone != nil {
+			<-prevDone
 		}
 		do(ctx)
 	})
 }
 
 // stop cancels all actions and waits for them to return.
-func (b *background) stop() {
+func (b *backgroundTasks) stop() {
 	b.cancel()
-	b.running.Wait()
+	b.wg.Wait()
 }

@@ -7,69 +7,71 @@ import (
 // Faults that kill, stop or pause client processes.
 var clientKinds = []Kind{
 	{
-		Name: "client-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
-		Tests: deadClientsExpire,
-		Does:  "a client process is killed while holding its locks",
-		Heals: "the process restarts with new sessions",
-		takes: []parameter{anyClient},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.crash(one, UnsyncedKept) })
+		Name: "client-crash", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Guarantee:       guaranteeDeadSessionsExpire,
+		Description:     "a client process is killed while holding its locks",
+		HealDescription: "the process restarts with new sessions",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
 		},
 	},
 	{
-		Name: "clients-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
-		Tests: deadClientsExpire,
-		Does:  "all client processes are killed simultaneously",
-		Heals: "the processes start again with new sessions",
-		begin: func(in *Injection, _ values) error {
-			return in.each(in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
+		Name: "clients-crash", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Guarantee:       guaranteeDeadSessionsExpire,
+		Description:     "all client processes are killed simultaneously",
+		HealDescription: "the processes start again with new sessions",
+		inject: func(in *Injection, _ paramValues) error {
+			return in.applyToAll(in.liveClients(), func(name string) { in.crash(name, UnsyncedKept) })
 		},
 	},
 	{
-		Name: "client-stop", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
-		Tests: exclusion,
-		Does:  "a client process shuts down gracefully",
-		Heals: "the process restarts with new sessions",
-		takes: []parameter{anyClient},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.stop(one) })
+		Name: "client-stop", Family: familyClient, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client process shuts down gracefully",
+		HealDescription: "the process restarts with new sessions",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.stop(client) })
 		},
 	},
 	{
-		Name: "client-pause", Family: clientFamily, Needs: CanPause, MinDuration: 50 * time.Millisecond, Lasts: SpanAboutTTL,
-		Tests: exclusion,
-		Does:  "a client process is paused, possibly for longer than its TTL",
-		Heals: "the process resumes and checks which grants are still valid",
-		takes: []parameter{anyClient},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.pause(one, PauseProcess) })
+		Name: "client-pause", Family: familyClient, Needs: CanPause, MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client process is paused, possibly for longer than its TTL",
+		HealDescription: "the process resumes and checks which grants are still valid",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.pause(client, PauseProcess) })
 		},
 	},
 	{
-		Name: "client-stutter", Family: clientFamily, Needs: CanPause, MinDuration: 500 * time.Millisecond,
-		Tests: validUntil,
-		Does:  "a client process has frequent short pauses, like GC pauses",
-		Heals: "the process runs without interruption",
-		takes: []parameter{anyClient, frozen, free},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.stutter(one, v.frozen, v.free) })
+		Name: "client-stutter", Family: familyClient, Needs: CanPause, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeGrantValidity,
+		Description:     "a client process has frequent short pauses, like GC pauses",
+		HealDescription: "the process runs without interruption",
+		params:          []paramDef{clientParam, pauseTimeParam, runTimeParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), func(client string) { in.pauseRepeatedly(client, v.pauseTime, v.runTime) })
 		},
 	},
 	{
-		Name: "zombie", Family: clientFamily, Needs: CanPause | CanTell, MinDuration: 3 * time.Second, Lasts: SpanPastTTL,
-		Tests: fencing,
-		Does:  "a client process is paused past its TTL between checking its grant and writing",
-		Heals: "the process writes without checking again, so only fencing can reject the write",
-		takes: []parameter{anyClient},
-		begin: func(in *Injection, v values) error { return in.one(v.client, in.liveClients(), in.makeZombie) },
+		Name: "zombie", Family: familyClient, Needs: CanPause | CanCommandClients,
+		MinDuration: 3 * time.Second, DurationClass: DurationPastTTL,
+		Guarantee:       guaranteeFencing,
+		Description:     "a client process is paused past its TTL between checking its grant and writing",
+		HealDescription: "the process writes without checking again, so only fencing can reject the write",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), in.pauseThenWrite)
+		},
 	},
 }
 
-// clientFamily is the family of client process faults.
-const clientFamily = "client"
+const familyClient = "client"
 
-// makeZombie pauses a client and orders it to write, without checking its grants, when it resumes.
-func (in *Injection) makeZombie(client string) {
+// pauseThenWrite pauses a client and makes it write, without checking its grants, when it resumes.
+func (in *Injection) pauseThenWrite(client string) {
 	in.pause(client, PauseProcess)
-	in.healing = append(in.healing, func() { in.sendOrder(client, Order{Kind: OrderAct}) })
+	in.healActions = append(in.healActions, func() { in.sendCommand(client, ClientCommand{Kind: CommandWriteUnchecked}) })
 }

@@ -9,91 +9,101 @@ import (
 // clockKinds lists the faults that make node and client clocks drift or jump.
 var clockKinds = []Kind{
 	{
-		Name: "node-clock-rate", Family: clock, Needs: CanSkewNodes, MinDuration: 500 * time.Millisecond,
-		Tests: sessionNotEarly,
-		Does:  "a node's clocks and timers drift, by default within the supported limit",
-		Heals: "the clocks return to their configured rate",
-		takes: []parameter{anyNode, rate(Bound)},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.members(), func(one string) { in.rate(one, v.rate) })
+		Name: "node-clock-rate", Family: familyClock, Needs: CanSkewNodeClocks, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeNoEarlyExpiry,
+		Description:     "a node's clocks and timers drift, by default within the supported limit",
+		HealDescription: "the clocks return to their configured rate",
+		params:          []paramDef{nodeParam, clockRateParam(MaxDrift)},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.members(), func(name string) { in.setClockRate(name, v.clockRate) })
 		},
 	},
 	{
-		Name: "client-clock-rate", Family: clock, Needs: CanSkewClients, MinDuration: 500 * time.Millisecond,
-		Tests: exclusion,
-		Does:  "a client's clocks and timers drift, by default within the supported limit",
-		Heals: "the clocks return to their configured rate",
-		takes: []parameter{anyClient, rate(-Bound)},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.clients(), func(one string) { in.rate(one, v.rate) })
+		Name: "client-clock-rate", Family: familyClock, Needs: CanSkewClientClocks, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client's clocks and timers drift, by default within the supported limit",
+		HealDescription: "the clocks return to their configured rate",
+		params:          []paramDef{clientParam, clockRateParam(-MaxDrift)},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.clients(), func(name string) { in.setClockRate(name, v.clockRate) })
 		},
 	},
 	{
-		Name: "node-wall-forward", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
-		Tests: holdNotEarly,
-		Does:  "a node's wall clock jumps forward",
-		Heals: "the clock is set back",
-		takes: []parameter{anyNode, leap},
-		begin: func(in *Injection, v values) error { return in.leap(v.who, in.members(), v.by) },
+		Name: "node-wall-forward", Family: familyClock, Needs: CanJumpWallClock, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeNoEarlyHoldEnd,
+		Description:     "a node's wall clock jumps forward",
+		HealDescription: "the clock is set back",
+		params:          []paramDef{nodeParam, clockJumpParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.jumpSelectedClock(v.nodeSelector, in.members(), v.amount)
+		},
 	},
 	{
-		Name: "node-wall-back", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
-		Tests: holdNotEarly,
-		Does:  "a node's wall clock jumps back",
-		Heals: "the clock is set forward",
-		takes: []parameter{anyNode, leap},
-		begin: func(in *Injection, v values) error { return in.leap(v.who, in.members(), -v.by) },
+		Name: "node-wall-back", Family: familyClock, Needs: CanJumpWallClock, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeNoEarlyHoldEnd,
+		Description:     "a node's wall clock jumps back",
+		HealDescription: "the clock is set forward",
+		params:          []paramDef{nodeParam, clockJumpParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.jumpSelectedClock(v.nodeSelector, in.members(), -v.amount)
+		},
 	},
 	{
-		Name: "client-wall-forward", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
-		Tests: validUntil,
-		Does:  "a client's wall clock jumps forward, which may only shorten validity",
-		Heals: "the clock is set back, which must not extend validity",
-		takes: []parameter{anyClient, leap},
-		begin: func(in *Injection, v values) error { return in.leap(v.client, in.clients(), v.by) },
+		Name: "client-wall-forward", Family: familyClock, Needs: CanJumpWallClock, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeGrantValidity,
+		Description:     "a client's wall clock jumps forward, which may only shorten validity",
+		HealDescription: "the clock is set back, which must not extend validity",
+		params:          []paramDef{clientParam, clockJumpParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.jumpSelectedClock(v.clientSelector, in.clients(), v.amount)
+		},
 	},
 	{
-		Name: "client-wall-back", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
-		Tests: exclusion,
-		Does:  "a client's wall clock jumps back, which must not extend validity",
-		Heals: "the clock is set forward",
-		takes: []parameter{anyClient, leap},
-		begin: func(in *Injection, v values) error { return in.leap(v.client, in.clients(), -v.by) },
+		Name: "client-wall-back", Family: familyClock, Needs: CanJumpWallClock, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client's wall clock jumps back, which must not extend validity",
+		HealDescription: "the clock is set forward",
+		params:          []paramDef{clientParam, clockJumpParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.jumpSelectedClock(v.clientSelector, in.clients(), -v.amount)
+		},
 	},
 	{
-		Name: "wall-chaos", Family: clock, Needs: CanJump, MinDuration: 500 * time.Millisecond,
-		Tests: exclusion,
-		Does:  "the wall clocks of random processes jump back and forth",
-		Heals: "the clocks are corrected",
-		takes: []parameter{largestLeap, every(10*time.Millisecond, 250*time.Millisecond)},
-		begin: wallChaos,
+		Name: "wall-chaos", Family: familyClock, Needs: CanJumpWallClock, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "the wall clocks of random processes jump back and forth",
+		HealDescription: "the clocks are corrected",
+		params:          []paramDef{maxClockJumpParam, intervalParam(10*time.Millisecond, 250*time.Millisecond)},
+		inject:          injectWallChaos,
 	},
 	{
-		Name: "client-suspend", Family: clock, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond, Lasts: SpanAboutTTL,
-		Tests: exclusion,
-		Does:  "a client's machine is suspended: its monotonic clock stops, and its other clocks continue",
-		Heals: "the machine resumes, and the client must notice that time has passed",
-		takes: []parameter{anyClient},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.pause(one, PauseMachine) })
+		Name: "client-suspend", Family: familyClock, Needs: CanPause | CanSuspend,
+		MinDuration: 50 * time.Millisecond, DurationClass: DurationNearTTL,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client's machine is suspended: its monotonic clock stops, and its other clocks continue",
+		HealDescription: "the machine resumes, and the client must notice that time has passed",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.liveClients(), func(name string) { in.pause(name, PauseMachine) })
 		},
 	},
 }
 
-// clock is the family of clock faults.
-const clock = "clock"
+const familyClock = "clock"
 
-// leap steps the wall clock of the selected process.
-func (in *Injection) leap(who string, among []string, by time.Duration) error {
-	return in.one(who, among, func(one string) { in.jump(one, by) })
+// jumpSelectedClock steps the wall clock of the selected process.
+func (in *Injection) jumpSelectedClock(selector string, candidates []string, offset time.Duration) error {
+	return in.applyToOne(selector, candidates, func(name string) { in.jumpWallClock(name, offset) })
 }
 
-func wallChaos(in *Injection, v values) error {
-	all := in.allProcesses()
-	if len(all) == 0 {
+func injectWallChaos(in *Injection, v paramValues) error {
+	processes := in.allProcesses()
+	if len(processes) == 0 {
 		return errNoVictim
 	}
-	in.affects(all...)
-	in.repeat(v.every, func() { in.jump(random.Pick(in.chance, all...), random.Between(in.chance, -v.most, v.most)) })
+	in.markAffected(processes...)
+	in.runNowAndEvery(v.interval, func() {
+		in.jumpWallClock(random.Pick(in.rng, processes...), random.Between(in.rng, -v.maxClockJump, v.maxClockJump))
+	})
 	return nil
 }

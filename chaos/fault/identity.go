@@ -11,351 +11,353 @@ import (
 // cause split brain.
 var identityKinds = []Kind{
 	{
-		Name: "foreign-nodes", Family: membership, Needs: CanIntrude, MinDuration: time.Second,
-		Tests: notOutvoted,
-		Does:  "new nodes are configured to form a cluster with members of the running one",
-		Heals: "the new nodes are removed",
-		takes: []parameter{newNodes, knownMembers},
-		begin: foreignNodes,
+		Name: "foreign-nodes", Family: familyMembership, Needs: CanStartIntruders, MinDuration: time.Second,
+		Guarantee:       guaranteeNotOutvoted,
+		Description:     "new nodes are configured to form a cluster with members of the running one",
+		HealDescription: "the new nodes are removed",
+		params:          []paramDef{intruderCountParam, memberCountParam},
+		inject:          injectForeignNodes,
 	},
 	{
-		Name: "rival-cluster", Family: membership, Needs: CanIntrude | CanAnnex, MinDuration: 2 * time.Second,
-		Tests: oneClusterPerDisk,
-		Does:  "new nodes form a cluster of the same name and add a member of the running cluster to it",
-		Heals: "the new nodes are removed",
-		takes: []parameter{newNodes},
-		begin: rivalCluster,
+		Name: "rival-cluster", Family: familyMembership, Needs: CanStartIntruders | CanRunRivalCluster, MinDuration: 2 * time.Second,
+		Guarantee:       guaranteeOneClusterPerDisk,
+		Description:     "new nodes form a cluster of the same name and add a member of the running cluster to it",
+		HealDescription: "the new nodes are removed",
+		params:          []paramDef{intruderCountParam},
+		inject:          injectRivalCluster,
 	},
 	{
-		Name: "stolen-key", Family: membership, Needs: CanIntrude | CanLie, MinDuration: time.Second,
-		Tests: nonMemberRejected,
-		Does: "an attacker with a non-member's node key claims to have the newest log, " +
+		Name: "stolen-key", Family: familyMembership, Needs: CanStartIntruders | CanForgeMessages, MinDuration: time.Second,
+		Guarantee: guaranteeNonMemberRejected,
+		Description: "an attacker with a non-member's node key claims to have the newest log, " +
 			"and sends every type of peer request",
-		Heals: "the attacker stops",
-		begin: stolenKey,
+		HealDescription: "the attacker stops",
+		inject:          injectStolenKey,
 	},
 	{
-		Name: "cloned-disk", Family: disk, Needs: CanIntrude, MinDuration: time.Second, when: severalVoters,
-		Tests: copiesDoNotVote,
-		Does:  "a second process starts at another address with a copy of a node's disk, while no other fault affects a node",
-		Heals: "the second process is removed",
-		takes: []parameter{anyNode},
-		begin: clonedDisk,
+		Name: "cloned-disk", Family: familyDisk, Needs: CanStartIntruders, MinDuration: time.Second, precondition: hasMultipleVoters,
+		Guarantee:       guaranteeStaleDiskNoVote,
+		Description:     "a second process starts at another address with a copy of a node's disk, while no other fault affects a node",
+		HealDescription: "the second process is removed",
+		params:          []paramDef{nodeParam},
+		inject:          injectClonedDisk,
 	},
 	{
-		Name: "copied-cluster", Family: disk, Needs: CanIntrude | CanRestore, MinDuration: 8 * time.Second,
-		Tests: movedCopiesWait,
-		Does:  "copies of up to three voters' disks start at new addresses, in a site that cannot reach the originals",
-		Heals: "the copies are removed",
-		begin: copiedCluster,
+		Name: "copied-cluster", Family: familyDisk, Needs: CanStartIntruders | CanRestore, MinDuration: 8 * time.Second,
+		Guarantee:       guaranteeClonesDoNotServe,
+		Description:     "copies of up to three voters' disks start at new addresses, in a site that cannot reach the originals",
+		HealDescription: "the copies are removed",
+		inject:          injectCopiedCluster,
 	},
 	{
-		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, MinDuration: 2 * time.Second, when: severalVoters,
-		Tests: copiesDoNotVote, Often: true,
-		Does:  "a node is started with an old copy of its disk, while no other fault affects a node",
-		Heals: "the node gets its original disk back",
-		takes: []parameter{anyNode},
-		begin: rolledBackDisk,
+		Name: "rolled-back-disk", Family: familyDisk, Needs: CanSwapDisks | CanCrash,
+		MinDuration: 2 * time.Second, precondition: hasMultipleVoters,
+		Guarantee: guaranteeStaleDiskNoVote, DoubleWeight: true,
+		Description:     "a node is started with an old copy of its disk, while no other fault affects a node",
+		HealDescription: "the node gets its original disk back",
+		params:          []paramDef{nodeParam},
+		inject:          injectRolledBackDisk,
 	},
 	{
-		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, MinDuration: 4 * time.Second, when: threeVoters,
-		Tests: copiesDoNotVote,
-		Does:  "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
-		Heals: "the node gets the new disk back",
-		takes: []parameter{anyNode},
-		begin: replacedDisk,
+		Name: "replaced-disk", Family: familyDisk, Needs: CanSwapDisks | CanReplaceDisks,
+		MinDuration: 4 * time.Second, precondition: hasThreeVoters,
+		Guarantee:       guaranteeStaleDiskNoVote,
+		Description:     "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
+		HealDescription: "the node gets the new disk back",
+		params:          []paramDef{nodeParam},
+		inject:          injectReplacedDisk,
 	},
 	{
-		Name: "wiped-minority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters,
-		Tests: copiesDoNotVote,
-		Does:  "a minority of the voters lose all data and restart with the same configuration",
-		Heals: "the new disks replace the old ones if the target supports it",
-		takes: []parameter{disks, rejected},
-		begin: wipedMinority,
+		Name: "wiped-minority", Family: familyDisk, Needs: CanSwapDisks, MinDuration: time.Second, precondition: hasThreeVoters,
+		Guarantee:       guaranteeStaleDiskNoVote,
+		Description:     "a minority of the voters lose all data and restart with the same configuration",
+		HealDescription: "the new disks replace the old ones if the target supports it",
+		params:          []paramDef{diskCountParam, keepRejectedParam},
+		inject:          injectWipedMinority,
 	},
 	{
-		Name: "wiped-majority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters, Often: true,
-		Tests: copiesDoNotVote,
-		Does:  "a majority of the voters return with empty disks, and the cluster stops serving",
-		Heals: "the nodes get their original disks back",
-		begin: wipedMajority,
+		Name: "wiped-majority", Family: familyDisk, Needs: CanSwapDisks,
+		MinDuration: time.Second, precondition: hasThreeVoters, DoubleWeight: true,
+		Guarantee:       guaranteeStaleDiskNoVote,
+		Description:     "a majority of the voters return with empty disks, and the cluster stops serving",
+		HealDescription: "the nodes get their original disks back",
+		inject:          injectWipedMajority,
 	},
 	{
-		Name: "lost-volumes", Family: disk, Needs: CanExchange, MinDuration: time.Second,
-		Tests: noNewCluster,
-		Does:  "all voters restart with empty disks, and the cluster stops serving",
-		Heals: "the nodes get their original disks back",
-		begin: lostVolumes,
+		Name: "lost-volumes", Family: familyDisk, Needs: CanSwapDisks, MinDuration: time.Second,
+		Guarantee:       guaranteeNoAutoBootstrap,
+		Description:     "all voters restart with empty disks, and the cluster stops serving",
+		HealDescription: "the nodes get their original disks back",
+		inject:          injectLostVolumes,
 	},
 }
 
-func threeVoters(c Cluster) bool { return len(c.Voters) >= 3 }
+func hasThreeVoters(c ClusterSpec) bool { return len(c.Voters) >= 3 }
 
-// intrude starts intruders on unused machines and returns their names. They are killed when the fault
+// startIntruders starts intruders on unused machines and returns their names. They are killed when the fault
 // heals. The callback builds each intruder from its name and the full list of names.
-func (in *Injection) intrude(some int, of func(name string, all []string) Intruder) ([]string, error) {
-	o := in.ongoing
+func (in *Injection) startIntruders(count int, build func(name string, all []string) Intruder) ([]string, error) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	names := slices.DeleteFunc(slices.Clone(intruders), o.intruders.held)
-	if len(names) < some {
+	names := slices.DeleteFunc(slices.Clone(intruderMachines), o.intruders.hasKey)
+	if len(names) < count {
 		return nil, errNoVictim
 	}
-	names = names[:some]
-	return names, in.each(names, func(name string) {
+	names = names[:count]
+	return names, in.applyToAll(names, func(name string) {
 		o.intruders.set(name, in.id, struct{}{})
-		o.note(o.target.Intrude(of(name, names)))
-		in.onHeal("intruder", name, func() { in.expel(name) })
+		o.recordErrLocked(o.target.StartIntruder(build(name, names)))
+		in.addUndo("intruder", name, func() { in.removeIntruder(name) })
 	})
 }
 
-// intrudes reports whether this fault's intruders are still running. Once they stop, another fault may
+// hasIntruders reports whether this fault's intruders are still running. Once they stop, another fault may
 // reuse their names.
-func (in *Injection) intrudes() bool {
-	in.ongoing.mu.Lock()
-	defer in.ongoing.mu.Unlock()
-	return in.ongoing.intruders.holder(in.id)
+func (in *Injection) hasIntruders() bool {
+	in.injector.mu.Lock()
+	defer in.injector.mu.Unlock()
+	return in.injector.intruders.hasFault(in.id)
 }
 
-// expel kills an intruder.
-func (in *Injection) expel(name string) {
-	in.ongoing.mu.Lock()
-	defer in.ongoing.mu.Unlock()
-	in.ongoing.expelLocked(in.id, name)
+func (in *Injection) removeIntruder(name string) {
+	in.injector.mu.Lock()
+	defer in.injector.mu.Unlock()
+	in.injector.removeIntruderLocked(in.id, name)
 }
 
-// exchange swaps out a node's disk until the fault heals.
-func (in *Injection) exchange(node string, with Contents) {
-	in.ongoing.mu.Lock()
-	defer in.ongoing.mu.Unlock()
-	in.ongoing.exchangeLocked(in.id, node, with)
-	in.onHeal("contents", node, func() { in.ongoing.giveBack(in.id, node) })
+// swapDisk swaps out a node's disk until the fault heals.
+func (in *Injection) swapDisk(node string, contents DiskContents) {
+	in.injector.mu.Lock()
+	defer in.injector.mu.Unlock()
+	in.injector.swapDiskLocked(in.id, node, contents)
+	in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
 }
 
-// sound returns the voters whose original disks are intact.
-func (in *Injection) sound() []string {
-	return slices.DeleteFunc(in.voters(), func(name string) bool { return !in.ongoing.ownDisk(name) })
+// intactVoters returns the voters whose original disks are intact.
+func (in *Injection) intactVoters() []string {
+	return slices.DeleteFunc(in.voters(), func(name string) bool { return !in.injector.hasIntactDisk(name) })
 }
 
-// undisturbedPoll is how often a fault checks whether all other faults have healed.
-const undisturbedPoll = 100 * time.Millisecond
+// healthPollInterval is how often a fault checks whether all other faults have healed.
+const healthPollInterval = 100 * time.Millisecond
 
-// whenUndisturbed calls do as soon as no other fault affects a node.
-func (in *Injection) whenUndisturbed(do func()) {
-	if in.ongoing.undisturbed() {
+// whenNodesHealthy calls do as soon as no other fault affects a node.
+func (in *Injection) whenNodesHealthy(do func()) {
+	if in.injector.allNodesHealthy() {
 		do()
 		return
 	}
-	in.after(undisturbedPoll, func() { in.whenUndisturbed(do) })
+	in.runAfter(healthPollInterval, func() { in.whenNodesHealthy(do) })
 }
 
-// whenCopyDetectable is like whenUndisturbed, but also waits until the cluster can distinguish a copy
+// whenCopyDetectable is like whenNodesHealthy, but also waits until the cluster can distinguish a copy
 // of the node's disk from the original.
 func (in *Injection) whenCopyDetectable(node string, do func()) {
-	in.whenUndisturbed(func() {
-		if !in.ongoing.hasJoined(node) {
-			in.after(undisturbedPoll, func() { in.whenCopyDetectable(node, do) })
+	in.whenNodesHealthy(func() {
+		if !in.injector.hasJoined(node) {
+			in.runAfter(healthPollInterval, func() { in.whenCopyDetectable(node, do) })
 			return
 		}
 		do()
 	})
 }
 
-func foreignNodes(in *Injection, v values) error {
-	named := in.some(in.members(), v.members)
-	if len(named) == 0 {
+func injectForeignNodes(in *Injection, v paramValues) error {
+	members := in.pickRandom(in.members(), v.memberCount)
+	if len(members) == 0 {
 		return errNoVictim
 	}
-	in.affects(named...)
-	_, err := in.intrude(v.nodes, func(name string, all []string) Intruder {
-		return Intruder{Name: name, Members: slices.Concat(named, all)}
+	in.markAffected(members...)
+	_, err := in.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
+		return Intruder{Name: name, Members: slices.Concat(members, all)}
 	})
 	return err
 }
 
-// rivalCluster starts a second cluster that tries to add one of the existing nodes. It picks a node
+// injectRivalCluster starts a second cluster that tries to add one of the existing nodes. It picks a node
 // that has data, because any cluster is allowed to add an empty node.
-func rivalCluster(in *Injection, v values) error {
-	one, err := in.aim(aimAny, in.sound())
+func injectRivalCluster(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(selectorAny, in.intactVoters())
 	if err != nil {
 		return err
 	}
-	rivals, err := in.intrude(v.nodes, func(name string, all []string) Intruder {
+	rivals, err := in.startIntruders(v.intruderCount, func(name string, all []string) Intruder {
 		return Intruder{Name: name, Members: all}
 	})
 	if err != nil {
 		return err
 	}
-	in.ongoing.endBeforeNextFault(rivals[0], func() {
+	in.injector.addPreFaultCleanup(rivals[0], func() {
 		for _, rival := range rivals {
-			in.ongoing.expelLocked(in.id, rival)
+			in.injector.removeIntruderLocked(in.id, rival)
 		}
 	})
 	in.spawn(func(ctx context.Context) {
-		in.retry(ctx, func(ctx context.Context) error {
-			var problems []error
+		in.retryStep(ctx, func(ctx context.Context) error {
+			var errs []error
 			for _, rival := range rivals {
-				if !in.intrudes() {
+				if !in.hasIntruders() {
 					return errNoVictim
 				}
-				err := in.target.Annex(ctx, rival, one)
+				err := in.target.AddToRivalCluster(ctx, rival, node)
 				if err == nil {
 					return nil
 				}
-				problems = append(problems, err)
+				errs = append(errs, err)
 			}
-			return errors.Join(problems...)
+			return errors.Join(errs...)
 		})
 	})
 	return nil
 }
 
-func stolenKey(in *Injection, _ values) error {
-	_, err := in.intrude(1, func(name string, _ []string) Intruder { return Intruder{Name: name, Lies: true} })
+func injectStolenKey(in *Injection, _ paramValues) error {
+	_, err := in.startIntruders(1, func(name string, _ []string) Intruder { return Intruder{Name: name, ForgesMessages: true} })
 	return err
 }
 
-func clonedDisk(in *Injection, v values) error {
+func injectClonedDisk(in *Injection, v paramValues) error {
 	if len(in.voters()) < 2 {
 		return errNoVictim // a clone can only be detected by another voter
 	}
-	one, err := in.aim(v.who, in.alive())
+	node, err := in.pickVictim(v.nodeSelector, in.liveMembers())
 	if err != nil {
 		return err
 	}
-	in.whenCopyDetectable(one, func() { in.impersonate(Intruder{CopyOf: one}) })
+	in.whenCopyDetectable(node, func() { in.impersonateNode(Intruder{ClonedNode: node}) })
 	return nil
 }
 
-func copiedCluster(in *Injection, _ values) error {
-	originals := in.some(in.sound(), len(intruders))
+func injectCopiedCluster(in *Injection, _ paramValues) error {
+	originals := in.pickRandom(in.intactVoters(), len(intruderMachines))
 	if len(originals) == 0 {
 		return errNoVictim
 	}
-	_, err := in.intrude(len(originals), func(name string, all []string) Intruder {
-		site := make(map[string]string)
+	_, err := in.startIntruders(len(originals), func(name string, all []string) Intruder {
+		clones := make(map[string]string)
 		for i, original := range originals {
-			site[original] = all[i]
+			clones[original] = all[i]
 		}
-		return Intruder{Name: name, CopyOf: originals[slices.Index(all, name)], Site: site}
+		return Intruder{Name: name, ClonedNode: originals[slices.Index(all, name)], ClonesByNode: clones}
 	})
 	return err
 }
 
-// impersonate starts an intruder under a node's name. The intruder is killed before any other fault
+// impersonateNode starts an intruder under a node's name. The intruder is killed before any other fault
 // affects a node.
-func (in *Injection) impersonate(s Intruder) {
-	names, err := in.intrude(1, func(name string, _ []string) Intruder {
+func (in *Injection) impersonateNode(s Intruder) {
+	names, err := in.startIntruders(1, func(name string, _ []string) Intruder {
 		s.Name = name
 		return s
 	})
 	if err == nil {
-		in.ongoing.endBeforeNextFault(names[0], func() { in.ongoing.expelLocked(in.id, names[0]) })
+		in.injector.addPreFaultCleanup(names[0], func() { in.injector.removeIntruderLocked(in.id, names[0]) })
 	}
 }
 
-// rolledBackDisk restarts the node between the copy and the rollback, so that the leader has seen a
+// injectRolledBackDisk restarts the node between the copy and the rollback, so that the leader has seen a
 // newer disk state than the copy.
-func rolledBackDisk(in *Injection, v values) error {
-	one, err := in.aim(v.who, in.sound())
+func injectRolledBackDisk(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, in.intactVoters())
 	if err != nil || len(in.voters()) < 2 {
 		return errNoVictim
 	}
-	in.crash(one, UnsyncedKept)
-	in.ongoing.copyDisk(one)
-	in.after(in.lasts/8, func() { in.up(one) })
-	in.after(in.lasts/2, func() { in.rollBack(one) })
+	in.crash(node, UnsyncedKept)
+	in.injector.copyDisk(node)
+	in.runAfter(in.duration/8, func() { in.restart(node) })
+	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
 	return nil
 }
 
-func replacedDisk(in *Injection, v values) error {
-	one, err := in.aim(v.who, slices.DeleteFunc(in.sound(), func(name string) bool { return !in.ongoing.canSpare(name, true /* losing */) }))
+func injectReplacedDisk(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, slices.DeleteFunc(in.intactVoters(), func(name string) bool { return !in.injector.keepsQuorumWithout(name, true /* losesDisk */) }))
 	if err != nil {
 		return err
 	}
-	in.ongoing.copyDisk(one)
-	in.ongoing.wipe(in.id, one)
-	in.after(in.lasts/4, func() { in.renew(one) })
-	in.after(in.lasts/2, func() { in.rollBack(one) })
+	in.injector.copyDisk(node)
+	in.injector.wipeDisk(in.id, node)
+	in.runAfter(in.duration/4, func() { in.acceptNewDisk(node) })
+	in.runAfter(in.duration/2, func() { in.rollBackDisk(node) })
 	return nil
 }
 
-// renew asks the cluster to accept a wiped node's new disk.
-func (in *Injection) renew(one string) {
-	in.change(func(ctx context.Context) error {
-		if !in.ongoing.Gone(one) {
+// acceptNewDisk asks the cluster to accept a wiped node's new disk.
+func (in *Injection) acceptNewDisk(node string) {
+	in.changeMembership(func(ctx context.Context) error {
+		if !in.injector.IsLost(node) {
 			return errNoVictim // a restored cluster has accepted the new disk
 		}
-		return in.target.Replace(ctx, one)
-	}, in.returning(one))
+		return in.target.AcceptNewDisk(ctx, node)
+	}, in.awaitRejoinStep(node))
 	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
-		for in.target.Wait(ctx, in.target.Now()+undisturbedPoll) == nil && in.ongoing.Gone(one) {
-			_ = in.returning(one)(ctx) // retried by the loop
+		for in.target.WaitUntil(ctx, in.target.Now()+healthPollInterval) == nil && in.injector.IsLost(node) {
+			_ = in.awaitRejoinStep(node)(ctx) // retried by the loop
 		}
 	})
 }
 
-// rollBack restarts a node with the old copy of its disk.
-func (in *Injection) rollBack(one string) {
-	in.whenCopyDetectable(one, func() {
-		if !in.ongoing.copyOf(one) {
+// rollBackDisk restarts a node with the old copy of its disk.
+func (in *Injection) rollBackDisk(node string) {
+	in.whenCopyDetectable(node, func() {
+		if !in.injector.hasDiskCopy(node) {
 			return
 		}
-		if !in.ongoing.ownDisk(one) || !in.caughtUp(one) {
-			in.after(undisturbedPoll, func() { in.rollBack(one) })
+		if !in.injector.hasIntactDisk(node) || !in.isCaughtUp(node) {
+			in.runAfter(healthPollInterval, func() { in.rollBackDisk(node) })
 			return
 		}
-		in.exchange(one, ContentsOld)
-		in.ongoing.endBeforeNextFault(one, func() { in.ongoing.exchangeLocked(in.id, one, ContentsOwn) })
+		in.swapDisk(node, DiskOldCopy)
+		in.injector.addPreFaultCleanup(node, func() { in.injector.swapDiskLocked(in.id, node, DiskOriginal) })
 	})
 }
 
-func wipedMinority(in *Injection, v values) error {
+func injectWipedMinority(in *Injection, v paramValues) error {
 	var wiped []string
-	for _, one := range in.some(in.sound(), 1<<10) {
-		if len(wiped) < v.disks && in.ongoing.canSpare(one, true /* losing */) {
-			in.affects(one)
-			in.ongoing.wipe(in.id, one)
-			wiped = append(wiped, one)
+	for _, node := range in.pickRandom(in.intactVoters(), 1<<10) {
+		if len(wiped) < v.diskCount && in.injector.keepsQuorumWithout(node, true /* losesDisk */) {
+			in.markAffected(node)
+			in.injector.wipeDisk(in.id, node)
+			wiped = append(wiped, node)
 		}
 	}
 	if len(wiped) == 0 {
 		return errNoVictim
 	}
-	if v.rejected || !in.ongoing.can.Has(CanReplace) {
+	if v.keepRejected || !in.injector.capabilities.Has(CanReplaceDisks) {
 		return nil
 	}
-	in.healing = append(in.healing, func() {
-		for _, one := range wiped {
-			in.renew(one)
+	in.healActions = append(in.healActions, func() {
+		for _, node := range wiped {
+			in.acceptNewDisk(node)
 		}
 	})
 	return nil
 }
 
-// returning creates a function that succeeds once the replaced node is a voter again and has caught up.
-func (in *Injection) returning(node string) func(context.Context) error {
+// awaitRejoinStep creates a function that succeeds once the replaced node is a voter again and has caught up.
+func (in *Injection) awaitRejoinStep(node string) func(context.Context) error {
 	return func(context.Context) error {
-		if !slices.Contains(in.voters(), node) || !in.caughtUp(node) {
-			return errBehind
+		if !slices.Contains(in.voters(), node) || !in.isCaughtUp(node) {
+			return errNotCaughtUp
 		}
-		in.ongoing.whole(node)
+		in.injector.markDiskReplaced(node)
 		return nil
 	}
 }
 
-func wipedMajority(in *Injection, _ values) error {
-	voters := in.some(in.sound(), 1<<10)
+func injectWipedMajority(in *Injection, _ paramValues) error {
+	voters := in.pickRandom(in.intactVoters(), 1<<10)
 	if len(voters) < max(3, len(in.voters())) {
 		return errNoVictim
 	}
-	return in.each(voters[:len(voters)/2+1], func(node string) { in.exchange(node, ContentsNone) })
+	return in.applyToAll(voters[:len(voters)/2+1], func(name string) { in.swapDisk(name, DiskEmpty) })
 }
 
-func lostVolumes(in *Injection, _ values) error {
-	voters := in.sound()
+func injectLostVolumes(in *Injection, _ paramValues) error {
+	voters := in.intactVoters()
 	if len(voters) < len(in.voters()) {
 		return errNoVictim
 	}
-	return in.each(voters, func(node string) { in.exchange(node, ContentsNone) })
+	return in.applyToAll(voters, func(node string) { in.swapDisk(node, DiskEmpty) })
 }

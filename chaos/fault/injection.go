@@ -15,240 +15,248 @@ var errNoVictim = errors.New("fault: no eligible process")
 
 // Injection is an active fault. It tracks its changes to the target so that Heal can revert them.
 type Injection struct {
-	id      int
-	lasts   time.Duration
-	effect  *Effect
-	ongoing *Ongoing
-	target  Target
-	// chance is a random number generator dedicated to this fault.
-	chance *rand.Rand
-	// subject is the process that reported the triggering event, if any. It is only set during Begin.
-	subject string
-	healed  bool
-	// Heal runs the healing callbacks first, and then the undo callbacks, which revert the fault's changes.
-	healing, undo []func()
-	// known holds the keys that already have an undo callback.
-	known    map[any]bool
-	injected []string
+	id       int
+	duration time.Duration
+	effect   *Effect
+	injector *Injector
+	target   Target
+	// rng is dedicated to this fault.
+	rng *rand.Rand
+	// eventSource is the process that reported the triggering event, if any. It is only set during
+	// Inject.
+	eventSource string
+	healed      bool
+	// Heal runs healActions first, and then undoActions, which revert the fault's changes.
+	healActions, undoActions []func()
+	// undoKeys holds the keys that already have an undo callback.
+	undoKeys map[any]bool
+	affected []string
 	details  []string
 }
 
-// onHeal registers an undo function. Duplicate registrations for a state and key are ignored.
-func (in *Injection) onHeal(state, key any, do func()) {
-	if both := [2]any{state, key}; !in.known[both] {
-		in.known[both] = true
-		in.undo = append(in.undo, do)
+// addUndo registers an undo function. Duplicate registrations for a state and key are ignored.
+func (in *Injection) addUndo(state, key any, do func()) {
+	if undoKey := [2]any{state, key}; !in.undoKeys[undoKey] {
+		in.undoKeys[undoKey] = true
+		in.undoActions = append(in.undoActions, do)
 	}
 }
 
-// affects records the names of affected processes.
-func (in *Injection) affects(names ...string) {
+func (in *Injection) markAffected(names ...string) {
 	for _, name := range names {
-		if !slices.Contains(in.injected, name) {
-			in.injected = append(in.injected, name)
+		if !slices.Contains(in.affected, name) {
+			in.affected = append(in.affected, name)
 		}
 	}
 }
 
-// detail records a choice made at injection time, such as the two sides of a partition.
-func (in *Injection) detail(format string, args ...any) {
+// addDetail records a choice made at injection time, such as the two sides of a partition.
+func (in *Injection) addDetail(format string, args ...any) {
 	in.details = append(in.details, fmt.Sprintf(format, args...))
 }
 
-// cut blocks one direction of a link until the fault heals or join is called.
-func (in *Injection) cut(from, to string) {
+// cutLink blocks one direction of a link until the fault heals or restoreLink is called.
+func (in *Injection) cutLink(from, to string) {
 	if from == to {
 		return
 	}
-	o := in.ongoing
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.disturb(from, to)
-	if !o.cuts.held(directedLink{from, to}) {
-		o.note(o.target.Cut(from, to))
+	o.runPreFaultCleanups(from, to)
+	if !o.cutLinks.hasKey(directedLink{from, to}) {
+		o.recordErrLocked(o.target.CutLink(from, to))
 	}
-	o.cuts.set(directedLink{from, to}, in.id, struct{}{})
-	in.onHeal("cut", directedLink{from, to}, func() { in.join(from, to) })
+	o.cutLinks.set(directedLink{from, to}, in.id, struct{}{})
+	in.addUndo("cut", directedLink{from, to}, func() { in.restoreLink(from, to) })
 }
 
-func (in *Injection) join(from, to string) {
-	o := in.ongoing
+func (in *Injection) restoreLink(from, to string) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if w := (directedLink{from, to}); o.cuts.drop(w, in.id) && !o.cuts.held(w) {
-		o.note(o.target.Join(from, to))
+	if link := (directedLink{from, to}); o.cutLinks.remove(link, in.id) && !o.cutLinks.hasKey(link) {
+		o.recordErrLocked(o.target.RestoreLink(from, to))
 	}
 }
 
-// part blocks traffic between a and b in both directions until the fault heals or rejoin is called.
-func (in *Injection) part(a, b string) {
-	in.cut(a, b)
-	in.cut(b, a)
+// cutBothWays blocks traffic between a and b until the fault heals or restoreBothWays is called.
+func (in *Injection) cutBothWays(a, b string) {
+	in.cutLink(a, b)
+	in.cutLink(b, a)
 }
 
-func (in *Injection) rejoin(a, b string) {
-	in.join(a, b)
-	in.join(b, a)
+func (in *Injection) restoreBothWays(a, b string) {
+	in.restoreLink(a, b)
+	in.restoreLink(b, a)
 }
 
-// impair degrades one direction of a link.
-func (in *Injection) impair(from, to string, q LinkQuality) {
+// impairLink degrades one direction of a link.
+func (in *Injection) impairLink(from, to string, q LinkQuality) {
 	if from != to {
-		in.ongoing.links.keep(in, directedLink{from, to}, q, from, to)
+		in.injector.linkQuality.addOverride(in, directedLink{from, to}, q, from, to)
 	}
 }
 
-// impairAround degrades all links to and from a process, or all links if name is empty.
-func (in *Injection) impairAround(name string, q LinkQuality) {
+// impairLinksOf degrades all links to and from a process, or all links if name is empty.
+func (in *Injection) impairLinksOf(name string, q LinkQuality) {
 	for _, a := range in.allProcesses() {
 		for _, b := range in.allProcesses() {
 			if IsClient(a) && IsClient(b) {
 				continue // client processes do not communicate
 			}
 			if name == "" || a == name || b == name {
-				in.impair(a, b, q)
+				in.impairLink(a, b, q)
 			}
 		}
 	}
 }
 
-// impairAll degrades every link.
-func (in *Injection) impairAll(q LinkQuality) error {
-	in.impairAround("", q)
+func (in *Injection) impairAllLinks(q LinkQuality) error {
+	in.impairLinksOf("", q)
 	return nil
 }
 
-// crash kills a process and keeps it down. See down.
-func (in *Injection) crash(name string, unsynced Unsynced) {
-	if !in.ongoing.can.Has(CanLoseUnsynced) {
+// crash kills a process and keeps it down. See keepDown.
+func (in *Injection) crash(name string, unsynced UnsyncedWrites) {
+	if !in.injector.capabilities.Has(CanLoseUnsynced) {
 		unsynced = UnsyncedKept
 	}
-	in.down(name, func() error { return in.target.Crash(name, unsynced) })
+	in.keepDown(name, func() error { return in.target.Crash(name, unsynced) })
 }
 
 // stop shuts a process down gracefully and keeps it down. A paused process is resumed first.
 func (in *Injection) stop(name string) {
-	in.down(name, func() error {
-		if in.ongoing.pauses.held(name) {
-			in.ongoing.note(in.target.Resume(name))
+	in.keepDown(name, func() error {
+		if in.injector.paused.hasKey(name) {
+			in.injector.recordErrLocked(in.target.Resume(name))
 		}
 		return in.target.Stop(name)
 	})
 }
 
-// down terminates a process and prevents restarts until the fault heals or up is called.
-func (in *Injection) down(name string, end func() error) {
-	o := in.ongoing
+// keepDown terminates a process and prevents restarts until the fault heals or restart is called.
+func (in *Injection) keepDown(name string, terminate func() error) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.disturb(name)
-	if !o.downs.held(name) {
-		o.note(end())
-		delete(o.pauses, name)
+	o.runPreFaultCleanups(name)
+	if !o.keptDown.hasKey(name) {
+		o.recordErrLocked(terminate())
+		delete(o.paused, name)
 	}
-	o.downs.set(name, in.id, struct{}{})
-	in.onHeal("down", name, func() { in.up(name) })
+	o.keptDown.set(name, in.id, struct{}{})
+	in.addUndo("down", name, func() { in.restart(name) })
 }
 
-// up restarts a process if no other fault keeps it down.
-func (in *Injection) up(name string) {
-	o := in.ongoing
+// restart restarts a process if no other fault keeps it down.
+func (in *Injection) restart(name string) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.downs.drop(name, in.id) && !o.downs.held(name) {
+	if o.keptDown.remove(name, in.id) && !o.keptDown.hasKey(name) {
 		o.startLocked(name)
 	}
 }
 
 // pause freezes a process until the fault heals or resume is called.
-func (in *Injection) pause(name string, how Pausing) {
-	o := in.ongoing
+func (in *Injection) pause(name string, mode PauseMode) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	in.onHeal("pause", name, func() { in.resume(name) })
-	o.disturb(name)
-	if o.downs.held(name) || !o.runs(name) {
+	in.addUndo("pause", name, func() { in.resume(name) })
+	o.runPreFaultCleanups(name)
+	if o.keptDown.hasKey(name) || !o.isRunning(name) {
 		return
 	}
-	if !o.pauses.held(name) {
-		o.note(o.target.Pause(name, how))
+	if !o.paused.hasKey(name) {
+		o.recordErrLocked(o.target.Pause(name, mode))
 	}
-	o.pauses.set(name, in.id, how)
+	o.paused.set(name, in.id, mode)
 }
 
 func (in *Injection) resume(name string) {
-	o := in.ongoing
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.pauses.drop(name, in.id) && !o.pauses.held(name) {
+	if o.paused.remove(name, in.id) && !o.paused.hasKey(name) {
 		o.resumeLocked(name)
 	}
 }
 
-// disk degrades a node's disk until the fault heals. If the node halts as a result, the nemesis restarts it.
-func (in *Injection) disk(node string, q DiskQuality) { in.ongoing.disks.keep(in, node, q, node) }
-
-func (in *Injection) rate(name string, r Rate) { in.ongoing.rates.keep(in, name, r) }
-
-func (in *Injection) preempt(node string, p Preemption) { in.ongoing.preempted.keep(in, node, p, node) }
-
-// jump steps a wall clock by d, and steps it back when the fault heals.
-func (in *Injection) jump(name string, d time.Duration) {
-	in.note(in.target.JumpWall(name, d))
-	in.undo = append(in.undo, func() { in.note(in.target.JumpWall(name, -d)) })
+// impairDisk degrades a node's disk until the fault heals. If the node halts as a result, the nemesis restarts it.
+func (in *Injection) impairDisk(node string, q DiskQuality) {
+	in.injector.diskQuality.addOverride(in, node, q, node)
 }
 
-// reset closes the connections between two processes.
-func (in *Injection) reset(a, b string) {
-	o := in.ongoing
+func (in *Injection) setClockRate(name string, r ClockRate) {
+	in.injector.clockRates.addOverride(in, name, r)
+}
+
+func (in *Injection) preemptThreads(node string, p Preemption) {
+	in.injector.preemptions.addOverride(in, node, p, node)
+}
+
+// jumpWallClock steps a wall clock by d, and steps it back when the fault heals.
+func (in *Injection) jumpWallClock(name string, d time.Duration) {
+	in.recordErr(in.target.JumpWallClock(name, d))
+	in.undoActions = append(in.undoActions, func() { in.recordErr(in.target.JumpWallClock(name, -d)) })
+}
+
+func (in *Injection) resetConnections(a, b string) {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.disturb(a, b)
-	o.note(o.target.ResetConnections(a, b))
+	o.runPreFaultCleanups(a, b)
+	o.recordErrLocked(o.target.ResetConnections(a, b))
 }
 
-func (in *Injection) sendOrder(client string, o Order) { in.note(in.target.Tell(client, o)) }
-
-// note records an unexpected target error, which fails the run.
-func (in *Injection) note(err error) {
-	in.ongoing.mu.Lock()
-	defer in.ongoing.mu.Unlock()
-	in.ongoing.note(err)
+func (in *Injection) sendCommand(client string, cmd ClientCommand) {
+	in.recordErr(in.target.SendCommand(client, cmd))
 }
 
-// after runs do after d, unless the fault has healed by then.
-func (in *Injection) after(d time.Duration, do func()) {
-	in.ongoing.later(d, func() {
+// recordErr records an unexpected target error, which fails the run.
+func (in *Injection) recordErr(err error) {
+	in.injector.mu.Lock()
+	defer in.injector.mu.Unlock()
+	in.injector.recordErrLocked(err)
+}
+
+// runAfter runs do after d, unless the fault has healed by then.
+func (in *Injection) runAfter(d time.Duration, do func()) {
+	in.injector.schedule(d, func() {
 		if !in.healed {
 			do()
 		}
 	})
 }
 
-func (in *Injection) every(d time.Duration, do func()) {
-	in.after(d, func() {
+func (in *Injection) runEvery(d time.Duration, do func()) {
+	in.runAfter(d, func() {
 		do()
-		in.every(d, do)
+		in.runEvery(d, do)
 	})
 }
 
-// repeat runs do immediately and then every d until the fault heals.
-func (in *Injection) repeat(d time.Duration, do func()) {
+// runNowAndEvery runs do immediately and then every d until the fault heals.
+func (in *Injection) runNowAndEvery(d time.Duration, do func()) {
 	do()
-	in.every(d, do)
+	in.runEvery(d, do)
 }
 
-// alternate runs first immediately and then alternates between the two functions every d.
-func (in *Injection) alternate(d time.Duration, first, second func()) {
+// runAlternately runs first immediately and then alternates between the two functions every d.
+func (in *Injection) runAlternately(d time.Duration, first, second func()) {
 	first()
-	in.after(d, func() { in.alternate(d, second, first) })
+	in.runAfter(d, func() { in.runAlternately(d, second, first) })
 }
 
-func (in *Injection) spawn(do func(ctx context.Context))       { in.ongoing.background.spawn(do) }
-func (in *Injection) spawnSerial(do func(ctx context.Context)) { in.ongoing.background.spawnSerial(do) }
+func (in *Injection) spawn(do func(ctx context.Context)) { in.injector.background.spawn(do) }
+func (in *Injection) spawnSerial(do func(ctx context.Context)) {
+	in.injector.background.spawnSerial(do)
+}
 
-// Parameters formats the fault's parameters and the choices made at injection time.
-func (in *Injection) Parameters() string {
+// FormatParams formats the fault's parameters and the choices made at injection time.
+func (in *Injection) FormatParams() string {
 	var words []string
 	for _, f := range in.effect.Fields() {
 		words = append(words, f.Name+"="+f.Text())
@@ -256,46 +264,50 @@ func (in *Injection) Parameters() string {
 	return strings.Join(append(words, in.details...), " ")
 }
 
-// Affected returns the names of the processes that the fault has affected.
-func (in *Injection) Affected() []string { return slices.Clone(in.injected) }
+// AffectedProcesses returns the names of the processes that the fault has affected.
+func (in *Injection) AffectedProcesses() []string { return slices.Clone(in.affected) }
 
-// Holds reports whether any of the fault's effects are still active.
-func (in *Injection) Holds() bool {
-	o := in.ongoing
+// IsActive reports whether any of the fault's effects are still active.
+func (in *Injection) IsActive() bool {
+	o := in.injector
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.cuts.holder(in.id) || o.links.holder(in.id) || o.downs.holder(in.id) ||
-		o.pauses.holder(in.id) || o.disks.holder(in.id) || o.rates.holder(in.id) || o.preempted.holder(in.id) ||
-		o.contents.holder(in.id) || o.intruders.holder(in.id)
+	return o.cutLinks.hasFault(in.id) || o.linkQuality.hasFault(in.id) || o.keptDown.hasFault(in.id) ||
+		o.paused.hasFault(in.id) || o.diskQuality.hasFault(in.id) || o.clockRates.hasFault(in.id) || o.preemptions.hasFault(in.id) ||
+		o.swappedDisks.hasFault(in.id) || o.intruders.hasFault(in.id)
 }
 
 // Heal reverts the fault.
 func (in *Injection) Heal() {
 	in.healed = true
-	for _, do := range slices.Concat(in.healing, in.undo) {
+	for _, do := range slices.Concat(in.healActions, in.undoActions) {
 		do()
 	}
-	in.healing, in.undo = nil, nil
+	in.healActions, in.undoActions = nil, nil
 }
 
 // allProcesses returns all nodes that have been added, and all client processes.
 func (in *Injection) allProcesses() []string { return slices.Concat(in.members(), in.clients()) }
 
 // members returns the members of the cluster, running or not.
-func (in *Injection) members() []string { return in.where(func(n NodeState) bool { return n.Member }) }
-
-// voters returns the voting members, running or not.
-func (in *Injection) voters() []string { return in.where(func(n NodeState) bool { return n.Voter }) }
-
-// alive returns the running, unpaused members whose data is intact.
-func (in *Injection) alive() []string {
-	return in.where(func(n NodeState) bool { return n.Running && !n.Paused && n.Member && !in.ongoing.Gone(n.Name) })
+func (in *Injection) members() []string {
+	return in.nodesWhere(func(n NodeState) bool { return n.IsMember })
 }
 
-func (in *Injection) where(which func(NodeState) bool) []string {
+// voters returns the voting members, running or not.
+func (in *Injection) voters() []string {
+	return in.nodesWhere(func(n NodeState) bool { return n.IsVoter })
+}
+
+// liveMembers returns the running, unpaused members whose data is intact.
+func (in *Injection) liveMembers() []string {
+	return in.nodesWhere(func(n NodeState) bool { return n.Running && !n.Paused && n.IsMember && !in.injector.IsLost(n.Name) })
+}
+
+func (in *Injection) nodesWhere(match func(NodeState) bool) []string {
 	var names []string
 	for _, n := range in.target.Nodes() {
-		if which(n) {
+		if match(n) {
 			names = append(names, n.Name)
 		}
 	}
@@ -321,4 +333,4 @@ func (in *Injection) liveClients() []string {
 	return names
 }
 
-func joined(names []string) string { return strings.Join(names, "+") }
+func formatGroup(names []string) string { return strings.Join(names, "+") }

@@ -11,16 +11,16 @@ import (
 // Effect is a fault kind together with its parameter values. See Kinds.
 type Effect struct {
 	kind   *Kind
-	values values
+	params paramValues
 }
 
-// Kind returns the name of the fault kind, such as "crash" or "partition shape=ring".
-func (e *Effect) Kind() string { return e.kind.Name }
+// KindName returns the name of the fault kind, such as "crash" or "partition shape=ring".
+func (e *Effect) KindName() string { return e.kind.Name }
 
 // Fields returns the fault's parameters as plan fields.
 func (e *Effect) Fields() (all []planfield.Field) {
-	for _, p := range e.kind.takes {
-		all = append(all, p(&e.values))
+	for _, p := range e.kind.params {
+		all = append(all, p(&e.params))
 	}
 	return all
 }
@@ -31,82 +31,80 @@ type Kind struct {
 	Name string
 	// Family is network, process, disk, clock, membership or client.
 	Family string
-	// Tests is the guarantee that the fault is designed to stress. All other oracles still run.
-	Tests Promise
-	// Does describes the fault in one sentence.
-	Does string
-	// Heals describes the recovery in one sentence.
-	Heals string
+	// Guarantee is the guarantee that the fault is designed to stress. All other oracles still run.
+	Guarantee GuaranteeRef
+	// Description and HealDescription are one sentence each.
+	Description     string
+	HealDescription string
 	// Needs are the capabilities that a target must have.
 	Needs Capabilities
 	// MinDuration is the minimum duration of a fault of this kind.
 	MinDuration time.Duration
-	// Often doubles the probability that a generated plan includes this kind.
-	Often bool
-	// Lasts controls the duration of generated faults.
-	Lasts Span
-	// On is the event that triggers generated faults, or 0 if they start at a fixed time.
-	On Event
+	// DoubleWeight doubles the probability that a generated plan includes this kind.
+	DoubleWeight bool
+	// DurationClass controls the duration of generated faults.
+	DurationClass DurationClass
+	// Trigger is the event that triggers generated faults, or 0 if they start at a fixed time.
+	Trigger Event
 
-	// when reports whether the fault applies to a cluster. If it is nil, the fault always applies.
-	when func(Cluster) bool
-	// takes lists the parameters that this fault kind accepts.
-	takes []parameter
-	// begin injects the fault. Changes made through the Injection are reverted when the fault heals, or
-	// immediately if begin returns errNoVictim.
-	begin func(in *Injection, v values) error
+	// precondition reports whether the fault applies to a cluster. If it is nil, the fault always applies.
+	precondition func(ClusterSpec) bool
+	params       []paramDef
+	// inject injects the fault. Changes made through the Injection are reverted when the fault heals,
+	// or immediately if inject returns errNoVictim.
+	inject func(in *Injection, v paramValues) error
 }
 
-// Span selects the duration range for a generated fault.
-type Span uint8
+// DurationClass selects the duration range for a generated fault.
+type DurationClass uint8
 
 const (
-	// SpanAny allows any duration of at least MinDuration.
-	SpanAny Span = 0
-	// SpanAboutTTL favors durations close to the session validity period and TTL.
-	SpanAboutTTL Span = 1
-	// SpanPastTTL is long enough for a typical session to expire.
-	SpanPastTTL Span = 2
+	// DurationAny allows any duration of at least MinDuration.
+	DurationAny DurationClass = 0
+	// DurationNearTTL favors durations close to the session validity period and TTL.
+	DurationNearTTL DurationClass = 1
+	// DurationPastTTL is long enough for a typical session to expire.
+	DurationPastTTL DurationClass = 2
 )
 
-// Cluster describes the cluster at the start of a run.
-type Cluster struct {
+// ClusterSpec describes the cluster at the start of a run.
+type ClusterSpec struct {
 	// Voters, Nonvoters and Spares list the nodes that start in each role.
 	Voters, Nonvoters, Spares []string
 	// Clients are the client processes.
 	Clients []string
-	// Principals is the number of principals that the client processes are divided among.
-	Principals int
-	// Rates holds the rate of each drifting clock, by process name.
-	Rates map[string]Rate
+	// PrincipalCount is the number of principals that the client processes are divided among.
+	PrincipalCount int
+	// ClockRates holds the rate of each drifting clock, by process name.
+	ClockRates map[string]ClockRate
 	// Federated is true if the cluster is part of a federation.
 	Federated bool
 }
 
-// Possible reports whether the fault can have an effect in a cluster.
-func (k Kind) Possible(c Cluster) bool { return k.when == nil || k.when(c) }
+// AppliesTo reports whether the fault can have an effect in a cluster.
+func (k Kind) AppliesTo(c ClusterSpec) bool { return k.precondition == nil || k.precondition(c) }
 
-// Among reports whether names contains the kind's full name or one of its words, such as "partition"
-// or "shape=ring". If k.On.IsStep is true, only the full name and its "on=" word can match.
-func (k Kind) Among(names []string) bool {
+// MatchesAny reports whether names contains the kind's full name or one of its words, such as
+// "partition" or "shape=ring". If the trigger is a short operation, only the full name and its "on="
+// word can match.
+func (k Kind) MatchesAny(names []string) bool {
 	words := strings.Fields(k.Name)
-	if k.On.IsStep() {
+	if k.Trigger.IsShortOperation() {
 		words = words[:1]
 	}
 	return slices.ContainsFunc(append(words, k.Name), func(word string) bool { return slices.Contains(names, word) })
 }
 
 // Kinds returns all fault kinds, with the event-triggered kinds last.
-func Kinds() []Kind { return slices.Clone(kinds) }
+func Kinds() []Kind { return slices.Clone(allKinds) }
 
-var kinds = withEvents(slices.Concat(
-	partitionKinds(), linkKinds, reachKinds, processKinds, diskKinds, clockKinds,
-	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, permissionsKinds, deposeKinds, federationKinds,
+var allKinds = appendTriggeredKinds(slices.Concat(
+	partitionKinds(), linkKinds, clientNetworkKinds, processKinds, diskKinds, clockKinds,
+	memberKinds, restoreKinds, staleLeaderKinds, identityKinds, clientKinds, aclKinds, deposeKinds, federationKinds,
 ))
 
-// named looks up a fault kind by name.
-func named(all []Kind, name string) (Kind, bool) {
-	for _, k := range all {
+func findKind(kinds []Kind, name string) (Kind, bool) {
+	for _, k := range kinds {
 		if k.Name == name {
 			return k, true
 		}
@@ -114,24 +112,24 @@ func named(all []Kind, name string) (Kind, bool) {
 	return Kind{}, false
 }
 
-// New returns a new fault of a kind with default parameters, or nil if the kind is unknown.
-func New(kind string) *Effect {
-	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.Name == kind })
+// NewEffect returns a new fault of a kind with default parameters, or nil if the kind is unknown.
+func NewEffect(kind string) *Effect {
+	i := slices.IndexFunc(allKinds, func(k Kind) bool { return k.Name == kind })
 	if i < 0 {
 		return nil
 	}
-	if on := kinds[i].On; on != 0 {
-		return New(strings.TrimPrefix(kind, on.Begins(""))) // the event is not part of the effect
+	if trigger := allKinds[i].Trigger; trigger != 0 {
+		return NewEffect(strings.TrimPrefix(kind, trigger.PrefixKindName(""))) // the event is not part of the effect
 	}
-	e := &Effect{kind: &kinds[i]}
+	e := &Effect{kind: &allKinds[i]}
 	for _, f := range e.Fields() {
 		f.Reset()
 	}
 	return e
 }
 
-// RateOf returns the clock rate set by a fault, or 0 if it does not set one.
-func RateOf(e *Effect) Rate { return e.values.rate }
+// ClockRateOf returns the clock rate set by a fault, or 0 if it does not set one.
+func ClockRateOf(e *Effect) ClockRate { return e.params.clockRate }
 
 // KindOf returns the kind of a fault.
 func KindOf(e *Effect) Kind { return *e.kind }

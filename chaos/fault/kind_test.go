@@ -16,11 +16,11 @@ func TestKindsAreValid(t *testing.T) {
 		assert.False(t, seen[k.Name], "%s stands twice", k.Name)
 		seen[k.Name] = true
 		families[k.Family]++
-		assert.NotEmpty(t, k.Does, k.Name)
-		assert.NotEmpty(t, k.Heals, k.Name)
+		assert.NotEmpty(t, k.Description, k.Name)
+		assert.NotEmpty(t, k.HealDescription, k.Name)
 		assert.NotZero(t, k.Needs, k.Name)
-		assert.Equal(t, k.Name, k.On.Begins(New(k.Name).Kind()))
-		assert.NotNil(t, k.begin, k.Name)
+		assert.Equal(t, k.Name, k.Trigger.PrefixKindName(NewEffect(k.Name).KindName()))
+		assert.NotNil(t, k.inject, k.Name)
 		assert.Regexp(t, `^(on=[a-z-]+ )?[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
 	}
 	for _, family := range []string{"network", "process", "disk", "clock", "membership", "client"} {
@@ -30,7 +30,7 @@ func TestKindsAreValid(t *testing.T) {
 
 func TestSelectKindsByName(t *testing.T) {
 	selected := func(name string) int {
-		return len(slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.Among([]string{name}) }))
+		return len(slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.MatchesAny([]string{name}) }))
 	}
 	assert.Equal(t, 11, selected("partition"))
 	assert.Equal(t, 1, selected("shape=isolate"))
@@ -39,10 +39,10 @@ func TestSelectKindsByName(t *testing.T) {
 	assert.Equal(t, 3, selected("on=elected"))
 }
 
-func TestEveryCauseIsAKind(t *testing.T) {
-	require.Len(t, events, len(eventNames))
-	for e, about := range events {
-		_, known := Event(e).Cause()
-		assert.Equal(t, about.cause != "", known, Event(e))
+func TestEventCausesAreKnownKinds(t *testing.T) {
+	require.Len(t, eventSpecs, len(eventNames))
+	for e, spec := range eventSpecs {
+		_, known := Event(e).CausingKind()
+		assert.Equal(t, spec.causingKind != "", known, Event(e))
 	}
 }

@@ -9,342 +9,347 @@ import (
 // memberKinds lists the faults that change the cluster's membership or leader, or force a snapshot.
 var memberKinds = []Kind{
 	{
-		Name: "transfer", Family: membership, Needs: CanTransfer, MinDuration: 0, when: severalVoters,
-		Tests: leaderGivesWay,
-		Does:  "leadership is transferred to another voter",
-		Heals: "nothing to undo",
-		takes: []parameter{follower},
-		begin: func(in *Injection, v values) error { return in.one(v.who, in.voters(), in.handOver) },
+		Name: "transfer", Family: familyMembership, Needs: CanTransferLeader, MinDuration: 0, precondition: hasMultipleVoters,
+		Guarantee:       guaranteeLeaderTransfer,
+		Description:     "leadership is transferred to another voter",
+		HealDescription: "nothing to undo",
+		params:          []paramDef{followerParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.voters(), in.transferLeadership)
+		},
 	},
 	{
-		Name: "transfers", Family: membership, Needs: CanTransfer, MinDuration: time.Second, when: severalVoters,
-		Tests: exactlyOnce,
-		Does:  "leadership is transferred repeatedly",
-		Heals: "the transfers stop",
-		takes: []parameter{every(50*time.Millisecond, time.Second)},
-		begin: transfers,
+		Name: "transfers", Family: familyMembership, Needs: CanTransferLeader, MinDuration: time.Second, precondition: hasMultipleVoters,
+		Guarantee:       guaranteeExactlyOnce,
+		Description:     "leadership is transferred repeatedly",
+		HealDescription: "the transfers stop",
+		params:          []paramDef{intervalParam(50*time.Millisecond, time.Second)},
+		inject:          injectRepeatedTransfers,
 	},
 	{
-		Name: "snapshot", Family: membership, Needs: CanSnapshot, MinDuration: 0,
-		Tests: sameState,
-		Does:  "one or all nodes take a snapshot",
-		Heals: "nothing to undo",
-		takes: []parameter{anyNode, allNodes},
-		begin: snapshot,
+		Name: "snapshot", Family: familyMembership, Needs: CanSnapshot, MinDuration: 0,
+		Guarantee:       guaranteeIdenticalReplicas,
+		Description:     "one or all nodes take a snapshot",
+		HealDescription: "nothing to undo",
+		params:          []paramDef{nodeParam, allNodesParam},
+		inject:          injectSnapshot,
 	},
 	{
-		Name: "add-nonvoter", Family: membership, Needs: CanChangeMembers, MinDuration: 0, when: withSpares,
-		Tests: changeIsCommitted,
-		Does:  "a spare joins the cluster as a non-voter",
-		Heals: "nothing to undo: the node stays a member",
-		begin: addNonvoter,
+		Name: "add-nonvoter", Family: familyMembership, Needs: CanChangeMembers, MinDuration: 0, precondition: hasSpares,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a spare joins the cluster as a non-voter",
+		HealDescription: "nothing to undo: the node stays a member",
+		inject:          injectAddNonvoter,
 	},
 	{
-		Name: "promote", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second,
-		when:  withCandidates,
-		Tests: changeIsCommitted,
-		Does:  "a non-voter or a spare becomes a voter",
-		Heals: "the node is removed and rejoins as a non-voter",
-		begin: promote,
+		Name: "promote", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second,
+		precondition:    hasNonvoterOrSpare,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a non-voter or a spare becomes a voter",
+		HealDescription: "the node is removed and rejoins as a non-voter",
+		inject:          injectPromote,
 	},
 	{
-		Name: "remove", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second,
-		when:  threeVoters,
-		Tests: changeIsCommitted,
-		Does:  "a voter, possibly the leader, is removed from the cluster but keeps running",
-		Heals: "the node becomes a voter again",
-		takes: []parameter{anyNode},
-		begin: remove,
+		Name: "remove", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second,
+		precondition:    hasThreeVoters,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a voter, possibly the leader, is removed from the cluster but keeps running",
+		HealDescription: "the node becomes a voter again",
+		params:          []paramDef{nodeParam},
+		inject:          injectRemoveVoter,
 	},
 	{
-		Name: "replace", Family: membership, Needs: CanChangeMembers | CanCrash, MinDuration: time.Second, when: withSpares,
-		Tests: changeIsCommitted,
-		Does:  "a spare replaces a voter, which never returns",
-		Heals: "nothing to undo: the voter stays replaced",
-		takes: []parameter{anyNode},
-		begin: replace,
+		Name: "replace", Family: familyMembership, Needs: CanChangeMembers | CanCrash, MinDuration: time.Second, precondition: hasSpares,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a spare replaces a voter, which never returns",
+		HealDescription: "nothing to undo: the voter stays replaced",
+		params:          []paramDef{nodeParam},
+		inject:          injectReplaceWithSpare,
 	},
 	{
-		Name: "replace-running", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second, when: withCandidates,
-		Tests: changeIsCommitted,
-		Does:  "the cluster is asked to replace a voter with a non-voter or a spare",
-		Heals: "the old voter rejoins as a non-voter",
-		takes: []parameter{anyNode},
-		begin: func(in *Injection, v values) error { return replaceBy(in, v, false /* crash */) },
+		Name: "replace-running", Family: familyMembership, Needs: CanChangeMembers,
+		MinDuration: time.Second, precondition: hasNonvoterOrSpare,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "the cluster is asked to replace a voter with a non-voter or a spare",
+		HealDescription: "the old voter rejoins as a non-voter",
+		params:          []paramDef{nodeParam},
+		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, false /* crash */) },
 	},
 	{
-		Name: "replace-crashed", Family: membership, Needs: CanChangeMembers | CanCrash, MinDuration: 3 * time.Second, Often: true,
-		when:  func(c Cluster) bool { return threeVoters(c) && withCandidates(c) },
-		Tests: changeIsCommitted,
-		Does:  "a voter crashes, and the cluster is asked to replace it with a non-voter or a spare",
-		Heals: "the old voter starts, and rejoins as a non-voter",
-		takes: []parameter{anyNode},
-		begin: func(in *Injection, v values) error { return replaceBy(in, v, true /* crash */) },
+		Name: "replace-crashed", Family: familyMembership, Needs: CanChangeMembers | CanCrash,
+		MinDuration: 3 * time.Second, DoubleWeight: true,
+		precondition:    func(c ClusterSpec) bool { return hasThreeVoters(c) && hasNonvoterOrSpare(c) },
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a voter crashes, and the cluster is asked to replace it with a non-voter or a spare",
+		HealDescription: "the old voter starts, and rejoins as a non-voter",
+		params:          []paramDef{nodeParam},
+		inject:          func(in *Injection, v paramValues) error { return injectReplaceMember(in, v, true /* crash */) },
 	},
 	{
-		Name: "demote", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second, when: threeVoters,
-		Tests: changeIsCommitted,
-		Does:  "a voter, possibly the leader, becomes a non-voter",
-		Heals: "the node becomes a voter again",
-		takes: []parameter{anyNode},
-		begin: demote,
+		Name: "demote", Family: familyMembership, Needs: CanChangeMembers, MinDuration: time.Second, precondition: hasThreeVoters,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a voter, possibly the leader, becomes a non-voter",
+		HealDescription: "the node becomes a voter again",
+		params:          []paramDef{nodeParam},
+		inject:          injectDemote,
 	},
 	{
-		Name: "set-address", Family: membership, Needs: CanChangeMembers | CanReset, MinDuration: 6 * time.Second,
-		Tests: changeIsCommitted,
-		Does:  "a member's address changes, and its peer connections are later reset",
-		Heals: "nothing to undo: the node keeps that address",
-		takes: []parameter{anyNode},
-		begin: setAddress,
+		Name: "set-address", Family: familyMembership, Needs: CanChangeMembers | CanResetConns, MinDuration: 6 * time.Second,
+		Guarantee:       guaranteeMembershipCommit,
+		Description:     "a member's address changes, and its peer connections are later reset",
+		HealDescription: "nothing to undo: the node keeps that address",
+		params:          []paramDef{nodeParam},
+		inject:          injectSetAddress,
 	},
 	{
-		Name: "requested-transfer", Family: membership, Needs: CanChangeMembers, MinDuration: 0, when: severalVoters,
-		Tests: leaderGivesWay,
-		Does:  "an operator requests a leadership transfer",
-		Heals: "nothing to undo",
-		takes: []parameter{follower},
-		begin: func(in *Injection, v values) error { return in.one(v.who, in.voters(), in.request(in.target.HandOver)) },
+		Name: "requested-transfer", Family: familyMembership, Needs: CanChangeMembers, MinDuration: 0, precondition: hasMultipleVoters,
+		Guarantee:       guaranteeLeaderTransfer,
+		Description:     "an operator requests a leadership transfer",
+		HealDescription: "nothing to undo",
+		params:          []paramDef{followerParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.voters(), in.requestOnceFunc(in.target.TransferViaAdminAPI))
+		},
 	},
 }
 
-// membership is the family of membership changes.
-const membership = "membership"
+const familyMembership = "membership"
 
-func severalVoters(c Cluster) bool  { return len(c.Voters) > 1 }
-func withCandidates(c Cluster) bool { return len(c.Nonvoters)+len(c.Spares) > 0 }
-func withSpares(c Cluster) bool     { return len(c.Spares) > 0 }
+func hasMultipleVoters(c ClusterSpec) bool  { return len(c.Voters) > 1 }
+func hasNonvoterOrSpare(c ClusterSpec) bool { return len(c.Nonvoters)+len(c.Spares) > 0 }
+func hasSpares(c ClusterSpec) bool          { return len(c.Spares) > 0 }
 
 // membershipTimeout is the timeout for a single membership change.
 const membershipTimeout = 10 * time.Second
 
-// change applies membership changes in order and stops at the first failure. It runs in the
+// changeMembership applies membership changes in order and stops at the first failure. It runs in the
 // background, after any previously requested changes.
-func (in *Injection) change(steps ...func(ctx context.Context) error) {
-	in.ongoing.reshape()
+func (in *Injection) changeMembership(steps ...func(ctx context.Context) error) {
+	in.injector.markMembershipChanged()
 	in.spawnSerial(func(ctx context.Context) {
 		for _, step := range steps {
-			if !in.retry(ctx, step) {
+			if !in.retryStep(ctx, step) {
 				return
 			}
 		}
 	})
 }
 
-// request returns a function that sends a request once, without retries. The request must not change
+// requestOnceFunc returns a function that sends a request once, without retries. The request must not change
 // the set of voters.
-func (in *Injection) request(ask func(ctx context.Context, node string) error) func(node string) {
+func (in *Injection) requestOnceFunc(send func(ctx context.Context, node string) error) func(node string) {
 	return func(node string) {
-		in.spawnSerial(func(ctx context.Context) { _ = ask(ctx, node) }) // expected to fail during other faults
+		in.spawnSerial(func(ctx context.Context) { _ = send(ctx, node) }) // expected to fail during other faults
 	}
 }
 
-// retry runs step until it succeeds or times out, which lets it ride out leader elections.
-func (in *Injection) retry(ctx context.Context, step func(ctx context.Context) error) bool {
-	until := in.target.Now() + membershipTimeout
+// retryStep runs step until it succeeds or times out, which lets it ride out leader elections.
+func (in *Injection) retryStep(ctx context.Context, step func(ctx context.Context) error) bool {
+	deadline := in.target.Now() + membershipTimeout
 	for {
 		err := step(ctx)
 		if err == nil {
 			return true
 		}
-		if errors.Is(err, errNoVictim) || in.target.Now() >= until || in.target.Wait(ctx, in.target.Now()+membershipTimeout/20) != nil {
+		if errors.Is(err, errNoVictim) || in.target.Now() >= deadline || in.target.WaitUntil(ctx, in.target.Now()+membershipTimeout/20) != nil {
 			return false
 		}
 	}
 }
 
-func (in *Injection) adding(node string) func(context.Context) error {
-	return in.joining(node, in.target.AddNonvoter)
+func (in *Injection) addNonvoterStep(node string) func(context.Context) error {
+	return in.addMemberStep(node, in.target.AddNonvoter)
 }
 
-func (in *Injection) joining(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
+func (in *Injection) addMemberStep(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.ongoing.Gone(node) {
+		if in.injector.IsLost(node) {
 			return errNoVictim // the node lost its data after it was selected
 		}
-		defer in.ongoing.markStarted(node)
+		defer in.injector.markSpareStarted(node)
 		return add(ctx, node)
 	}
 }
 
-func (in *Injection) promoting(node string) func(context.Context) error {
+func (in *Injection) promoteStep(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if in.ongoing.Gone(node) {
+		if in.injector.IsLost(node) {
 			return errNoVictim
 		}
-		if !in.caughtUp(node) {
-			return errBehind
+		if !in.isCaughtUp(node) {
+			return errNotCaughtUp
 		}
 		return in.target.Promote(ctx, node)
 	}
 }
 
-// errBehind blocks the promotion of a lagging node. Otherwise, removing another voter could leave the
+// errNotCaughtUp blocks the promotion of a lagging node. Otherwise, removing another voter could leave the
 // cluster without an up-to-date quorum.
-var errBehind = errors.New("fault: the node has not caught up")
+var errNotCaughtUp = errors.New("fault: the node has not caught up")
 
-// caughtUp reports whether a node's applied index is close to the leader's.
-func (in *Injection) caughtUp(node string) bool {
-	const nearly = 64
+// isCaughtUp reports whether a node's applied index is close to the leader's.
+func (in *Injection) isCaughtUp(node string) bool {
+	const maxLag = 64
 	leader := in.target.Leader()
-	var has, needs uint64
+	var applied, leaderApplied uint64
 	running := false
 	for _, n := range in.target.Nodes() {
 		if n.Name == node {
-			has, running = n.Applied, n.Running
+			applied, running = n.AppliedIndex, n.Running
 		}
 		if n.Name == leader {
-			needs = n.Applied
+			leaderApplied = n.AppliedIndex
 		}
 	}
-	return leader != "" && running && has > 0 && has+nearly >= needs
+	return leader != "" && running && applied > 0 && applied+maxLag >= leaderApplied
 }
 
-func (in *Injection) removing(node string) func(context.Context) error {
+func (in *Injection) removeMemberStep(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if !in.ongoing.canSpare(node, false /* losing */) {
+		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim // other voters have been lost or removed in the meantime
 		}
-		in.ongoing.leave(node)
-		return in.target.Remove(ctx, node)
+		in.injector.markRemoved(node)
+		return in.target.RemoveMember(ctx, node)
 	}
 }
 
-// replace replaces a node with a spare. It returns false if there is no spare.
-func (in *Injection) replace(node string) bool {
-	spare := in.ongoing.spare()
+// replaceWithSpare returns false if there is no spare.
+func (in *Injection) replaceWithSpare(node string) bool {
+	spare := in.injector.reserveSpare()
 	if spare == "" {
 		return false
 	}
-	in.detail("%s replaces %s", spare, node)
-	in.change(in.adding(spare), in.promoting(spare), in.removing(node))
+	in.addDetail("%s replaces %s", spare, node)
+	in.changeMembership(in.addNonvoterStep(spare), in.promoteStep(spare), in.removeMemberStep(node))
 	return true
 }
 
-// handOver attempts a leadership transfer and ignores errors.
-func (in *Injection) handOver(to string) {
-	in.spawn(func(ctx context.Context) { _ = in.target.Transfer(ctx, to) })
+// transferLeadership attempts a leadership transfer and ignores errors.
+func (in *Injection) transferLeadership(to string) {
+	in.spawn(func(ctx context.Context) { _ = in.target.TransferLeadership(ctx, to) })
 }
 
-func transfers(in *Injection, v values) error {
+func injectRepeatedTransfers(in *Injection, v paramValues) error {
 	if len(in.voters()) < 2 {
 		return errNoVictim
 	}
-	in.repeat(v.every, func() {
-		if to, err := in.aim(aimFollower, in.voters()); err == nil {
-			in.handOver(to)
+	in.runNowAndEvery(v.interval, func() {
+		if to, err := in.pickVictim(selectorFollower, in.voters()); err == nil {
+			in.transferLeadership(to)
 		}
 	})
 	return nil
 }
 
-func snapshot(in *Injection, v values) error {
-	take := func(node string) {
+func injectSnapshot(in *Injection, v paramValues) error {
+	takeSnapshot := func(node string) {
 		in.spawn(func(ctx context.Context) { _ = in.target.Snapshot(ctx, node) })
 	}
-	if v.all {
-		return in.each(in.alive(), take)
+	if v.allNodes {
+		return in.applyToAll(in.liveMembers(), takeSnapshot)
 	}
-	return in.one(v.who, in.alive(), take)
+	return in.applyToOne(v.nodeSelector, in.liveMembers(), takeSnapshot)
 }
 
-func addNonvoter(in *Injection, _ values) error {
-	spare := in.ongoing.spare()
+func injectAddNonvoter(in *Injection, _ paramValues) error {
+	spare := in.injector.reserveSpare()
 	if spare == "" {
 		return errNoVictim
 	}
-	in.affects(spare)
-	in.change(in.adding(spare))
+	in.markAffected(spare)
+	in.changeMembership(in.addNonvoterStep(spare))
 	return nil
 }
 
-// candidate selects a node to promote. It prefers a non-voter and falls back to a spare.
-func (in *Injection) candidate() (string, error) {
-	without := in.where(func(n NodeState) bool { return n.Member && !n.Voter && !in.ongoing.Gone(n.Name) })
-	if len(without) == 0 {
-		if spare := in.ongoing.spare(); spare != "" {
-			without = append(without, spare)
+// pickNodeToPromote prefers a non-voter and falls back to a spare.
+func (in *Injection) pickNodeToPromote() (string, error) {
+	nonvoters := in.nodesWhere(func(n NodeState) bool { return n.IsMember && !n.IsVoter && !in.injector.IsLost(n.Name) })
+	if len(nonvoters) == 0 {
+		if spare := in.injector.reserveSpare(); spare != "" {
+			nonvoters = append(nonvoters, spare)
 		}
 	}
-	return in.aim(aimAny, without)
+	return in.pickVictim(selectorAny, nonvoters)
 }
 
-func promote(in *Injection, _ values) error {
-	one, err := in.candidate()
+func injectPromote(in *Injection, _ paramValues) error {
+	node, err := in.pickNodeToPromote()
 	if err != nil {
 		return err
 	}
-	in.change(in.adding(one), in.promoting(one))
-	in.healing = append(in.healing, func() { in.change(in.removing(one), in.adding(one)) })
+	in.changeMembership(in.addNonvoterStep(node), in.promoteStep(node))
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.removeMemberStep(node), in.addNonvoterStep(node)) })
 	return nil
 }
 
-func remove(in *Injection, v values) error {
-	one, err := in.aim(v.who, in.voters())
+func injectRemoveVoter(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, in.voters())
 	if err != nil {
 		return err
 	}
-	if in.ongoing.Gone(one) || !in.ongoing.canSpare(one, false) {
+	if in.injector.IsLost(node) || !in.injector.keepsQuorumWithout(node, false) {
 		return errNoVictim
 	}
-	in.change(in.removing(one))
-	in.healing = append(in.healing, func() { in.change(in.adding(one), in.promoting(one)) })
+	in.changeMembership(in.removeMemberStep(node))
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.addNonvoterStep(node), in.promoteStep(node)) })
 	return nil
 }
 
-func replace(in *Injection, v values) error {
-	one, err := in.aim(v.who, in.voters())
+func injectReplaceWithSpare(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, in.voters())
 	if err != nil {
 		return err
 	}
-	if in.ongoing.Gone(one) || !in.replace(one) {
+	if in.injector.IsLost(node) || !in.replaceWithSpare(node) {
 		return errNoVictim
 	}
 	return nil
 }
 
-func replaceBy(in *Injection, v values, crash bool) error {
-	old, err := in.aim(v.who, in.voters())
+func injectReplaceMember(in *Injection, v paramValues, crash bool) error {
+	old, err := in.pickVictim(v.nodeSelector, in.voters())
 	if err != nil {
 		return err
 	}
-	successor, err := in.candidate()
+	successor, err := in.pickNodeToPromote()
 	if err != nil {
 		return err
 	}
-	in.detail("%s replaces %s", successor, old)
+	in.addDetail("%s replaces %s", successor, old)
 	if crash {
 		in.crash(old, UnsyncedKept)
 	}
-	in.change(in.joining(successor, func(ctx context.Context, node string) error {
-		in.ongoing.leave(old)
-		return in.target.ReplaceBy(ctx, old, node)
+	in.changeMembership(in.addMemberStep(successor, func(ctx context.Context, node string) error {
+		in.injector.markRemoved(old)
+		return in.target.ReplaceMember(ctx, old, node)
 	}))
-	in.healing = append(in.healing, func() { in.change(in.adding(old)) })
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.addNonvoterStep(old)) })
 	return nil
 }
 
-func demote(in *Injection, v values) error {
-	one, err := in.aim(v.who, in.sound())
+func injectDemote(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, in.intactVoters())
 	if err != nil {
 		return err
 	}
-	in.change(func(ctx context.Context) error {
-		if !in.ongoing.canSpare(one, false /* losing */) {
+	in.changeMembership(func(ctx context.Context) error {
+		if !in.injector.keepsQuorumWithout(node, false /* losesDisk */) {
 			return errNoVictim
 		}
-		in.ongoing.leave(one)
-		return in.target.Demote(ctx, one)
+		in.injector.markRemoved(node)
+		return in.target.Demote(ctx, node)
 	})
-	in.healing = append(in.healing, func() { in.change(in.joining(one, in.target.AddVoter)) })
+	in.healActions = append(in.healActions, func() { in.changeMembership(in.addMemberStep(node, in.target.AddVoter)) })
 	return nil
 }
 
-func setAddress(in *Injection, v values) error {
-	return in.one(v.who, in.members(), func(one string) {
-		in.request(in.target.SetAddress)(one)
-		in.after(in.lasts*9/10, func() {
-			for _, other := range except(in.members(), one) {
-				in.reset(one, other)
+func injectSetAddress(in *Injection, v paramValues) error {
+	return in.applyToOne(v.nodeSelector, in.members(), func(node string) {
+		in.requestOnceFunc(in.target.SetAddress)(node)
+		in.runAfter(in.duration*9/10, func() {
+			for _, other := range withoutName(in.members(), node) {
+				in.resetConnections(node, other)
 			}
 		})
 	})

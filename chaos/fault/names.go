@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Numbered reports whether s is the letter followed by a number without leading zeros.
-func Numbered(s string, letter byte) bool {
+// IsNumberedName reports whether s is the letter followed by a number without leading zeros.
+func IsNumberedName(s string, letter byte) bool {
 	if len(s) < 2 || len(s) > 6 || s[0] != letter || s[1] == '0' {
 		return false
 	}

@@ -6,106 +6,147 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// values holds a fault's parameters. Unused parameters are zero.
-type values struct {
-	// who selects a node, and client selects a client process.
-	who, client string
-	// by is an added delay or the size of a clock jump. most is the maximum size of a random jump.
-	by, most time.Duration
-	// every is the interval for repeated actions. after is the delay between node startup and the fault.
-	every, after        time.Duration
-	frozen, free, stall time.Duration
-	// share is a probability in parts per million. bytes is a packet size or a bandwidth in bytes per second.
-	share, bytes                       int
-	nodes, members, disks, pairs, with int
-	rate                               Rate
-	sense                              cutDirection
-	unsynced                           Unsynced
-	how                                stopMode
-	permissions                        permissions
-	mover                              Mover
-	// clients means that a partition also separates clients from nodes. Otherwise they reach every node.
-	clients bool
-	// If rejected is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
-	rejected bool
-	// forgotten means that the operator forgets to erase a disk.
-	forgotten bool
-	// If never is set, the old leader receives no messages from voters once a new leader is elected.
-	never                     bool
-	all, fresh, torn, inbound bool
+// paramValues holds a fault's parameters. Unused parameters are zero.
+type paramValues struct {
+	nodeSelector, clientSelector string
+	// amount is an added delay, the size of a clock jump, or the age of a backup.
+	amount, maxClockJump time.Duration
+	// interval is the time between repeated actions. delayAfterRestart is the time from node startup to
+	// the fault.
+	interval, delayAfterRestart   time.Duration
+	pauseTime, runTime, lossStall time.Duration
+	// byteLimit is a packet size, or a bandwidth in bytes per second.
+	probabilityPPM, byteLimit                                             int
+	intruderCount, memberCount, diskCount, nodePairCount, leaderSideNodes int
+	clockRate                                                             ClockRate
+	direction                                                             cutDirection
+	unsyncedWrites                                                        UnsyncedWrites
+	stopMode                                                              stopMode
+	acl                                                                   aclParams
+	rangeMove                                                             RangeMove
+	// cutClients means that a partition also separates clients from nodes. Otherwise they reach every node.
+	cutClients bool
+	// If keepRejected is set, wiped nodes are never replaced, so the cluster keeps rejecting them.
+	keepRejected bool
+	// leaveOldDisk means that the operator forgets to erase a disk.
+	leaveOldDisk bool
+	// If cutAllVoters is set, the old leader receives no messages from voters once a new leader is
+	// elected.
+	cutAllVoters                                      bool
+	allNodes, restartClients, tornWrites, inboundOnly bool
 }
 
-// parameter defines the name, range and default of a fault parameter.
-type parameter func(v *values) planfield.Field
+// paramDef defines the name, range and default of a fault parameter.
+type paramDef func(v *paramValues) planfield.Field
 
-func anyNode(v *values) planfield.Field   { return nodeAim(&v.who, aimAny) }
-func follower(v *values) planfield.Field  { return nodeAim(&v.who, aimFollower) }
-func anyClient(v *values) planfield.Field { return clientAim("client", &v.client) }
-
-func allNodes(v *values) planfield.Field    { return planfield.Yes("all", &v.all) }
-func forgotten(v *values) planfield.Field   { return planfield.Yes("forgotten", &v.forgotten) }
-func fresh(v *values) planfield.Field       { return planfield.Yes("fresh", &v.fresh) }
-func inbound(v *values) planfield.Field     { return planfield.Yes("inbound", &v.inbound) }
-func never(v *values) planfield.Field       { return planfield.Yes("never", &v.never) }
-func rejected(v *values) planfield.Field    { return planfield.Yes("rejected", &v.rejected) }
-func torn(v *values) planfield.Field        { return planfield.Yes("torn", &v.torn) }
-func withClients(v *values) planfield.Field { return planfield.Yes("clients", &v.clients) }
-
-func bandwidth(v *values) planfield.Field {
-	return planfield.Count("bytes", &v.bytes, 1<<10, 1<<30, 64<<10)
+func nodeParam(v *paramValues) planfield.Field {
+	return nodeSelectorField(&v.nodeSelector, selectorAny)
 }
-func disks(v *values) planfield.Field        { return planfield.Count("disks", &v.disks, 1, 4, 1) }
-func knownMembers(v *values) planfield.Field { return planfield.Count("members", &v.members, 1, 9, 1) }
-func newNodes(v *values) planfield.Field {
-	return planfield.Count("nodes", &v.nodes, 1, len(intruders), 2)
+func followerParam(v *paramValues) planfield.Field {
+	return nodeSelectorField(&v.nodeSelector, selectorFollower)
 }
-func pairs(v *values) planfield.Field { return planfield.Count("pairs", &v.pairs, 1, 8, 1) }
-func with(v *values) planfield.Field  { return planfield.Few("with", &v.with, 4, 2) }
-
-func how(v *values) planfield.Field { return planfield.OneOf("how", &v.how, endings, stopped) }
-func unsynced(v *values) planfield.Field {
-	return planfield.OneOf("unsynced", &v.unsynced, unsynceds, UnsyncedKept)
+func clientParam(v *paramValues) planfield.Field {
+	return clientSelectorField("client", &v.clientSelector)
 }
 
-func free(v *values) planfield.Field     { return brief("free", &v.free, 200*time.Millisecond) }
-func frozen(v *values) planfield.Field   { return brief("frozen", &v.frozen, 200*time.Millisecond) }
-func slowness(v *values) planfield.Field { return brief("by", &v.by, 200*time.Millisecond) }
-func soon(v *values) planfield.Field     { return brief("after", &v.after, 100*time.Millisecond) }
-func stall(v *values) planfield.Field    { return brief("stall", &v.stall, 100*time.Millisecond) }
+func allNodesParam(v *paramValues) planfield.Field { return planfield.Bool("all", &v.allNodes) }
+func leaveOldDiskParam(v *paramValues) planfield.Field {
+	return planfield.Bool("forgotten", &v.leaveOldDisk)
+}
+func restartClientsParam(v *paramValues) planfield.Field {
+	return planfield.Bool("fresh", &v.restartClients)
+}
+func inboundOnlyParam(v *paramValues) planfield.Field {
+	return planfield.Bool("inbound", &v.inboundOnly)
+}
+func cutAllVotersParam(v *paramValues) planfield.Field {
+	return planfield.Bool("never", &v.cutAllVoters)
+}
+func keepRejectedParam(v *paramValues) planfield.Field {
+	return planfield.Bool("rejected", &v.keepRejected)
+}
+func tornWritesParam(v *paramValues) planfield.Field { return planfield.Bool("torn", &v.tornWrites) }
+func cutClientsParam(v *paramValues) planfield.Field { return planfield.Bool("clients", &v.cutClients) }
 
-// brief returns a duration field with a range of 1ms to 10s.
-func brief(name string, at *time.Duration, fallback time.Duration) planfield.Field {
-	return planfield.Duration(name, at, time.Millisecond, 10*time.Second, fallback)
+func bandwidthParam(v *paramValues) planfield.Field {
+	return planfield.Int("bytes", &v.byteLimit, 1<<10, 1<<30, 64<<10)
+}
+func diskCountParam(v *paramValues) planfield.Field {
+	return planfield.Int("disks", &v.diskCount, 1, 4, 1)
+}
+func memberCountParam(v *paramValues) planfield.Field {
+	return planfield.Int("members", &v.memberCount, 1, 9, 1)
+}
+func intruderCountParam(v *paramValues) planfield.Field {
+	return planfield.Int("nodes", &v.intruderCount, 1, len(intruderMachines), 2)
+}
+func nodePairCountParam(v *paramValues) planfield.Field {
+	return planfield.Int("pairs", &v.nodePairCount, 1, 8, 1)
+}
+func leaderSideNodesParam(v *paramValues) planfield.Field {
+	return planfield.OptionalInt("with", &v.leaderSideNodes, 4, 2)
 }
 
-var leap = by(time.Millisecond, 365*24*time.Hour, time.Minute)
-
-func largestLeap(v *values) planfield.Field {
-	return planfield.Duration("most", &v.most, time.Millisecond, 24*time.Hour, 10*time.Second)
+func stopModeParam(v *paramValues) planfield.Field {
+	return planfield.Enum("how", &v.stopMode, stopModeNames, stopGraceful)
+}
+func unsyncedWritesParam(v *paramValues) planfield.Field {
+	return planfield.Enum("unsynced", &v.unsyncedWrites, unsyncedWritesNames, UnsyncedKept)
 }
 
-func by(least, most, fallback time.Duration) parameter {
-	return func(v *values) planfield.Field { return planfield.Duration("by", &v.by, least, most, fallback) }
+func runTimeParam(v *paramValues) planfield.Field {
+	return shortDurationField("free", &v.runTime, 200*time.Millisecond)
+}
+func pauseTimeParam(v *paramValues) planfield.Field {
+	return shortDurationField("frozen", &v.pauseTime, 200*time.Millisecond)
+}
+func delayParam(v *paramValues) planfield.Field {
+	return shortDurationField("by", &v.amount, 200*time.Millisecond)
+}
+func delayAfterRestartParam(v *paramValues) planfield.Field {
+	return shortDurationField("after", &v.delayAfterRestart, 100*time.Millisecond)
+}
+func lossStallParam(v *paramValues) planfield.Field {
+	return shortDurationField("stall", &v.lossStall, 100*time.Millisecond)
 }
 
-func every(least, fallback time.Duration) parameter {
-	return func(v *values) planfield.Field {
-		return planfield.Duration("every", &v.every, least, time.Minute, fallback)
+// shortDurationField returns a duration field with a range of 1ms to 10s.
+func shortDurationField(name string, ptr *time.Duration, def time.Duration) planfield.Field {
+	return planfield.Duration(name, ptr, time.Millisecond, 10*time.Second, def)
+}
+
+var clockJumpParam = durationParam(time.Millisecond, 365*24*time.Hour, time.Minute)
+
+func maxClockJumpParam(v *paramValues) planfield.Field {
+	return planfield.Duration("most", &v.maxClockJump, time.Millisecond, 24*time.Hour, 10*time.Second)
+}
+
+func durationParam(lo, hi, def time.Duration) paramDef {
+	return func(v *paramValues) planfield.Field { return planfield.Duration("by", &v.amount, lo, hi, def) }
+}
+
+func intervalParam(lo, def time.Duration) paramDef {
+	return func(v *paramValues) planfield.Field {
+		return planfield.Duration("every", &v.interval, lo, time.Minute, def)
 	}
 }
 
-func above(least, most, fallback int) parameter {
-	return func(v *values) planfield.Field { return planfield.Count("above", &v.bytes, least, most, fallback) }
+func maxPacketParam(lo, hi, def int) paramDef {
+	return func(v *paramValues) planfield.Field { return planfield.Int("above", &v.byteLimit, lo, hi, def) }
 }
 
-func share(most, fallback int) parameter {
-	return func(v *values) planfield.Field { return planfield.Share("share", &v.share, 1, most, fallback) }
+func probabilityParam(hi, def int) paramDef {
+	return func(v *paramValues) planfield.Field {
+		return planfield.Percentage("share", &v.probabilityPPM, 1, hi, def)
+	}
 }
 
-func rate(fallback Rate) parameter {
-	return func(v *values) planfield.Field { return RateField(&v.rate, fallback) }
+func clockRateParam(def ClockRate) paramDef {
+	return func(v *paramValues) planfield.Field { return ClockRateField(&v.clockRate, def) }
 }
 
-func is(fallback cutDirection) parameter {
-	return func(v *values) planfield.Field { return planfield.OneOf("is", &v.sense, senses, fallback) }
+func directionParam(def cutDirection) paramDef {
+	return func(v *paramValues) planfield.Field {
+		return planfield.Enum("is", &v.direction, cutDirectionNames, def)
+	}
 }

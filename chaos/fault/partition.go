@@ -8,181 +8,179 @@ import (
 )
 
 // Partition topologies. partitionKinds fills in the common fields.
-var shapes = []Kind{
+var partitionShapes = []Kind{
 	{
-		Name: "split", when: severalNodes, takes: []parameter{withClients}, begin: split,
-		Tests: linearizable,
-		Does:  "the nodes are divided into two halves that cannot reach each other",
+		Name: "split", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam}, inject: injectSplitPartition,
+		Guarantee:   guaranteeLinearizable,
+		Description: "the nodes are divided into two halves that cannot reach each other",
 	},
 	{
-		Name: "isolate", when: severalNodes, takes: []parameter{anyNode, withClients},
-		Tests: leaderStays,
-		Does:  "a node is partitioned from all other nodes",
-		begin: func(in *Injection, v values) error { return in.isolate(v.who, v.clients) },
+		Name: "isolate", precondition: hasMultipleNodes, params: []paramDef{nodeParam, cutClientsParam},
+		Guarantee:   guaranteeStableLeader,
+		Description: "a node is partitioned from all other nodes",
+		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(v.nodeSelector, v.cutClients) },
 	},
 	{
-		Name: "isolate-leader", when: severalNodes, takes: []parameter{withClients},
-		Tests: confirmedTerm,
-		Does:  "the leader is partitioned from all other nodes, and optionally from clients",
-		begin: func(in *Injection, v values) error { return in.isolate(aimLeader, v.clients) },
+		Name: "isolate-leader", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam},
+		Guarantee:   guaranteeConfirmedTerm,
+		Description: "the leader is partitioned from all other nodes, and optionally from clients",
+		inject:      func(in *Injection, v paramValues) error { return in.isolateNode(selectorLeader, v.cutClients) },
 	},
 	{
-		Name: "one-way", when: severalNodes, takes: []parameter{anyNode, is(mute), withClients},
-		Tests: linearizable,
-		Does:  "a node can receive from the other nodes but not send to them, or the reverse",
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.members(), func(one string) { in.oneWay(one, in.otherSide(v.clients), v.sense) })
+		Name: "one-way", precondition: hasMultipleNodes, params: []paramDef{nodeParam, directionParam(cutOutbound), cutClientsParam},
+		Guarantee:   guaranteeLinearizable,
+		Description: "a node can receive from the other nodes but not send to them, or the reverse",
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.cutOneWay(node, in.peersToCut(v.cutClients), v.direction) })
 		},
 	},
 	{
-		Name: "partial", when: severalNodes, takes: []parameter{pairs}, begin: partial,
-		Tests: linearizable,
-		Does:  "random pairs of nodes cannot reach each other",
+		Name: "partial", precondition: hasMultipleNodes, params: []paramDef{nodePairCountParam}, inject: injectPartialPartition,
+		Guarantee:   guaranteeLinearizable,
+		Description: "random pairs of nodes cannot reach each other",
 	},
 	{
-		Name: "bridge", when: severalNodes, takes: []parameter{withClients}, begin: bridge,
-		Tests: linearizable,
-		Does:  "two halves of the cluster reach each other only through one node that belongs to both",
+		Name: "bridge", precondition: hasMultipleNodes, params: []paramDef{cutClientsParam}, inject: injectBridgePartition,
+		Guarantee:   guaranteeLinearizable,
+		Description: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
 	{
-		Name: "mute-catching-up", Needs: CanReset, MinDuration: 2 * time.Second, when: severalNodes,
-		Tests: sameState,
-		Does:  "a node catches up after a partition, but its responses are repeatedly lost",
-		takes: []parameter{every(5*time.Millisecond, 100*time.Millisecond)}, begin: muteCatchingUp,
+		Name: "mute-catching-up", Needs: CanResetConns, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Guarantee:   guaranteeIdenticalReplicas,
+		Description: "a node catches up after a partition, but its responses are repeatedly lost",
+		params:      []paramDef{intervalParam(5*time.Millisecond, 100*time.Millisecond)}, inject: injectLostCatchUpAcks,
 	},
 	{
-		Name: "ring", when: fourNodes, begin: ring,
-		Tests: linearizable,
-		Does:  "each node reaches only its two neighbors in a ring",
+		Name: "ring", precondition: hasFourNodes, inject: injectRingPartition,
+		Guarantee:   guaranteeLinearizable,
+		Description: "each node reaches only its two neighbors in a ring",
 	},
 	{
-		Name: "flap", MinDuration: 500 * time.Millisecond, when: severalNodes,
-		takes: []parameter{anyNode, every(5*time.Millisecond, 500*time.Millisecond)},
-		Tests: leaderStays,
-		Does:  "the links between a node and all others are cut and restored repeatedly",
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.members(), func(one string) { in.flap(one, v.every) })
+		Name: "flap", MinDuration: 500 * time.Millisecond, precondition: hasMultipleNodes,
+		params:      []paramDef{nodeParam, intervalParam(5*time.Millisecond, 500*time.Millisecond)},
+		Guarantee:   guaranteeStableLeader,
+		Description: "the links between a node and all others are cut and restored repeatedly",
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.flapLinks(node, v.interval) })
 		},
 	},
 	{
-		Name: "swizzle", MinDuration: time.Second, when: severalNodes, begin: swizzle,
-		Tests: linearizable,
-		Does:  "nodes are disconnected one by one and reconnected in random order",
+		Name: "swizzle", MinDuration: time.Second, precondition: hasMultipleNodes, inject: injectRollingPartition,
+		Guarantee:   guaranteeLinearizable,
+		Description: "nodes are disconnected one by one and reconnected in random order",
 	},
 	{
-		Name: "blackout", begin: blackout,
-		Tests: waitersAreServed,
-		Does:  "no process can reach any other",
+		Name: "blackout", inject: injectBlackout,
+		Guarantee:   guaranteeWaitersServed,
+		Description: "no process can reach any other",
 	},
 }
 
 // partitionKinds returns one kind per shape, so that shapes are generated and counted separately.
-func partitionKinds() (all []Kind) {
-	for _, k := range shapes {
+func partitionKinds() (nodes []Kind) {
+	for _, k := range partitionShapes {
 		k.Name = "partition shape=" + k.Name
-		k.Family = network
-		k.Heals = "the links work again"
-		k.Needs, k.MinDuration = k.Needs|CanCut, max(k.MinDuration, 200*time.Millisecond)
-		all = append(all, k)
+		k.Family = familyNetwork
+		k.HealDescription = "the links work again"
+		k.Needs, k.MinDuration = k.Needs|CanCutLinks, max(k.MinDuration, 200*time.Millisecond)
+		nodes = append(nodes, k)
 	}
-	return all
+	return nodes
 }
 
-// network is the family of network faults.
-const network = "network"
+const familyNetwork = "network"
 
-func severalNodes(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) > 1 }
-func fourNodes(c Cluster) bool    { return len(c.Voters)+len(c.Nonvoters) >= 4 }
+func hasMultipleNodes(c ClusterSpec) bool { return len(c.Voters)+len(c.Nonvoters) > 1 }
+func hasFourNodes(c ClusterSpec) bool     { return len(c.Voters)+len(c.Nonvoters) >= 4 }
 
 // partitionGroups partitions two groups of processes.
-func (in *Injection) partitionGroups(some, others []string) {
-	for _, a := range some {
-		for _, b := range others {
-			in.part(a, b)
+func (in *Injection) partitionGroups(groupA, groupB []string) {
+	for _, a := range groupA {
+		for _, b := range groupB {
+			in.cutBothWays(a, b)
 		}
 	}
 }
 
-// divide partitions two groups of nodes. If clients is set, each client is placed on a random side.
-func (in *Injection) divide(some, others []string, clients bool) {
-	in.partitionGroups(some, others)
-	if !clients {
+// splitCluster partitions two groups of nodes. If cutClients is set, each client is placed on a random
+// side.
+func (in *Injection) splitCluster(groupA, groupB []string, cutClients bool) {
+	in.partitionGroups(groupA, groupB)
+	if !cutClients {
 		return
 	}
 	for _, c := range in.clients() {
-		in.partitionGroups([]string{c}, random.Pick(in.chance, some, others))
+		in.partitionGroups([]string{c}, random.Pick(in.rng, groupA, groupB))
 	}
 }
 
-// otherSide returns the processes on the other side of a single-node partition.
-func (in *Injection) otherSide(clients bool) []string {
-	if clients {
+// peersToCut returns the processes on the other side of a single-node partition.
+func (in *Injection) peersToCut(cutClients bool) []string {
+	if cutClients {
 		return in.allProcesses()
 	}
 	return in.members()
 }
 
-func split(in *Injection, v values) error {
-	all := in.some(in.members(), 1<<10)
-	if len(all) < 2 {
+func injectSplitPartition(in *Injection, v paramValues) error {
+	nodes := in.pickRandom(in.members(), 1<<10)
+	if len(nodes) < 2 {
 		return errNoVictim
 	}
-	half := (len(all) - in.chance.IntN(2)) / 2
+	half := (len(nodes) - in.rng.IntN(2)) / 2
 	half = max(half, 1)
-	in.affects(all[:half]...)
-	in.detail("%s | %s", joined(all[:half]), joined(all[half:]))
-	in.divide(all[:half], all[half:], v.clients)
+	in.markAffected(nodes[:half]...)
+	in.addDetail("%s | %s", formatGroup(nodes[:half]), formatGroup(nodes[half:]))
+	in.splitCluster(nodes[:half], nodes[half:], v.cutClients)
 	return nil
 }
 
-func (in *Injection) isolate(who string, clients bool) error {
-	return in.one(who, in.members(), func(one string) { in.partitionGroups([]string{one}, in.otherSide(clients)) })
+func (in *Injection) isolateNode(selector string, cutClients bool) error {
+	return in.applyToOne(selector, in.members(), func(node string) { in.partitionGroups([]string{node}, in.peersToCut(cutClients)) })
 }
 
 // cutDirection is the direction in which a node is cut off.
 type cutDirection uint8
 
 const (
-	// mute drops a node's outbound traffic.
-	mute cutDirection = 1
-	// deaf drops a node's inbound traffic.
-	deaf cutDirection = 2
+	cutOutbound cutDirection = 1
+	cutInbound  cutDirection = 2
 )
 
-var senses = []string{mute: "mute", deaf: "deaf"}
+var cutDirectionNames = []string{cutOutbound: "mute", cutInbound: "deaf"}
 
-// oneWay cuts one direction of the links between a process and others.
-func (in *Injection) oneWay(one string, others []string, is cutDirection) {
+// cutOneWay cuts one direction of the links between a process and others.
+func (in *Injection) cutOneWay(name string, others []string, direction cutDirection) {
 	for _, other := range others {
-		if is == mute {
-			in.cut(one, other)
+		if direction == cutOutbound {
+			in.cutLink(name, other)
 		} else {
-			in.cut(other, one)
+			in.cutLink(other, name)
 		}
 	}
 }
 
-// muteCatchingUp makes the leader resend entries that the follower already has.
-func muteCatchingUp(in *Injection, v values) error {
-	one, err := in.aim(aimFollower, in.alive())
+// injectLostCatchUpAcks makes the leader resend entries that the follower already has.
+func injectLostCatchUpAcks(in *Injection, v paramValues) error {
+	follower, err := in.pickVictim(selectorFollower, in.liveMembers())
 	if err != nil {
 		return err
 	}
-	others := except(in.members(), one)
-	in.partitionGroups([]string{one}, others)
-	in.after(in.lasts/2, func() {
+	others := withoutName(in.members(), follower)
+	in.partitionGroups([]string{follower}, others)
+	in.runAfter(in.duration/2, func() {
 		for _, other := range others {
-			in.rejoin(one, other)
+			in.restoreBothWays(follower, other)
 		}
-		mute := false
-		in.every(v.every, func() {
-			mute = !mute
+		isCut := false
+		in.runEvery(v.interval, func() {
+			isCut = !isCut
 			for _, other := range others {
-				if mute {
-					in.cut(one, other)
+				if isCut {
+					in.cutLink(follower, other)
 				} else {
-					in.reset(one, other)
-					in.join(one, other)
+					in.resetConnections(follower, other)
+					in.restoreLink(follower, other)
 				}
 			}
 		})
@@ -190,78 +188,78 @@ func muteCatchingUp(in *Injection, v values) error {
 	return nil
 }
 
-func partial(in *Injection, v values) error {
-	all := in.members()
-	if len(all) < 2 {
+func injectPartialPartition(in *Injection, v paramValues) error {
+	nodes := in.members()
+	if len(nodes) < 2 {
 		return errNoVictim
 	}
-	for range v.pairs {
-		two := in.some(all, 2)
-		in.affects(two...)
-		in.part(two[0], two[1])
+	for range v.nodePairCount {
+		pair := in.pickRandom(nodes, 2)
+		in.markAffected(pair...)
+		in.cutBothWays(pair[0], pair[1])
 	}
 	return nil
 }
 
-func bridge(in *Injection, v values) error {
-	all := in.some(in.members(), 1<<10)
-	if len(all) < 3 {
+func injectBridgePartition(in *Injection, v paramValues) error {
+	nodes := in.pickRandom(in.members(), 1<<10)
+	if len(nodes) < 3 {
 		return errNoVictim
 	}
-	half := 1 + (len(all)-1)/2
-	in.affects(all[0])
-	in.detail("%s | %s | %s", joined(all[1:half]), all[0], joined(all[half:]))
-	in.divide(all[1:half], all[half:], v.clients)
+	half := 1 + (len(nodes)-1)/2
+	in.markAffected(nodes[0])
+	in.addDetail("%s | %s | %s", formatGroup(nodes[1:half]), nodes[0], formatGroup(nodes[half:]))
+	in.splitCluster(nodes[1:half], nodes[half:], v.cutClients)
 	return nil
 }
 
-func ring(in *Injection, _ values) error {
-	all := in.some(in.members(), 1<<10)
-	if len(all) < 4 {
+func injectRingPartition(in *Injection, _ paramValues) error {
+	nodes := in.pickRandom(in.members(), 1<<10)
+	if len(nodes) < 4 {
 		return errNoVictim
 	}
-	in.detail("%s", joined(all))
-	for i, a := range all {
-		for j, b := range all {
-			if gap := (j - i + len(all)) % len(all); gap != 1 && gap != len(all)-1 {
-				in.cut(a, b)
+	in.addDetail("%s", formatGroup(nodes))
+	for i, a := range nodes {
+		for j, b := range nodes {
+			if gap := (j - i + len(nodes)) % len(nodes); gap != 1 && gap != len(nodes)-1 {
+				in.cutLink(a, b)
 			}
 		}
 	}
 	return nil
 }
 
-// flap cuts and restores the links between a process and all nodes repeatedly.
-func (in *Injection) flap(name string, every time.Duration) {
-	in.alternate(every, func() { in.partitionGroups([]string{name}, in.members()) }, func() {
+// flapLinks cuts and restores the links between a process and all nodes repeatedly.
+func (in *Injection) flapLinks(name string, interval time.Duration) {
+	in.runAlternately(interval, func() { in.partitionGroups([]string{name}, in.members()) }, func() {
 		for _, node := range in.members() {
-			in.rejoin(name, node)
+			in.restoreBothWays(name, node)
 		}
 	})
 }
 
-func swizzle(in *Injection, _ values) error {
-	all := in.members()
-	if len(all) < 2 {
+func injectRollingPartition(in *Injection, _ paramValues) error {
+	nodes := in.members()
+	if len(nodes) < 2 {
 		return errNoVictim
 	}
-	going := in.some(all, random.Between(in.chance, 1, len(all)))
-	coming := in.some(going, len(going))
-	in.affects(going...)
+	cutOrder := in.pickRandom(nodes, random.Between(in.rng, 1, len(nodes)))
+	restoreOrder := in.pickRandom(cutOrder, len(cutOrder))
+	in.markAffected(cutOrder...)
 	// Disconnect the nodes during the first half of the fault and reconnect them during the second.
-	step := in.lasts / time.Duration(2*len(going)+1)
-	in.partitionGroups(going[:1], in.allProcesses())
-	for i := 1; i < len(going); i++ {
-		in.after(step*time.Duration(i), func() { in.partitionGroups(going[i:i+1], in.allProcesses()) })
+	step := in.duration / time.Duration(2*len(cutOrder)+1)
+	in.partitionGroups(cutOrder[:1], in.allProcesses())
+	for i := 1; i < len(cutOrder); i++ {
+		in.runAfter(step*time.Duration(i), func() { in.partitionGroups(cutOrder[i:i+1], in.allProcesses()) })
 	}
-	in.detail("%s, then %s", joined(going), joined(coming))
-	away := slices.Clone(going)
-	for i, one := range coming {
-		in.after(step*time.Duration(len(going)+1+i), func() {
-			away = except(away, one)
+	in.addDetail("%s, then %s", formatGroup(cutOrder), formatGroup(restoreOrder))
+	stillCut := slices.Clone(cutOrder)
+	for i, node := range restoreOrder {
+		in.runAfter(step*time.Duration(len(cutOrder)+1+i), func() {
+			stillCut = withoutName(stillCut, node)
 			for _, other := range in.allProcesses() {
-				if !slices.Contains(away, other) {
-					in.rejoin(one, other)
+				if !slices.Contains(stillCut, other) {
+					in.restoreBothWays(node, other)
 				}
 			}
 		})
@@ -269,12 +267,12 @@ func swizzle(in *Injection, _ values) error {
 	return nil
 }
 
-func blackout(in *Injection, _ values) error {
-	all := in.allProcesses()
-	if len(all) < 2 {
+func injectBlackout(in *Injection, _ paramValues) error {
+	processes := in.allProcesses()
+	if len(processes) < 2 {
 		return errNoVictim
 	}
-	in.affects(all...)
-	in.partitionGroups(all, all)
+	in.markAffected(processes...)
+	in.partitionGroups(processes, processes)
 	return nil
 }

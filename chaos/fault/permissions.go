@@ -11,49 +11,51 @@ import (
 )
 
 // Faults that change the ACL.
-var permissionsKinds = []Kind{{
-	Name: "permissions", Family: clientFamily, Needs: CanGovern, MinDuration: 200 * time.Millisecond,
-	Tests: withinPermissions,
-	Does: "an operator sets an access control list: " +
+var aclKinds = []Kind{{
+	Name: "permissions", Family: familyClient, Needs: CanSetACL, MinDuration: 200 * time.Millisecond,
+	Guarantee: guaranteeACLEnforced,
+	Description: "an operator sets an access control list: " +
 		"some clients lose permissions or have their older credentials revoked, and quotas apply to principals and namespaces",
-	Heals: "the operator removes the list",
-	takes: []parameter{
-		func(v *values) planfield.Field { return planfield.OneOf("who", &v.permissions.who, whoHas, 0) },
-		func(v *values) planfield.Field {
-			return planfield.OneOf("may", &v.permissions.may, permissionsGiven, 2)
+	HealDescription: "the operator removes the list",
+	params: []paramDef{
+		func(v *paramValues) planfield.Field {
+			return planfield.Enum("who", &v.acl.principal, principalNames, 0)
 		},
-		permissionsAt,
-		func(v *values) planfield.Field {
-			return planfield.OneOf("all", &v.permissions.all, permissionsGiven, 1)
+		func(v *paramValues) planfield.Field {
+			return planfield.Enum("may", &v.acl.pathPermission, permissionNames, 2)
 		},
-		func(v *values) planfield.Field {
-			return planfield.OneOf("beside", &v.permissions.beside, permissionsGiven, 0)
+		aclPathParam,
+		func(v *paramValues) planfield.Field {
+			return planfield.Enum("all", &v.acl.globalPermission, permissionNames, 1)
 		},
-		func(v *values) planfield.Field { return bound("sessions", &v.permissions.sessions) },
-		func(v *values) planfield.Field { return bound("locks", &v.permissions.locks) },
-		func(v *values) planfield.Field { return bound("waiters", &v.permissions.waiters) },
-		func(v *values) planfield.Field { return bound("namespace", &v.permissions.namespace) },
-		func(v *values) planfield.Field {
-			return planfield.OneOf("revoke", &v.permissions.revoke, revokedPrincipals, 0)
+		func(v *paramValues) planfield.Field {
+			return planfield.Enum("beside", &v.acl.siblingPermission, permissionNames, 0)
+		},
+		func(v *paramValues) planfield.Field { return quotaField("sessions", &v.acl.maxSessions) },
+		func(v *paramValues) planfield.Field { return quotaField("locks", &v.acl.maxLocks) },
+		func(v *paramValues) planfield.Field { return quotaField("waiters", &v.acl.maxWaiters) },
+		func(v *paramValues) planfield.Field { return quotaField("namespace", &v.acl.maxNamespaceLocks) },
+		func(v *paramValues) planfield.Field {
+			return planfield.Enum("revoke", &v.acl.revokedPrincipal, revokedPrincipalNames, 0)
 		},
 	},
-	begin: givePermissions,
+	inject: injectACL,
 }}
 
-// Governance manages the cluster's ACL.
-type Governance interface {
-	// Govern replaces the ACL and blocks until the cluster responds or ctx is done. After an error, the
-	// outcome is unknown. Needs CanGovern.
-	Govern(ctx context.Context, list AccessList) error
+// ACLControl manages the cluster's ACL.
+type ACLControl interface {
+	// SetACL replaces the ACL and blocks until the cluster responds or ctx is done. After an error, the
+	// outcome is unknown. Needs CanSetACL.
+	SetACL(ctx context.Context, list AccessList) error
 }
 
 // AccessList is an ACL. A list without rules allows everything. The operator always keeps its permissions.
 type AccessList struct {
 	Rules  []AccessRule
 	Quotas []AccessQuota
-	// Revoke, if set, is a principal or pattern to revoke, which ends its queued requests. The revocation
+	// RevokedPrincipal, if set, is a principal or pattern to revoke, which ends its queued requests. The revocation
 	// predates the certificates that clients are using, so they can continue.
-	Revoke string
+	RevokedPrincipal string
 }
 
 // AccessRule gives a permission, such as "acquire", to a principal at a path and everywhere below it.
@@ -61,8 +63,8 @@ type AccessRule struct{ Principal, Path, Permission string }
 
 // AccessQuota limits the resources per matching principal, or the locks per namespace. Zero means unlimited.
 type AccessQuota struct {
-	Principal, Namespace     string
-	Sessions, Locks, Waiters uint32
+	Principal, Namespace              string
+	MaxSessions, MaxLocks, MaxWaiters uint32
 }
 
 // PrincipalOf returns a client's principal. Clients are assigned to principals round-robin.
@@ -74,74 +76,76 @@ func PrincipalOf(client string, principals int) string {
 	return "client"
 }
 
-// allClients is a pattern that matches the principals of all client processes.
-const allClients = "client*"
+// allClientsPattern is a pattern that matches the principals of all client processes.
+const allClientsPattern = "client*"
 
-// permissions describes an ACL with up to three rules: one for selected clients under a path, one for
+// aclParams describes an ACL with up to three rules: one for selected clients under a path, one for
 // all clients on all paths, and one for the selected clients on a similarly named path.
-type permissions struct {
-	who, may, all, beside, revoke       uint8
-	at                                  string
-	sessions, locks, waiters, namespace int
+type aclParams struct {
+	principal, pathPermission, globalPermission, siblingPermission, revokedPrincipal uint8
+	path                                                                             string
+	maxSessions, maxLocks, maxWaiters, maxNamespaceLocks                             int
 }
 
 var (
-	whoHas            = []string{"client", "client1", allClients}
-	revokedPrincipals = []string{"none", "client", allClients}
-	permissionsGiven  = []string{"nothing", "read", "acquire", "value", "force", "admin"}
-	// neighbours pairs workload paths that share a string prefix but are not ancestor and descendant.
-	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00", "/a-b": "/a/b"}
+	principalNames        = []string{"client", "client1", allClientsPattern}
+	revokedPrincipalNames = []string{"none", "client", allClientsPattern}
+	permissionNames       = []string{"nothing", "read", "acquire", "value", "force", "admin"}
+	// lookalikePaths pairs workload paths that share a string prefix but are not ancestor and descendant.
+	lookalikePaths = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00", "/a-b": "/a/b"}
 )
 
-func permissionsAt(v *values) planfield.Field {
-	return planfield.Word{
-		At: &v.permissions.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
-		Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot", "/a-b"},
-	}.Named("at")
+func aclPathParam(v *paramValues) planfield.Field {
+	return planfield.WordSpec{
+		Ptr: &v.acl.path, Default: "/a", Validate: checkLockPath, Samples: []string{"/", "/a", "/b"},
+		RandomChoices: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot", "/a-b"},
+	}.ToField("at")
 }
 
-// bound returns a quota field. Zero means unlimited.
-func bound(name string, at *int) planfield.Field { return planfield.Few(name, at, 1000, 12) }
+// quotaField returns a quota field. Zero means unlimited.
+func quotaField(name string, ptr *int) planfield.Field {
+	return planfield.OptionalInt(name, ptr, 1000, 12)
+}
 
-func checkLock(path string) error {
+func checkLockPath(path string) error {
 	if path != "/" && (!strings.HasPrefix(path, "/") || strings.HasSuffix(path, "/") || strings.ContainsAny(path, " #")) {
 		return fmt.Errorf("%q is not a lock path", path)
 	}
 	return nil
 }
 
-func (f *permissions) list() AccessList {
+func (f *aclParams) accessList() AccessList {
 	var l AccessList
-	give := func(principal, path string, permission uint8) {
+	addRule := func(principal, path string, permission uint8) {
 		if permission != 0 {
-			l.Rules = append(l.Rules, AccessRule{principal, path, permissionsGiven[permission]})
+			l.Rules = append(l.Rules, AccessRule{principal, path, permissionNames[permission]})
 		}
 	}
-	if f.at != "/" || whoHas[f.who] != allClients { // otherwise both rules would be the same
-		give(whoHas[f.who], f.at, f.may)
+	if f.path != "/" || principalNames[f.principal] != allClientsPattern { // otherwise both rules would be the same
+		addRule(principalNames[f.principal], f.path, f.pathPermission)
 	}
-	if next, has := neighbours[f.at]; has {
-		give(whoHas[f.who], next, f.beside)
+	if sibling, ok := lookalikePaths[f.path]; ok {
+		addRule(principalNames[f.principal], sibling, f.siblingPermission)
 	}
-	give(allClients, "/", f.all)
-	if f.sessions+f.locks+f.waiters > 0 {
+	addRule(allClientsPattern, "/", f.globalPermission)
+	if f.maxSessions+f.maxLocks+f.maxWaiters > 0 {
 		l.Quotas = append(l.Quotas, AccessQuota{
-			Principal: allClients, Sessions: uint32(f.sessions), Locks: uint32(f.locks), Waiters: uint32(f.waiters),
+			Principal: allClientsPattern, MaxSessions: uint32(f.maxSessions), MaxLocks: uint32(f.maxLocks), MaxWaiters: uint32(f.maxWaiters),
 		})
 	}
-	if f.namespace > 0 {
-		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", Locks: uint32(f.namespace)})
+	if f.maxNamespaceLocks > 0 {
+		l.Quotas = append(l.Quotas, AccessQuota{Namespace: "/", MaxLocks: uint32(f.maxNamespaceLocks)})
 	}
-	if f.revoke != 0 {
-		l.Revoke = revokedPrincipals[f.revoke]
+	if f.revokedPrincipal != 0 {
+		l.RevokedPrincipal = revokedPrincipalNames[f.revokedPrincipal]
 	}
 	return l
 }
 
-func givePermissions(in *Injection, v values) error {
-	in.ongoing.governed = true
-	in.applyACL(v.permissions.list())
-	in.healing = append(in.healing, func() { in.applyACL(AccessList{}) })
+func injectACL(in *Injection, v paramValues) error {
+	in.injector.aclWasSet = true
+	in.applyACL(v.acl.accessList())
+	in.healActions = append(in.healActions, func() { in.applyACL(AccessList{}) })
 	return nil
 }
 
@@ -150,23 +154,23 @@ func (in *Injection) applyACL(list AccessList) {
 	in.spawnSerial(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
 		defer cancel()
-		in.retry(ctx, func(ctx context.Context) error { return in.target.Govern(ctx, list) })
+		in.retryStep(ctx, func(ctx context.Context) error { return in.target.SetACL(ctx, list) })
 	})
 }
 
-// Ungovern removes any ACL set by a fault, retrying until it succeeds or times out.
-func (o *Ongoing) Ungovern(ctx context.Context) {
-	if o.governed {
-		o.retryUntilDone(ctx, func(ctx context.Context) error { return o.target.Govern(ctx, AccessList{}) })
+// ClearACL removes any ACL set by a fault, retrying until it succeeds or times out.
+func (o *Injector) ClearACL(ctx context.Context) {
+	if o.aclWasSet {
+		o.retryUntilDone(ctx, func(ctx context.Context) error { return o.target.SetACL(ctx, AccessList{}) })
 	}
 }
 
 // retryUntilDone retries an operator request until it succeeds or times out.
-func (o *Ongoing) retryUntilDone(ctx context.Context, request func(context.Context) error) {
+func (o *Injector) retryUntilDone(ctx context.Context, request func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
 	defer cancel()
 	for request(ctx) != nil {
-		if o.target.Wait(ctx, o.target.Now()+membershipTimeout/20) != nil {
+		if o.target.WaitUntil(ctx, o.target.Now()+membershipTimeout/20) != nil {
 			return
 		}
 	}

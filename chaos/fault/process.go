@@ -10,205 +10,208 @@ import (
 // processKinds lists the faults that crash, stop, pause or slow down node processes.
 var processKinds = []Kind{
 	{
-		Name: "crash", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
-		Tests: leaderStays,
-		Does:  "a node crashes",
-		Heals: "the node starts with the data on its disk",
-		takes: []parameter{anyNode, unsynced},
-		begin: func(in *Injection, v values) error { return in.crashOne(v.who, v.unsynced) },
+		Name: "crash", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeStableLeader,
+		Description:     "a node crashes",
+		HealDescription: "the node starts with the data on its disk",
+		params:          []paramDef{nodeParam, unsyncedWritesParam},
+		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(v.nodeSelector, v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-leader", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond, Often: true,
-		Tests: exactlyOnce,
-		Does:  "the leader crashes",
-		Heals: "the node starts with the data on its disk",
-		takes: []parameter{unsynced},
-		begin: func(in *Injection, v values) error { return in.crashOne(aimLeader, v.unsynced) },
+		Name: "crash-leader", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond, DoubleWeight: true,
+		Guarantee:       guaranteeExactlyOnce,
+		Description:     "the leader crashes",
+		HealDescription: "the node starts with the data on its disk",
+		params:          []paramDef{unsyncedWritesParam},
+		inject:          func(in *Injection, v paramValues) error { return in.crashSelected(selectorLeader, v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-majority", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond, when: severalNodes,
-		Tests: durable,
-		Does:  "a majority of the voters crash simultaneously",
-		Heals: "the nodes start with the data on their disks",
-		takes: []parameter{unsynced},
-		begin: func(in *Injection, v values) error { return in.crashEach(in.majority(), v.unsynced) },
+		Name: "crash-majority", Family: familyProcess, Needs: CanCrash,
+		MinDuration: 100 * time.Millisecond, precondition: hasMultipleNodes,
+		Guarantee:       guaranteeDurability,
+		Description:     "a majority of the voters crash simultaneously",
+		HealDescription: "the nodes start with the data on their disks",
+		params:          []paramDef{unsyncedWritesParam},
+		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.randomMajority(), v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-all", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
-		Tests: durable,
-		Does:  "all nodes crash simultaneously",
-		Heals: "the nodes start with the data on their disks",
-		takes: []parameter{unsynced},
-		begin: func(in *Injection, v values) error { return in.crashEach(in.running(), v.unsynced) },
+		Name: "crash-all", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeDurability,
+		Description:     "all nodes crash simultaneously",
+		HealDescription: "the nodes start with the data on their disks",
+		params:          []paramDef{unsyncedWritesParam},
+		inject:          func(in *Injection, v paramValues) error { return in.crashEach(in.runningNodes(), v.unsyncedWrites) },
 	},
 	{
-		Name: "crash-loop", Family: process, Needs: CanCrash, MinDuration: 500 * time.Millisecond,
-		Tests: durable,
-		Does:  "a node starts and crashes repeatedly",
-		Heals: "the node stays up",
-		takes: []parameter{anyNode, every(50*time.Millisecond, time.Second), unsynced},
-		begin: crashLoop,
+		Name: "crash-loop", Family: familyProcess, Needs: CanCrash, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeDurability,
+		Description:     "a node starts and crashes repeatedly",
+		HealDescription: "the node stays up",
+		params:          []paramDef{nodeParam, intervalParam(50*time.Millisecond, time.Second), unsyncedWritesParam},
+		inject:          injectCrashLoop,
 	},
 	{
-		Name: "crash-catching-up", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second, when: severalNodes,
-		Tests: sameState,
-		Does:  "a node crashes, and crashes again while it catches up",
-		Heals: "the node restarts",
-		takes: []parameter{soon},
-		begin: func(in *Injection, v values) error {
-			return in.whileCatchingUp(v.after, func(one string) { in.crash(one, UnsyncedKept) })
+		Name: "crash-catching-up", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Guarantee:       guaranteeIdenticalReplicas,
+		Description:     "a node crashes, and crashes again while it catches up",
+		HealDescription: "the node restarts",
+		params:          []paramDef{delayAfterRestartParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.whileCatchingUp(v.delayAfterRestart, func(node string) { in.crash(node, UnsyncedKept) })
 		},
 	},
 	{
-		Name: "crash-helper", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second, when: severalNodes,
-		Tests: sameState,
-		Does:  "the leader crashes while a restarted node catches up from it",
-		Heals: "the leader restarts",
-		takes: []parameter{soon},
-		begin: crashHelper,
+		Name: "crash-helper", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second, precondition: hasMultipleNodes,
+		Guarantee:       guaranteeIdenticalReplicas,
+		Description:     "the leader crashes while a restarted node catches up from it",
+		HealDescription: "the leader restarts",
+		params:          []paramDef{delayAfterRestartParam},
+		inject:          injectLeaderCrashInCatchUp,
 	},
 	{
-		Name: "rolling-restart", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second,
-		Tests: stopsInTime,
-		Does:  "all nodes restart one after the other, after a clean stop or a crash",
-		Heals: "the nodes that are still down start",
-		takes: []parameter{how},
-		begin: rollingRestart,
+		Name: "rolling-restart", Family: familyProcess, Needs: CanCrash, MinDuration: 2 * time.Second,
+		Guarantee:       guaranteeStopsInTime,
+		Description:     "all nodes restart one after the other, after a clean stop or a crash",
+		HealDescription: "the nodes that are still down start",
+		params:          []paramDef{stopModeParam},
+		inject:          injectRollingRestart,
 	},
 	{
-		Name: "stop", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
-		Tests: stopsInTime,
-		Does:  "a node is stopped cleanly, as for an upgrade",
-		Heals: "the node restarts",
-		takes: []parameter{anyNode},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.stop(one) })
+		Name: "stop", Family: familyProcess, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Guarantee:       guaranteeStopsInTime,
+		Description:     "a node is stopped cleanly, as for an upgrade",
+		HealDescription: "the node restarts",
+		params:          []paramDef{nodeParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.stop(node) })
 		},
 	},
 	{
-		Name: "pause", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond,
-		Tests: leaderStays,
-		Does:  "a node is frozen while incoming messages queue up",
-		Heals: "the node resumes and receives the waiting messages",
-		takes: []parameter{anyNode},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.pause(one, PauseProcess) })
+		Name: "pause", Family: familyProcess, Needs: CanPause, MinDuration: 50 * time.Millisecond,
+		Guarantee:       guaranteeStableLeader,
+		Description:     "a node is frozen while incoming messages queue up",
+		HealDescription: "the node resumes and receives the waiting messages",
+		params:          []paramDef{nodeParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
 		},
 	},
 	{
-		Name: "pause-leader", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond, Often: true,
-		Tests: confirmedTerm,
-		Does:  "the leader is frozen and does not notice that another leader is elected",
-		Heals: "the node resumes and still considers itself leader",
-		begin: func(in *Injection, _ values) error {
-			return in.one(aimLeader, in.alive(), func(one string) { in.pause(one, PauseProcess) })
+		Name: "pause-leader", Family: familyProcess, Needs: CanPause, MinDuration: 50 * time.Millisecond, DoubleWeight: true,
+		Guarantee:       guaranteeConfirmedTerm,
+		Description:     "the leader is frozen and does not notice that another leader is elected",
+		HealDescription: "the node resumes and still considers itself leader",
+		inject: func(in *Injection, _ paramValues) error {
+			return in.applyToOne(selectorLeader, in.liveMembers(), func(node string) { in.pause(node, PauseProcess) })
 		},
 	},
 	{
-		Name: "pause-majority", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond, when: severalNodes,
-		Tests: sessionNotEarly,
-		Does:  "a majority of the voters are frozen",
-		Heals: "the nodes resume",
-		begin: func(in *Injection, _ values) error {
-			return in.each(in.majority(), func(node string) { in.pause(node, PauseProcess) })
+		Name: "pause-majority", Family: familyProcess, Needs: CanPause,
+		MinDuration: 50 * time.Millisecond, precondition: hasMultipleNodes,
+		Guarantee:       guaranteeNoEarlyExpiry,
+		Description:     "a majority of the voters are frozen",
+		HealDescription: "the nodes resume",
+		inject: func(in *Injection, _ paramValues) error {
+			return in.applyToAll(in.randomMajority(), func(name string) { in.pause(name, PauseProcess) })
 		},
 	},
 	{
-		Name: "stutter", Family: process, Needs: CanPause, MinDuration: 500 * time.Millisecond,
-		Tests: sessionNotEarly,
-		Does:  "a node has frequent short pauses, as on an overloaded machine",
-		Heals: "the node runs without interruption",
-		takes: []parameter{anyNode, frozen, free},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.stutter(one, v.frozen, v.free) })
+		Name: "stutter", Family: familyProcess, Needs: CanPause, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeNoEarlyExpiry,
+		Description:     "a node has frequent short pauses, as on an overloaded machine",
+		HealDescription: "the node runs without interruption",
+		params:          []paramDef{nodeParam, pauseTimeParam, runTimeParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pauseRepeatedly(node, v.pauseTime, v.runTime) })
 		},
 	},
 	{
-		Name: "suspend", Family: process, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond,
-		Tests: linearizable,
-		Does:  "a node's machine is suspended: its monotonic clock stops, and its other clocks continue",
-		Heals: "the machine resumes",
-		takes: []parameter{anyNode},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.pause(one, PauseMachine) })
+		Name: "suspend", Family: familyProcess, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond,
+		Guarantee:       guaranteeLinearizable,
+		Description:     "a node's machine is suspended: its monotonic clock stops, and its other clocks continue",
+		HealDescription: "the machine resumes",
+		params:          []paramDef{nodeParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.pause(node, PauseMachine) })
 		},
 	},
 	{
-		Name: "slow-engine", Family: process, Needs: CanPreempt, MinDuration: 500 * time.Millisecond,
-		Tests: linearizable,
-		Does:  "a node applies entries slowly, so its engine lags behind Raft",
-		Heals: "the engine catches up",
-		takes: []parameter{anyNode, by(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
-		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.preempt(one, Preemption{Apply: v.by}) })
+		Name: "slow-engine", Family: familyProcess, Needs: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeLinearizable,
+		Description:     "a node applies entries slowly, so its engine lags behind Raft",
+		HealDescription: "the engine catches up",
+		params:          []paramDef{nodeParam, durationParam(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) { in.preemptThreads(node, Preemption{ApplyDelay: v.amount}) })
 		},
 	},
 	{
-		Name: "full-shares", Family: process, Needs: CanPreempt, MinDuration: 500 * time.Millisecond,
-		Tests: exactlyOnce,
-		Does:  "other principals use up some of the resources that each node shares among its clients",
-		Heals: "the resources are released",
-		begin: func(in *Injection, _ values) error {
-			if len(in.alive()) == 0 {
+		Name: "full-shares", Family: familyProcess, Needs: CanPreemptThreads, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeExactlyOnce,
+		Description:     "other principals use up some of the resources that each node shares among its clients",
+		HealDescription: "the resources are released",
+		inject: func(in *Injection, _ paramValues) error {
+			if len(in.liveMembers()) == 0 {
 				return errNoVictim
 			}
-			for _, one := range in.alive() {
-				in.preempt(one, Preemption{Shares: uint8(1 + in.chance.IntN(math.MaxUint8))})
+			for _, node := range in.liveMembers() {
+				in.preemptThreads(node, Preemption{ExhaustedResources: uint8(1 + in.rng.IntN(math.MaxUint8))})
 			}
 			return nil
 		},
 	},
 }
 
-// process is the family of node process faults.
-const process = "process"
+const familyProcess = "process"
 
-var unsynceds = []string{UnsyncedKept: "kept", UnsyncedLost: "lost", UnsyncedTorn: "torn"}
+var unsyncedWritesNames = []string{UnsyncedKept: "kept", UnsyncedLost: "lost", UnsyncedTorn: "torn"}
 
 // String returns the name used in plans.
-func (u Unsynced) String() string { return planfield.NameOf(u, unsynceds) }
+func (u UnsyncedWrites) String() string { return planfield.EnumName(u, unsyncedWritesNames) }
 
-var pausings = []string{PauseProcess: "process", PauseMachine: "machine"}
+var pauseModeNames = []string{PauseProcess: "process", PauseMachine: "machine"}
 
 // String returns the name of the pause mode.
-func (p Pausing) String() string { return planfield.NameOf(p, pausings) }
+func (p PauseMode) String() string { return planfield.EnumName(p, pauseModeNames) }
 
-// majority returns a random majority of the voters, or fewer if not enough are alive.
-func (in *Injection) majority() []string {
+// randomMajority returns a random majority of the voters, or fewer if not enough are alive.
+func (in *Injection) randomMajority() []string {
 	voters := len(in.voters())
-	return in.some(in.where(func(n NodeState) bool { return n.Voter && n.Running && !n.Paused }), voters/2+1)
+	return in.pickRandom(in.nodesWhere(func(n NodeState) bool { return n.IsVoter && n.Running && !n.Paused }), voters/2+1)
 }
 
-func (in *Injection) crashOne(who string, unsynced Unsynced) error {
-	return in.one(who, in.alive(), func(one string) { in.crash(one, unsynced) })
+func (in *Injection) crashSelected(selector string, unsynced UnsyncedWrites) error {
+	return in.applyToOne(selector, in.liveMembers(), func(node string) { in.crash(node, unsynced) })
 }
 
-func (in *Injection) crashEach(nodes []string, unsynced Unsynced) error {
-	return in.each(nodes, func(one string) { in.crash(one, unsynced) })
+func (in *Injection) crashEach(nodes []string, unsynced UnsyncedWrites) error {
+	return in.applyToAll(nodes, func(node string) { in.crash(node, unsynced) })
 }
 
 // whileCatchingUp crashes a follower, restarts it halfway through the fault, and calls do after delay.
 func (in *Injection) whileCatchingUp(delay time.Duration, do func(follower string)) error {
-	return in.one(aimFollower, in.alive(), func(one string) {
-		in.crash(one, UnsyncedKept)
-		in.after(in.lasts/2, func() {
-			in.up(one)
-			in.after(delay, func() { do(one) })
+	return in.applyToOne(selectorFollower, in.liveMembers(), func(node string) {
+		in.crash(node, UnsyncedKept)
+		in.runAfter(in.duration/2, func() {
+			in.restart(node)
+			in.runAfter(delay, func() { do(node) })
 		})
 	})
 }
 
-// running returns the running nodes, including paused ones.
-func (in *Injection) running() []string { return in.where(func(n NodeState) bool { return n.Running }) }
+// runningNodes returns the running nodes, including paused ones.
+func (in *Injection) runningNodes() []string {
+	return in.nodesWhere(func(n NodeState) bool { return n.Running })
+}
 
-func crashLoop(in *Injection, v values) error {
-	return in.one(v.who, in.alive(), func(one string) {
-		in.alternate(v.every, func() { in.crash(one, v.unsynced) }, func() { in.up(one) })
+func injectCrashLoop(in *Injection, v paramValues) error {
+	return in.applyToOne(v.nodeSelector, in.liveMembers(), func(node string) {
+		in.runAlternately(v.interval, func() { in.crash(node, v.unsyncedWrites) }, func() { in.restart(node) })
 	})
 }
 
-func crashHelper(in *Injection, v values) error {
-	return in.whileCatchingUp(v.after, func(string) {
+func injectLeaderCrashInCatchUp(in *Injection, v paramValues) error {
+	return in.whileCatchingUp(v.delayAfterRestart, func(string) {
 		if leader := in.target.Leader(); leader != "" {
 			in.crash(leader, UnsyncedKept)
 		}
@@ -219,42 +222,41 @@ func crashHelper(in *Injection, v values) error {
 type stopMode uint8
 
 const (
-	stopped stopMode = 1
-	crashed stopMode = 2
+	stopGraceful stopMode = 1
+	stopCrash    stopMode = 2
 )
 
-var endings = []string{stopped: "stop", crashed: "crash"}
+var stopModeNames = []string{stopGraceful: "stop", stopCrash: "crash"}
 
-func rollingRestart(in *Injection, v values) error {
-	all := in.some(in.members(), 1<<10)
-	if len(all) == 0 {
+func injectRollingRestart(in *Injection, v paramValues) error {
+	nodes := in.pickRandom(in.members(), 1<<10)
+	if len(nodes) == 0 {
 		return errNoVictim
 	}
-	in.affects(all...)
-	slot := in.lasts / time.Duration(len(all))
-	for i, one := range all {
+	in.markAffected(nodes...)
+	slot := in.duration / time.Duration(len(nodes))
+	for i, node := range nodes {
 		restart := func() {
-			if v.how == stopped {
-				in.stop(one)
+			if v.stopMode == stopGraceful {
+				in.stop(node)
 			} else {
-				in.crash(one, UnsyncedKept)
+				in.crash(node, UnsyncedKept)
 			}
-			in.after(slot/2, func() { in.up(one) })
+			in.runAfter(slot/2, func() { in.restart(node) })
 		}
 		if i == 0 {
 			restart()
 			continue
 		}
-		in.after(slot*time.Duration(i), restart)
+		in.runAfter(slot*time.Duration(i), restart)
 	}
 	return nil
 }
 
-// stutter freezes a process repeatedly.
-func (in *Injection) stutter(name string, frozen, free time.Duration) {
+func (in *Injection) pauseRepeatedly(name string, pauseTime, runTime time.Duration) {
 	in.pause(name, PauseProcess)
-	in.after(frozen, func() {
+	in.runAfter(pauseTime, func() {
 		in.resume(name)
-		in.after(free, func() { in.stutter(name, frozen, free) })
+		in.runAfter(runTime, func() { in.pauseRepeatedly(name, pauseTime, runTime) })
 	})
 }

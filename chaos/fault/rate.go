@@ -2,34 +2,34 @@ package fault
 
 import "lockstep/chaos/planfield"
 
-// Rate is clock drift in parts per million, so 1% is 10,000. It is negative for a slow clock.
-type Rate int64
+// ClockRate is clock drift in parts per million, so 1% is 10,000. It is negative for a slow clock.
+type ClockRate int64
 
 const (
-	// Bound is the maximum clock drift that Lockstep tolerates (r in the specification).
-	Bound Rate = 10_000
-	// maxRate limits injected drift to 50% in either direction.
-	maxRate Rate = 500_000
+	// MaxDrift is the maximum clock drift that Lockstep tolerates (r in the specification).
+	MaxDrift ClockRate = 10_000
+	// maxInjectedDrift limits injected drift to 50% in either direction.
+	maxInjectedDrift ClockRate = 500_000
 )
 
 // String returns the rate in percent, with its sign.
-func (r Rate) String() string {
+func (r ClockRate) String() string {
 	if r >= 0 {
-		return "+" + planfield.Percent(int64(r))
+		return "+" + planfield.FormatPercent(int64(r))
 	}
-	return planfield.Percent(int64(r))
+	return planfield.FormatPercent(int64(r))
 }
 
-// RateField returns a plan field that holds a clock rate.
-func RateField(at *Rate, fallback Rate) planfield.Field {
-	return planfield.Number[Rate]{
-		At: at, Min: -maxRate, Max: maxRate, Default: fallback, Low: -Bound, High: Bound,
-		Format: Rate.String, Parse: parseRate, Expected: "a rate such as +1% or -0.25%",
-	}.Named("rate")
+// ClockRateField returns a plan field that holds a clock rate.
+func ClockRateField(ptr *ClockRate, def ClockRate) planfield.Field {
+	return planfield.NumberSpec[ClockRate]{
+		Ptr: ptr, Min: -maxInjectedDrift, Max: maxInjectedDrift, Default: def, RandomMin: -MaxDrift, RandomMax: MaxDrift,
+		Format: ClockRate.String, Parse: parseClockRate, FormatHint: "a rate such as +1% or -0.25%",
+	}.ToField("rate")
 }
 
-// parseRate is the inverse of String. The plus sign is optional.
-func parseRate(s string) (Rate, error) {
+// parseClockRate is the inverse of String. The plus sign is optional.
+func parseClockRate(s string) (ClockRate, error) {
 	n, err := planfield.ParsePercent(s)
-	return Rate(n), err
+	return ClockRate(n), err
 }

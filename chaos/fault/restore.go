@@ -9,24 +9,25 @@ import (
 )
 
 var restoreKinds = []Kind{{
-	Name: "restore", Family: membership, Needs: CanRestore | CanExchange, MinDuration: 2 * time.Second,
-	Tests: noTokenRepeats,
-	Does:  "all nodes stop, one is restored from the newest state on any disk, and the others copy it to empty disks",
-	Heals: "the new epoch continues, and a node that was started with its old disk gets an empty one",
-	takes: []parameter{anyNode, forgotten},
-	begin: restore,
+	Name: "restore", Family: familyMembership, Needs: CanRestore | CanSwapDisks, MinDuration: 2 * time.Second,
+	Guarantee:       guaranteeNoTokenReuse,
+	Description:     "all nodes stop, one is restored from the newest state on any disk, and the others copy it to empty disks",
+	HealDescription: "the new epoch continues, and a node that was started with its old disk gets an empty one",
+	params:          []paramDef{nodeParam, leaveOldDiskParam},
+	inject:          injectRestore,
 }, {
-	Name: "restore-twice", Family: membership, Needs: CanRestore | CanExchange | CanIntrude, MinDuration: 4 * time.Second, when: severalVoters,
-	Tests: oneRestoreServes,
-	Does:  "the cluster is restored, and the same backup is later restored on another machine under a member's name",
-	Heals: "the first epoch continues, and the other machine is removed",
-	begin: restoreTwice,
+	Name: "restore-twice", Family: familyMembership, Needs: CanRestore | CanSwapDisks | CanStartIntruders,
+	MinDuration: 4 * time.Second, precondition: hasMultipleVoters,
+	Guarantee:       guaranteeOneRestoreServes,
+	Description:     "the cluster is restored, and the same backup is later restored on another machine under a member's name",
+	HealDescription: "the first epoch continues, and the other machine is removed",
+	inject:          injectRestoreTwice,
 }, {
-	Name: "backups", Family: membership, Needs: CanRestore, MinDuration: 2 * time.Second,
-	Tests: wholeBackup,
-	Does:  "an operator downloads backups continuously",
-	Heals: "the backups stop",
-	begin: backups,
+	Name: "backups", Family: familyMembership, Needs: CanRestore, MinDuration: 2 * time.Second,
+	Guarantee:       guaranteeCompleteBackup,
+	Description:     "an operator downloads backups continuously",
+	HealDescription: "the backups stop",
+	inject:          injectBackups,
 }}
 
 const (
@@ -35,8 +36,8 @@ const (
 	backupTimeout = 2 * time.Second
 )
 
-func backups(in *Injection, _ values) error {
-	in.repeat(backupInterval, func() {
+func injectBackups(in *Injection, _ paramValues) error {
+	in.runNowAndEvery(backupInterval, func() {
 		in.spawn(func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 			defer cancel()
@@ -46,86 +47,86 @@ func backups(in *Injection, _ values) error {
 	return nil
 }
 
-func restore(in *Injection, v values) error {
-	one, err := in.aim(v.who, slices.DeleteFunc(in.sound(), in.ongoing.Busy))
+func injectRestore(in *Injection, v paramValues) error {
+	node, err := in.pickVictim(v.nodeSelector, slices.DeleteFunc(in.intactVoters(), in.injector.IsDownOrPaused))
 	if err != nil {
 		return err
 	}
-	r := Restoration{Node: one}
+	r := RestoreSpec{Node: node}
 	// Only leave a disk unerased if its node is a minority. Otherwise, it would keep the old cluster running.
-	others := except(in.sound(), one)
-	if v.forgotten && len(others) >= 2 {
-		r.Forgotten, _ = in.aim(aimAny, others)
+	others := withoutName(in.intactVoters(), node)
+	if v.leaveOldDisk && len(others) >= 2 {
+		r.UnerasedNode, _ = in.pickVictim(selectorAny, others)
 	}
-	if !in.ongoing.restore(in.id, &r) {
+	if !in.injector.restoreCluster(in.id, &r) {
 		return errNoVictim
 	}
-	in.affects(r.Members...)
-	in.healing = append(in.healing, in.syncRoutes)
-	in.detail("%s begins the epoch", one)
-	if one := r.Forgotten; one != "" {
-		in.detail("%s has its old disk", one)
-		in.onHeal("contents", one, func() { in.ongoing.giveBack(in.id, one) })
+	in.markAffected(r.Members...)
+	in.healActions = append(in.healActions, in.syncRoutes)
+	in.addDetail("%s begins the epoch", node)
+	if node := r.UnerasedNode; node != "" {
+		in.addDetail("%s has its old disk", node)
+		in.addUndo("contents", node, func() { in.injector.restoreOriginalDisk(in.id, node) })
 	}
 	return nil
 }
 
-func restoreTwice(in *Injection, _ values) error {
-	if err := restore(in, values{who: aimAny}); err != nil {
+func injectRestoreTwice(in *Injection, _ paramValues) error {
+	if err := injectRestore(in, paramValues{nodeSelector: selectorAny}); err != nil {
 		return err
 	}
-	var again func()
-	again = func() {
+	var restoreAgain func()
+	restoreAgain = func() {
 		// Wait until all members are healthy voters, because an empty node could legitimately join the
 		// second cluster.
-		if !in.ongoing.undisturbed() || len(in.voters()) < len(in.members()) {
-			in.after(undisturbedPoll, again)
+		if !in.injector.allNodesHealthy() || len(in.voters()) < len(in.members()) {
+			in.runAfter(healthPollInterval, restoreAgain)
 			return
 		}
-		one := random.Pick(in.chance, in.members()...)
-		in.impersonate(Intruder{CopyOf: one, Members: in.members(), Restored: true})
+		node := random.Pick(in.rng, in.members()...)
+		in.impersonateNode(Intruder{ClonedNode: node, Members: in.members(), FromRestore: true})
 	}
-	in.after(time.Second, again) // restores of the same backup must be at least a second apart
+	in.runAfter(time.Second, restoreAgain) // restores of the same backup must be at least a second apart
 	return nil
 }
 
-// restore starts a new epoch and restarts the members, except those held down by a fault. Every node
+// restoreCluster starts a new epoch and restarts the members, except those held down by a fault. Every node
 // that has not lost its disk or been replaced becomes a member, even if it was removed earlier. It
 // returns false if the remaining disks might be missing committed entries.
-func (o *Ongoing) restore(fault int, r *Restoration) bool {
+func (o *Injector) restoreCluster(faultID int, r *RestoreSpec) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.disturb()
-	voters, sound := 0, 0
+	o.runPreFaultCleanups()
+	voters, intactVoters := 0, 0
 	for _, n := range o.target.Nodes() {
-		has := o.soundLocked(n.Name) && !o.unborn[n.Name]
-		if n.Voter {
+		hasData := o.hasIntactDiskLocked(n.Name) && !o.unusedSpares[n.Name]
+		if n.IsVoter {
 			voters++
 		}
-		if n.Voter && has {
-			sound++
+		if n.IsVoter && hasData {
+			intactVoters++
 		}
-		if has {
-			r.From = append(r.From, n.Name)
+		if hasData {
+			r.SourceNodes = append(r.SourceNodes, n.Name)
 		}
-		if !o.lost[n.Name] && !o.retired[n.Name] && !o.unborn[n.Name] {
+		if !o.dataLost[n.Name] && !o.retiredNodes[n.Name] && !o.unusedSpares[n.Name] {
 			r.Members = append(r.Members, n.Name)
 		}
 	}
-	if sound <= voters/2 || !slices.Contains(r.From, r.Node) || o.cluster.Federated && !o.target.MayRestore(*r) {
+	if intactVoters <= voters/2 || !slices.Contains(r.SourceNodes, r.Node) || o.cluster.Federated && !o.target.IsSafeToRestore(*r) {
 		return false
 	}
-	o.reshaped = true
-	clear(o.copies)
-	o.note(o.target.Restore(*r))
+	o.membershipChanged = true
+	clear(o.copiedDisks)
+	o.recordErrLocked(o.target.Restore(*r))
 	for _, name := range r.Members {
-		delete(o.pauses, name)
-		delete(o.contents, name)
-		delete(o.wiped, name)
-		if name == r.Forgotten {
-			o.contents.set(name, fault, ContentsOld)
+		delete(o.paused, name)
+		delete(o.swappedDisks, name)
+		delete(o.wipedDisks, name)
+		if name == r.UnerasedNode {
+			o.swappedDisks.set(name, faultID, DiskOldCopy)
 		}
-		if !o.downs.held(name) {
+		if !o.keptDown.hasKey(name) {
 			o.startLocked(name)
 		}
 	}

@@ -15,30 +15,30 @@ import (
 type Target interface {
 	// Capabilities returns what the target can do. The result does not change during a run.
 	Capabilities() Capabilities
-	Time
-	View
-	Network
-	Processes
-	Disks
-	Exchanges
-	Clocks
-	Membership
-	Governance
-	Federation
-	Clients
+	ReferenceClock
+	ClusterView
+	NetworkControl
+	ProcessControl
+	DiskControl
+	IdentityControl
+	ClockControl
+	MembershipControl
+	ACLControl
+	FederationControl
+	ClientControl
 }
 
-// Time is the reference clock, also called true time. The processes under test cannot read it.
-type Time interface {
+// ReferenceClock is the reference clock, also called true time. The processes under test cannot read it.
+type ReferenceClock interface {
 	// Now returns the true time since the run began.
 	Now() time.Duration
-	// Wait blocks until the given true time. If ctx is canceled first, it returns the cause.
-	Wait(ctx context.Context, until time.Duration) error
+	// WaitUntil blocks until the given true time. If ctx is canceled first, it returns the cause.
+	WaitUntil(ctx context.Context, until time.Duration) error
 }
 
-// View exposes process state so that faults can select their victims. Its methods are read-only and do
+// ClusterView exposes process state so that faults can select their victims. Its methods are read-only and do
 // not contact the processes.
-type View interface {
+type ClusterView interface {
 	// Leader returns the running leader with the highest term, or "".
 	Leader() string
 	// Nodes returns all nodes, including stopped ones, ordered by number.
@@ -54,11 +54,11 @@ type NodeState struct {
 	Running bool
 	// Paused means that the process is alive but frozen.
 	Paused bool
-	// Member and Voter reflect the leader's latest configuration or, if there is no leader, the latest
+	// IsMember and IsVoter reflect the leader's latest configuration or, if there is no leader, the latest
 	// configuration seen by any node.
-	Member, Voter bool
-	// Applied is the node's last known applied index.
-	Applied uint64
+	IsMember, IsVoter bool
+	// AppliedIndex is the node's last known applied index.
+	AppliedIndex uint64
 	// HasJoined is true once the other nodes have admitted and recorded the current process.
 	HasJoined bool
 }
@@ -71,15 +71,17 @@ type ClientState struct {
 	Done bool
 }
 
-// Network changes the links between hosts. Each direction of a link is separate.
-type Network interface {
-	// Cut holds back everything sent in one direction until Join. Idle timeouts keep running.
-	Cut(from, to string) error
-	// Join undoes Cut. Streams on surviving connections resume, but datagrams sent during the cut are lost.
-	Join(from, to string) error
-	// SetLink degrades one direction of a link until the next call. The zero LinkQuality restores the
+// NetworkControl changes the links between hosts. Each direction of a link is separate.
+type NetworkControl interface {
+	// CutLink holds back everything sent in one direction until RestoreLink. Idle timeouts keep
+	// running.
+	CutLink(from, to string) error
+	// RestoreLink undoes CutLink. Streams on surviving connections resume, but datagrams sent during
+	// the cut are lost.
+	RestoreLink(from, to string) error
+	// SetLinkQuality degrades one direction of a link until the next call. The zero LinkQuality restores the
 	// plan's settings.
-	SetLink(from, to string, q LinkQuality) error
+	SetLinkQuality(from, to string, q LinkQuality) error
 	// ResetConnections immediately closes all connections between two hosts, on both ends.
 	ResetConnections(a, b string) error
 }
@@ -88,97 +90,97 @@ type Network interface {
 type LinkQuality struct {
 	// Latency is a fixed delay added to the link. Jitter is the maximum random delay added on top of it.
 	Latency, Jitter time.Duration
-	// BulkLag is the largest random delay added to an entire stream of bulk data, such as a
-	// snapshot. It needs CanDelayBulk.
-	BulkLag time.Duration
-	// Loss is the packet loss rate in parts per million. Over TCP, each loss stalls the connection for
+	// MaxBulkDelay is the largest random delay added to an entire stream of bulk data, such as a
+	// snapshot. It needs CanDelayBulkData.
+	MaxBulkDelay time.Duration
+	// LossPPM is the packet loss rate in parts per million. Over TCP, each loss stalls the connection for
 	// LossStall to simulate a retransmission.
-	Loss      int
+	LossPPM   int
 	LossStall time.Duration
-	// Reset is the probability that a write resets its stream, in parts per million.
-	Reset int
-	// Stall is the probability, in parts per million, that a read stalls its stream for up to StallFor.
+	// ResetPPM is the probability that a write resets its stream, in parts per million.
+	ResetPPM int
+	// StallPPM is the probability, in parts per million, that a read stalls its stream for up to MaxStall.
 	// It requires CanResetStreams.
-	Stall    int
-	StallFor time.Duration
-	// Duplicate and Reorder are the datagram duplication and reordering rates, in parts per million.
-	// They need CanMangle.
-	Duplicate, Reorder int
+	StallPPM int
+	MaxStall time.Duration
+	// DuplicatePPM and ReorderPPM are the datagram duplication and reordering rates, in parts per million.
+	// They need CanMangleDatagrams.
+	DuplicatePPM, ReorderPPM int
 	// Bandwidth is the link's bandwidth limit in bytes per second. If it is zero, the plan's setting applies.
 	Bandwidth int
-	// ForgetAfter is the idle time after which a middlebox blackholes a TCP connection. Zero disables it.
-	ForgetAfter time.Duration
-	// MaxPacket is the size in bytes above which packets are dropped, or 0 for no limit. It needs CanDropLarge.
+	// DropIdleAfter is the idle time after which a middlebox blackholes a TCP connection. Zero disables it.
+	DropIdleAfter time.Duration
+	// MaxPacket is the size in bytes above which packets are dropped, or 0 for no limit. It needs CanDropLargePackets.
 	MaxPacket int
-	// NoUDP and NoTCP drop all packets of one protocol.
-	NoUDP, NoTCP bool
+	// BlockUDP and BlockTCP drop all packets of one protocol.
+	BlockUDP, BlockTCP bool
 }
 
-// Processes controls node and client processes.
-type Processes interface {
+// ProcessControl controls node and client processes.
+type ProcessControl interface {
 	// Crash kills a process immediately, like kill -9 or a power failure. The unsynced argument controls
 	// what happens to unsynced writes.
-	Crash(name string, unsynced Unsynced) error
-	// Start starts a stopped node from its disk. A node that is still shutting down is killed first. Use
+	Crash(name string, unsynced UnsyncedWrites) error
+	// StartNode starts a stopped node from its disk. A node that is still shutting down is killed first. Use
 	// StartClient for clients.
-	Start(node string) error
+	StartNode(node string) error
 	// Stop initiates a graceful shutdown, which can take up to the node's StopTimeout.
 	Stop(name string) error
-	// Pause freezes a process. Incoming data queues up in its sockets, and it sends nothing. The how
+	// Pause freezes a process. Incoming data queues up in its sockets, and it sends nothing. The mode
 	// argument selects which clocks keep running. A paused process can be crashed.
-	Pause(name string, how Pausing) error
+	Pause(name string, mode PauseMode) error
 	// Resume continues a paused process.
 	Resume(name string) error
-	// Preempt sets how often and for how long a node's threads are descheduled. The zero value disables
-	// preemption. It requires CanPreempt.
-	Preempt(node string, p Preemption) error
+	// SetPreemption sets how often and for how long a node's threads are descheduled. The zero value disables
+	// preemption. It requires CanPreemptThreads.
+	SetPreemption(node string, p Preemption) error
 }
 
 // Preemption deschedules threads just before they measure elapsed time, so that they resume with stale state.
 type Preemption struct {
-	// Share is the probability of an interruption in parts per million, and Max is its maximum length.
-	Share int
-	Max   time.Duration
-	// Apply is a delay added after each applied log entry.
-	Apply time.Duration
-	// Shares is a bitmask of node resources, such as connections, streams or memory, that other
+	// ProbabilityPPM is the probability of an interruption, and MaxPause is its maximum length.
+	ProbabilityPPM int
+	MaxPause       time.Duration
+	// ApplyDelay is a delay added after each applied log entry.
+	ApplyDelay time.Duration
+	// ExhaustedResources is a bitmask of node resources, such as connections, streams or memory, that other
 	// principals have exhausted.
-	Shares uint8
+	ExhaustedResources uint8
 }
 
-// Unsynced specifies what happens to unsynced writes in a crash.
-type Unsynced uint8
+// UnsyncedWrites specifies what happens to unsynced writes in a crash.
+type UnsyncedWrites uint8
 
 const (
 	// UnsyncedKept preserves the writes, as in a process crash.
-	UnsyncedKept Unsynced = 1
+	UnsyncedKept UnsyncedWrites = 1
 	// UnsyncedLost discards the writes, as in a power failure. It requires CanLoseUnsynced.
-	UnsyncedLost Unsynced = 2
+	UnsyncedLost UnsyncedWrites = 2
 	// UnsyncedTorn simulates a power failure that preserves only some of the data: a prefix of the
 	// writes, out-of-order fragments, or part of the last write. It requires CanLoseUnsynced.
-	UnsyncedTorn Unsynced = 3
+	UnsyncedTorn UnsyncedWrites = 3
 )
 
-// Pausing specifies how a pause affects the process's clocks.
-type Pausing uint8
+// PauseMode specifies how a pause affects the process's clocks.
+type PauseMode uint8
 
 const (
 	// PauseProcess keeps the monotonic, boot and wall clocks running, as SIGSTOP does.
-	PauseProcess Pausing = 1
+	PauseProcess PauseMode = 1
 	// PauseMachine simulates a system suspend, which stops the monotonic clock but not the boot and wall
 	// clocks. It requires CanSuspend.
-	PauseMachine Pausing = 2
+	PauseMachine PauseMode = 2
 )
 
-// Disks injects disk faults.
-type Disks interface {
-	// SetDisk sets a node's disk impairments. The zero DiskQuality restores a healthy disk, but does not
+// DiskControl injects disk faults.
+type DiskControl interface {
+	// SetDiskQuality sets a node's disk impairments. The zero DiskQuality restores a healthy disk, but does not
 	// restart a node that has already halted.
-	SetDisk(node string, q DiskQuality) error
-	// Rot permanently corrupts synced bytes on a node's disk. It avoids the last log record, where
+	SetDiskQuality(node string, q DiskQuality) error
+	// CorruptDisk permanently corrupts synced bytes on a node's disk. It avoids the last log record, where
 	// corruption would look like a torn write. The node's data is then considered lost, so the caller
-	// must not restart it and may only corrupt a minority of the voters. It requires CanRot.
-	Rot(node string) error
+	// must not restart it and may only corrupt a minority of the voters. It requires CanCorruptDisk.
+	CorruptDisk(node string) error
 }
 
 // DiskQuality describes disk impairments on top of the plan's settings.
@@ -193,63 +195,63 @@ type DiskQuality struct {
 	Full bool
 }
 
-// Clocks injects clock faults.
-type Clocks interface {
-	// SetRate sets the drift of a process's clocks and timers. It requires CanSkewNodes or CanSkewClients.
-	SetRate(name string, rate Rate) error
-	// JumpWall moves a process's wall clock forward, or back if d is negative. It requires CanJump.
-	JumpWall(name string, d time.Duration) error
+// ClockControl injects clock faults.
+type ClockControl interface {
+	// SetClockRate sets the drift of a process's clocks and timers. It requires CanSkewNodeClocks or CanSkewClientClocks.
+	SetClockRate(name string, rate ClockRate) error
+	// JumpWallClock moves a process's wall clock forward, or back if d is negative. It requires CanJumpWallClock.
+	JumpWallClock(name string, d time.Duration) error
 }
 
-// Membership reconfigures the cluster through its leader. Calls block until the leader responds or ctx
+// MembershipControl reconfigures the cluster through its leader. Calls block until the leader responds or ctx
 // is done. After an error, the outcome is unknown.
-type Membership interface {
+type MembershipControl interface {
 	// AddNonvoter adds a non-voter. It starts a spare that has never run, but does not restart a crashed one.
 	AddNonvoter(ctx context.Context, node string) error
 	// AddVoter is like AddNonvoter, but the cluster promotes the node once it has caught up.
 	AddVoter(ctx context.Context, node string) error
-	// ReplaceBy is like AddVoter, but the cluster then also removes old. That may happen at any later time.
-	ReplaceBy(ctx context.Context, old, node string) error
+	// ReplaceMember is like AddVoter, but the cluster then also removes old. That may happen at any later time.
+	ReplaceMember(ctx context.Context, old, node string) error
 	// SetAddress changes a member's address. The old address remains reachable.
 	SetAddress(ctx context.Context, node string) error
 	// Demote makes a member a non-voter.
 	Demote(ctx context.Context, node string) error
-	// HandOver is like Transfer, but goes through the admin API.
-	HandOver(ctx context.Context, to string) error
+	// TransferViaAdminAPI is like TransferLeadership, but goes through the admin API.
+	TransferViaAdminAPI(ctx context.Context, to string) error
 	// Promote makes a member a voter.
 	Promote(ctx context.Context, node string) error
-	// Remove removes a member. Its process keeps running.
-	Remove(ctx context.Context, node string) error
-	// Transfer transfers the leadership to a voter.
-	Transfer(ctx context.Context, to string) error
+	// RemoveMember removes a member. Its process keeps running.
+	RemoveMember(ctx context.Context, node string) error
+	// TransferLeadership transfers the leadership to a voter.
+	TransferLeadership(ctx context.Context, to string) error
 	// Snapshot makes a node take a snapshot now.
 	Snapshot(ctx context.Context, node string) error
 }
 
-// Clients starts client processes and sends them orders.
-type Clients interface {
+// ClientControl starts client processes and sends them commands.
+type ClientControl interface {
 	// StartClient starts a stopped client process from its first step.
 	StartClient(name string) error
-	// Tell sends an order to a client process. A paused process handles it first thing after resuming.
-	// Orders to a stopped process are dropped.
-	Tell(client string, o Order) error
+	// SendCommand sends a command to a client process. A paused process handles it first thing after
+	// resuming. Commands to a stopped process are dropped.
+	SendCommand(client string, cmd ClientCommand) error
 }
 
-// Order is an out-of-band instruction to a client process.
-type Order struct {
-	Kind OrderKind
+// ClientCommand is an out-of-band instruction to a client process.
+type ClientCommand struct {
+	Kind ClientCommandKind
 }
 
-// OrderKind is the kind of an order.
-type OrderKind uint8
+// ClientCommandKind is the kind of a ClientCommand.
+type ClientCommandKind uint8
 
 const (
-	// OrderLook makes the process check whether its grants are still valid. It is sent whenever the
+	// CommandCheckGrants makes the process check whether its grants are still valid. It is sent whenever the
 	// process resumes.
-	OrderLook OrderKind = 1
-	// OrderAct makes the process write to the resource protected by each of its grants without checking
+	CommandCheckGrants ClientCommandKind = 1
+	// CommandWriteUnchecked makes the process write to the resource protected by each of its grants without checking
 	// that the grant is valid. This simulates a pause between the check and the write.
-	OrderAct OrderKind = 2
+	CommandWriteUnchecked ClientCommandKind = 2
 )
 
 // Capabilities is a set of actions that a target supports.
@@ -257,19 +259,19 @@ type Capabilities uint64
 
 // Each capability enables the Target methods listed in its comment.
 const (
-	// CanCut enables Cut and Join.
-	CanCut Capabilities = 1 << iota
-	// CanImpair enables SetLink with latency, jitter, loss and bandwidth.
-	CanImpair
-	// CanResetStreams enables SetLink with Reset.
+	// CanCutLinks enables CutLink and RestoreLink.
+	CanCutLinks Capabilities = 1 << iota
+	// CanImpairLinks enables SetLinkQuality with latency, jitter, loss and bandwidth.
+	CanImpairLinks
+	// CanResetStreams enables SetLinkQuality with ResetPPM.
 	CanResetStreams
-	// CanMangle enables SetLink with Duplicate and Reorder.
-	CanMangle
-	// CanDelayBulk enables SetLink with BulkLag.
-	CanDelayBulk
-	// CanReset enables ResetConnections.
-	CanReset
-	// CanCrash enables Crash, Start and Stop for nodes.
+	// CanMangleDatagrams enables SetLinkQuality with DuplicatePPM and ReorderPPM.
+	CanMangleDatagrams
+	// CanDelayBulkData enables SetLinkQuality with MaxBulkDelay.
+	CanDelayBulkData
+	// CanResetConns enables ResetConnections.
+	CanResetConns
+	// CanCrash enables Crash, StartNode and Stop for nodes.
 	CanCrash
 	// CanLoseUnsynced enables Crash with UnsyncedLost and UnsyncedTorn.
 	CanLoseUnsynced
@@ -277,64 +279,64 @@ const (
 	CanPause
 	// CanSuspend enables Pause with PauseMachine.
 	CanSuspend
-	// CanSlowDisk enables SetDisk with SyncDelay.
+	// CanSlowDisk enables SetDiskQuality with SyncDelay.
 	CanSlowDisk
-	// CanStallDisk enables SetDisk with Stall.
+	// CanStallDisk enables SetDiskQuality with Stall.
 	CanStallDisk
-	// CanFailDisk enables SetDisk with FailSyncs.
+	// CanFailDisk enables SetDiskQuality with FailSyncs.
 	CanFailDisk
-	// CanFillDisk enables SetDisk with Full.
+	// CanFillDisk enables SetDiskQuality with Full.
 	CanFillDisk
-	// CanRot enables Rot.
-	CanRot
-	// CanSkewNodes enables SetRate for nodes.
-	CanSkewNodes
-	// CanSkewClients enables SetRate for client processes.
-	CanSkewClients
-	// CanJump enables JumpWall.
-	CanJump
-	// CanChangeMembers enables all Membership methods except Transfer and Snapshot.
+	// CanCorruptDisk enables CorruptDisk.
+	CanCorruptDisk
+	// CanSkewNodeClocks enables SetClockRate for nodes.
+	CanSkewNodeClocks
+	// CanSkewClientClocks enables SetClockRate for client processes.
+	CanSkewClientClocks
+	// CanJumpWallClock enables JumpWallClock.
+	CanJumpWallClock
+	// CanChangeMembers enables all MembershipControl methods except TransferLeadership and Snapshot.
 	CanChangeMembers
-	// CanTransfer enables Transfer.
-	CanTransfer
+	// CanTransferLeader enables TransferLeadership.
+	CanTransferLeader
 	// CanSnapshot enables Snapshot.
 	CanSnapshot
 	// CanCrashClients enables Crash, Stop and StartClient for client processes.
 	CanCrashClients
-	// CanTell enables Tell.
-	CanTell
-	// CanPreempt enables Preempt.
-	CanPreempt
-	// CanExchange enables CopyDisk and Exchange.
-	CanExchange
-	// CanReplace enables Replace.
-	CanReplace
-	// CanIntrude enables Intrude and Expel.
-	CanIntrude
-	// CanAnnex enables Annex.
-	CanAnnex
+	// CanCommandClients enables SendCommand.
+	CanCommandClients
+	// CanPreemptThreads enables SetPreemption.
+	CanPreemptThreads
+	// CanSwapDisks enables CopyDisk and SwapDisk.
+	CanSwapDisks
+	// CanReplaceDisks enables AcceptNewDisk.
+	CanReplaceDisks
+	// CanStartIntruders enables StartIntruder and RemoveIntruder.
+	CanStartIntruders
+	// CanRunRivalCluster enables AddToRivalCluster.
+	CanRunRivalCluster
 	// CanRestore enables Restore.
 	CanRestore
-	// CanGovern enables Govern.
-	CanGovern
-	// CanLie enables Intrude with Intruder.Lies set.
-	CanLie
-	// CanReport means that the target reports each Event to its nemesis.
-	CanReport
-	// CanForget enables SetLink with ForgetAfter.
-	CanForget
-	// CanBlock enables SetLink with NoUDP or NoTCP. Processes must be able to use either transport.
-	CanBlock
-	// CanFederate enables all Federation methods.
+	// CanSetACL enables SetACL.
+	CanSetACL
+	// CanForgeMessages enables StartIntruder with Intruder.ForgesMessages set.
+	CanForgeMessages
+	// CanReportEvents means that the target reports each Event to its nemesis.
+	CanReportEvents
+	// CanDropIdleConns enables SetLinkQuality with DropIdleAfter.
+	CanDropIdleConns
+	// CanBlockProtocol enables SetLinkQuality with BlockUDP or BlockTCP. Processes must be able to use either transport.
+	CanBlockProtocol
+	// CanFederate enables all FederationControl methods.
 	CanFederate
-	// CanDropLarge enables SetLink with MaxPacket.
-	CanDropLarge
+	// CanDropLargePackets enables SetLinkQuality with MaxPacket.
+	CanDropLargePackets
 
-	lastCapability
+	capabilityEnd
 )
 
 // AllCapabilities is the set of all capabilities.
-const AllCapabilities = lastCapability - 1
+const AllCapabilities = capabilityEnd - 1
 
 var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",

@@ -10,73 +10,71 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// errEvent interrupts a wait when an event triggers a fault.
-var errEvent = errors.New("nemesis: fault triggered by an event")
+// errTriggered interrupts a wait when an event triggers a fault.
+var errTriggered = errors.New("nemesis: fault triggered by an event")
 
-// events tracks event-triggered faults. It is safe for concurrent use.
-type events struct {
+// triggerTracker tracks event-triggered faults. It is safe for concurrent use.
+type triggerTracker struct {
 	mu sync.Mutex
-	// Faults move from waiting to due when their event fires.
-	waiting, due []awaited
-	// latest holds the latest event of each process.
-	latest map[string]activity
-	// wake interrupts the current call to wait.
-	wake context.CancelCauseFunc
+	// Faults move from armed to triggered when their event fires.
+	armed, triggered   []armedFault
+	lastEventByProcess map[string]recentEvent
+	cancelWait         context.CancelCauseFunc
 }
 
-// awaited is a fault waiting for its trigger.
-type awaited struct {
+// armedFault is a fault waiting for its trigger.
+type armedFault struct {
 	plan.Fault
-	// primed is true if the fault's prerequisite event (Fault.Since) has fired under the current leader.
-	primed bool
-	// subject is the process that reported the event, if known.
-	subject string
+	// sawPriorEvent is true if Fault.PriorEvent has fired under the current leader.
+	sawPriorEvent bool
+	// eventSource is the process that reported the event, if known.
+	eventSource string
 }
 
-// Happened notifies the nemesis of an event on the process subject, which may be empty. It can be
+// ReportEvent notifies the nemesis of an event on the process source, which may be empty. It can be
 // called from any goroutine, does not block, and only calls the target's Now method.
-func (n *Nemesis) Happened(event fault.Event, subject string) {
-	e, now := &n.events, n.target.Now()
+func (n *Nemesis) ReportEvent(event fault.Event, source string) {
+	e, now := &n.triggers, n.target.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.latest[subject] = activity{event, now}
-	var still []awaited
-	for _, f := range e.waiting {
-		f.primed = f.primed && event != fault.EventElected
-		if event == f.On && (f.primed || f.Since == 0) {
-			f.subject = subject
-			e.due = append(e.due, f)
-			e.wake(errEvent)
+	e.lastEventByProcess[source] = recentEvent{event, now}
+	var remaining []armedFault
+	for _, f := range e.armed {
+		f.sawPriorEvent = f.sawPriorEvent && event != fault.EventElected
+		if event == f.Trigger && (f.sawPriorEvent || f.PriorEvent == 0) {
+			f.eventSource = source
+			e.triggered = append(e.triggered, f)
+			e.cancelWait(errTriggered)
 			continue
 		}
-		f.primed = f.primed || event == f.Since
-		still = append(still, f)
+		f.sawPriorEvent = f.sawPriorEvent || event == f.PriorEvent
+		remaining = append(remaining, f)
 	}
-	e.waiting = still
+	e.armed = remaining
 }
 
-func (e *events) await(f plan.Fault) {
+func (e *triggerTracker) addArmed(f plan.Fault) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.waiting = append(e.waiting, awaited{Fault: f})
+	e.armed = append(e.armed, armedFault{Fault: f})
 }
 
-// wait blocks until the given true time or until faults are triggered, and returns the triggered faults.
-func (e *events) wait(ctx context.Context, target fault.Time, until time.Duration) ([]awaited, error) {
-	ctx, wake := context.WithCancelCause(ctx)
-	defer wake(nil)
+// waitForTriggers blocks until the given true time or until faults are triggered, and returns the triggered faults.
+func (e *triggerTracker) waitForTriggers(ctx context.Context, target fault.ReferenceClock, until time.Duration) ([]armedFault, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	e.mu.Lock()
-	e.wake = wake
-	if len(e.due) > 0 {
-		wake(errEvent)
+	e.cancelWait = cancel
+	if len(e.triggered) > 0 {
+		cancel(errTriggered)
 	}
 	e.mu.Unlock()
-	if err := target.Wait(ctx, until); err != nil && !errors.Is(err, errEvent) {
+	if err := target.WaitUntil(ctx, until); err != nil && !errors.Is(err, errTriggered) {
 		return nil, err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	due := e.due
-	e.due = nil
-	return due, nil
+	triggered := e.triggered
+	e.triggered = nil
+	return triggered, nil
 }

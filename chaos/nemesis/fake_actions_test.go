@@ -10,40 +10,40 @@ import (
 	"lockstep/chaos/fault"
 )
 
-func (f *fake) Cut(from, to string) error {
+func (f *fakeTarget) CutLink(from, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	w := link{from, to}
-	err := f.do(f.cuts[w] || from == to, "cut %s %s", from, to)
-	f.cuts[w] = true
+	w := directedLink{from, to}
+	err := f.recordCall(f.cutLinks[w] || from == to, "cut %s %s", from, to)
+	f.cutLinks[w] = true
 	return err
 }
 
-func (f *fake) Join(from, to string) error {
+func (f *fakeTarget) RestoreLink(from, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	w := link{from, to}
-	err := f.do(!f.cuts[w], "join %s %s", from, to)
-	f.cuts[w] = false
+	w := directedLink{from, to}
+	err := f.recordCall(!f.cutLinks[w], "join %s %s", from, to)
+	f.cutLinks[w] = false
 	return err
 }
 
-func (f *fake) SetLink(from, to string, q fault.LinkQuality) error {
+func (f *fakeTarget) SetLinkQuality(from, to string, q fault.LinkQuality) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.links[link{from, to}] = q
-	return f.do(from == to, "link %s %s %+v", from, to, q)
+	f.linkQuality[directedLink{from, to}] = q
+	return f.recordCall(from == to, "link %s %s %+v", from, to, q)
 }
 
-func (f *fake) ResetConnections(a, b string) error {
+func (f *fakeTarget) ResetConnections(a, b string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.resets++
-	return f.do(a == b, "reset %s %s", a, b)
+	f.resetCount++
+	return f.recordCall(a == b, "reset %s %s", a, b)
 }
 
-// process returns pointers to the state of a process.
-func (f *fake) process(name string) (running, paused *bool) {
+// processFlags returns pointers to the state of a process.
+func (f *fakeTarget) processFlags(name string) (running, paused *bool) {
 	if n := f.nodes[name]; n != nil {
 		return &n.Running, &n.Paused
 	}
@@ -51,308 +51,310 @@ func (f *fake) process(name string) (running, paused *bool) {
 	return &c.Running, &c.Paused
 }
 
-func (f *fake) Crash(name string, unsynced fault.Unsynced) error {
+func (f *fakeTarget) Crash(name string, unsynced fault.UnsyncedWrites) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running, paused := f.process(name)
-	err := f.do(unsynced == 0, "crash %s %v", name, unsynced)
-	f.unheard[name] = *running && !f.hasJoined(name)
+	running, paused := f.processFlags(name)
+	err := f.recordCall(unsynced == 0, "crash %s %v", name, unsynced)
+	f.stoppedBeforeJoin[name] = *running && !f.hasJoined(name)
 	*running, *paused = false, false
 	return err
 }
 
-func (f *fake) Start(node string) error {
+func (f *fakeTarget) StartNode(node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := f.nodes[node]
-	err := f.do(n.Running || f.rotten[node] || f.spares[node], "start %s", node)
-	f.started[node] = f.Now()
+	err := f.recordCall(n.Running || f.corrupted[node] || f.spares[node], "start %s", node)
+	f.restartTimes[node] = f.Now()
 	n.Running = true
 	return err
 }
 
-func (f *fake) Stop(name string) error {
+func (f *fakeTarget) Stop(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running, _ := f.process(name)
-	err := f.do(false, "stop %s", name)
+	running, _ := f.processFlags(name)
+	err := f.recordCall(false, "stop %s", name)
 	*running = false
 	return err
 }
 
-func (f *fake) Pause(name string, how fault.Pausing) error {
+func (f *fakeTarget) Pause(name string, mode fault.PauseMode) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running, paused := f.process(name)
-	err := f.do(!*running || *paused || how == 0, "pause %s %v", name, how)
+	running, paused := f.processFlags(name)
+	err := f.recordCall(!*running || *paused || mode == 0, "pause %s %v", name, mode)
 	*paused = true
 	return err
 }
 
-func (f *fake) Resume(name string) error {
+func (f *fakeTarget) Resume(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running, paused := f.process(name)
-	err := f.do(!*running || !*paused, "resume %s", name)
+	running, paused := f.processFlags(name)
+	err := f.recordCall(!*running || !*paused, "resume %s", name)
 	*paused = false
-	f.halt(name)
+	f.haltIfDiskFails(name)
 	return err
 }
 
-// halt stops a running node whose disk is failing.
-func (f *fake) halt(name string) {
-	if n := f.nodes[name]; n != nil && !n.Paused && f.disks[name].FailSyncs {
+func (f *fakeTarget) haltIfDiskFails(name string) {
+	if n := f.nodes[name]; n != nil && !n.Paused && f.diskQuality[name].FailSyncs {
 		n.Running = false
 	}
 }
 
-func (f *fake) SetDisk(node string, q fault.DiskQuality) error {
+func (f *fakeTarget) SetDiskQuality(node string, q fault.DiskQuality) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.disks[node] = q
-	f.halt(node)
-	return f.do(false, "disk %s %+v", node, q)
+	f.diskQuality[node] = q
+	f.haltIfDiskFails(node)
+	return f.recordCall(false, "disk %s %+v", node, q)
 }
 
-func (f *fake) Rot(node string) error {
+func (f *fakeTarget) CorruptDisk(node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.rotten[node] = true
+	f.corrupted[node] = true
 	lost := 0
-	for name := range f.rotten {
-		if f.nodes[name].Voter {
+	for name := range f.corrupted {
+		if f.nodes[name].IsVoter {
 			lost++
 		}
 	}
-	return f.do(lost > (f.voters()-1)/2, "rot %s", node)
+	return f.recordCall(lost > (f.voterCount()-1)/2, "rot %s", node)
 }
 
-func (f *fake) CopyDisk(node string) error {
+func (f *fakeTarget) CopyDisk(node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.copied[node] = true
-	return f.do(f.exchanged[node] != 0 || f.rotten[node], "copy %s", node)
+	f.copiedDisks[node] = true
+	return f.recordCall(f.swappedDisks[node] != 0 || f.corrupted[node], "copy %s", node)
 }
 
-func (f *fake) Exchange(node string, with fault.Contents) error {
+func (f *fakeTarget) SwapDisk(node string, contents fault.DiskContents) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.exchanged, node)
-	if with != fault.ContentsOwn {
-		f.exchanged[node] = with
+	delete(f.swappedDisks, node)
+	if contents != fault.DiskOriginal {
+		f.swappedDisks[node] = contents
 	}
-	senseless := with == fault.ContentsOld && (!f.copied[node] || f.unheard[node]) // the copy must be stale
-	return f.do(f.nodes[node].Running || f.rotten[node] || senseless, "exchange %s %v", node, with)
+	invalid := contents == fault.DiskOldCopy && (!f.copiedDisks[node] || f.stoppedBeforeJoin[node]) // the copy must be stale
+	return f.recordCall(f.nodes[node].Running || f.corrupted[node] || invalid, "exchange %s %v", node, contents)
 }
 
-func (f *fake) Replace(ctx context.Context, node string) error {
-	f.dawdle(ctx)
+func (f *fakeTarget) AcceptNewDisk(ctx context.Context, node string) error {
+	f.waitMembershipDelay(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
-	err := f.do(f.exchanged[node] != fault.ContentsNone, "replace %s", node)
-	delete(f.exchanged, node)
+	f.adminCallCount++
+	err := f.recordCall(f.swappedDisks[node] != fault.DiskEmpty, "replace %s", node)
+	delete(f.swappedDisks, node)
 	return err
 }
 
-func (f *fake) Restore(r fault.Restoration) error {
+func (f *fakeTarget) Restore(r fault.RestoreSpec) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	wrong := !slices.Contains(r.From, r.Node) || !slices.Contains(r.Members, r.Node)
-	for _, name := range r.From {
-		wrong = wrong || f.exchanged[name] != 0 || f.rotten[name] || f.spares[name]
+	invalid := !slices.Contains(r.SourceNodes, r.Node) || !slices.Contains(r.Members, r.Node)
+	for _, name := range r.SourceNodes {
+		invalid = invalid || f.swappedDisks[name] != 0 || f.corrupted[name] || f.spares[name]
 	}
-	f.changes++
-	clear(f.exchanged)
-	if r.Forgotten != "" {
-		f.exchanged[r.Forgotten] = fault.ContentsOld
+	f.adminCallCount++
+	clear(f.swappedDisks)
+	if r.UnerasedNode != "" {
+		f.swappedDisks[r.UnerasedNode] = fault.DiskOldCopy
 	}
 	for _, n := range f.nodes {
 		n.Running, n.Paused = false, false
 	}
-	return f.do(wrong, "restore %+v", r)
+	return f.recordCall(invalid, "restore %+v", r)
 }
 
-func (f *fake) Intrude(s fault.Intruder) error {
+func (f *fakeTarget) StartIntruder(s fault.Intruder) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, there := f.guests[s.Name]
-	f.guests[s.Name] = s
-	return f.do(there || !s.Lies && (s.CopyOf == "" || s.Restored) == (len(s.Members) == 0), "intrude %+v", s)
+	_, exists := f.intruders[s.Name]
+	f.intruders[s.Name] = s
+	return f.recordCall(exists || !s.ForgesMessages && (s.ClonedNode == "" || s.FromRestore) == (len(s.Members) == 0), "intrude %+v", s)
 }
 
-func (f *fake) Expel(name string) error {
+func (f *fakeTarget) RemoveIntruder(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, there := f.guests[name]
-	delete(f.guests, name)
-	return f.do(!there, "expel %s", name)
+	_, exists := f.intruders[name]
+	delete(f.intruders, name)
+	return f.recordCall(!exists, "expel %s", name)
 }
 
-func (f *fake) Annex(_ context.Context, intruder, node string) error {
+func (f *fakeTarget) AddToRivalCluster(_ context.Context, intruder, node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, there := f.guests[intruder]; !there {
+	if _, exists := f.intruders[intruder]; !exists {
 		return errors.New("the intruder has been expelled meanwhile")
 	}
-	return f.do(f.nodes[node] == nil, "annex %s %s", intruder, node)
+	return f.recordCall(f.nodes[node] == nil, "annex %s %s", intruder, node)
 }
 
-func (f *fake) voters() int {
+func (f *fakeTarget) voterCount() int {
 	n := 0
 	for _, s := range f.nodes {
-		if s.Voter {
+		if s.IsVoter {
 			n++
 		}
 	}
 	return n
 }
 
-func (f *fake) SetRate(name string, rate fault.Rate) error {
+func (f *fakeTarget) SetClockRate(name string, rate fault.ClockRate) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.rates[name] = rate
-	return f.do(false, "rate %s %v", name, rate)
+	f.clockRates[name] = rate
+	return f.recordCall(false, "rate %s %v", name, rate)
 }
 
-func (f *fake) Preempt(name string, p fault.Preemption) error {
+func (f *fakeTarget) SetPreemption(name string, p fault.Preemption) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.threads[name] = p
-	return f.do(false, "threads %s %+v", name, p)
+	f.preemptions[name] = p
+	return f.recordCall(false, "threads %s %+v", name, p)
 }
 
-func (f *fake) JumpWall(name string, d time.Duration) error {
+func (f *fakeTarget) JumpWallClock(name string, d time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.walls[name] += d
-	return f.do(false, "jump %s %v", name, d)
+	f.wallOffsets[name] += d
+	return f.recordCall(false, "jump %s %v", name, d)
 }
 
-// dawdle waits for the duration of a membership change.
-func (f *fake) dawdle(ctx context.Context) { _ = f.Wait(ctx, f.Now()+f.slow) }
+func (f *fakeTarget) waitMembershipDelay(ctx context.Context) {
+	_ = f.WaitUntil(ctx, f.Now()+f.membershipDelay)
+}
 
-func (f *fake) AddNonvoter(ctx context.Context, node string) error {
-	f.dawdle(ctx)
+func (f *fakeTarget) AddNonvoter(ctx context.Context, node string) error {
+	f.waitMembershipDelay(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
+	f.adminCallCount++
 	n := f.nodes[node]
-	n.Running, n.Member = n.Running || f.spares[node], true
+	n.Running, n.IsMember = n.Running || f.spares[node], true
 	f.spares[node] = false
-	return f.do(f.rotten[node], "add %s", node)
+	return f.recordCall(f.corrupted[node], "add %s", node)
 }
 
-func (f *fake) Promote(ctx context.Context, node string) error {
-	f.dawdle(ctx)
+func (f *fakeTarget) Promote(ctx context.Context, node string) error {
+	f.waitMembershipDelay(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
+	f.adminCallCount++
 	n := f.nodes[node]
-	if !n.Member {
+	if !n.IsMember {
 		return errFake
 	}
-	n.Voter = true
-	return f.do(false, "promote %s", node)
+	n.IsVoter = true
+	return f.recordCall(false, "promote %s", node)
 }
 
-func (f *fake) AddVoter(ctx context.Context, node string) error {
+func (f *fakeTarget) AddVoter(ctx context.Context, node string) error {
 	if err := f.AddNonvoter(ctx, node); err != nil {
 		return err
 	}
 	return f.Promote(ctx, node)
 }
 
-func (f *fake) ReplaceBy(ctx context.Context, old, node string) error {
+func (f *fakeTarget) ReplaceMember(ctx context.Context, old, node string) error {
 	if err := f.AddVoter(ctx, node); err != nil {
 		return err
 	}
-	return f.Remove(ctx, old)
+	return f.RemoveMember(ctx, old)
 }
 
-func (f *fake) HandOver(ctx context.Context, to string) error { return f.Transfer(ctx, to) }
-
-func (f *fake) SetAddress(_ context.Context, node string) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.changes++
-	return f.do(false, "move %s", node)
+func (f *fakeTarget) TransferViaAdminAPI(ctx context.Context, to string) error {
+	return f.TransferLeadership(ctx, to)
 }
 
-func (f *fake) Demote(ctx context.Context, node string) error {
-	f.dawdle(ctx)
+func (f *fakeTarget) SetAddress(_ context.Context, node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
-	f.nodes[node].Voter = false
-	return f.do(f.voters() == 0, "demote %s", node)
+	f.adminCallCount++
+	return f.recordCall(false, "move %s", node)
 }
 
-func (f *fake) Remove(ctx context.Context, node string) error {
-	f.dawdle(ctx)
+func (f *fakeTarget) Demote(ctx context.Context, node string) error {
+	f.waitMembershipDelay(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
+	f.adminCallCount++
+	f.nodes[node].IsVoter = false
+	return f.recordCall(f.voterCount() == 0, "demote %s", node)
+}
+
+func (f *fakeTarget) RemoveMember(ctx context.Context, node string) error {
+	f.waitMembershipDelay(ctx)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.adminCallCount++
 	n := f.nodes[node]
-	n.Member, n.Voter = false, false
-	return f.do(f.voters() == 0, "remove %s", node)
+	n.IsMember, n.IsVoter = false, false
+	return f.recordCall(f.voterCount() == 0, "remove %s", node)
 }
 
-func (f *fake) Govern(_ context.Context, list fault.AccessList) error {
+func (f *fakeTarget) SetACL(_ context.Context, list fault.AccessList) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.governed = len(list.Rules)+len(list.Quotas) > 0
-	return f.do(false, "govern %+v", list)
+	f.hasACL = len(list.Rules)+len(list.Quotas) > 0
+	return f.recordCall(false, "govern %+v", list)
 }
 
-func (f *fake) Transfer(_ context.Context, to string) error {
+func (f *fakeTarget) TransferLeadership(_ context.Context, to string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
-	if !f.nodes[to].Voter {
+	f.adminCallCount++
+	if !f.nodes[to].IsVoter {
 		return errFake
 	}
 	f.leader = to
-	return f.do(false, "transfer %s", to)
+	return f.recordCall(false, "transfer %s", to)
 }
 
-func (f *fake) Backup(context.Context) error {
+func (f *fakeTarget) Backup(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
-	return f.do(false, "backup")
+	f.adminCallCount++
+	return f.recordCall(false, "backup")
 }
 
-func (f *fake) Snapshot(_ context.Context, node string) error {
+func (f *fakeTarget) Snapshot(_ context.Context, node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changes++
+	f.adminCallCount++
 	if !f.nodes[node].Running {
 		return errFake
 	}
-	return f.do(false, "snapshot %s", node)
+	return f.recordCall(false, "snapshot %s", node)
 }
 
-func (f *fake) StartClient(name string) error {
+func (f *fakeTarget) StartClient(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := f.clients[name]
-	err := f.do(c.Running, "start %s", name)
+	err := f.recordCall(c.Running, "start %s", name)
 	c.Running = true
 	return err
 }
 
-func (f *fake) Tell(client string, o fault.Order) error {
+func (f *fakeTarget) SendCommand(client string, cmd fault.ClientCommand) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.told = append(f.told, fmt.Sprint(client, " ", o.Kind))
-	return f.do(!f.clients[client].Running, "tell %s %+v", client, o)
+	f.sentCommands = append(f.sentCommands, fmt.Sprint(client, " ", cmd.Kind))
+	return f.recordCall(!f.clients[client].Running, "tell %s %+v", client, cmd)
 }
 
-func (f *fake) RunMover(_ context.Context, m fault.Mover) error {
+func (f *fakeTarget) RunRangeMove(_ context.Context, m fault.RangeMove) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.do(false, "mover %+v", m)
+	return f.recordCall(false, "mover %+v", m)
 }
 
-func (*fake) MayRestore(fault.Restoration) bool { return true }
+func (*fakeTarget) IsSafeToRestore(fault.RestoreSpec) bool { return true }

@@ -13,37 +13,37 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leaky never restores a link, simulating a fault that does not clean up.
-type leaky struct{ *fake }
+// linkLeakingTarget never restores a link, simulating a fault that does not clean up.
+type linkLeakingTarget struct{ *fakeTarget }
 
-func (leaky) Join(string, string) error { return nil }
+func (linkLeakingTarget) RestoreLink(string, string) error { return nil }
 
-// strayResumer simulates a fault that resumes a process it never paused.
-type strayResumer struct{ *fake }
+// strayResumeTarget simulates a fault that resumes a process it never paused.
+type strayResumeTarget struct{ *fakeTarget }
 
-func (c strayResumer) Join(from, to string) error {
+func (c strayResumeTarget) RestoreLink(from, to string) error {
 	_ = c.Resume("n1")
-	return c.fake.Join(from, to)
+	return c.fakeTarget.RestoreLink(from, to)
 }
 
-// TestPairingIsNoticed verifies that missing and spurious cleanup are both detected.
-func TestPairingIsNoticed(t *testing.T) {
+// TestFakeDetectsBadCleanup verifies that missing and spurious cleanup are both detected.
+func TestFakeDetectsBadCleanup(t *testing.T) {
 	for name, c := range map[string]struct {
-		target  func(f *fake) fault.Target
-		noticed bool
+		target   func(f *fakeTarget) fault.Target
+		detected bool
 	}{
-		"leaky":  {func(f *fake) fault.Target { return leaky{f} }, true},
-		"clumsy": {func(f *fake) fault.Target { return strayResumer{f} }, true},
-		"sound":  {func(f *fake) fault.Target { return f }, false},
+		"leaky":  {func(f *fakeTarget) fault.Target { return linkLeakingTarget{f} }, true},
+		"clumsy": {func(f *fakeTarget) fault.Target { return strayResumeTarget{f} }, true},
+		"sound":  {func(f *fakeTarget) fault.Target { return f }, false},
 	} {
-		var target *fake
-		bubble(t, func() {
-			target = newFake(plan.DefaultSettings(), 1)
+		var target *fakeTarget
+		inVirtualTime(t, func() {
+			target = newFakeTarget(plan.DefaultSettings(), 1)
 			n := New(plan.Plan{Settings: plan.DefaultSettings(), Faults: []plan.Fault{
-				{ID: 1, At: time.Second, For: time.Second, What: fault.New("partition shape=isolate")},
-			}}, c.target(target), recorder(func(history.Event) {}))
-			assert.NoError(t, n.Orchestrate(context.Background()))
+				{ID: 1, StartAt: time.Second, Duration: time.Second, Effect: fault.NewEffect("partition shape=isolate")},
+			}}, c.target(target), recorderFunc(func(history.Event) {}))
+			assert.NoError(t, n.InjectFaults(context.Background()))
 		})
-		require.Equal(t, c.noticed, len(target.damage())+len(target.wrong) > 0, name)
+		require.Equal(t, c.detected, len(target.activeEffects())+len(target.invalidCalls) > 0, name)
 	}
 }

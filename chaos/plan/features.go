@@ -21,7 +21,7 @@ func (p Plan) Features() []string {
 		}
 	}
 	add("set", p.Settings.commonFields())
-	if p.Settings.Bounds != (tinylimits.Values{}) { // count these as one feature so that they do not dominate
+	if p.Settings.TinyLimits != (tinylimits.Overrides{}) { // count these as one feature so that they do not dominate
 		used["tiny bounds"] = true
 	}
 	for _, n := range p.Namespaces {
@@ -29,9 +29,9 @@ func (p Plan) Features() []string {
 	}
 	for _, w := range p.Workers {
 		for _, s := range w.Steps {
-			name := nameOf(s.Do)
+			name := actionKeyword(s.Action)
 			used[name] = true
-			add(name, s.Do.fields())
+			add(name, s.Action.fields())
 		}
 	}
 	return slices.Sorted(maps.Keys(used))

@@ -12,29 +12,29 @@ import (
 	"lockstep/chaos/random"
 )
 
-// Limits constrains Generate. The zero value assumes a target with all capabilities.
-type Limits struct {
+// GenerateOptions constrains Generate. The zero value assumes a target with all capabilities.
+type GenerateOptions struct {
 	// Scene selects the scenario. The default is SceneMixed.
 	Scene Scene
 	// Duration is the length of the safety phase; 0 means random.
 	Duration time.Duration
-	// Can restricts faults to those that the target supports. Zero means all capabilities.
-	Can fault.Capabilities
-	// Transport is the plan's transport; 0 means Plain.
+	// Capabilities restricts faults to those that the target supports. Zero means all capabilities.
+	Capabilities fault.Capabilities
+	// Transport is the plan's transport; 0 means TransportPlain.
 	Transport Transport
-	// Kinds selects fault kinds, as matched by fault.Kind.Among. If set, the plan includes every
+	// FaultKinds selects fault kinds, as matched by fault.Kind.MatchesAny. If set, the plan includes every
 	// matching kind that applies to the cluster. Nil allows all kinds.
-	Kinds []string
-	// If Calm is set, no faults are generated. Federations still move ranges between clusters.
-	Calm bool
-	// MaxClients limits the number of client processes, and MaxRate limits the total planned operations
+	FaultKinds []string
+	// If NoFaults is set, no faults are generated. Federations still move ranges between clusters.
+	NoFaults bool
+	// MaxClients limits the number of client processes, and MaxOpsPerSecond limits the total planned operations
 	// per second. Zero uses the scene's default.
-	MaxClients, MaxRate int
-	// NoDirected disables the handwritten plans in the directed directory, the canary client, and the
+	MaxClients, MaxOpsPerSecond int
+	// NoDirectedPlans disables the handwritten plans in the directed directory, the canary client, and the
 	// extra fault phases at the start and end of a run.
-	NoDirected bool
-	// AllAPIs makes every SceneMixed plan use leases, Redis keys, HTTP sessions and shared lock handles.
-	AllAPIs bool
+	NoDirectedPlans bool
+	// UseAllAPIs makes every SceneMixed plan use leases, Redis keys, HTTP sessions and shared lock handles.
+	UseAllAPIs bool
 }
 
 // Scene is a type of test scenario.
@@ -47,12 +47,12 @@ const (
 	SceneIdle Scene = 2
 	// SceneLoad is a healthy cluster under full load.
 	SceneLoad Scene = 3
-	// SceneRatesAtBound uses the maximum supported clock drift and the shortest grace period. Clients
+	// SceneMaxDrift uses the maximum supported clock drift and the shortest grace period. Clients
 	// keep using their grants until they expire.
-	SceneRatesAtBound Scene = 4
-	// SceneRatesBeyond is like SceneRatesAtBound, but with twice the supported drift. Conflicting grants
+	SceneMaxDrift Scene = 4
+	// SceneExcessDrift is like SceneMaxDrift, but with twice the supported drift. Conflicting grants
 	// can be valid at the same time, so only fencing protects the resource.
-	SceneRatesBeyond Scene = 5
+	SceneExcessDrift Scene = 5
 	// SceneFederation moves ranges between two or three clusters.
 	SceneFederation Scene = 6
 	// SceneDegraded fails a minority of a cluster that has slow disks or distant nodes, and limits the
@@ -60,154 +60,154 @@ const (
 	SceneDegraded Scene = 7
 )
 
-var scenes = []string{
+var sceneNames = []string{
 	SceneMixed: "mixed", SceneIdle: "idle", SceneLoad: "load", SceneDegraded: "degraded",
-	SceneRatesAtBound: "rates-at-bound", SceneRatesBeyond: "rates-beyond", SceneFederation: "federation",
+	SceneMaxDrift: "rates-at-bound", SceneExcessDrift: "rates-beyond", SceneFederation: "federation",
 }
 
 // String returns the name that ParseScene accepts.
-func (s Scene) String() string { return planfield.NameOf(s, scenes) }
+func (s Scene) String() string { return planfield.EnumName(s, sceneNames) }
 
 // ParseScene is the inverse of Scene.String.
 func ParseScene(text string) (Scene, error) {
 	var s Scene
-	return s, planfield.OneOf("scene", &s, scenes, SceneMixed).Set(text)
+	return s, planfield.Enum("scene", &s, sceneNames, SceneMixed).Set(text)
 }
 
-// Generate returns a random plan that is fully determined by seed and limits. Each part of the plan uses a
+// Generate returns a random plan that is fully determined by seed and opts. Each part of the plan uses a
 // separate random stream, so adding a fault kind does not change a seed's cluster or workload.
 //
 // Each seed enables only a small subset of features (swarm testing), so that those features are
 // exercised heavily.
-func Generate(seed uint64, limits Limits) Plan {
-	limits.Scene, limits.Can = cmp.Or(limits.Scene, SceneMixed), cmp.Or(limits.Can, fault.AllCapabilities)
-	d := &generator{seed: seed, limits: limits}
-	d.plan.Seed = random.Mix(seed) >> 1 // differs from the generator seed, so the two cannot be confused
-	d.plan.Settings = DefaultSettings()
-	switch limits.Scene {
+func Generate(seed uint64, opts GenerateOptions) Plan {
+	opts.Scene, opts.Capabilities = cmp.Or(opts.Scene, SceneMixed), cmp.Or(opts.Capabilities, fault.AllCapabilities)
+	g := &generator{seed: seed, opts: opts}
+	g.plan.Seed = random.SplitMix64(seed) >> 1 // differs from the generator seed, so the two cannot be confused
+	g.plan.Settings = DefaultSettings()
+	switch opts.Scene {
 	case SceneMixed:
-		d.mixed()
+		g.buildMixedScene()
 	case SceneIdle:
-		d.idle()
+		g.buildIdleScene()
 	case SceneLoad:
-		d.load()
-	case SceneRatesAtBound:
-		d.rates(fault.Bound)
-	case SceneRatesBeyond:
-		d.rates(2 * fault.Bound)
+		g.buildLoadScene()
+	case SceneMaxDrift:
+		g.buildDriftScene(fault.MaxDrift)
+	case SceneExcessDrift:
+		g.buildDriftScene(2 * fault.MaxDrift)
 	case SceneFederation:
-		d.federation()
+		g.buildFederationScene()
 	case SceneDegraded:
-		d.degraded()
+		g.buildDegradedScene()
 	}
-	d.network()
-	if limits.Duration > 0 {
-		d.plan.Settings.Duration = limits.Duration
+	g.chooseTransport()
+	if opts.Duration > 0 {
+		g.plan.Settings.Duration = opts.Duration
 	}
-	if !limits.Calm && limits.Scene == SceneMixed {
-		d.faults(random.New(seed, random.GenerateFaults, streamFaults))
+	if !opts.NoFaults && opts.Scene == SceneMixed {
+		g.scheduleFaults(random.New(seed, random.StreamGenFaults, streamFaults))
 	}
-	d.lookalikes(random.New(seed, random.GenerateWorkload, streamLookalikeWorkers))
-	d.rushes(random.New(seed, random.GenerateWorkload, streamGatewayBursts))
-	d.loneClient(random.New(seed, random.GenerateWorkload, streamReadOnlyClient))
-	d.shareCaches(random.New(seed, random.GenerateWorkload, streamSharedCaches))
-	d.recipes(random.New(seed, random.GenerateWorkload, streamRecipes), limits)
-	isDirected := d.directed(random.New(seed, random.GenerateDirected, streamDirected))
-	d.raiseLockLimit() // must follow every step that adds a writer
-	d.makeRoomForRecipes()
-	d.targetedFaults(random.New(seed, random.GenerateFaults, streamTargetedFaults))
-	d.mutexDelays(random.New(seed, random.GenerateSettings, streamMutexDelays))
+	g.addLookalikeWorkers(random.New(seed, random.StreamGenWorkload, streamLookalikeWorkers))
+	g.addGatewayBursts(random.New(seed, random.StreamGenWorkload, streamGatewayBursts))
+	g.addReadOnlyClient(random.New(seed, random.StreamGenWorkload, streamReadOnlyClient))
+	g.addConcurrentCacheReads(random.New(seed, random.StreamGenWorkload, streamSharedCaches))
+	g.addRecipeWorkers(random.New(seed, random.StreamGenWorkload, streamRecipes), opts)
+	isDirected := g.addDirectedPlan(random.New(seed, random.StreamGenDirected, streamDirected))
+	g.raiseLockLimit() // must follow every step that adds a writer
+	g.raiseLimitsForRecipes()
+	g.addTargetedFaults(random.New(seed, random.StreamGenFaults, streamTargetedFaults))
+	g.chooseMutexDelays(random.New(seed, random.StreamGenSettings, streamMutexDelays))
 	// Directed plans depend on their fault times. They also cover idle-cluster bugs, which canary writes would mask.
-	if limits.allowExtras() && !isDirected {
-		d.deposeOnRareEvents(random.New(seed, random.GenerateFaults, streamRareEventFaults))
-		d.canary(random.New(seed, random.GenerateDirected, streamCanary))
+	if opts.allowExtraFaults() && !isDirected {
+		g.prependDeposePhase(random.New(seed, random.StreamGenFaults, streamRareEventFaults))
+		g.addCanary(random.New(seed, random.StreamGenDirected, streamCanary))
 	}
-	d.mildFaults(random.New(seed, random.GenerateFaults, streamMildFaults))
-	d.postpone(d.setUpTime() - time.Second)
-	d.plan.Settings.raiseWatchBuffer() // must follow directed, which can change the latency
-	d.plan.Settings.LiveWithin = d.liveWithin()
-	return d.plan
+	g.appendMildFaultPhase(random.New(seed, random.StreamGenFaults, streamMildFaults))
+	g.postponeFaults(g.estimateSetupTime() - time.Second)
+	g.plan.Settings.raiseWatchBuffer() // must follow addDirectedPlan, which can change the latency
+	g.plan.Settings.LivenessTimeout = g.livenessTimeout()
+	return g.plan
 }
 
 type generator struct {
-	seed   uint64
-	limits Limits
-	plan   Plan
+	seed uint64
+	opts GenerateOptions
+	plan Plan
 }
 
-// mixed generates the settings, workload and clocks for SceneMixed.
-func (d *generator) mixed() {
-	d.cluster(random.New(d.seed, random.GenerateCluster, streamCluster))
-	d.settings(random.New(d.seed, random.GenerateSettings, streamSettings))
-	d.catchUp(random.New(d.seed, random.GenerateCluster, streamCatchUp))
-	d.workload(random.New(d.seed, random.GenerateWorkload, streamWorkload))
-	d.rules(random.New(d.seed, random.GenerateWorkload, streamRules))
-	d.leases(random.New(d.seed, random.GenerateWorkload, streamLeases))
-	d.anchor()
-	d.keys(random.New(d.seed, random.GenerateWorkload, streamRedisKeys))
-	d.caches(random.New(d.seed, random.GenerateWorkload, streamCaches))
-	d.httpSessions(random.New(d.seed, random.GenerateWorkload, streamHTTPSessions))
-	d.programs(random.New(d.seed, random.GenerateWorkload, streamRedisPrograms))
-	d.handles(random.New(d.seed, random.GenerateWorkload, streamLockHandles))
-	d.tour(random.New(d.seed, random.GenerateWorkload, streamAPITour))
-	d.bounds(random.New(d.seed, random.GenerateSettings, streamTinyLimits))
-	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
+// buildMixedScene generates the settings, workload and clocks for SceneMixed.
+func (d *generator) buildMixedScene() {
+	d.randomizeCluster(random.New(d.seed, random.StreamGenCluster, streamCluster))
+	d.randomizeSettings(random.New(d.seed, random.StreamGenSettings, streamSettings))
+	d.compactLogAggressively(random.New(d.seed, random.StreamGenCluster, streamCatchUp))
+	d.addMainWorkload(random.New(d.seed, random.StreamGenWorkload, streamWorkload))
+	d.addNamespaceRules(random.New(d.seed, random.StreamGenWorkload, streamRules))
+	d.addLeaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamLeases))
+	d.addUncontendedWriter()
+	d.addRedisKeyWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisKeys))
+	d.addCacheWorkers(random.New(d.seed, random.StreamGenWorkload, streamCaches))
+	d.addHTTPSessionWorkers(random.New(d.seed, random.StreamGenWorkload, streamHTTPSessions))
+	d.addRedisProgramWorkers(random.New(d.seed, random.StreamGenWorkload, streamRedisPrograms))
+	d.addSharedHandleWorkers(random.New(d.seed, random.StreamGenWorkload, streamLockHandles))
+	d.chooseFinalAPICheck(random.New(d.seed, random.StreamGenWorkload, streamAPITour))
+	d.chooseTinyLimits(random.New(d.seed, random.StreamGenSettings, streamTinyLimits))
+	if n := random.SplitMix64(d.seed ^ hashName("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}
-	d.plan.Settings.NearestReads = random.Mix(d.seed^hash("nearest-reads"))%5 == 0
-	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
-	d.serving(random.New(d.seed, random.GenerateWorkload, streamRareWorkers))
-	d.addProfile(random.New(d.seed, random.GenerateWorkload, streamProfile))
-	if d.limits.allowMoreWorkers() {
-		d.rogues(random.New(d.seed, random.GenerateWorkload, streamRogueClients), "/rogue")
+	d.plan.Settings.ReadFromNearestNode = random.SplitMix64(d.seed^hashName("nearest-reads"))%5 == 0
+	d.plan.Settings.CloseConnsOnExit = random.SplitMix64(d.seed^hashName("hang-up"))%3 == 0
+	d.addEdgeCaseWorkers(random.New(d.seed, random.StreamGenWorkload, streamRareWorkers))
+	d.addContentionProfile(random.New(d.seed, random.StreamGenWorkload, streamProfile))
+	if d.opts.allowExtraWorkers() {
+		d.addMisbehavingWorkers(random.New(d.seed, random.StreamGenWorkload, streamRogueClients), "/rogue")
 	}
-	d.records(random.New(d.seed, random.GenerateWorkload, streamRecords))
-	d.clocks(random.New(d.seed, random.GenerateClocks, streamClocks))
+	d.addRateLimitsAndJobs(random.New(d.seed, random.StreamGenWorkload, streamRecords))
+	d.addClockSkew(random.New(d.seed, random.StreamGenClocks, streamClocks))
 }
 
-// idle generates a cluster with a single idle session.
-func (d *generator) idle() {
+// buildIdleScene generates a cluster with a single idle session.
+func (d *generator) buildIdleScene() {
 	d.plan.Settings.Duration = 5 * time.Minute
 	// Raft heartbeats dominate the cost of simulating an idle cluster, so send them less often.
 	d.plan.Settings.HeartbeatTimeout = 2 * time.Second
 	d.plan.Settings.CommitTimeout = 200 * time.Millisecond
-	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: withDefaults(new(OpenSession))}}}}
+	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Iterations: 1, Steps: []Step{{Action: withDefaults(new(OpenSession))}}}}
 }
 
-// network sets the transport. It also randomizes log segment settings for all QUIC runs and a quarter
+// chooseTransport sets the transport. It also randomizes log segment settings for all QUIC runs and a quarter
 // of the others.
-func (d *generator) network() {
-	d.plan.Settings.Transport = cmp.Or(d.limits.Transport, d.plan.Settings.Transport)
-	r := random.New(d.seed, random.GenerateCluster, streamUseSegments)
-	if d.limits.Scene == SceneMixed && (d.limits.Transport >= QUIC || random.OneIn(r, 4)) {
-		d.segments(random.New(d.seed, random.GenerateCluster, streamSegments))
+func (d *generator) chooseTransport() {
+	d.plan.Settings.Transport = cmp.Or(d.opts.Transport, d.plan.Settings.Transport)
+	r := random.New(d.seed, random.StreamGenCluster, streamUseSegments)
+	if d.opts.Scene == SceneMixed && (d.opts.Transport >= TransportQUIC || random.OneIn(r, 4)) {
+		d.shrinkLogSegments(random.New(d.seed, random.StreamGenCluster, streamSegments))
 	}
 }
 
-// segments shrinks the log segments so that most runs rotate and delete some.
-func (d *generator) segments(r *rand.Rand) {
+// shrinkLogSegments shrinks the log segments so that most runs rotate and delete some.
+func (d *generator) shrinkLogSegments(r *rand.Rand) {
 	s := &d.plan.Settings
-	small, often := random.OneIn(r, 2), random.OneIn(r, 2)
-	size := logInt(r, 4<<10, 16<<10)
-	threshold := logInt(r, 4, 64)
-	trailing := logInt(r, 1, 16)
-	interval := logTime(r, 100*time.Millisecond, time.Second)
-	if small || often {
-		s.Segment = size
+	smallSegments, snapshotOften := random.OneIn(r, 2), random.OneIn(r, 2)
+	size := logUniformInt(r, 4<<10, 16<<10)
+	threshold := logUniformInt(r, 4, 64)
+	trailing := logUniformInt(r, 1, 16)
+	interval := logUniformTime(r, 100*time.Millisecond, time.Second)
+	if smallSegments || snapshotOften {
+		s.LogSegmentBytes = size
 	}
-	if often {
+	if snapshotOften {
 		s.SnapshotThreshold = threshold
 		s.TrailingLogs = trailing
 		s.SnapshotInterval = interval
 	}
 }
 
-// catchUp compacts the log aggressively in some runs, so that lagging nodes need a snapshot.
-func (d *generator) catchUp(r *rand.Rand) {
+// compactLogAggressively applies to some runs, so that lagging nodes need a snapshot.
+func (d *generator) compactLogAggressively(r *rand.Rand) {
 	s := &d.plan.Settings
-	threshold := logInt(r, 2, 64)
-	trailing := logInt(r, 1, 8)
-	interval := logTime(r, 50*time.Millisecond, time.Second)
+	threshold := logUniformInt(r, 2, 64)
+	trailing := logUniformInt(r, 1, 8)
+	interval := logUniformTime(r, 50*time.Millisecond, time.Second)
 	if random.OneIn(r, 3) {
 		s.SnapshotThreshold = threshold
 		s.TrailingLogs = trailing
@@ -215,91 +215,90 @@ func (d *generator) catchUp(r *rand.Rand) {
 	}
 }
 
-// liveWithin returns the timeout for the final phase. It allows for several elections, client backoff,
+// livenessTimeout returns the timeout for the final phase. It allows for several elections, client backoff,
 // and the longest TTLs, holds and delays.
-func (d *generator) liveWithin() time.Duration {
+func (d *generator) livenessTimeout() time.Duration {
 	s := d.plan.Settings
 	longest := s.TTL
-	for _, a := range Actions[*OpenSession](d.plan) {
+	for _, a := range ActionsOfType[*OpenSession](d.plan) {
 		longest = max(longest, a.TTL)
 	}
-	for _, a := range Actions[*Acquire](d.plan) {
-		longest = max(longest, a.Hold+a.Delay)
+	for _, a := range ActionsOfType[*Acquire](d.plan) {
+		longest = max(longest, a.HoldLimit+a.LockDelay)
 	}
-	if s.Tour {
+	if s.FinalAPICheck {
 		longest += 10 * time.Second // a disconnected lease request stays queued this long
 	}
 	return (time.Minute + 4*longest + 20*s.ElectionTimeout() + 8*s.BackoffMax).Round(time.Second)
 }
 
-// clocks adds per-process clock drift and offsets to some plans.
-func (d *generator) clocks(r *rand.Rand) {
+// addClockSkew adds per-process clock drift and offsets to some plans.
+func (d *generator) addClockSkew(r *rand.Rand) {
 	var names []string
 	for _, n := range d.plan.Settings.Nodes() {
 		names = append(names, n.Name)
 	}
 	names = append(names, d.plan.Clients()...)
-	habit := r.IntN(4)
+	skewLevel := r.IntN(4)
 	for _, name := range names {
-		c := Clock{Name: name}
-		spread := random.Between(r, -fault.Bound, fault.Bound)
-		edge := random.Pick(r, -fault.Bound, 0, fault.Bound)
-		offset := logTime(r, time.Millisecond, 30*24*time.Hour) * time.Duration(1-2*r.IntN(2))
-		if habit >= 1 && (habit < 3 && d.can(name)) {
-			c.Rate = spread
+		c := ClockSkew{Process: name}
+		randomDrift := random.Between(r, -fault.MaxDrift, fault.MaxDrift)
+		extremeDrift := random.Pick(r, -fault.MaxDrift, 0, fault.MaxDrift)
+		offset := logUniformTime(r, time.Millisecond, 30*24*time.Hour) * time.Duration(1-2*r.IntN(2))
+		if skewLevel >= 1 && (skewLevel < 3 && d.canSkewClock(name)) {
+			c.Rate = randomDrift
 		}
-		if habit == 3 && d.can(name) {
-			c.Rate = edge
+		if skewLevel == 3 && d.canSkewClock(name) {
+			c.Rate = extremeDrift
 		}
-		if habit >= 2 && d.limits.Can.Has(fault.CanJump) {
-			c.Wall = offset
+		if skewLevel >= 2 && d.opts.Capabilities.Has(fault.CanJumpWallClock) {
+			c.WallOffset = offset
 		}
-		if c.Rate != 0 || c.Wall != 0 {
-			d.plan.Clocks = append(d.plan.Clocks, c)
+		if c.Rate != 0 || c.WallOffset != 0 {
+			d.plan.ClockSkews = append(d.plan.ClockSkews, c)
 		}
 	}
 }
 
-// can reports whether the target can change a process's clock rate.
-func (d *generator) can(name string) bool {
+func (d *generator) canSkewClock(name string) bool {
 	if fault.IsClient(name) {
-		return d.limits.Can.Has(fault.CanSkewClients)
+		return d.opts.Capabilities.Has(fault.CanSkewClientClocks)
 	}
-	return d.limits.Can.Has(fault.CanSkewNodes)
+	return d.opts.Capabilities.Has(fault.CanSkewNodeClocks)
 }
 
-// logTime generates a duration from a logarithmic distribution and rounds it to three digits.
-func logTime(r *rand.Rand, least, most time.Duration) time.Duration {
-	return time.Duration(random.Log(r, int64(least), int64(most)))
+// logUniformTime generates a duration from a logarithmic distribution and rounds it to three digits.
+func logUniformTime(r *rand.Rand, lo, hi time.Duration) time.Duration {
+	return time.Duration(random.LogUniform(r, int64(lo), int64(hi)))
 }
 
-// logInt is logTime for integers.
-func logInt(r *rand.Rand, least, most int) int { return int(random.Log(r, int64(least), int64(most))) }
+func logUniformInt(r *rand.Rand, lo, hi int) int {
+	return int(random.LogUniform(r, int64(lo), int64(hi)))
+}
 
-// sometimes sets a value with probability 1/n.
-func sometimes[T any](r *rand.Rand, n int, at *T, value T) {
+// setOneIn sets a value with probability 1/n.
+func setOneIn[T any](r *rand.Rand, n int, ptr *T, value T) {
 	if random.OneIn(r, n) {
-		*at = value
+		*ptr = value
 	}
 }
 
-func named(letter string, n int) string { return letter + strconv.Itoa(n) }
+func numberedName(prefix string, n int) string { return prefix + strconv.Itoa(n) }
 
-// weighted is a value with its relative probability.
-type weighted[T any] struct {
+type weightedChoice[T any] struct {
 	weight int
-	of     T
+	value  T
 }
 
-func generate[T any](r *rand.Rand, all []weighted[T]) T {
+func pickWeighted[T any](r *rand.Rand, choices []weightedChoice[T]) T {
 	sum := 0
-	for _, w := range all {
+	for _, w := range choices {
 		sum += w.weight
 	}
 	n := r.IntN(sum)
-	i := slices.IndexFunc(all, func(w weighted[T]) bool {
+	i := slices.IndexFunc(choices, func(w weightedChoice[T]) bool {
 		n -= w.weight
 		return n < 0
 	})
-	return all[i].of
+	return choices[i].value
 }

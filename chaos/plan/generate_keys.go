@@ -8,73 +8,72 @@ import (
 )
 
 const (
-	// A plan includes Redis lock clients with probability 1/keyedOneIn.
-	keyedOneIn = 4
-	// commonKeys is the number of contended keys.
-	commonKeys = 3
+	// A plan includes Redis lock clients with probability 1/redisKeysOneIn.
+	redisKeysOneIn    = 4
+	contendedKeyCount = 3
 )
 
-// keys adds Redis lock clients, and a Go client that competes for the same locks.
-func (d *generator) keys(r *rand.Rand) {
-	if !d.limits.AllAPIs && !random.OneIn(r, keyedOneIn) {
+// addRedisKeyWorkers adds Redis lock clients, and a Go client that competes for the same locks.
+func (d *generator) addRedisKeyWorkers(r *rand.Rand) {
+	if !d.opts.UseAllAPIs && !random.OneIn(r, redisKeysOneIn) {
 		return
 	}
 	clients := d.plan.Clients()
-	for i := range maxLessees {
-		own := withDefaults(new(Keys)) // an uncontended key guarantees some grants
-		own.First = 20 + i             // shares a name prefix with a contended key
-		own.Again = true
-		own.Times = 3
-		w := Worker{Client: clients[i%len(clients)], Name: named("w", 91+i), Steps: []Step{{Do: own}}}
+	for i := range maxLeaseWorkers {
+		uncontended := withDefaults(new(RedisKeys)) // an uncontended key guarantees some grants
+		uncontended.FirstKey = 20 + i               // shares a name prefix with a contended key
+		uncontended.Reacquire = true
+		uncontended.Cycles = 3
+		w := Worker{Client: clients[i%len(clients)], Name: numberedName("w", 91+i), Steps: []Step{{Action: uncontended}}}
 		for range random.Between(r, 4, 8) {
-			w.Steps = append(w.Steps, Step{Think: logTime(r, time.Millisecond, 500*time.Millisecond), Do: generateKeys(r)})
+			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, time.Millisecond, 500*time.Millisecond), Action: randomRedisKeysStep(r)})
 		}
 		d.plan.Workers = append(d.plan.Workers, w)
 	}
-	rival := Worker{Client: random.Pick(r, clients...), Name: "w95"}
+	competitor := Worker{Client: random.Pick(r, clients...), Name: "w95"}
 	for range 4 {
-		rival.Steps = append(rival.Steps, Step{Think: logTime(r, 200*time.Millisecond, 2*time.Second), Do: generateRival(r, 0)})
+		competitor.Steps = append(competitor.Steps, Step{ThinkTime: logUniformTime(r, 200*time.Millisecond, 2*time.Second), Action: randomRedisCompetitor(r, 0)})
 	}
-	d.plan.Workers = append(d.plan.Workers, rival)
+	d.plan.Workers = append(d.plan.Workers, competitor)
 }
 
-func generateKeys(r *rand.Rand) *Keys {
-	a := withDefaults(new(Keys))
-	sometimes(r, 2, &a.First, r.IntN(commonKeys))
-	sometimes(r, 3, &a.Count, random.Between(r, 1, commonKeys-a.First))
-	a.TTL, a.Wait = logTime(r, 50*time.Millisecond, 2*time.Second), logTime(r, 10*time.Millisecond, 2*time.Second)
-	a.Keep = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
-	a.Act = a.Keep / 4
-	sometimes(r, 2, &a.Extend, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	sometimes(r, 4, &a.Timeout, logTime(r, 2*time.Millisecond, time.Second))
-	sometimes(r, 8, &a.Late, 2*a.TTL)
-	a.Script = random.OneIn(r, 3)
-	a.Roams = random.OneIn(r, 3)
-	a.Again = random.OneIn(r, 3)
-	a.Abandons = random.OneIn(r, 8)
+func randomRedisKeysStep(r *rand.Rand) *RedisKeys {
+	a := withDefaults(new(RedisKeys))
+	setOneIn(r, 2, &a.FirstKey, r.IntN(contendedKeyCount))
+	setOneIn(r, 3, &a.KeyCount, random.Between(r, 1, contendedKeyCount-a.FirstKey))
+	a.TTL, a.MaxWait = logUniformTime(r, 50*time.Millisecond, 2*time.Second), logUniformTime(r, 10*time.Millisecond, 2*time.Second)
+	a.KeepFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
+	a.WriteInterval = a.KeepFor / 4
+	setOneIn(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, time.Second))
+	setOneIn(r, 8, &a.LateWriteDelay, 2*a.TTL)
+	a.UseScript = random.OneIn(r, 3)
+	a.RotateNodes = random.OneIn(r, 3)
+	a.Reacquire = random.OneIn(r, 3)
+	a.LetExpire = random.OneIn(r, 8)
 	if random.OneIn(r, 3) { // create a hot key, because polling clients are only queued for hot keys
-		a.First = 0
-		a.Count = 1
-		a.Times = random.Between(r, 4, 16)
-		a.Keep = 0
-		a.Act = 0
-		a.Late = 0
-		a.Abandons = false
+		a.FirstKey = 0
+		a.KeyCount = 1
+		a.Cycles = random.Between(r, 4, 16)
+		a.KeepFor = 0
+		a.WriteInterval = 0
+		a.LateWriteDelay = 0
+		a.LetExpire = false
 	}
 	return a
 }
 
-// generateRival generates a step that interferes with Redis keys by holding, waiting for or revoking
+// randomRedisCompetitor generates a step that interferes with Redis keys by holding, waiting for or revoking
 // their locks.
-func generateRival(r *rand.Rand, firstKey int) Action {
+func randomRedisCompetitor(r *rand.Rand, firstKey int) Action {
 	a := withDefaults(new(Acquire))
-	a.Path = KeyPath(firstKey + r.IntN(commonKeys))
+	a.Path = RedisKeyPath(firstKey + r.IntN(contendedKeyCount))
 	if random.OneIn(r, 6) {
-		return &Revoke{Path: a.Path, Now: random.OneIn(r, 2)}
+		return &Revoke{Path: a.Path, Immediate: random.OneIn(r, 2)}
 	}
-	a.Keep, a.Wait = logTime(r, time.Millisecond, 200*time.Millisecond), logTime(r, 20*time.Millisecond, 2*time.Second)
-	sometimes(r, 6, &a.Path, "/redis/0")
-	sometimes(r, 3, &a.Mode, Shared)
-	sometimes(r, 3, &a.Delay, a.Keep)
+	a.KeepFor, a.MaxWait = logUniformTime(r, time.Millisecond, 200*time.Millisecond), logUniformTime(r, 20*time.Millisecond, 2*time.Second)
+	setOneIn(r, 6, &a.Path, "/redis/0")
+	setOneIn(r, 3, &a.Mode, ModeShared)
+	setOneIn(r, 3, &a.LockDelay, a.KeepFor)
 	return a
 }

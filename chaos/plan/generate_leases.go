@@ -9,79 +9,79 @@ import (
 )
 
 const (
-	// A plan includes leases with probability 1/leasedOneIn.
-	leasedOneIn = 3
-	// lessee is the name of the worker that acquires leases. At most maxLessees processes run this worker.
-	lessee     = "w90"
-	maxLessees = 3
+	// A plan includes leases with probability 1/leasesOneIn.
+	leasesOneIn = 3
+	// At most maxLeaseWorkers processes run a worker that acquires leases.
+	leaseWorkerName = "w90"
+	maxLeaseWorkers = 3
 )
 
-// leases adds lease workers that compete with the sessions. Half of them use HTTP.
-func (d *generator) leases(r *rand.Rand) {
-	if !d.limits.AllAPIs && !random.OneIn(r, leasedOneIn) {
+// addLeaseWorkers adds lease workers that compete with the sessions. Half of them use HTTP.
+func (d *generator) addLeaseWorkers(r *rand.Rand) {
+	if !d.opts.UseAllAPIs && !random.OneIn(r, leasesOneIn) {
 		return
 	}
-	locks := []LockRequest{{Path: "/leased", Mode: Exclusive}}
-	for _, a := range Actions[*Acquire](d.plan) {
+	locks := []LockRequest{{Path: "/leased", Mode: ModeExclusive}}
+	for _, a := range ActionsOfType[*Acquire](d.plan) {
 		l := LockRequest{Path: a.Path, Mode: a.Mode}
 		if a.Permits > 0 {
-			l.Mode = Exclusive
+			l.Mode = ModeExclusive
 			l.Permits = a.Permits
-			l.Of = a.Of
+			l.TotalPermits = a.TotalPermits
 		}
 		locks = append(locks, l)
 	}
 	clients := d.plan.Clients()
-	clients = clients[:min(len(clients), maxLessees)]
+	clients = clients[:min(len(clients), maxLeaseWorkers)]
 	for i, client := range clients {
-		w, http := Worker{Client: client, Name: lessee}, i%2 == 0
+		w, http := Worker{Client: client, Name: leaseWorkerName}, i%2 == 0
 		add := func(a Action) {
-			w.Steps = append(w.Steps, Step{Think: logTime(r, time.Millisecond, time.Second), Do: a})
+			w.Steps = append(w.Steps, Step{ThinkTime: logUniformTime(r, time.Millisecond, time.Second), Action: a})
 		}
 		// An uncontended lock guarantees some grants. The long TTL keeps request latency from masking a
 		// missing clock drift margin.
-		const long = 20 * time.Second
-		add(&Lease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: Exclusive}}, TTL: long, Extend: long, HTTP: http})
+		const longTTL = 20 * time.Second
+		add(&Lease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: ModeExclusive}}, TTL: longTTL, ExtendTo: longTTL, UseHTTP: http})
 		for range random.Between(r, 3, 8) {
-			a := d.lease(r, locks)
-			a.HTTP = http
-			a.IdempotencyKeys, a.Repeats = http && random.OneIn(r, 3), random.OneIn(r, 3)
-			sometimes(r, 5, &a.To, random.Pick(r, clients...)+"/"+lessee)
+			a := d.randomLeaseStep(r, locks)
+			a.UseHTTP = http
+			a.IdempotencyKeys, a.ResendRequests = http && random.OneIn(r, 3), random.OneIn(r, 3)
+			setOneIn(r, 5, &a.HandOffTo, random.Pick(r, clients...)+"/"+leaseWorkerName)
 			add(a)
 			if random.OneIn(r, 2) {
-				add(&Reuse{Acquire: random.OneIn(r, 3), Extend: !random.OneIn(r, 3), Release: random.OneIn(r, 2), HTTP: http})
+				add(&ReuseLeaseSecret{SendAcquire: random.OneIn(r, 3), SendExtend: !random.OneIn(r, 3), SendRelease: random.OneIn(r, 2), UseHTTP: http})
 			}
 			if random.OneIn(r, 2) {
-				// The TTL is usually shorter than the sender's, and sometimes expires during Keep.
-				add(&Inherit{TTL: a.Extend / 4, Keep: logTime(r, time.Millisecond, 200*time.Millisecond), HTTP: http})
+				// The TTL is usually shorter than the sender's, and sometimes expires during KeepFor.
+				add(&AdoptLease{TTL: a.ExtendTo / 4, KeepFor: logUniformTime(r, time.Millisecond, 200*time.Millisecond), UseHTTP: http})
 			}
 		}
 		d.plan.Workers = append(d.plan.Workers, w)
 	}
 }
 
-// lease generates a lease step. It only uses values or multiple locks if the plan already does, so
+// randomLeaseStep generates a lease step. It only uses values or multiple locks if the plan already does, so
 // that the other runs can be replayed against the specification.
-func (d *generator) lease(r *rand.Rand, locks []LockRequest) *Lease {
-	some := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
-	sometimes(r, 3, &some.Locks[0], locks[0]) // this lock is only used by leases
-	for d.plan.AtOnce() && len(some.Locks) < maxAtOnce && random.OneIn(r, 2) {
-		some.Locks = append(some.Locks, random.Pick(r, locks...))
+func (d *generator) randomLeaseStep(r *rand.Rand, locks []LockRequest) *Lease {
+	request := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
+	setOneIn(r, 3, &request.Locks[0], locks[0]) // this lock is only used by leases
+	for d.plan.HasMultiLockRequests() && len(request.Locks) < maxLocksPerRequest && random.OneIn(r, 2) {
+		request.Locks = append(request.Locks, random.Pick(r, locks...))
 	}
-	some.dedupe()
-	a := &Lease{Locks: some.Locks, TTL: logTime(r, 50*time.Millisecond, 3*time.Second)}
-	a.Wait = generate(r, []weighted[time.Duration]{{3, Forever}, {5, logTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
-	a.Keep = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
-	a.Act = a.Keep / 4
-	sometimes(r, 2, &a.Extend, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	sometimes(r, 4, &a.Timeout, logTime(r, 2*time.Millisecond, 4*time.Second))
-	sometimes(r, 8, &a.Delay, logTime(r, 20*time.Millisecond, time.Second))
-	sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
-	values := len(Actions[*Write](d.plan)) > 0
-	sometimes(r, 2, &a.Value, values && a.Locks[0].Mode == Exclusive && a.Locks[0].Permits == 0)
-	a.Checked, a.Abandons = values && random.OneIn(r, 4), random.OneIn(r, 4)
-	if d.limits.Can.Has(fault.CanCrashClients) {
-		sometimes(r, 24, &a.Dies, logTime(r, 200*time.Millisecond, 2*time.Second))
+	request.dedupeLocks()
+	a := &Lease{Locks: request.Locks, TTL: logUniformTime(r, 50*time.Millisecond, 3*time.Second)}
+	a.MaxWait = pickWeighted(r, []weightedChoice[time.Duration]{{3, Forever}, {5, logUniformTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
+	a.KeepFor = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
+	a.WriteInterval = a.KeepFor / 4
+	setOneIn(r, 2, &a.ExtendTo, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
+	setOneIn(r, 4, &a.Timeout, logUniformTime(r, 2*time.Millisecond, 4*time.Second))
+	setOneIn(r, 8, &a.LockDelay, logUniformTime(r, 20*time.Millisecond, time.Second))
+	setOneIn(r, 3, &a.Priority, random.Between(r, 1, 9))
+	usesValues := len(ActionsOfType[*WriteValue](d.plan)) > 0
+	setOneIn(r, 2, &a.SetValue, usesValues && a.Locks[0].Mode == ModeExclusive && a.Locks[0].Permits == 0)
+	a.CheckVersion, a.LetExpire = usesValues && random.OneIn(r, 4), random.OneIn(r, 4)
+	if d.opts.Capabilities.Has(fault.CanCrashClients) {
+		setOneIn(r, 24, &a.CrashAfter, logUniformTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a
 }

@@ -6,22 +6,24 @@ import (
 	"time"
 )
 
-// anchor adds a worker that writes under an uncontended lock, so that the run has something to check. It is
+// addUncontendedWriter adds a worker that writes under an uncontended lock, so that the run has something to check. It is
 // needed if few steps are likely to acquire a lock and write (or just acquire, in a plan without writes). It is
 // also needed if all locks share one tree, where a single holder could block all workers until the faults start.
-func (d *generator) anchor() {
-	const few, entries = 3, 4
-	all, least := Actions[*Acquire](d.plan), entries*d.plan.Settings.entryTime()
-	acts := slices.ContainsFunc(all, func(a *Acquire) bool { return a.Act > 0 })
-	useless := func(a *Acquire) bool { return acts && a.Act == 0 || a.Timeout > 0 && a.Timeout < least }
-	tree := func(a *Acquire) string { return strings.SplitN(a.Path+"/", "/", 3)[1] }
-	trees := slices.ContainsFunc(all, func(a *Acquire) bool { return tree(a) != tree(all[0]) })
-	if len(all) > 0 && (!trees || len(slices.DeleteFunc(all, useless)) < few) {
+func (d *generator) addUncontendedWriter() {
+	const minUseful, entries = 3, 4
+	acquires, minTimeout := ActionsOfType[*Acquire](d.plan), entries*d.plan.Settings.commitLatency()
+	anyWrites := slices.ContainsFunc(acquires, func(a *Acquire) bool { return a.WriteInterval > 0 })
+	isUseless := func(a *Acquire) bool {
+		return anyWrites && a.WriteInterval == 0 || a.Timeout > 0 && a.Timeout < minTimeout
+	}
+	rootOf := func(a *Acquire) string { return strings.SplitN(a.Path+"/", "/", 3)[1] }
+	hasSeveralRoots := slices.ContainsFunc(acquires, func(a *Acquire) bool { return rootOf(a) != rootOf(acquires[0]) })
+	if len(acquires) > 0 && (!hasSeveralRoots || len(slices.DeleteFunc(acquires, isUseless)) < minUseful) {
 		a := withDefaults(new(Acquire))
 		a.Path = "/anchor"
-		a.Keep = time.Millisecond
-		a.Act = time.Millisecond
-		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Rounds: 1, Steps: []Step{{Do: a}}})
+		a.KeepFor = time.Millisecond
+		a.WriteInterval = time.Millisecond
+		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Iterations: 1, Steps: []Step{{Action: a}}})
 	}
 }
 
@@ -29,34 +31,34 @@ func (d *generator) anchor() {
 // with its ancestors, counts toward the limit even after it is released. That could keep workers from
 // reacquiring their locks at the end of the run.
 func (d *generator) raiseLockLimit() {
-	kept, deepest := map[string]bool{}, 0
-	if d.plan.Settings.Tour {
-		deepest = strings.Count(KeyPath(0), "/")
+	retained, maxDepth := map[string]bool{}, 0
+	if d.plan.Settings.FinalAPICheck {
+		maxDepth = strings.Count(RedisKeyPath(0), "/")
 	}
-	keep := func(path string) {
+	retain := func(path string) {
 		for ; path != ""; path = path[:strings.LastIndexByte(path, '/')] {
-			kept[path] = true
+			retained[path] = true
 		}
 	}
 	for _, w := range d.plan.Workers {
 		for _, s := range w.Steps {
 			for _, a := range s.Acquires() {
-				deepest = max(deepest, strings.Count(a.Path, "/"))
-				if a.Writes == WritesToStay {
-					keep(a.Path)
+				maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
+				if a.ValueKind == ValuePersistent {
+					retain(a.Path)
 				}
 			}
-			switch a := s.Do.(type) {
-			case *Burst:
-				deepest = max(deepest, strings.Count(a.Path, "/"))
-			case *Write:
+			switch a := s.Action.(type) {
+			case *AcquireBurst:
+				maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
+			case *WriteValue:
 				if !a.Clear {
-					keep(a.Path)
+					retain(a.Path)
 				}
 			}
 		}
 	}
-	if len(kept) > 0 {
-		d.plan.Settings.Locks = max(d.plan.Settings.Locks, len(kept)+deepest)
+	if len(retained) > 0 {
+		d.plan.Settings.MaxLocks = max(d.plan.Settings.MaxLocks, len(retained)+maxDepth)
 	}
 }

@@ -11,24 +11,24 @@ import (
 )
 
 // A plan uses custom namespace rules with probability 1/ruled.
-const ruled = 3
+const namespaceRulesOneIn = 3
 
-// rules generates rules for namespaces, and moves the workload into a few of them, so that workers
+// addNamespaceRules generates rules for namespaces, and moves the workload into a few of them, so that workers
 // compete for ancestors and descendants. Some workers change the rules during the run.
-func (d *generator) rules(r *rand.Rand) {
-	if !random.OneIn(r, ruled) {
+func (d *generator) addNamespaceRules(r *rand.Rand) {
+	if !random.OneIn(r, namespaceRulesOneIn) {
 		return
 	}
-	d.concentrateLocks(r)
-	d.count(r)
-	namespaces := d.namespaces()
+	d.remapToRelatedPaths(r)
+	d.convertToSemaphores(r)
+	namespaces := d.busiestNamespaces()
 	if len(namespaces) == 0 {
 		return
 	}
 	for _, namespace := range namespaces {
-		t := Namespace{Path: namespace, Waiting: generateWaiting(r)}
-		t.Hierarchy = generate(r, []weighted[Switch]{{3, Unchanged}, {1, Off}})
-		d.plan.Namespaces = append(d.plan.Namespaces, t)
+		ns := NamespaceRules{Path: namespace, WaitPolicy: randomWaitPolicy(r)}
+		ns.Hierarchy = pickWeighted(r, []weightedChoice[Toggle]{{3, ToggleUnchanged}, {1, ToggleOff}})
+		d.plan.Namespaces = append(d.plan.Namespaces, ns)
 	}
 	if random.OneIn(r, 5) { // apply the same rules to all namespaces
 		d.plan.Namespaces = d.plan.Namespaces[:1]
@@ -36,46 +36,45 @@ func (d *generator) rules(r *rand.Rand) {
 		namespaces = []string{"/"}
 	}
 	if random.OneIn(r, 2) {
-		d.oppose(r)
+		d.provokeDeadlocks(r)
 	}
-	changes, turns := random.OneIn(r, 2), random.OneIn(r, 4)
+	changesRules, togglesHierarchy := random.OneIn(r, 2), random.OneIn(r, 4)
 	for i := range d.plan.Workers {
 		w := &d.plan.Workers[i]
 		for _, s := range w.Steps {
-			switch a := s.Do.(type) {
+			switch a := s.Action.(type) {
 			case *Acquire:
-				sometimes(r, 2, &a.Priority, random.Between(r, 1, 9))
+				setOneIn(r, 2, &a.Priority, random.Between(r, 1, 9))
 			case *AcquireAll:
-				sometimes(r, 2, &a.Priority, random.Between(r, 1, 9))
+				setOneIn(r, 2, &a.Priority, random.Between(r, 1, 9))
 			}
 		}
-		if !changes || !random.OneIn(r, 3) {
+		if !changesRules || !random.OneIn(r, 3) {
 			continue
 		}
 		a := withDefaults(new(SetRules))
-		a.Path, a.Waiting = random.Pick(r, namespaces...), generateWaiting(r)
-		if turns {
-			a.Hierarchy = random.Pick(r, On, Off)
+		a.Path, a.WaitPolicy = random.Pick(r, namespaces...), randomWaitPolicy(r)
+		if togglesHierarchy {
+			a.Hierarchy = random.Pick(r, ToggleOn, ToggleOff)
 		}
-		think := logTime(r, 10*time.Millisecond, 4*time.Second)
-		w.Steps = slices.Insert(w.Steps, r.IntN(len(w.Steps)+1), Step{Think: think, Do: a})
+		think := logUniformTime(r, 10*time.Millisecond, 4*time.Second)
+		w.Steps = slices.Insert(w.Steps, r.IntN(len(w.Steps)+1), Step{ThinkTime: think, Action: a})
 	}
 }
 
-// generateWaiting generates a queue and deadlock policy.
-func generateWaiting(r *rand.Rand) (w Waiting) {
-	w.Queue = generate(r, []weighted[Queue]{{4, 0}, {2, 1}, {4, 2}, {2, 3}, {1, 4}, {1, 5}})
-	w.Deadlocks = generate(r, []weighted[Deadlocks]{{3, 0}, {1, 1}, {4, 2}, {3, 3}, {3, 4}, {2, 5}})
-	sometimes(r, 3, &w.Step, logTime(r, 10*time.Millisecond, 2*time.Second))
-	sometimes(r, 3, &w.Seed, random.Between(r, 1, 1000))
+func randomWaitPolicy(r *rand.Rand) (w WaitPolicy) {
+	w.Queue = pickWeighted(r, []weightedChoice[QueuePolicy]{{4, 0}, {2, 1}, {4, 2}, {2, 3}, {1, 4}, {1, 5}})
+	w.Deadlocks = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{3, 0}, {1, 1}, {4, 2}, {3, 3}, {3, 4}, {2, 5}})
+	setOneIn(r, 3, &w.AgingInterval, logUniformTime(r, 10*time.Millisecond, 2*time.Second))
+	setOneIn(r, 3, &w.QueueSeed, random.Between(r, 1, 1000))
 	return w
 }
 
-// oppose provokes deadlocks by making workers acquire locks in different orders. It enables deadlock
-// handling in the namespaces.
-func (d *generator) oppose(r *rand.Rand) {
+// provokeDeadlocks makes workers acquire locks in different orders. It enables deadlock handling in the
+// namespaces.
+func (d *generator) provokeDeadlocks(r *rand.Rand) {
 	for i := range d.plan.Namespaces {
-		d.plan.Namespaces[i].Waiting.Deadlocks = generate(r, []weighted[Deadlocks]{{4, detect}, {3, waitDie}, {3, woundWait}, {2, ordered}})
+		d.plan.Namespaces[i].WaitPolicy.Deadlocks = pickWeighted(r, []weightedChoice[DeadlockPolicy]{{4, deadlockDetect}, {3, deadlockWaitDie}, {3, deadlockWoundWait}, {2, deadlockOrdered}})
 	}
 	namespace := random.Pick(r, d.plan.Namespaces...).Path
 	if namespace == "/" {
@@ -94,86 +93,85 @@ func (d *generator) oppose(r *rand.Rand) {
 			// The server can only detect the deadlock if the same owner is holding and waiting.
 			a.Path = path
 			a.Owner = 100 + i
-			a.End = EndKeep
-			a.Keep = logTime(r, time.Millisecond, 100*time.Millisecond)
-			sometimes(r, 5, &a.Mode, Shared)
-			sometimes(r, 8, &a.Timeout, logTime(r, 100*time.Millisecond, 4*time.Second))
-			sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
-			steps = append(steps, Step{Do: a})
+			a.EndAction = EndKeepGrant
+			a.KeepFor = logUniformTime(r, time.Millisecond, 100*time.Millisecond)
+			setOneIn(r, 5, &a.Mode, ModeShared)
+			setOneIn(r, 8, &a.Timeout, logUniformTime(r, 100*time.Millisecond, 4*time.Second))
+			setOneIn(r, 3, &a.Priority, random.Between(r, 1, 9))
+			steps = append(steps, Step{Action: a})
 		}
 		release := withDefaults(new(Release))
 		release.All = true
-		at := r.IntN(len(w.Steps) + 1)
-		w.Steps = slices.Insert(w.Steps, at, append(steps, Step{Do: release})...)
+		index := r.IntN(len(w.Steps) + 1)
+		w.Steps = slices.Insert(w.Steps, index, append(steps, Step{Action: release})...)
 	}
 }
 
-// concentrateLocks consistently remaps most locks onto a few related paths.
-func (d *generator) concentrateLocks(r *rand.Rand) {
-	names := random.New(d.seed, random.GenerateWorkload, streamLookalikePaths)
-	sibling := lookalike(names, "/a")
-	family := []string{"/a", "/a/b", "/a/b/c", lookalike(names, "/a/b"), sibling, sibling + "/c"}
-	moved := map[string]string{}
-	for _, at := range d.paths() {
-		if _, known := moved[*at]; !known {
-			moved[*at] = *at
+// remapToRelatedPaths consistently remaps most locks onto a few related paths.
+func (d *generator) remapToRelatedPaths(r *rand.Rand) {
+	nameRNG := random.New(d.seed, random.StreamGenWorkload, streamLookalikePaths)
+	sibling := lookalikePath(nameRNG, "/a")
+	related := []string{"/a", "/a/b", "/a/b/c", lookalikePath(nameRNG, "/a/b"), sibling, sibling + "/c"}
+	remapped := map[string]string{}
+	for _, path := range d.lockPathPointers() {
+		if _, ok := remapped[*path]; !ok {
+			remapped[*path] = *path
 			if !random.OneIn(r, 4) {
-				moved[*at] = random.Pick(r, family...)
+				remapped[*path] = random.Pick(r, related...)
 			}
 		}
-		*at = moved[*at]
+		*path = remapped[*path]
 	}
-	for _, a := range Actions[*AcquireAll](d.plan) {
-		a.dedupe()
+	for _, a := range ActionsOfType[*AcquireAll](d.plan) {
+		a.dedupeLocks()
 	}
 }
 
-// count turns some locks into semaphores.
-func (d *generator) count(r *rand.Rand) {
-	of := map[string]int{}
-	some := func(path string, permits, all *int) {
-		if _, known := of[path]; !known {
+// convertToSemaphores applies to a random subset of the locks.
+func (d *generator) convertToSemaphores(r *rand.Rand) {
+	sizeByPath := map[string]int{}
+	convert := func(path string, permits, total *int) {
+		if _, ok := sizeByPath[path]; !ok {
 			n := 0
-			sometimes(r, 4, &n, random.Between(r, 2, 6))
-			of[path] = n
+			setOneIn(r, 4, &n, random.Between(r, 2, 6))
+			sizeByPath[path] = n
 		}
-		if n := of[path]; n > 0 {
-			*permits, *all = random.Between(r, 1, n), n
+		if n := sizeByPath[path]; n > 0 {
+			*permits, *total = random.Between(r, 1, n), n
 		}
 	}
-	for _, a := range Actions[Action](d.plan) {
+	for _, a := range ActionsOfType[Action](d.plan) {
 		switch a := a.(type) {
 		case *Acquire:
-			some(a.Path, &a.Permits, &a.Of)
+			convert(a.Path, &a.Permits, &a.TotalPermits)
 		case *AcquireAll:
 			for i := range a.Locks {
 				l := &a.Locks[i]
-				some(l.Path, &l.Permits, &l.Of)
+				convert(l.Path, &l.Permits, &l.TotalPermits)
 				if l.Permits > 0 {
-					l.Mode = Exclusive
+					l.Mode = ModeExclusive
 				}
 			}
 		}
 	}
 }
 
-// namespaces returns up to three of the most heavily used namespaces.
-func (d *generator) namespaces() []string {
-	steps := map[string]int{}
-	for _, at := range d.paths() {
-		steps[NamespaceOf(*at)]++
+// busiestNamespaces returns up to three of the most heavily used namespaces.
+func (d *generator) busiestNamespaces() []string {
+	stepCounts := map[string]int{}
+	for _, path := range d.lockPathPointers() {
+		stepCounts[NamespaceOf(*path)]++
 	}
-	all := slices.SortedFunc(maps.Keys(steps), func(a, b string) int {
-		return cmp.Or(cmp.Compare(steps[b], steps[a]), cmp.Compare(a, b))
+	names := slices.SortedFunc(maps.Keys(stepCounts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(stepCounts[b], stepCounts[a]), cmp.Compare(a, b))
 	})
-	all = all[:min(len(all), 3)]
-	slices.Sort(all)
-	return all
+	names = names[:min(len(names), 3)]
+	slices.Sort(names)
+	return names
 }
 
-// paths returns pointers to all lock paths in the workload.
-func (d *generator) paths() (all []*string) {
-	for _, a := range Actions[Action](d.plan) {
+func (d *generator) lockPathPointers() (all []*string) {
+	for _, a := range ActionsOfType[Action](d.plan) {
 		switch a := a.(type) {
 		case *Acquire:
 			all = append(all, &a.Path)
@@ -181,11 +179,11 @@ func (d *generator) paths() (all []*string) {
 			for i := range a.Locks {
 				all = append(all, &a.Locks[i].Path)
 			}
-		case *Burst:
+		case *AcquireBurst:
 			all = append(all, &a.Path)
-		case *Write:
+		case *WriteValue:
 			all = append(all, &a.Path)
-		case *Read:
+		case *ReadValue:
 			all = append(all, &a.Path)
 		case *Revoke:
 			all = append(all, &a.Path)

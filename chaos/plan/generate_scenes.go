@@ -10,31 +10,30 @@ import (
 
 const (
 	// The number of client processes, and workers per process, in the load scene.
-	loadClients = 4
-	loadWorkers = 8
+	loadSceneClients = 4
+	loadSceneWorkers = 8
 	// The number of client processes, and workers per process, in the clock drift scenes.
-	ratesClients = 4
-	ratesWorkers = 12
-	// ratesActs is the number of writes a worker makes while it holds a lock. With excessive drift, holders write more often so that the
-	// resource observes the overlap.
-	ratesActs, ratesActsBeyond = 8, 40
+	driftSceneClients = 4
+	driftSceneWorkers = 12
+	// With excessive drift, holders write more often so that the resource observes the overlap.
+	driftWritesPerHold, excessDriftWritesPerHold = 8, 40
 )
 
-// load generates a workload that saturates a healthy cluster, using both private and contended locks.
-func (d *generator) load() {
-	r := random.New(d.seed, random.GenerateWorkload, streamWorkload)
-	for i := range most(d.limits.MaxClients, loadClients) {
-		for j := range loadWorkers {
-			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
+// buildLoadScene generates a workload that saturates a healthy cluster, using both private and contended locks.
+func (d *generator) buildLoadScene() {
+	r := random.New(d.seed, random.StreamGenWorkload, streamWorkload)
+	for i := range cappedLimit(d.opts.MaxClients, loadSceneClients) {
+		for j := range loadSceneWorkers {
+			w := Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1)}
 			for range 8 {
 				a := withDefaults(new(Acquire))
 				a.Path = fmt.Sprintf("/load/%d/%d", i, j)
 				if random.OneIn(r, 4) {
 					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
 				}
-				sometimes(r, 4, &a.Mode, Shared)
-				a.Wait = 5 * time.Second
-				w.Steps = append(w.Steps, Step{Do: a})
+				setOneIn(r, 4, &a.Mode, ModeShared)
+				a.MaxWait = 5 * time.Second
+				w.Steps = append(w.Steps, Step{Action: a})
 			}
 			d.plan.Workers = append(d.plan.Workers, w)
 		}
@@ -42,57 +41,57 @@ func (d *generator) load() {
 	d.plan.Settings.Duration = 30 * time.Second
 }
 
-// rates generates a scenario with fast node clocks and mostly slow client clocks. Workers keep using
+// buildDriftScene generates a scenario with fast node clocks and mostly slow client clocks. Workers keep using
 // their grants until they expire, while other workers wait for the same locks.
-func (d *generator) rates(rate fault.Rate) {
+func (d *generator) buildDriftScene(rate fault.ClockRate) {
 	s := &d.plan.Settings
 	s.Duration = 2 * time.Minute
 	s.Grace = GraceSmallest
-	s.CoreClients = 64
-	clients := most(d.limits.MaxClients, ratesClients)
-	r := random.New(d.seed, random.GenerateClocks, streamClocks)
+	s.HealedClients = 64
+	clients := cappedLimit(d.opts.MaxClients, driftSceneClients)
+	r := random.New(d.seed, random.StreamGenClocks, streamClocks)
 	for _, n := range s.Nodes() {
 		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
 		// become leader.
-		d.plan.Clocks = append(d.plan.Clocks, Clock{Name: n.Name, Rate: rate})
+		d.plan.ClockSkews = append(d.plan.ClockSkews, ClockSkew{Process: n.Name, Rate: rate})
 	}
 	for i := range clients {
 		// Slow clients consider their grants valid for longer. Some clients are fast, for
 		// comparison.
-		c := Clock{Name: named("c", i+1), Rate: -rate}
+		c := ClockSkew{Process: numberedName("c", i+1), Rate: -rate}
 		if i > 1 && random.OneIn(r, 3) {
 			c.Rate = rate
 		}
-		d.plan.Clocks = append(d.plan.Clocks, c)
+		d.plan.ClockSkews = append(d.plan.ClockSkews, c)
 	}
-	acts := time.Duration(ratesActs)
-	if rate > fault.Bound {
-		acts = ratesActsBeyond
+	writesPerHold := time.Duration(driftWritesPerHold)
+	if rate > fault.MaxDrift {
+		writesPerHold = excessDriftWritesPerHold
 	}
-	r = random.New(d.seed, random.GenerateWorkload, streamWorkload)
+	r = random.New(d.seed, random.StreamGenWorkload, streamWorkload)
 	for i := range clients {
-		for j := range ratesWorkers {
+		for j := range driftSceneWorkers {
 			// Workers with the same number compete for one lock.
-			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
+			w := Worker{Client: numberedName("c", i+1), Name: numberedName("w", j+1)}
 			for range 4 {
 				a := withDefaults(new(Acquire))
 				a.Path = fmt.Sprintf("/rates/%d", j)
-				a.Hold = logTime(r, 200*time.Millisecond, time.Second)
-				a.Keep = 2 * a.Hold
-				a.Act = a.Hold / acts
-				a.End = EndAbandon
-				w.Steps = append(w.Steps, Step{Do: a})
+				a.HoldLimit = logUniformTime(r, 200*time.Millisecond, time.Second)
+				a.KeepFor = 2 * a.HoldLimit
+				a.WriteInterval = a.HoldLimit / writesPerHold
+				a.EndAction = EndAbandonGrant
+				w.Steps = append(w.Steps, Step{Action: a})
 			}
 			d.plan.Workers = append(d.plan.Workers, w)
 		}
 	}
-	if d.limits.Calm {
+	if d.opts.NoFaults {
 		return
 	}
 	// Partition clients for longer than their TTL, so that sessions are also used until they expire.
 	s.TTL = 4 * time.Second
 	for id := 1; time.Duration(id)*10*time.Second < s.Duration; id++ {
-		f := Fault{ID: id, At: time.Duration(id) * 10 * time.Second, For: 6 * time.Second, What: fault.New("client-cut-off")}
+		f := Fault{ID: id, StartAt: time.Duration(id) * 10 * time.Second, Duration: 6 * time.Second, Effect: fault.NewEffect("client-cut-off")}
 		d.plan.Faults = append(d.plan.Faults, f)
 	}
 }

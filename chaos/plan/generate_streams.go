@@ -1,23 +1,23 @@
 package plan
 
-// These constants number the random streams of each random.Purpose. A number must be unique within its
+// These constants number the random streams of each random.Stream. A number must be unique within its
 // purpose, and changing one changes the plan that every seed generates.
 const (
-	// random.GenerateCluster
+	// random.StreamGenCluster
 	streamCluster     = 0
 	streamUseSegments = 1
 	streamSegments    = 2
 	streamCatchUp     = 3
 
-	// random.GenerateSettings
+	// random.StreamGenSettings
 	streamSettings    = 0
 	streamTinyLimits  = 1
 	streamMutexDelays = 81
 
-	// random.GenerateClocks
+	// random.StreamGenClocks
 	streamClocks = 0
 
-	// random.GenerateWorkload
+	// random.StreamGenWorkload
 	streamWorkload         = 0
 	streamRules            = 1
 	streamLeases           = 2
@@ -38,14 +38,14 @@ const (
 	streamLookalikeWorkers = 81
 	streamLookalikePaths   = 82
 
-	// random.GenerateFaults
+	// random.StreamGenFaults
 	streamFaults          = 0
 	streamMildFaults      = 1
 	streamRareEventFaults = 2
 	streamAdminChanges    = 70
 	streamTargetedFaults  = 81
 
-	// random.GenerateDirected
+	// random.StreamGenDirected
 	streamDirected = 0
 	streamCanary   = 1
 )

@@ -20,39 +20,39 @@ import (
 	"lockstep/transport/simnet"
 )
 
-func genLimits() *rapid.Generator[Limits] {
-	return rapid.Custom(func(t *rapid.T) Limits {
-		return Limits{
-			Scene:      rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation, SceneDegraded}).Draw(t, "scene"),
-			Duration:   rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
-			Can:        fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
-			Transport:  Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
-			Calm:       rapid.Bool().Draw(t, "calm"),
-			MaxClients: rapid.IntRange(0, 8).Draw(t, "clients"),
-			MaxRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
+func genOptions() *rapid.Generator[GenerateOptions] {
+	return rapid.Custom(func(t *rapid.T) GenerateOptions {
+		return GenerateOptions{
+			Scene:           rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation, SceneDegraded}).Draw(t, "scene"),
+			Duration:        rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
+			Capabilities:    fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
+			Transport:       Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
+			NoFaults:        rapid.Bool().Draw(t, "calm"),
+			MaxClients:      rapid.IntRange(0, 8).Draw(t, "clients"),
+			MaxOpsPerSecond: rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
 		}
 	})
 }
 
 func TestProp_RandomPlansAreValid(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		seed, limits := rapid.Uint64().Draw(t, "seed"), genLimits().Draw(t, "limits")
-		p := Generate(seed, limits)
+		seed, opts := rapid.Uint64().Draw(t, "seed"), genOptions().Draw(t, "limits")
+		p := Generate(seed, opts)
 		require.NoError(t, p.Validate())
-		require.Equal(t, p.String(), Generate(seed, limits).String(), "the same seed is the same plan")
-		again, err := Parse(p.String())
+		require.Equal(t, p.String(), Generate(seed, opts).String(), "the same seed is the same plan")
+		reparsed, err := Parse(p.String())
 		require.NoError(t, err)
-		require.Equal(t, p, again)
-		if limits.Duration > 0 {
-			require.Equal(t, limits.Duration, p.Settings.Duration)
+		require.Equal(t, p, reparsed)
+		if opts.Duration > 0 {
+			require.Equal(t, opts.Duration, p.Settings.Duration)
 		}
-		if limits.Transport > 0 {
-			require.Equal(t, limits.Transport, p.Settings.Transport)
+		if opts.Transport > 0 {
+			require.Equal(t, opts.Transport, p.Settings.Transport)
 		}
-		if limits.Calm {
+		if opts.NoFaults {
 			for _, f := range p.Faults {
-				require.Equal(t, SceneFederation, limits.Scene)
-				require.Equal(t, "move", fault.KindOf(f.What).Name)
+				require.Equal(t, SceneFederation, opts.Scene)
+				require.Equal(t, "move", fault.KindOf(f.Effect).Name)
 			}
 		}
 		require.NotEmpty(t, p.Clients())
@@ -62,26 +62,26 @@ func TestProp_RandomPlansAreValid(t *testing.T) {
 // Generated settings must be valid for nodes, clients and networks.
 func TestRandomSettingsAreValid(t *testing.T) {
 	for seed := range uint64(500) {
-		s := Generate(seed, Limits{}).Settings
+		s := Generate(seed, GenerateOptions{}).Settings
 		cfg := nodes.DefaultConfig()
 		cfg.Node, cfg.Cluster, cfg.Epoch, cfg.ListenAddress, cfg.Address = "n1", "c", 1, "n1:1", "n1:1"
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout()
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout()
 		cfg.CommitTimeout, cfg.WriteDeadline, cfg.StopTimeout = s.CommitTimeout, s.WriteDeadline, s.StopTimeout
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs)
 		cfg.EngineLimits = engine.Limits{
-			Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
+			Sessions: uint32(s.MaxSessions), Locks: uint32(s.MaxLocks), RequestsPerLock: uint32(s.RequestsPerLock),
 			LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-			DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+			DeadlinesPerEntry: uint32(s.DeadlinesPerEntry), CleanupsPerEntry: uint32(s.ReleasesPerEntry), ValueBytes: uint32(s.MaxValueBytes),
 		}
 		cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
 		cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
-		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
-		cfg.Watches.MaxHistoryEvents, cfg.Watches.MaxHistoryBytes, cfg.Watches.MaxStreamWatches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+		cfg.QuorumCheck.Linger, cfg.QuorumCheck.RetryInterval, cfg.QuorumCheck.Timeout = s.QuorumCheckLinger, s.QuorumCheckRetry, s.QuorumCheckTimeout
+		cfg.Watches.MaxHistoryEvents, cfg.Watches.MaxHistoryBytes, cfg.Watches.MaxStreamWatches = s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream
 		cfg.ShareLimits[fairshare.ResourceConnections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
-		cl.Connections, cl.DialTimeout, cl.RequestTimeout, cl.ResponseTimeout = s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout
+		cl.Connections, cl.DialTimeout, cl.RequestTimeout, cl.ResponseTimeout = s.ClientConnections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout
 		cl.BackoffMin, cl.BackoffMax = s.BackoffMin, s.BackoffMax
 		require.NoError(t, cl.Validate(), "seed %d", seed)
 
@@ -104,50 +104,50 @@ func TestDefaultsMatchProduction(t *testing.T) {
 		n.QuorumCheck.Linger, n.QuorumCheck.RetryInterval, n.QuorumCheck.Timeout,
 		n.Watches.MaxHistoryEvents, n.Watches.MaxHistoryBytes, n.Watches.MaxStreamWatches, int(n.ShareLimits[fairshare.ResourceConnections]), n.StopTimeout,
 	}, []any{
-		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
+		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaderLeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
-		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.RoundLinger, s.RoundAgain, s.RoundTimeout,
-		s.WatchEvents, s.WatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
+		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.QuorumCheckLinger, s.QuorumCheckRetry, s.QuorumCheckTimeout,
+		s.MaxWatchEvents, s.MaxWatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
 	})
 	assert.Equal(t, []any{c.Connections, c.DialTimeout, c.RequestTimeout, c.ResponseTimeout, c.BackoffMin, c.BackoffMax},
-		[]any{s.Connections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout, s.BackoffMin, s.BackoffMax})
+		[]any{s.ClientConnections, s.DialTimeout, s.RequestTimeout, s.ResponseTimeout, s.BackoffMin, s.BackoffMax})
 	assert.Equal(t, n.EngineLimits, engine.Limits{
-		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
+		Sessions: uint32(s.MaxSessions), Locks: uint32(s.MaxLocks), RequestsPerLock: uint32(s.RequestsPerLock),
 		LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-		DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
+		DeadlinesPerEntry: uint32(s.DeadlinesPerEntry), CleanupsPerEntry: uint32(s.ReleasesPerEntry), ValueBytes: uint32(s.MaxValueBytes),
 	})
 }
 
 // A batch of seeds must produce distinct plans that cover every fault kind, step and setting.
-func TestSwarmCoversEverything(t *testing.T) {
+func TestSeedsCoverAllFeatures(t *testing.T) {
 	const seeds, federations = 400, 50
-	kindsDrawn, possible, steps, settings := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}
+	generated, possible, steps, settings := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}
 	texts := map[string]bool{}
 	for seed := range uint64(seeds + federations) {
-		limits := Limits{Transport: Auto}
+		opts := GenerateOptions{Transport: TransportAuto}
 		if seed >= seeds {
-			limits.Scene = SceneFederation
+			opts.Scene = SceneFederation
 		}
-		p := Generate(seed, limits)
+		p := Generate(seed, opts)
 		texts[p.String()] = true
 		seen := map[string]bool{}
 		for _, f := range p.Faults {
-			seen[f.Kind()] = true
+			seen[f.KindName()] = true
 		}
 		for _, k := range fault.Kinds() {
-			if p.Admits(k) {
+			if p.CouldIncludeKind(k) {
 				possible[k.Name]++
 			}
 			if seen[k.Name] {
-				kindsDrawn[k.Name]++
+				generated[k.Name]++
 			}
 		}
 		for _, w := range p.Workers {
 			for _, s := range w.Steps {
-				steps[nameOf(s.Do)]++
-				if a, is := s.Do.(*Acquire); is {
-					steps["end "+ends[a.End]]++
-					steps["through "+throughs[a.Through]]++
+				steps[actionKeyword(s.Action)]++
+				if a, ok := s.Action.(*Acquire); ok {
+					steps["end "+endActionNames[a.EndAction]]++
+					steps["through "+clientAPINames[a.API]]++
 				}
 			}
 		}
@@ -159,16 +159,16 @@ func TestSwarmCoversEverything(t *testing.T) {
 	}
 	assert.Len(t, texts, seeds+federations)
 	for _, k := range fault.Kinds() {
-		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10,
-			"%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])
-		if k.On != 0 { // only some plans can include event-triggered faults
+		assert.Greater(t, generated[k.Name]*100, possible[k.Name]*10,
+			"%s is drawn in %d of %d seeds", k.Name, generated[k.Name], possible[k.Name])
+		if k.Trigger != 0 { // only some plans can include event-triggered faults
 			assert.Greater(t, possible[k.Name], seeds/8, "%s is possible in few seeds", k.Name)
 		}
 	}
-	for _, name := range actionNames() {
+	for _, name := range actionKeywords() {
 		assert.NotZero(t, steps[name], name)
 	}
-	for _, words := range [][]string{ends, throughs} {
+	for _, words := range [][]string{endActionNames, clientAPINames} {
 		for _, w := range words[1:] {
 			assert.NotZero(t, steps["end "+w]+steps["through "+w], w)
 		}
@@ -188,65 +188,65 @@ func TestSwarmCoversEverything(t *testing.T) {
 // Changing the available faults must not affect the rest of the plan.
 func TestIndependentRandomStreams(t *testing.T) {
 	for seed := range uint64(50) {
-		all, calm := Generate(seed, Limits{NoDirected: true}), Generate(seed, Limits{Calm: true})
-		one := Generate(seed, Limits{Kinds: []string{"crash"}})
-		for _, other := range []Plan{calm, one} {
-			assert.Equal(t, all.Settings, other.Settings)
-			assert.Equal(t, all.Workers, other.Workers)
-			assert.Equal(t, all.Clocks, other.Clocks)
+		allKinds, noFaults := Generate(seed, GenerateOptions{NoDirectedPlans: true}), Generate(seed, GenerateOptions{NoFaults: true})
+		crashOnly := Generate(seed, GenerateOptions{FaultKinds: []string{"crash"}})
+		for _, other := range []Plan{noFaults, crashOnly} {
+			assert.Equal(t, allKinds.Settings, other.Settings)
+			assert.Equal(t, allKinds.Workers, other.Workers)
+			assert.Equal(t, allKinds.ClockSkews, other.ClockSkews)
 		}
-		require.NotEmpty(t, one.Faults)
-		for _, f := range one.Faults {
-			assert.Equal(t, "crash", f.Kind())
+		require.NotEmpty(t, crashOnly.Faults)
+		for _, f := range crashOnly.Faults {
+			assert.Equal(t, "crash", f.KindName())
 		}
 	}
 }
 
 // A directed plan is merged into the generated plan and inherits its settings.
 func TestGenerateDirected(t *testing.T) {
-	files, err := directed.ReadDir("directed")
+	files, err := directedPlansFS.ReadDir("directed")
 	require.NoError(t, err)
 	workers := map[string]int{}
 	for seed := range uint64(400) {
-		plain, p := Generate(seed, Limits{NoDirected: true}), Generate(seed, Limits{})
+		plain, p := Generate(seed, GenerateOptions{NoDirectedPlans: true}), Generate(seed, GenerateOptions{})
 		require.NoError(t, p.Validate())
 		require.Equal(t, plain.Workers, p.Workers[:len(plain.Workers)])
-		if slices.Contains(p.Clients(), Canary) {
+		if slices.Contains(p.Clients(), CanaryClient) {
 			continue
 		}
 		// Fault times depend on client setup time, which a directed plan's settings can change.
-		waits := func(p Plan) time.Duration { return max((&generator{plan: p}).setUpTime()-time.Second, 0) }
-		later := waits(p) - waits(plain)
+		setupDelay := func(p Plan) time.Duration { return max((&generator{plan: p}).estimateSetupTime()-time.Second, 0) }
+		extraDelay := setupDelay(p) - setupDelay(plain)
 		for i := range plain.Faults {
-			plain.Faults[i].At += later
+			plain.Faults[i].StartAt += extraDelay
 		}
 		require.Equal(t, Plan{Faults: plain.Faults}.String(), Plan{Faults: p.Faults[:len(plain.Faults)]}.String())
 		if added := p.Workers[len(plain.Workers):]; len(added) > 0 {
 			workers[Plan{Workers: added}.String()]++
 		}
-		require.True(t, possible(p.Faults[len(plain.Faults):], p.Cluster()), "the cluster of seed %d is too small for its directed plan", seed)
-		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+later, "there is time for each fault")
-		require.Equal(t, time.Minute, Generate(seed, Limits{Duration: time.Minute}).Settings.Duration)
+		require.True(t, allFaultsApply(p.Faults[len(plain.Faults):], p.FirstCluster()), "the cluster of seed %d is too small for its directed plan", seed)
+		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+extraDelay, "there is time for each fault")
+		require.Equal(t, time.Minute, Generate(seed, GenerateOptions{Duration: time.Minute}).Settings.Duration)
 	}
 	require.Len(t, workers, len(files), "each directed plan in some seed")
 }
 
 func TestScenes(t *testing.T) {
-	idle := Generate(1, Limits{Scene: SceneIdle})
+	idle := Generate(1, GenerateOptions{Scene: SceneIdle})
 	assert.Empty(t, idle.Faults)
 	assert.Len(t, idle.Workers, 1)
-	load := Generate(1, Limits{Scene: SceneLoad})
+	load := Generate(1, GenerateOptions{Scene: SceneLoad})
 	assert.Empty(t, load.Faults)
 	assert.GreaterOrEqual(t, len(load.Workers), 16)
-	for scene, rate := range map[Scene]fault.Rate{SceneRatesAtBound: fault.Bound, SceneRatesBeyond: 2 * fault.Bound} {
-		p := Generate(1, Limits{Scene: scene})
+	for scene, rate := range map[Scene]fault.ClockRate{SceneMaxDrift: fault.MaxDrift, SceneExcessDrift: 2 * fault.MaxDrift} {
+		p := Generate(1, GenerateOptions{Scene: scene})
 		assert.Equal(t, GraceSmallest, p.Settings.Grace)
 		for _, name := range []string{"n1", "n2", "n3"} {
-			assert.Equal(t, rate, p.Clock(name).Rate)
+			assert.Equal(t, rate, p.ClockSkewOf(name).Rate)
 		}
-		assert.Equal(t, -rate, p.Clock("c1").Rate)
+		assert.Equal(t, -rate, p.ClockSkewOf("c1").Rate)
 	}
-	for _, word := range scenes[1:] {
+	for _, word := range sceneNames[1:] {
 		s, err := ParseScene(word)
 		require.NoError(t, err)
 		assert.Equal(t, word, s.String())
@@ -258,35 +258,35 @@ func TestScenes(t *testing.T) {
 // The limits must imply the recovery times that the documentation promises.
 func TestDegradedOutageMeetsTargets(t *testing.T) {
 	s := DefaultSettings()
-	s.SyncTime = 2 * time.Millisecond
-	assert.LessOrEqual(t, s.degradedOutage(200*time.Millisecond, false /* needsElection */), 2*time.Second)
-	assert.LessOrEqual(t, s.degradedOutage(400*time.Millisecond, true /* needsElection */), 10*time.Second)
+	s.SyncLatency = 2 * time.Millisecond
+	assert.LessOrEqual(t, s.maxDegradedOutage(200*time.Millisecond, false /* needsElection */), 2*time.Second)
+	assert.LessOrEqual(t, s.maxDegradedOutage(400*time.Millisecond, true /* needsElection */), 10*time.Second)
 	s.Latency = 150 * time.Millisecond
-	assert.LessOrEqual(t, s.degradedOutage(time.Second, true /* needsElection */), 25*time.Second)
+	assert.LessOrEqual(t, s.maxDegradedOutage(time.Second, true /* needsElection */), 25*time.Second)
 }
 
 func TestDegradationOutlastsRecovery(t *testing.T) {
 	for seed := range uint64(100) {
-		p := Generate(seed, Limits{Scene: SceneDegraded})
+		p := Generate(seed, GenerateOptions{Scene: SceneDegraded})
 		require.NotEmpty(t, p.Faults, "seed %d", seed)
 		for _, f := range p.Faults {
-			assert.Greater(t, p.Settings.Duration, f.At+p.Settings.GrantWithin, "seed %d", seed)
-			if f.Kind() == "slow-disk" {
-				assert.Greater(t, f.At+f.For, p.Settings.Duration, "seed %d", seed)
+			assert.Greater(t, p.Settings.Duration, f.StartAt+p.Settings.MaxGrantGap, "seed %d", seed)
+			if f.KindName() == "slow-disk" {
+				assert.Greater(t, f.StartAt+f.Duration, p.Settings.Duration, "seed %d", seed)
 			}
 		}
 	}
 }
 
 func TestPlansRespectTargetLimits(t *testing.T) {
-	can := fault.CanCut | fault.CanPause | fault.CanCrash
+	can := fault.CanCutLinks | fault.CanPause | fault.CanCrash
 	for seed := range uint64(100) {
-		p := Generate(seed, Limits{Can: can})
+		p := Generate(seed, GenerateOptions{Capabilities: can})
 		for _, f := range p.Faults {
-			assert.True(t, can.Has(fault.KindOf(f.What).Needs), f.Kind())
+			assert.True(t, can.Has(fault.KindOf(f.Effect).Needs), f.KindName())
 		}
 		assert.Zero(t, p.Settings.Nonvoters+p.Settings.Spares)
-		for _, c := range p.Clocks {
+		for _, c := range p.ClockSkews {
 			assert.Zero(t, c.Rate)
 		}
 		assert.False(t, strings.Contains(p.String(), "end=crash"))
@@ -295,52 +295,52 @@ func TestPlansRespectTargetLimits(t *testing.T) {
 
 // Stored values count toward the lock limit even after their locks are released, so the generator must
 // raise the limit.
-func TestValuesLeaveRoomForLocks(t *testing.T) {
+func TestLockLimitCoversStoredValues(t *testing.T) {
 	written := 0
 	seeds := []uint64{4396, 10523} // these have writers that are only added after the main workload
 	for seed := range uint64(500) {
 		seeds = append(seeds, seed)
 	}
 	for _, seed := range seeds {
-		p := Generate(seed, Limits{})
-		kept, maxDepth := map[string]bool{}, 1
+		p := Generate(seed, GenerateOptions{})
+		retained, maxDepth := map[string]bool{}, 1
 		for _, w := range p.Workers {
 			for _, s := range w.Steps {
-				if a, is := s.Do.(*Write); is && !a.Clear {
-					kept[a.Path] = true
+				if a, ok := s.Action.(*WriteValue); ok && !a.Clear {
+					retained[a.Path] = true
 				}
 				for _, a := range s.Acquires() {
 					maxDepth = max(maxDepth, strings.Count(a.Path, "/"))
-					if a.Writes == WritesToStay {
-						kept[a.Path] = true
+					if a.ValueKind == ValuePersistent {
+						retained[a.Path] = true
 					}
 				}
 			}
 		}
-		written += len(kept)
-		if len(kept) > 0 {
-			require.GreaterOrEqual(t, p.Settings.Locks, len(kept)+maxDepth, "seed %d", seed)
+		written += len(retained)
+		if len(retained) > 0 {
+			require.GreaterOrEqual(t, p.Settings.MaxLocks, len(retained)+maxDepth, "seed %d", seed)
 		}
 	}
 	require.Positive(t, written)
 }
 
-func TestEventsAreProvoked(t *testing.T) {
-	twice, delayed := 0, 0
+func TestTriggersHaveCausingFaults(t *testing.T) {
+	withPrior, delayed := 0, 0
 	for seed := range uint64(100) {
-		p := Generate(seed, Limits{Kinds: []string{"on=vote-taken"}})
+		p := Generate(seed, GenerateOptions{FaultKinds: []string{"on=vote-taken"}})
 		for _, f := range p.Faults {
-			for _, e := range []fault.Event{f.On, f.Since} {
-				cause, needed := e.Cause()
-				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool { return c.Kind() == cause.Name && c.At >= f.At }))
+			for _, e := range []fault.Event{f.Trigger, f.PriorEvent} {
+				cause, needed := e.CausingKind()
+				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool { return c.KindName() == cause.Name && c.StartAt >= f.StartAt }))
 			}
-			if f.On != 0 {
-				assert.Greater(t, f.For, p.Settings.TTL)
+			if f.Trigger != 0 {
+				assert.Greater(t, f.Duration, p.Settings.TTL)
 			}
-			twice, delayed = twice+min(int(f.Since), 1), delayed+int(min(f.Delay, 1))
+			withPrior, delayed = withPrior+min(int(f.PriorEvent), 1), delayed+int(min(f.TriggerDelay, 1))
 		}
 	}
-	assert.NotZero(t, twice)
+	assert.NotZero(t, withPrior)
 	assert.NotZero(t, delayed)
 }
 
@@ -348,44 +348,44 @@ func TestEventsAreProvoked(t *testing.T) {
 func TestRareEventsFireInHealthyCluster(t *testing.T) {
 	isolated := map[fault.Event]int{}
 	for seed := range uint64(100) {
-		faults := Generate(seed, Limits{}).Faults
+		faults := Generate(seed, GenerateOptions{}).Faults
 		for _, f := range faults {
-			cause, _ := f.On.Cause()
+			cause, _ := f.Trigger.CausingKind()
 			if !slices.ContainsFunc(faults, func(other Fault) bool {
-				return other.ID != f.ID && other.Kind() != cause.Name && other.At < f.At+f.For && f.At < other.At+other.For
+				return other.ID != f.ID && other.KindName() != cause.Name && other.StartAt < f.StartAt+f.Duration && f.StartAt < other.StartAt+other.Duration
 			}) {
-				isolated[f.On]++
+				isolated[f.Trigger]++
 			}
 		}
 	}
-	for _, event := range []fault.Event{fault.EventOtherDisk, fault.EventVoteGiven, fault.EventVoteTaken, fault.EventSilence} {
+	for _, event := range []fault.Event{fault.EventDiskSwapped, fault.EventVoterAdded, fault.EventVoterRemoved, fault.EventSessionUnresponsive} {
 		assert.GreaterOrEqual(t, isolated[event], 10, event)
 	}
 }
 
 // At 70ms per entry, this seed's five clients need 1.3s to set rules. Its faults used to break quorum at 1.5s.
 func TestFaultsWaitForSlowClients(t *testing.T) {
-	p := Generate(943854942777, Limits{})
+	p := Generate(943854942777, GenerateOptions{})
 	require.NotEmpty(t, p.Faults)
 	for _, f := range p.Faults {
-		require.Greater(t, f.At, 2*time.Second)
+		require.Greater(t, f.StartAt, 2*time.Second)
 	}
 }
 
 // In this seed, the first grant takes three seconds, and the faults quickly break quorum.
 func TestFaultsWaitForSlowHandshakes(t *testing.T) {
-	for _, f := range Generate(399447468260, Limits{}).Faults {
-		require.Greater(t, f.At, 4*time.Second)
+	for _, f := range Generate(399447468260, GenerateOptions{}).Faults {
+		require.Greater(t, f.StartAt, 4*time.Second)
 	}
 }
 
 // In this seed, recovering a lost heartbeat takes longer than the 80ms leader lease.
-func TestHealthyNetworkLosesNoLeader(t *testing.T) {
+func TestPacketLossRespectsLeaderLease(t *testing.T) {
 	testenv.Slow(t, "generates many plans")
-	require.Zero(t, Generate(1095683682940, Limits{}).Settings.Loss)
+	require.Zero(t, Generate(1095683682940, GenerateOptions{}).Settings.LossPPM)
 	lossy := 0
 	for seed := range uint64(1000) {
-		if Generate(seed, Limits{}).Settings.Loss > 0 {
+		if Generate(seed, GenerateOptions{}).Settings.LossPPM > 0 {
 			lossy++
 		}
 	}
@@ -393,32 +393,32 @@ func TestHealthyNetworkLosesNoLeader(t *testing.T) {
 }
 
 // In this seed, the only step that writes under a lock times out before an entry can commit.
-func TestPlanHasEffectiveStep(t *testing.T) {
-	require.Contains(t, Generate(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+func TestWriterAddedWhenStepsTimeOut(t *testing.T) {
+	require.Contains(t, Generate(393547273481, GenerateOptions{}).String(), "acquire path=/anchor keep=1ms act=1ms")
 }
 
 // In this seed, the workers block each other until the faults permanently break quorum.
-func TestSomeStepActsBesideASingleTree(t *testing.T) {
-	require.Contains(t, Generate(1021928119441, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+func TestWriterAddedWhenLocksShareRoot(t *testing.T) {
+	require.Contains(t, Generate(1021928119441, GenerateOptions{}).String(), "acquire path=/anchor keep=1ms act=1ms")
 }
 
 // This seed's directed plan slows the network and starts dropping connections after one second.
 func TestFaultsWaitForSlowClientsInDirectedPlan(t *testing.T) {
-	p := Generate(718588561628, Limits{})
+	p := Generate(718588561628, GenerateOptions{})
 	require.Equal(t, 40*time.Millisecond, p.Settings.Latency)
 	for _, f := range p.Faults {
-		require.Greater(t, f.At, 2*time.Second)
+		require.Greater(t, f.StartAt, 2*time.Second)
 	}
 }
 
 func TestTinyWatchBufferKeepsUpWithCluster(t *testing.T) {
 	smallest := client.MaxWatchBuffer
 	for seed := range uint64(200) {
-		p := Generate(seed, Limits{})
+		p := Generate(seed, GenerateOptions{})
 		require.NoError(t, p.Validate())
-		buffer := p.Settings.Bounds.Or("client.MaxWatchBuffer", client.MaxWatchBuffer)
+		buffer := p.Settings.TinyLimits.ValueOr("client.MaxWatchBuffer", client.MaxWatchBuffer)
 		roundTrip := 2 * (p.Settings.Latency + p.Settings.Jitter)
-		require.GreaterOrEqual(t, float64(buffer), minCommands*roundTrip.Seconds(), "seed %d", seed)
+		require.GreaterOrEqual(t, float64(buffer), minCommandsPerSecond*roundTrip.Seconds(), "seed %d", seed)
 		smallest = min(smallest, buffer)
 	}
 	assert.Equal(t, 1, smallest, "fast links still use the smallest buffer")

@@ -6,48 +6,48 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Keys acquires Redis keys, writes to their resources while they are valid, and deletes them.
-type Keys struct {
-	// The step uses Count consecutive keys, starting at First. See KeyPath.
-	First, Count int
-	TTL          time.Duration
-	// Wait is how long the worker polls for the keys. Timeout is how long it waits for each reply.
-	Wait, Timeout time.Duration
-	// Times is the number of consecutive acquisitions. Several repeating workers create a hot key.
-	Times int
-	// Script uses a Lua script that returns the tokens, even for a single key. The default is SET NX
+// RedisKeys acquires Redis keys, writes to their resources while they are valid, and deletes them.
+type RedisKeys struct {
+	// The step uses KeyCount consecutive keys, starting at FirstKey. See RedisKeyPath.
+	FirstKey, KeyCount int
+	TTL                time.Duration
+	// MaxWait is how long the worker polls for the keys. Timeout is how long it waits for each reply.
+	MaxWait, Timeout time.Duration
+	// Cycles is the number of consecutive acquisitions. Several repeating workers create a hot key.
+	Cycles int
+	// UseScript uses a Lua script that returns the tokens, even for a single key. The default is SET NX
 	// followed by LOCKSTEP.TOKEN.
-	Script bool
-	// Roams sends each command to the next node. Otherwise the worker stays with a node until a command fails.
-	Roams bool
-	// If Again is set, the worker tries to reacquire the keys with the same value, like an application
+	UseScript bool
+	// RotateNodes sends each command to the next node. Otherwise the worker stays with a node until a command fails.
+	RotateNodes bool
+	// If Reacquire is set, the worker tries to reacquire the keys with the same value, like an application
 	// that uses a constant value.
-	Again bool
-	// Keep and Act are the same as in Acquire. Extend, if nonzero, replaces the TTL halfway through.
+	Reacquire bool
+	// KeepFor and WriteInterval are the same as in Acquire. ExtendTo, if nonzero, replaces the TTL halfway through.
 	// Generated plans never use Forever, because a crash would leak the keys.
-	Keep, Act, Extend time.Duration
-	// Late is a pause after Keep. The worker then writes once more, even if the keys are no longer valid.
-	Late time.Duration
-	// Abandons lets the keys expire instead of deleting them.
-	Abandons bool
+	KeepFor, WriteInterval, ExtendTo time.Duration
+	// LateWriteDelay is a pause after KeepFor. The worker then writes once more, even if the keys are no longer valid.
+	LateWriteDelay time.Duration
+	// LetExpire lets the keys expire instead of deleting them.
+	LetExpire bool
 }
 
-// KeyPath returns the lock path for a key. The last segment is the key name.
-func KeyPath(number int) string { return named("/redis/0/k", number) }
+// RedisKeyPath returns the lock path for a key. The last segment is the key name.
+func RedisKeyPath(number int) string { return numberedName("/redis/0/k", number) }
 
-func (a *Keys) fields() []planfield.Field {
+func (a *RedisKeys) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Count("first", &a.First, 0, 1000, 0),
-		planfield.Count("count", &a.Count, 1, maxAtOnce, 1),
+		planfield.Int("first", &a.FirstKey, 0, 1000, 0),
+		planfield.Int("count", &a.KeyCount, 1, maxLocksPerRequest, 1),
 		planfield.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
-		planfield.Duration("wait", &a.Wait, 0, maxDuration, 0),
+		planfield.Duration("wait", &a.MaxWait, 0, maxDuration, 0),
 		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		planfield.Count("times", &a.Times, 1, 1000, 1),
-		planfield.Yes("script", &a.Script), planfield.Yes("roams", &a.Roams), planfield.Yes("again", &a.Again),
-		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
-		bound("extend", &a.Extend, 0),
-		planfield.Duration("late", &a.Late, 0, maxDuration, 0),
-		planfield.Yes("abandons", &a.Abandons),
+		planfield.Int("times", &a.Cycles, 1, 1000, 1),
+		planfield.Bool("script", &a.UseScript), planfield.Bool("roams", &a.RotateNodes), planfield.Bool("again", &a.Reacquire),
+		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
+		durationOrForeverField("extend", &a.ExtendTo, 0),
+		planfield.Duration("late", &a.LateWriteDelay, 0, maxDuration, 0),
+		planfield.Bool("abandons", &a.LetExpire),
 	}
 }

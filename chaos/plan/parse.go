@@ -16,12 +16,11 @@ import (
 )
 
 const (
-	// textVersion is the version of the plan format, including its default values.
-	textVersion = 2
-	// maxLine is the maximum line length in bytes.
-	maxLine = 1024
-	// MaxDecisions is the maximum number of decisions in a plan.
-	MaxDecisions = 1 << 18
+	// formatVersion is the version of the plan format, including its default values.
+	formatVersion = 2
+	maxLineBytes  = 1024
+	// MaxLines is the maximum number of lines in a plan.
+	MaxLines = 1 << 18
 )
 
 // ErrInvalid is wrapped by all parse and validation errors.
@@ -48,12 +47,12 @@ func (e *SyntaxError) Error() string {
 // Unwrap makes errors.Is(err, ErrInvalid) true.
 func (e *SyntaxError) Unwrap() error { return ErrInvalid }
 
-// String formats the plan as a header followed by one decision per line. It is the inverse of Parse.
+// String formats the plan as a header followed by one entry per line. It is the inverse of Parse.
 func (p Plan) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "plan %d\nseed %d\n", textVersion, p.Seed)
-	for _, d := range p.decisions() {
-		b.WriteString(d.line())
+	fmt.Fprintf(&b, "plan %d\nseed %d\n", formatVersion, p.Seed)
+	for _, line := range p.lines() {
+		b.WriteString(line.format())
 		b.WriteByte('\n')
 	}
 	return b.String()
@@ -61,259 +60,258 @@ func (p Plan) String() string {
 
 // Parse parses a plan. Blank lines and # comments are ignored, and omitted fields use their defaults.
 // All errors wrap ErrInvalid, and errors in a specific line are of type *SyntaxError.
-func Parse(text string) (Plan, error) { return parseOnto(DefaultSettings(), text) }
+func Parse(text string) (Plan, error) { return parseWithDefaults(DefaultSettings(), text) }
 
-// parseOnto is Parse with s as the default settings.
-func parseOnto(s Settings, text string) (Plan, error) {
-	in := &reader{plan: Plan{Settings: s}, workers: map[string]int{}, seen: map[string]int{}}
-	lines := bufio.NewScanner(strings.NewReader(text))
-	lines.Buffer(make([]byte, 0, maxLine), maxLine)
-	for lines.Scan() {
-		in.number++
-		text, _, _ := strings.Cut(lines.Text(), "#")
-		in.words = strings.FieldsFunc(text, blank)
-		if len(in.words) == 0 {
+// parseWithDefaults is Parse with s as the default settings.
+func parseWithDefaults(s Settings, text string) (Plan, error) {
+	p := &planParser{plan: Plan{Settings: s}, workerIndexByName: map[string]int{}, firstLineByKey: map[string]int{}}
+	scanner := bufio.NewScanner(strings.NewReader(text))
+	scanner.Buffer(make([]byte, 0, maxLineBytes), maxLineBytes)
+	for scanner.Scan() {
+		p.lineNumber++
+		text, _, _ := strings.Cut(scanner.Text(), "#")
+		p.unreadWords = strings.FieldsFunc(text, isSeparator)
+		if len(p.unreadWords) == 0 {
 			continue
 		}
-		if err := in.line(); err != nil {
+		if err := p.parseLine(); err != nil {
 			return Plan{}, err
 		}
 	}
-	if err := lines.Err(); err != nil {
-		return Plan{}, fmt.Errorf("%w: after line %d: %w", ErrInvalid, in.number, err)
+	if err := scanner.Err(); err != nil {
+		return Plan{}, fmt.Errorf("%w: after line %d: %w", ErrInvalid, p.lineNumber, err)
 	}
-	if !in.headed {
-		return Plan{}, fmt.Errorf("%w: the first line must be \"plan %d\"", ErrInvalid, textVersion)
+	if !p.sawHeader {
+		return Plan{}, fmt.Errorf("%w: the first line must be \"plan %d\"", ErrInvalid, formatVersion)
 	}
-	return in.plan, nil
+	return p.plan, nil
 }
 
-func blank(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
+func isSeparator(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
 
-// reader reads a plan line by line.
-type reader struct {
-	plan   Plan
-	headed bool
-	number int
-	// words holds the unread words of the current line.
-	words []string
-	// workers maps full worker names to indexes. seen records line numbers for duplicate detection.
-	workers map[string]int
-	seen    map[string]int
-	count   int
+type planParser struct {
+	plan       Plan
+	sawHeader  bool
+	lineNumber int
+	// unreadWords is the rest of the current line.
+	unreadWords []string
+	// workerIndexByName is keyed by full worker name. firstLineByKey detects duplicates.
+	workerIndexByName map[string]int
+	firstLineByKey    map[string]int
+	entryCount        int
 }
 
-func (in *reader) fail(word, format string, args ...any) error {
-	return &SyntaxError{Line: in.number, Word: word, Problem: fmt.Sprintf(format, args...)}
+func (in *planParser) syntaxError(word, format string, args ...any) error {
+	return &SyntaxError{Line: in.lineNumber, Word: word, Problem: fmt.Sprintf(format, args...)}
 }
 
-// next returns the next word, or "" at the end of the line.
-func (in *reader) next() string {
-	if len(in.words) == 0 {
+// nextWord returns the next word, or "" at the end of the line.
+func (in *planParser) nextWord() string {
+	if len(in.unreadWords) == 0 {
 		return ""
 	}
-	w := in.words[0]
-	in.words = in.words[1:]
+	w := in.unreadWords[0]
+	in.unreadWords = in.unreadWords[1:]
 	return w
 }
 
-// once returns an error if the word has occurred before.
-func (in *reader) once(what, word string) error {
-	if before := in.seen[what]; before > 0 {
-		return in.fail(word, "already appears in line %d", before)
+// checkUnique returns an error if key has occurred before.
+func (in *planParser) checkUnique(key, word string) error {
+	if firstLine := in.firstLineByKey[key]; firstLine > 0 {
+		return in.syntaxError(word, "already appears in line %d", firstLine)
 	}
-	in.seen[what] = in.number
+	in.firstLineByKey[key] = in.lineNumber
 	return nil
 }
 
-var lineKinds = map[string]func(*reader) error{
-	"seed": (*reader).readSeed, "set": (*reader).readSetting, "clock": (*reader).readClock,
-	"namespace": (*reader).readNamespace, "worker": (*reader).readWorker, "step": (*reader).readStep, "fault": (*reader).readFault,
+var parsersByKeyword = map[string]func(*planParser) error{
+	"seed": (*planParser).parseSeed, "set": (*planParser).parseSetting, "clock": (*planParser).parseClock,
+	"namespace": (*planParser).parseNamespace, "worker": (*planParser).parseWorker, "step": (*planParser).parseStep, "fault": (*planParser).parseFault,
 }
 
-func (in *reader) line() error {
-	kind := in.next()
-	if !in.headed {
-		return in.readHead(kind)
+func (in *planParser) parseLine() error {
+	keyword := in.nextWord()
+	if !in.sawHeader {
+		return in.parseHeader(keyword)
 	}
-	read := lineKinds[kind]
-	if read == nil {
-		kinds := slices.Sorted(maps.Keys(lineKinds))
-		return in.fail(kind, "unknown keyword; expected one of %s%s", strings.Join(kinds, ", "), planfield.Near(kind, kinds))
+	parse := parsersByKeyword[keyword]
+	if parse == nil {
+		keywords := slices.Sorted(maps.Keys(parsersByKeyword))
+		return in.syntaxError(keyword, "unknown keyword; expected one of %s%s", strings.Join(keywords, ", "), planfield.DidYouMean(keyword, keywords))
 	}
-	in.count++
-	if in.count > MaxDecisions {
-		return in.fail(kind, "plan exceeds the limit of %d lines", MaxDecisions)
+	in.entryCount++
+	if in.entryCount > MaxLines {
+		return in.syntaxError(keyword, "plan exceeds the limit of %d lines", MaxLines)
 	}
-	if err := read(in); err != nil {
+	if err := parse(in); err != nil {
 		return err
 	}
-	if rest := in.next(); rest != "" {
-		return in.fail(rest, "unexpected word")
+	if rest := in.nextWord(); rest != "" {
+		return in.syntaxError(rest, "unexpected word")
 	}
 	return nil
 }
 
-func (in *reader) readHead(kind string) error {
-	if version := in.next(); kind != "plan" || version != strconv.Itoa(textVersion) {
-		return in.fail(strings.TrimSpace(kind+" "+version), "the first line must be \"plan %d\"", textVersion)
+func (in *planParser) parseHeader(keyword string) error {
+	if version := in.nextWord(); keyword != "plan" || version != strconv.Itoa(formatVersion) {
+		return in.syntaxError(strings.TrimSpace(keyword+" "+version), "the first line must be \"plan %d\"", formatVersion)
 	}
-	in.headed = true
+	in.sawHeader = true
 	return nil
 }
 
-func (in *reader) readSeed() error {
-	text := in.next()
+func (in *planParser) parseSeed() error {
+	text := in.nextWord()
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return in.fail(text, "the seed must be an integer below 2^64")
+		return in.syntaxError(text, "the seed must be an integer below 2^64")
 	}
 	in.plan.Seed = n
-	return in.once("seed", text)
+	return in.checkUnique("seed", text)
 }
 
-func (in *reader) readSetting() error {
-	word := in.next()
-	name, _, is := strings.Cut(word, "=")
-	if !is {
-		return in.fail(word, "expected name=value, such as voters=5")
+func (in *planParser) parseSetting() error {
+	word := in.nextWord()
+	name, _, ok := strings.Cut(word, "=")
+	if !ok {
+		return in.syntaxError(word, "expected name=value, such as voters=5")
 	}
-	if err := in.once("set "+name, name); err != nil {
+	if err := in.checkUnique("set "+name, name); err != nil {
 		return err
 	}
-	rest := in.words
-	in.words = []string{word}
-	err := in.values(in.plan.Settings.fields())
-	in.words = rest
+	rest := in.unreadWords
+	in.unreadWords = []string{word}
+	err := in.parseFields(in.plan.Settings.fields())
+	in.unreadWords = rest
 	return err
 }
 
-func (in *reader) readClock() error {
-	c := Clock{Name: in.next()}
-	if !fault.Numbered(c.Name, 'n') && !fault.Numbered(c.Name, 'c') {
-		return in.fail(c.Name, "a clock must belong to a node or client process, such as n1 or c1")
+func (in *planParser) parseClock() error {
+	c := ClockSkew{Process: in.nextWord()}
+	if !fault.IsNumberedName(c.Process, 'n') && !fault.IsNumberedName(c.Process, 'c') {
+		return in.syntaxError(c.Process, "a clock must belong to a node or client process, such as n1 or c1")
 	}
-	if err := in.once("clock "+c.Name, c.Name); err != nil {
+	if err := in.checkUnique("clock "+c.Process, c.Process); err != nil {
 		return err
 	}
-	if err := in.values(c.fields()); err != nil {
+	if err := in.parseFields(c.fields()); err != nil {
 		return err
 	}
-	in.plan.Clocks = append(in.plan.Clocks, c)
+	in.plan.ClockSkews = append(in.plan.ClockSkews, c)
 	return nil
 }
 
-// worker returns the worker that the current line refers to.
-func (in *reader) worker() (*Worker, error) {
-	full := in.next()
-	if err := checkWorker(full); err != nil {
-		return nil, in.fail(full, "expected a client process and one of its workers, such as c1/w2")
+// findOrAddWorker returns the worker that the current line refers to.
+func (in *planParser) findOrAddWorker() (*Worker, error) {
+	fullName := in.nextWord()
+	if err := checkWorkerFullName(fullName); err != nil {
+		return nil, in.syntaxError(fullName, "expected a client process and one of its workers, such as c1/w2")
 	}
-	i, known := in.workers[full]
-	if !known {
+	i, ok := in.workerIndexByName[fullName]
+	if !ok {
 		i = len(in.plan.Workers)
-		in.workers[full] = i
-		client, name, _ := strings.Cut(full, "/")
-		in.plan.Workers = append(in.plan.Workers, Worker{Client: client, Name: name, Rounds: 1})
+		in.workerIndexByName[fullName] = i
+		client, name, _ := strings.Cut(fullName, "/")
+		in.plan.Workers = append(in.plan.Workers, Worker{Client: client, Name: name, Iterations: 1})
 	}
 	return &in.plan.Workers[i], nil
 }
 
-func (in *reader) readWorker() error {
-	w, err := in.worker()
+func (in *planParser) parseWorker() error {
+	w, err := in.findOrAddWorker()
 	if err != nil {
 		return err
 	}
-	if err := in.once("worker "+w.FullName(), w.FullName()); err != nil {
+	if err := in.checkUnique("worker "+w.FullName(), w.FullName()); err != nil {
 		return err
 	}
-	return in.values(w.fields())
+	return in.parseFields(w.fields())
 }
 
-func (in *reader) readStep() error {
-	w, err := in.worker()
+func (in *planParser) parseStep() error {
+	w, err := in.findOrAddWorker()
 	if err != nil {
 		return err
 	}
 	var s Step
-	if err := in.values(s.fields()); err != nil {
+	if err := in.parseFields(s.fields()); err != nil {
 		return err
 	}
-	word := in.next()
-	s.Do = newAction(word)
-	if s.Do == nil {
-		return in.fail(word, "unknown step; expected one of %s%s", strings.Join(actionNames(), ", "), planfield.Near(word, actionNames()))
+	word := in.nextWord()
+	s.Action = newAction(word)
+	if s.Action == nil {
+		return in.syntaxError(word, "unknown step; expected one of %s%s", strings.Join(actionKeywords(), ", "), planfield.DidYouMean(word, actionKeywords()))
 	}
-	if err := in.values(s.Do.fields()); err != nil {
+	if err := in.parseFields(s.Action.fields()); err != nil {
 		return err
 	}
 	w.Steps = append(w.Steps, s)
 	return nil
 }
 
-func (in *reader) readFault() error {
-	id := in.next()
+func (in *planParser) parseFault() error {
+	id := in.nextWord()
 	n, err := strconv.ParseUint(id, 10, 31)
 	if err != nil || n == 0 || id[0] == '0' {
-		return in.fail(id, "expected a positive fault ID, as in: fault 1 at=10s for=5s crash")
+		return in.syntaxError(id, "expected a positive fault ID, as in: fault 1 at=10s for=5s crash")
 	}
-	f := Fault{ID: int(n), For: noDuration}
-	if err := in.once("fault "+id, id); err != nil {
+	f := Fault{ID: int(n), Duration: durationUnset}
+	if err := in.checkUnique("fault "+id, id); err != nil {
 		return err
 	}
-	if err := in.values(f.fields()); err != nil {
+	if err := in.parseFields(f.fields()); err != nil {
 		return err
 	}
-	word := in.next()
-	if slices.ContainsFunc(kindNames(), func(name string) bool { return strings.HasPrefix(name, word+" ") }) {
-		word = strings.TrimSpace(word + " " + in.next())
+	word := in.nextWord()
+	if slices.ContainsFunc(faultKindNames(), func(name string) bool { return strings.HasPrefix(name, word+" ") }) {
+		word = strings.TrimSpace(word + " " + in.nextWord())
 	}
-	f.What = fault.New(word)
-	if f.What == nil {
-		return in.fail(word, "unknown kind of fault%s", planfield.Near(word, kindNames()))
+	f.Effect = fault.NewEffect(word)
+	if f.Effect == nil {
+		return in.syntaxError(word, "unknown kind of fault%s", planfield.DidYouMean(word, faultKindNames()))
 	}
-	if f.For == noDuration {
-		f.For = f.least()
+	if f.Duration == durationUnset {
+		f.Duration = f.minDuration()
 	}
-	if f.For < f.least() {
-		return in.fail("for="+f.For.String(), "%s must last at least %v", word, f.least())
+	if f.Duration < f.minDuration() {
+		return in.syntaxError("for="+f.Duration.String(), "%s must last at least %v", word, f.minDuration())
 	}
-	if err := in.values(f.What.Fields()); err != nil {
+	if err := in.parseFields(f.Effect.Fields()); err != nil {
 		return err
 	}
 	in.plan.Faults = append(in.plan.Faults, f)
 	return nil
 }
 
-// noDuration is a placeholder for an omitted duration until the fault kind has been parsed.
-const noDuration time.Duration = -1
+// durationUnset is a placeholder for an omitted duration until the fault kind has been parsed.
+const durationUnset time.Duration = -1
 
-// values consumes consecutive name=value pairs.
-func (in *reader) values(fields []planfield.Field) error {
-	named := map[string]bool{}
-	for len(in.words) > 0 {
-		name, text, is := strings.Cut(in.words[0], "=")
-		if !is {
+// parseFields consumes consecutive name=value pairs.
+func (in *planParser) parseFields(fields []planfield.Field) error {
+	seen := map[string]bool{}
+	for len(in.unreadWords) > 0 {
+		name, text, ok := strings.Cut(in.unreadWords[0], "=")
+		if !ok {
 			break
 		}
 		i := slices.IndexFunc(fields, func(f planfield.Field) bool { return f.Name == name })
 		if i < 0 {
 			names := fieldNames(fields)
-			return in.fail(name, "unknown field%s%s", list("; expected one of ", names), planfield.Near(name, names))
+			return in.syntaxError(name, "unknown field%s%s", formatList("; expected one of ", names), planfield.DidYouMean(name, names))
 		}
-		if named[name] {
-			return in.fail(name, "appears twice in the line")
+		if seen[name] {
+			return in.syntaxError(name, "appears twice in the line")
 		}
-		named[name] = true
+		seen[name] = true
 		if err := fields[i].Set(text); err != nil {
-			return in.fail(in.words[0], "%v", err)
+			return in.syntaxError(in.unreadWords[0], "%v", err)
 		}
-		in.words = in.words[1:]
+		in.unreadWords = in.unreadWords[1:]
 	}
 	return nil
 }
 
-func kindNames() []string {
+func faultKindNames() []string {
 	var names []string
 	for _, k := range fault.Kinds() {
 		names = append(names, k.Name)
@@ -329,9 +327,9 @@ func fieldNames(fields []planfield.Field) []string {
 	return names
 }
 
-func list(before string, words []string) string {
+func formatList(prefix string, words []string) string {
 	if len(words) == 0 {
 		return ""
 	}
-	return before + strings.Join(words, ", ")
+	return prefix + strings.Join(words, ", ")
 }

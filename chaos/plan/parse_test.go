@@ -33,28 +33,28 @@ func TestParse(t *testing.T) {
 	assert.Equal(t, 5, p.Settings.Voters)
 	assert.Equal(t, 4*time.Second, p.Settings.TTL)
 	assert.Equal(t, 750*time.Millisecond, p.Settings.HeartbeatTimeout, "what is not said is as usual")
-	assert.Equal(t, []Clock{{Name: "c1", Rate: -10_000, Wall: time.Hour}}, p.Clocks)
+	assert.Equal(t, []ClockSkew{{Process: "c1", Rate: -10_000, WallOffset: time.Hour}}, p.ClockSkews)
 	assert.Equal(t, []Worker{
-		{Client: "c1", Name: "w1", Rounds: 0, Steps: []Step{
-			{Think: 20 * time.Millisecond, Do: &Acquire{
-				Path: "/orders/eu", Mode: Exclusive, Wait: 2 * time.Second, Keep: time.Second, Through: Handle, End: EndRelease,
+		{Client: "c1", Name: "w1", Iterations: 0, Steps: []Step{
+			{ThinkTime: 20 * time.Millisecond, Action: &Acquire{
+				Path: "/orders/eu", Mode: ModeExclusive, MaxWait: 2 * time.Second, KeepFor: time.Second, API: APILockHandle, EndAction: EndRelease,
 			}},
-			{Do: &Release{All: true}},
+			{Action: &Release{All: true}},
 		}},
-		{Client: "c2", Name: "w3", Rounds: 1, Steps: []Step{{Do: &OpenSession{TTL: 3 * time.Second, Grace: GraceSmallest}}}},
+		{Client: "c2", Name: "w3", Iterations: 1, Steps: []Step{{Action: &OpenSession{TTL: 3 * time.Second, Grace: GraceSmallest}}}},
 	}, p.Workers)
 	assert.Equal(t, []Fault{
-		{ID: 3, At: 12 * time.Second, For: 4 * time.Second, What: effect(t, "partition shape=isolate-leader", "clients=yes")},
-		{ID: 1, At: 2 * time.Second, For: 100 * time.Millisecond, What: effect(t, "crash", "who=any", "unsynced=kept")},
+		{ID: 3, StartAt: 12 * time.Second, Duration: 4 * time.Second, Effect: newEffectWith(t, "partition shape=isolate-leader", "clients=yes")},
+		{ID: 1, StartAt: 2 * time.Second, Duration: 100 * time.Millisecond, Effect: newEffectWith(t, "crash", "who=any", "unsynced=kept")},
 	}, p.Faults)
 	assert.Equal(t, []string{"c1", "c2"}, p.Clients())
 	assert.NoError(t, p.Validate())
 }
 
-// effect returns a fault of a kind with the given values.
-func effect(t *testing.T, kind string, values ...string) *fault.Effect {
+// newEffectWith returns a fault of a kind with the given values.
+func newEffectWith(t *testing.T, kind string, values ...string) *fault.Effect {
 	t.Helper()
-	e := fault.New(kind)
+	e := fault.NewEffect(kind)
 	for _, v := range values {
 		name, text, _ := strings.Cut(v, "=")
 		i := slices.IndexFunc(e.Fields(), func(f planfield.Field) bool { return f.Name == name })
@@ -116,9 +116,9 @@ func TestParseErrorsIncludePositionAndHint(t *testing.T) {
 	}
 }
 
-// TestParseVersionTwo pins the default values. Changing them affects every stored plan and
-// requires a new textVersion.
-func TestParseVersionTwo(t *testing.T) {
+// TestVersionTwoDefaultsAreStable pins the default values. Changing them affects every stored plan and
+// requires a new formatVersion.
+func TestVersionTwoDefaultsAreStable(t *testing.T) {
 	var words []string
 	s := DefaultSettings()
 	for _, f := range s.commonFields() {

@@ -7,16 +7,15 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// maxPath is the maximum path length in bytes.
-const maxPath = 256
+const maxPathBytes = 256
 
-// path returns a field that holds a lock path or prefix.
-func path(name string, at *string, fallback string) planfield.Field {
-	return planfield.Word{At: at, Fallback: fallback, Valid: checkPath, Samples: []string{"/a", "/a/b", "/hot", "/b/ü"}}.Named(name)
+// pathField returns a field that holds a lock path or prefix.
+func pathField(name string, ptr *string, def string) planfield.Field {
+	return planfield.WordSpec{Ptr: ptr, Default: def, Validate: checkPath, Samples: []string{"/a", "/a/b", "/hot", "/b/ü"}}.ToField(name)
 }
 
 func checkPath(s string) error {
-	if !strings.HasPrefix(s, "/") || strings.ContainsFunc(s, blank) || strings.Contains(s, "#") || len(s) > maxPath {
+	if !strings.HasPrefix(s, "/") || strings.ContainsFunc(s, isSeparator) || strings.Contains(s, "#") || len(s) > maxPathBytes {
 		return fmt.Errorf("%q is not a path: it must begin with a slash, and contain no spaces or #", s)
 	}
 	return nil

@@ -20,7 +20,7 @@ func genPlan() *rapid.Generator[Plan] {
 		fill := func(fields []planfield.Field) {
 			for _, f := range fields {
 				if rapid.Bool().Draw(t, "said "+f.Name) {
-					text := f.Some(rapid.Uint64().Draw(t, f.Name))
+					text := f.SampleText(rapid.Uint64().Draw(t, f.Name))
 					if err := f.Set(text); err != nil {
 						t.Fatalf("%s=%s is drawn and rejected: %v", f.Name, text, err)
 					}
@@ -29,31 +29,31 @@ func genPlan() *rapid.Generator[Plan] {
 		}
 		fill(p.Settings.fields())
 		for _, name := range []string{"n1", "c2"}[:rapid.IntRange(0, 2).Draw(t, "clocks")] {
-			c := Clock{Name: name}
+			c := ClockSkew{Process: name}
 			fill(c.fields())
-			p.Clocks = append(p.Clocks, c)
+			p.ClockSkews = append(p.ClockSkews, c)
 		}
 		for _, namespace := range []string{"/", "/b"}[:rapid.IntRange(0, 2).Draw(t, "namespaces")] {
-			own := Namespace{Path: namespace}
-			fill(own.fields())
-			p.Namespaces = append(p.Namespaces, own)
+			ns := NamespaceRules{Path: namespace}
+			fill(ns.fields())
+			p.Namespaces = append(p.Namespaces, ns)
 		}
 		for i := range rapid.IntRange(0, 3).Draw(t, "workers") {
-			w := Worker{Client: "c1", Name: fmt.Sprintf("w%d", i+1), Rounds: 1}
+			w := Worker{Client: "c1", Name: fmt.Sprintf("w%d", i+1), Iterations: 1}
 			fill(w.fields())
 			for range rapid.IntRange(0, 4).Draw(t, "steps") {
-				s := Step{Do: newAction(rapid.SampledFrom(actionNames()).Draw(t, "action"))}
+				s := Step{Action: newAction(rapid.SampledFrom(actionKeywords()).Draw(t, "action"))}
 				fill(s.fields())
-				fill(s.Do.fields())
+				fill(s.Action.fields())
 				w.Steps = append(w.Steps, s)
 			}
 			p.Workers = append(p.Workers, w)
 		}
 		for i := range rapid.IntRange(0, 5).Draw(t, "faults") {
-			f := Fault{ID: i + 1, What: fault.New(rapid.SampledFrom(kindNames()).Draw(t, "kind"))}
-			f.For = f.least()
+			f := Fault{ID: i + 1, Effect: fault.NewEffect(rapid.SampledFrom(faultKindNames()).Draw(t, "kind"))}
+			f.Duration = f.minDuration()
 			fill(f.fields())
-			fill(f.What.Fields())
+			fill(f.Effect.Fields())
 			p.Faults = append(p.Faults, f)
 		}
 		return p
@@ -65,18 +65,18 @@ func TestProp_PrintParseRoundTrip(t *testing.T) {
 		p := genPlan().Draw(t, "plan")
 		require.NoError(t, p.Validate())
 		text := p.String()
-		again, err := Parse(text)
+		reparsed, err := Parse(text)
 		require.NoError(t, err, text)
-		require.Equal(t, p, again)
-		require.Equal(t, text, again.String())
+		require.Equal(t, p, reparsed)
+		require.Equal(t, text, reparsed.String())
 	})
 }
 
-// Each decision is one line. Removing decisions leaves the rest intact, except for lines that depend on them.
-func TestProp_DecisionsAreLines(t *testing.T) {
+// Removing lines leaves the rest intact, except for lines that depend on them.
+func TestProp_WithoutLinesKeepsTheRest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := genPlan().Draw(t, "plan")
-		lines := p.Decisions()
+		lines := p.TextLines()
 		require.Equal(t, p.String(), fmt.Sprintf("plan 2\nseed %d\n", p.Seed)+strings.Join(append(lines, ""), "\n"))
 		before := p.String()
 		dropped := map[int]bool{}
@@ -87,9 +87,9 @@ func TestProp_DecisionsAreLines(t *testing.T) {
 				kept = append(kept, line)
 			}
 		}
-		less := p.Without(func(i int) bool { return dropped[i] })
-		require.NoError(t, less.Validate())
-		require.Equal(t, kept, append([]string(nil), less.Decisions()...))
+		reduced := p.WithoutLines(func(i int) bool { return dropped[i] })
+		require.NoError(t, reduced.Validate())
+		require.Equal(t, kept, append([]string(nil), reduced.TextLines()...))
 		require.Equal(t, before, p.String(), "the plan itself does not change")
 	})
 }
@@ -100,8 +100,8 @@ func TestProp_ClonesShareNothing(t *testing.T) {
 		before := p.String()
 		c := p.Clone()
 		require.Equal(t, p, c)
-		for _, d := range c.decisions() {
-			for _, f := range d.fields() {
+		for _, line := range c.lines() {
+			for _, f := range line.fields() {
 				f.Reset()
 			}
 		}
@@ -109,16 +109,16 @@ func TestProp_ClonesShareNothing(t *testing.T) {
 	})
 }
 
-// TestProp_SimplerTerminates checks that simplified values are valid and different, and that
+// TestProp_FieldShrinkingTerminates checks that simplified values are valid and different, and that
 // simplification terminates.
-func TestProp_SimplerTerminates(t *testing.T) {
+func TestProp_FieldShrinkingTerminates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := genPlan().Draw(t, "plan")
-		for _, d := range p.decisions() {
-			for _, f := range d.fields() {
+		for _, line := range p.lines() {
+			for _, f := range line.fields() {
 				for steps := 0; ; steps++ {
 					require.Less(t, steps, 400, "%s=%s", f.Name, f.Text())
-					texts := f.Simpler()
+					texts := f.ShrinkCandidates()
 					if len(texts) == 0 {
 						break
 					}
@@ -144,8 +144,8 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		require.NoError(t, p.Validate())
-		again, err := Parse(p.String())
+		reparsed, err := Parse(p.String())
 		require.NoError(t, err, p.String())
-		assert.Equal(t, p, again)
+		assert.Equal(t, p, reparsed)
 	})
 }

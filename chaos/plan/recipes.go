@@ -6,56 +6,56 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Campaign wins the election at Path, remains the leader for Keep, and resigns.
+// Campaign wins the election at Path, remains the leader for KeepFor, and resigns.
 type Campaign struct {
-	Path string
-	Keep time.Duration
+	Path    string
+	KeepFor time.Duration
 }
 
-// Barrier enters the double barrier at Path for Size participants, works for Keep, and leaves.
+// Barrier enters the double barrier at Path, works for KeepFor, and leaves.
 type Barrier struct {
-	Path string
-	Size int
-	Keep time.Duration
+	Path         string
+	Participants int
+	KeepFor      time.Duration
 }
 
-// Gate keeps the gate at Path closed for the duration Close. If Close is zero, the step waits for the
+// Gate keeps the gate at Path closed for the duration CloseFor. If CloseFor is zero, the step waits for the
 // gate to open instead.
 type Gate struct {
-	Path  string
-	Close time.Duration
+	Path     string
+	CloseFor time.Duration
 }
 
-// Join joins a group for the duration Keep. Path has the form GROUP/NAME. If Drain is nonzero, the
+// JoinGroup joins a group for the duration KeepFor. Path has the form GROUP/NAME. If DrainFor is nonzero, the
 // member withdraws that long before leaving.
-type Join struct {
-	Path        string
-	Keep, Drain time.Duration
-	Strict      bool
+type JoinGroup struct {
+	Path              string
+	KeepFor, DrainFor time.Duration
+	Strict            bool
 }
 
 func (a *Campaign) fields() []planfield.Field {
-	return []planfield.Field{path("path", &a.Path, "/election"), planfield.Duration("keep", &a.Keep, 0, maxDuration, 0)}
+	return []planfield.Field{pathField("path", &a.Path, "/election"), planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0)}
 }
 
 func (a *Barrier) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/barrier"), planfield.Count("size", &a.Size, 1, maxBurst, 2),
-		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		pathField("path", &a.Path, "/barrier"), planfield.Int("size", &a.Participants, 1, maxBurstSize, 2),
+		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
 	}
 }
 
 func (a *Gate) fields() []planfield.Field {
-	return []planfield.Field{path("path", &a.Path, "/gate"), planfield.Duration("close", &a.Close, 0, maxDuration, 0)}
+	return []planfield.Field{pathField("path", &a.Path, "/gate"), planfield.Duration("close", &a.CloseFor, 0, maxDuration, 0)}
 }
 
-func (a *Join) fields() []planfield.Field {
+func (a *JoinGroup) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/group/a"), planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		planfield.Duration("drain", &a.Drain, 0, maxDuration, 0), planfield.Yes("strict", &a.Strict),
+		pathField("path", &a.Path, "/group/a"), planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("drain", &a.DrainFor, 0, maxDuration, 0), planfield.Bool("strict", &a.Strict),
 	}
 }
 
 func (p Plan) usesRecipes() bool {
-	return len(Actions[*Campaign](p))+len(Actions[*Barrier](p))+len(Actions[*Gate](p))+len(Actions[*Join](p)) > 0
+	return len(ActionsOfType[*Campaign](p))+len(ActionsOfType[*Barrier](p))+len(ActionsOfType[*Gate](p))+len(ActionsOfType[*JoinGroup](p)) > 0
 }

@@ -6,35 +6,35 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Take requests permits from a rate limiter.
-type Take struct {
+// TakeRatePermits requests permits from a rate limiter.
+type TakeRatePermits struct {
 	// Path, Key and Period identify the limiter. The workload maps Key to an adversarial string.
 	Path string
 	Key  int
 	// The bucket holds Burst permits and refills at Rate permits per Period.
 	Rate, Burst, Cost int
 	Period            time.Duration
-	// Total, if nonzero, is the rate of a second limiter shared by all keys. Each request also consumes
+	// AllKeysRate, if nonzero, is the rate of a second limiter shared by all keys. Each request also consumes
 	// one permit from it.
-	Total int
-	// Wait is how long to wait for permits. If it is zero, the call does not block. If Timeout is
+	AllKeysRate int
+	// MaxWait is how long to wait for permits. If it is zero, the call does not block. If Timeout is
 	// nonzero, the call is canceled after that long.
-	Wait, Timeout time.Duration
+	MaxWait, Timeout time.Duration
 	// Reset makes the step reset the limiter instead of requesting permits.
 	Reset bool
 }
 
-// Once runs the job at Path unless a run with the same ID has already started.
-type Once struct {
+// RunOnce runs the job at Path unless a run with the same ID has already started.
+type RunOnce struct {
 	Path string
-	// Every is how often the workers move to a new run ID. Back selects the ID that was current that many intervals ago.
-	Every time.Duration
-	Back  int
+	// RunIDInterval is how often the workers move to a new run ID. IntervalsAgo selects the ID that was current that many intervals ago.
+	RunIDInterval time.Duration
+	IntervalsAgo  int
 	// If Scheduled is set, the job has a cron schedule and its run IDs are timestamps in various formats.
 	Scheduled bool
-	// Keep is how long the job runs. It then succeeds unless Fails is set.
-	Keep  time.Duration
-	Fails bool
+	// JobDuration is how long the job runs. It then succeeds unless JobFails is set.
+	JobDuration time.Duration
+	JobFails    bool
 	// Retry, Rerun and Retention are the options of package once.
 	Retry, Rerun bool
 	Retention    time.Duration
@@ -42,25 +42,25 @@ type Once struct {
 	Delete bool
 }
 
-func (a *Take) fields() []planfield.Field {
+func (a *TakeRatePermits) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/a"), planfield.Count("key", &a.Key, 0, 1000, 0),
-		planfield.Count("rate", &a.Rate, 1, maxPermits, 1),
+		pathField("path", &a.Path, "/a"), planfield.Int("key", &a.Key, 0, 1000, 0),
+		planfield.Int("rate", &a.Rate, 1, maxPermits, 1),
 		planfield.Duration("period", &a.Period, time.Millisecond, maxDuration, time.Second),
-		planfield.Count("burst", &a.Burst, 1, maxPermits, 1),
-		planfield.Count("cost", &a.Cost, 1, maxPermits, 1),
-		planfield.Count("total", &a.Total, 0, maxPermits, 0),
-		bound("wait", &a.Wait, 0), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0), planfield.Yes("reset", &a.Reset),
+		planfield.Int("burst", &a.Burst, 1, maxPermits, 1),
+		planfield.Int("cost", &a.Cost, 1, maxPermits, 1),
+		planfield.Int("total", &a.AllKeysRate, 0, maxPermits, 0),
+		durationOrForeverField("wait", &a.MaxWait, 0), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0), planfield.Bool("reset", &a.Reset),
 	}
 }
 
-func (a *Once) fields() []planfield.Field {
+func (a *RunOnce) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/job"),
-		planfield.Duration("every", &a.Every, time.Millisecond, maxDuration, time.Second),
-		planfield.Count("back", &a.Back, 0, 1000, 0), planfield.Yes("scheduled", &a.Scheduled),
-		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0), planfield.Yes("fails", &a.Fails),
-		planfield.Yes("retry", &a.Retry), planfield.Yes("rerun", &a.Rerun),
-		planfield.Duration("retention", &a.Retention, 0, maxDuration, 0), planfield.Yes("delete", &a.Delete),
+		pathField("path", &a.Path, "/job"),
+		planfield.Duration("every", &a.RunIDInterval, time.Millisecond, maxDuration, time.Second),
+		planfield.Int("back", &a.IntervalsAgo, 0, 1000, 0), planfield.Bool("scheduled", &a.Scheduled),
+		planfield.Duration("keep", &a.JobDuration, 0, maxDuration, 0), planfield.Bool("fails", &a.JobFails),
+		planfield.Bool("retry", &a.Retry), planfield.Bool("rerun", &a.Rerun),
+		planfield.Duration("retention", &a.Retention, 0, maxDuration, 0), planfield.Bool("delete", &a.Delete),
 	}
 }

@@ -5,10 +5,10 @@ import "lockstep/chaos/planfield"
 // Revoke revokes a lock from its current holder.
 type Revoke struct {
 	Path string
-	// Now revokes the grant immediately, without waiting for the holder to release it.
-	Now bool
+	// Immediate revokes the grant immediately, without waiting for the holder to release it.
+	Immediate bool
 }
 
 func (a *Revoke) fields() []planfield.Field {
-	return []planfield.Field{path("path", &a.Path, "/a"), planfield.Yes("now", &a.Now)}
+	return []planfield.Field{pathField("path", &a.Path, "/a"), planfield.Bool("now", &a.Immediate)}
 }

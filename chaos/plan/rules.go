@@ -10,87 +10,89 @@ import (
 	"lockstep/chaos/planfield"
 )
 
-// Namespace holds a namespace's initial rules. Path has a single segment, or is "/" to match all
+// NamespaceRules holds a namespace's initial rules. Path has a single segment, or is "/" to match all
 // unlisted namespaces.
-type Namespace struct {
+type NamespaceRules struct {
 	Path string
 	// Hierarchy controls whether locking a path also locks its descendants.
-	Hierarchy Switch
-	Waiting   Waiting
+	Hierarchy  Toggle
+	WaitPolicy WaitPolicy
 }
 
 // SetRules changes the wait policy for a lock, or for a whole namespace if Path has one segment. It
 // also affects queued requests. Hierarchy can only be changed while the namespace has no held locks.
 type SetRules struct {
-	Path      string
-	Hierarchy Switch
-	Waiting   Waiting
+	Path       string
+	Hierarchy  Toggle
+	WaitPolicy WaitPolicy
 }
 
-// Waiting is the policy for waiting requests. Zero fields leave the current policy unchanged.
-type Waiting struct {
-	Queue     Queue
-	Deadlocks Deadlocks
-	// Step is how long a request must wait in a hybrid queue to gain one priority level.
-	Step time.Duration
-	// Seed determines the order of a random queue.
-	Seed int
+// WaitPolicy is the policy for waiting requests. Zero fields leave the current policy unchanged.
+type WaitPolicy struct {
+	Queue     QueuePolicy
+	Deadlocks DeadlockPolicy
+	// AgingInterval is how long a request must wait in a hybrid queue to gain one priority level.
+	AgingInterval time.Duration
+	// QueueSeed determines the order of a random queue.
+	QueueSeed int
 }
 
-// Switch is an optional boolean setting.
-type Switch uint8
+// Toggle is an optional boolean setting.
+type Toggle uint8
 
 const (
-	// Unchanged keeps the current value.
-	Unchanged Switch = 0
-	// On enables the setting.
-	On Switch = 1
-	// Off disables the setting.
-	Off Switch = 2
+	// ToggleUnchanged keeps the current value.
+	ToggleUnchanged Toggle = 0
+	// ToggleOn enables the setting.
+	ToggleOn Toggle = 1
+	// ToggleOff disables the setting.
+	ToggleOff Toggle = 2
 )
 
-// Queue is a queueing policy. Its values match client.Policy.
-type Queue uint8
+// QueuePolicy is a queueing policy. Its values match client.Policy.
+type QueuePolicy uint8
 
-// Deadlocks is a deadlock handling policy. Its values match client.Deadlocks.
-type Deadlocks uint8
+// DeadlockPolicy is a deadlock handling policy. Its values match client.Deadlocks.
+type DeadlockPolicy uint8
 
 var (
-	switches = []string{Unchanged: "as-it-is", On: "on", Off: "off"}
-	queues   = []string{"as-it-is", "fifo", "priority", "hybrid", "deadline", "random"}
-	schemes  = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
+	toggleNames         = []string{ToggleUnchanged: "as-it-is", ToggleOn: "on", ToggleOff: "off"}
+	queuePolicyNames    = []string{"as-it-is", "fifo", "priority", "hybrid", "deadline", "random"}
+	deadlockPolicyNames = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
 )
 
-// Plans only rely on detect, waitDie and woundWait to resolve deadlocks.
+// Plans only rely on deadlockDetect, deadlockWaitDie and deadlockWoundWait to resolve deadlocks.
 const (
-	timeouts  Deadlocks = 1
-	detect    Deadlocks = 2
-	waitDie   Deadlocks = 3
-	woundWait Deadlocks = 4
-	ordered   Deadlocks = 5
+	deadlockTimeout   DeadlockPolicy = 1
+	deadlockDetect    DeadlockPolicy = 2
+	deadlockWaitDie   DeadlockPolicy = 3
+	deadlockWoundWait DeadlockPolicy = 4
+	deadlockOrdered   DeadlockPolicy = 5
 )
 
-func (d Deadlocks) resolve() bool { return d >= detect && d <= woundWait }
+func (d DeadlockPolicy) resolvesDeadlocks() bool {
+	return d >= deadlockDetect && d <= deadlockWoundWait
+}
 
 // maxPriority is the highest priority of a request.
 const maxPriority = 1000
 
-func (t *Namespace) fields() []planfield.Field {
-	return append([]planfield.Field{planfield.OneOf("hierarchy", &t.Hierarchy, switches, Unchanged)}, t.Waiting.fields()...)
+func (t *NamespaceRules) fields() []planfield.Field {
+	return append([]planfield.Field{planfield.Enum("hierarchy", &t.Hierarchy, toggleNames, ToggleUnchanged)}, t.WaitPolicy.fields()...)
 }
 
-func (o *Waiting) fields() []planfield.Field {
+func (o *WaitPolicy) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.OneOf("queue", &o.Queue, queues, 0),
-		planfield.OneOf("deadlocks", &o.Deadlocks, schemes, 0),
-		planfield.Duration("step", &o.Step, time.Millisecond, time.Hour, 0),
-		planfield.Count("seed", &o.Seed, 1, 1<<31-1, 0),
+		planfield.Enum("queue", &o.Queue, queuePolicyNames, 0),
+		planfield.Enum("deadlocks", &o.Deadlocks, deadlockPolicyNames, 0),
+		planfield.Duration("step", &o.AgingInterval, time.Millisecond, time.Hour, 0),
+		planfield.Int("seed", &o.QueueSeed, 1, 1<<31-1, 0),
 	}
 }
 
 func (a *SetRules) fields() []planfield.Field {
-	hierarchy := planfield.OneOf("hierarchy", &a.Hierarchy, switches, Unchanged)
-	return append([]planfield.Field{path("path", &a.Path, "/a"), hierarchy}, a.Waiting.fields()...)
+	hierarchy := planfield.Enum("hierarchy", &a.Hierarchy, toggleNames, ToggleUnchanged)
+	return append([]planfield.Field{pathField("path", &a.Path, "/a"), hierarchy}, a.WaitPolicy.fields()...)
 }
 
 // NamespaceOf returns the first segment of a path, which identifies its namespace.
@@ -101,54 +103,58 @@ func NamespaceOf(path string) string {
 	return path
 }
 
-// Covers reports whether hierarchical locking is enabled in path's namespace for the entire run.
-func (p Plan) Covers(path string) bool { return !slices.Contains(p.hierarchies(path), Off) }
+// IsAlwaysHierarchical reports whether hierarchical locking is enabled in path's namespace for the entire run.
+func (p Plan) IsAlwaysHierarchical(path string) bool {
+	return !slices.Contains(p.hierarchySettings(path), ToggleOff)
+}
 
-// Hierarchical reports whether hierarchical locking may be enabled in path's namespace at any point in
+// MayBeHierarchical reports whether hierarchical locking may be enabled in path's namespace at any point in
 // the run. It is enabled by default.
-func (p Plan) Hierarchical(path string) bool {
-	return slices.Contains(p.hierarchies(path), On) || !slices.ContainsFunc(p.Namespaces, func(t Namespace) bool {
-		return t.Hierarchy == Off && t.rules(path)
+func (p Plan) MayBeHierarchical(path string) bool {
+	return slices.Contains(p.hierarchySettings(path), ToggleOn) || !slices.ContainsFunc(p.Namespaces, func(ns NamespaceRules) bool {
+		return ns.Hierarchy == ToggleOff && ns.appliesTo(path)
 	})
 }
 
-// Resolves reports whether the server always resolves deadlocks in the namespace of path, by
+// ResolvesDeadlocks reports whether the server always resolves deadlocks in the namespace of path, by
 // rejecting one of the owners or asking it to release its locks.
-func (p Plan) Resolves(path string) bool {
-	own, others := Deadlocks(0), Deadlocks(0)
-	for _, t := range p.Namespaces {
-		switch t.Path {
+func (p Plan) ResolvesDeadlocks(path string) bool {
+	ownPolicy, rootPolicy := DeadlockPolicy(0), DeadlockPolicy(0)
+	for _, ns := range p.Namespaces {
+		switch ns.Path {
 		case NamespaceOf(path):
-			own = max(t.Waiting.Deadlocks, timeouts)
+			ownPolicy = max(ns.WaitPolicy.Deadlocks, deadlockTimeout)
 		case "/":
-			others = t.Waiting.Deadlocks
+			rootPolicy = ns.WaitPolicy.Deadlocks
 		}
 	}
-	return cmp.Or(own, others).resolve() && !slices.ContainsFunc(Actions[*SetRules](p), func(a *SetRules) bool {
-		return (Namespace{Path: a.Path}).rules(path) && a.Waiting.Deadlocks != 0 && !a.Waiting.Deadlocks.resolve()
+	return cmp.Or(ownPolicy, rootPolicy).resolvesDeadlocks() && !slices.ContainsFunc(ActionsOfType[*SetRules](p), func(a *SetRules) bool {
+		return (NamespaceRules{Path: a.Path}).appliesTo(path) && a.WaitPolicy.Deadlocks != 0 && !a.WaitPolicy.Deadlocks.resolvesDeadlocks()
 	})
 }
 
-// hierarchies returns all hierarchy settings that apply to path.
-func (p Plan) hierarchies(path string) (all []Switch) {
-	for _, t := range p.Namespaces {
-		if t.rules(path) {
-			all = append(all, t.Hierarchy)
+// hierarchySettings returns all hierarchy settings that apply to path.
+func (p Plan) hierarchySettings(path string) (all []Toggle) {
+	for _, ns := range p.Namespaces {
+		if ns.appliesTo(path) {
+			all = append(all, ns.Hierarchy)
 		}
 	}
-	for _, a := range Actions[*SetRules](p) {
-		if (Namespace{Path: a.Path}).rules(path) {
+	for _, a := range ActionsOfType[*SetRules](p) {
+		if (NamespaceRules{Path: a.Path}).appliesTo(path) {
 			all = append(all, a.Hierarchy)
 		}
 	}
 	return all
 }
 
-// rules reports whether the namespace's rules may apply to path.
-func (t Namespace) rules(path string) bool { return t.Path == "/" || t.Path == NamespaceOf(path) }
+// appliesTo reports whether the namespace's rules may apply to path.
+func (t NamespaceRules) appliesTo(path string) bool {
+	return t.Path == "/" || t.Path == NamespaceOf(path)
+}
 
-// Below returns the sorted descendants of path that the plan's workers lock.
-func (p Plan) Below(path string) []string {
+// LockedDescendants returns the sorted descendants of path that the plan's workers lock.
+func (p Plan) LockedDescendants(path string) []string {
 	var all []string
 	for _, w := range p.Workers {
 		for _, s := range w.Steps {
@@ -163,18 +169,18 @@ func (p Plan) Below(path string) []string {
 	return slices.Compact(all)
 }
 
-func (in *reader) readNamespace() error {
-	t := Namespace{Path: in.next()}
-	if err := checkNamespace(t.Path); err != nil {
-		return in.fail(t.Path, "%v", err)
+func (in *planParser) parseNamespace() error {
+	ns := NamespaceRules{Path: in.nextWord()}
+	if err := checkNamespace(ns.Path); err != nil {
+		return in.syntaxError(ns.Path, "%v", err)
 	}
-	if err := in.once("namespace "+t.Path, t.Path); err != nil {
+	if err := in.checkUnique("namespace "+ns.Path, ns.Path); err != nil {
 		return err
 	}
-	if err := in.values(t.fields()); err != nil {
+	if err := in.parseFields(ns.fields()); err != nil {
 		return err
 	}
-	in.plan.Namespaces = append(in.plan.Namespaces, t)
+	in.plan.Namespaces = append(in.plan.Namespaces, ns)
 	return nil
 }
 

@@ -9,17 +9,17 @@ import (
 
 // Settings configures the cluster, network, disks and clients. Start from DefaultSettings. The fields
 // method defines each setting's range. All combinations within those ranges are valid, so removing a
-// decision never invalidates a plan.
+// line never invalidates a plan.
 type Settings struct {
 	// Duration is the length of the safety phase, during which faults are injected.
 	Duration time.Duration
-	// LiveWithin is the time allowed for all work to finish after healing.
-	LiveWithin time.Duration
-	// GrantWithin is the longest a client may go without a grant during the safety phase. It is zero
+	// LivenessTimeout is the time allowed for all work to finish after healing.
+	LivenessTimeout time.Duration
+	// MaxGrantGap is the longest a client may go without a grant during the safety phase. It is zero
 	// unless the clients continuously request free locks. A session with at least this TTL must not expire.
-	GrantWithin time.Duration
-	// CoreClients is the number of client processes to heal at the end of the run. It must be at least 1.
-	CoreClients int
+	MaxGrantGap time.Duration
+	// HealedClients is the number of client processes to heal at the end of the run. It must be at least 1.
+	HealedClients int
 	// Principals is the number of principals that the client processes are divided among.
 	Principals int
 	// RestartAfter is the delay before restarting a process that exited on its own.
@@ -31,50 +31,50 @@ type Settings struct {
 	// Clusters is the number of clusters, named "a", "b" and "c". Multiple clusters form a federation in which "a"
 	// initially owns all paths. Node numbering continues across clusters. Only the simulator supports federations.
 	Clusters int
-	// OldVoters is the number of voters that run an older release, which does not support the latest
+	// OldVersionVoters is the number of voters that run an older release, which does not support the latest
 	// cluster version. Each one is upgraded when it restarts after the time UpgradeAt.
-	OldVoters int
-	UpgradeAt time.Duration
+	OldVersionVoters int
+	UpgradeAt        time.Duration
 
 	Transport Transport
-	// NearestReads lets clients send watches and stale reads to the nearest node.
-	NearestReads bool
-	// If HangUp is set, a process's TCP connections are closed when it exits. Otherwise, they are left
+	// ReadFromNearestNode lets clients send watches and stale reads to the nearest node.
+	ReadFromNearestNode bool
+	// If CloseConnsOnExit is set, a process's TCP connections are closed when it exits. Otherwise, they are left
 	// half-open, as they would be after a power failure.
-	HangUp bool
-	// Impatient adds a timeout to all reads. Some reads, lease extensions and lease releases time out
+	CloseConnsOnExit bool
+	// ShortTimeouts adds a timeout to all reads. Some reads, lease extensions and lease releases time out
 	// within a few round trips.
-	Impatient bool
-	// Tour enables a final check that every API works through every healed node. Only the simulator supports it.
-	Tour bool
+	ShortTimeouts bool
+	// FinalAPICheck enables a final check that every API works through every healed node. Only the simulator supports it.
+	FinalAPICheck bool
 	// Latency is the one-way delay, and Jitter is the maximum random delay added to it. Bandwidth is in
 	// bytes per second in each direction, or 0 for unlimited.
 	Latency, Jitter time.Duration
 	Bandwidth       int
-	// Loss is the number of lost packets per million on a healthy network.
-	Loss int
+	// LossPPM is the number of lost packets per million on a healthy network.
+	LossPPM int
 	// MTU is the maximum datagram size in bytes.
 	MTU int
 	// IdleTimeout, HandshakeTimeout, StreamWindow and MaxStreams configure the transport.
 	IdleTimeout, HandshakeTimeout time.Duration
 	StreamWindow, MaxStreams      int
-	// Segment is the size of a log segment in bytes.
-	Segment int
-	// SyncTime is the duration of a sync on a healthy disk.
-	SyncTime time.Duration
-	// DelayShare is the probability, in parts per million, that a network or disk operation is delayed
-	// by up to DelayMost. The delays expose more goroutine interleavings.
-	DelayShare int
-	DelayMost  time.Duration
-	// MutexShare is the fraction of Lock and Unlock call sites, in parts per million, that delay
+	// LogSegmentBytes is the size of a log segment in bytes.
+	LogSegmentBytes int
+	// SyncLatency is the duration of a sync on a healthy disk.
+	SyncLatency time.Duration
+	// IODelayPPM is the probability, in parts per million, that a network or disk operation is delayed
+	// by up to MaxIODelay. The delays expose more goroutine interleavings.
+	IODelayPPM int
+	MaxIODelay time.Duration
+	// MutexDelayPPM is the fraction of Lock and Unlock call sites, in parts per million, that delay
 	// goroutines by up to MutexDelay. Only the simulator supports it.
-	MutexShare int
-	MutexDelay time.Duration
+	MutexDelayPPM int
+	MutexDelay    time.Duration
 
-	// HeartbeatTimeout is the Raft heartbeat timeout. Election and LeaderLease are percentages of it.
-	HeartbeatTimeout      time.Duration
-	Election, LeaderLease int
-	CommitTimeout         time.Duration
+	// HeartbeatTimeout is the Raft heartbeat timeout. ElectionPercent and LeaderLeasePercent are percentages of it.
+	HeartbeatTimeout                    time.Duration
+	ElectionPercent, LeaderLeasePercent int
+	CommitTimeout                       time.Duration
 	// SnapshotThreshold and TrailingLogs are measured in log entries.
 	SnapshotThreshold, TrailingLogs int
 	SnapshotInterval                time.Duration
@@ -82,63 +82,66 @@ type Settings struct {
 	RestoreTimeout time.Duration
 	WriteDeadline  time.Duration
 	// ProposalQueue and BatchCommands are measured in commands. BatchBytes is measured in bytes.
-	ProposalQueue, BatchCommands, BatchBytes int
-	BatchLinger                              time.Duration
-	RoundLinger, RoundAgain, RoundTimeout    time.Duration
-	// WatchEvents is a number of events, WatchesPerStream is a number of watches, and WatchBytes is a size in bytes.
-	WatchEvents, WatchBytes, WatchesPerStream int
-	MaxConnections                            int
-	StopTimeout                               time.Duration
+	ProposalQueue, BatchCommands, BatchBytes                int
+	BatchLinger                                             time.Duration
+	QuorumCheckLinger, QuorumCheckRetry, QuorumCheckTimeout time.Duration
+	MaxWatchEvents, MaxWatchBytes, WatchesPerStream         int
+	MaxConnections                                          int
+	StopTimeout                                             time.Duration
 	// These fields limit the size of the replicated state and the work done per log entry.
-	Sessions, Locks, RequestsPerLock, HoldingsPerSession    int
-	WaitsPerSession, DuePerEntry, FreedPerEntry, ValueBytes int
-	// MovesPerEntry limits the engine's queue processing per log entry. Zero uses the production value.
-	MovesPerEntry int
-	// DeferSearches defers all deadlock detection to later log entries.
-	DeferSearches bool
+	MaxSessions, MaxLocks, RequestsPerLock, HoldingsPerSession          int
+	WaitsPerSession, DeadlinesPerEntry, ReleasesPerEntry, MaxValueBytes int
+	// WorkPerEntry limits the engine's queue processing per log entry. Zero uses the production value.
+	WorkPerEntry int
+	// DeferDeadlockSearch defers all deadlock detection to later log entries.
+	DeferDeadlockSearch bool
 
-	// Connections and the following settings configure the clients.
-	Connections                                  int
+	// ClientConnections and the following settings configure the clients.
+	ClientConnections                            int
 	DialTimeout, RequestTimeout, ResponseTimeout time.Duration
 	BackoffMin, BackoffMax                       time.Duration
 	// TTL and Grace are the session defaults.
 	TTL   time.Duration
-	Grace Grace
+	Grace GracePercent
 
-	// Bounds overrides internal limits and buffer sizes with tiny values. Only the simulator supports it.
-	Bounds tinylimits.Values
+	// TinyLimits overrides internal limits and buffer sizes with tiny values. Only the simulator supports it.
+	TinyLimits tinylimits.Overrides
 }
 
-// Grace is a grace period as a percentage of the TTL (2 to 90), or GraceDefault or GraceSmallest.
-type Grace int
+// GracePercent is a grace period as a percentage of the TTL (2 to 90), or GraceDefault or GraceSmallest.
+type GracePercent int
 
 const (
 	// GraceDefault selects the client's default grace period.
-	GraceDefault Grace = 0
+	GraceDefault GracePercent = 0
 	// GraceSmallest is the shortest grace period that is safe at the maximum supported clock drift.
-	GraceSmallest Grace = 1
+	GraceSmallest GracePercent = 1
 )
 
 // Federated reports whether there are several clusters.
 func (s Settings) Federated() bool { return s.Clusters > 1 }
 
-// ElectionTimeout returns the election timeout: Election percent of HeartbeatTimeout.
-func (s Settings) ElectionTimeout() time.Duration { return percentOf(s.HeartbeatTimeout, s.Election) }
+// ElectionTimeout returns ElectionPercent of HeartbeatTimeout.
+func (s Settings) ElectionTimeout() time.Duration {
+	return percentOf(s.HeartbeatTimeout, s.ElectionPercent)
+}
 
-// LeaseTimeout returns the leader lease: LeaderLease percent of HeartbeatTimeout.
-func (s Settings) LeaseTimeout() time.Duration { return percentOf(s.HeartbeatTimeout, s.LeaderLease) }
+// LeaderLeaseTimeout returns LeaderLeasePercent of HeartbeatTimeout.
+func (s Settings) LeaderLeaseTimeout() time.Duration {
+	return percentOf(s.HeartbeatTimeout, s.LeaderLeasePercent)
+}
 
 func percentOf(d time.Duration, percent int) time.Duration {
 	return d * time.Duration(percent) / 100
 }
 
-// Link combines a fault's impairments with the baseline network settings.
-func (s Settings) Link(worse fault.LinkQuality) fault.LinkQuality {
-	worse.Latency = worse.Latency + s.Latency
-	worse.Jitter = worse.Jitter + s.Jitter
-	worse.Loss = worse.Loss + s.Loss
-	if worse.Bandwidth == 0 || s.Bandwidth > 0 && s.Bandwidth < worse.Bandwidth {
-		worse.Bandwidth = s.Bandwidth
+// EffectiveLinkQuality combines a fault's impairments with the baseline network settings.
+func (s Settings) EffectiveLinkQuality(q fault.LinkQuality) fault.LinkQuality {
+	q.Latency = q.Latency + s.Latency
+	q.Jitter = q.Jitter + s.Jitter
+	q.LossPPM = q.LossPPM + s.LossPPM
+	if q.Bandwidth == 0 || s.Bandwidth > 0 && s.Bandwidth < q.Bandwidth {
+		q.Bandwidth = s.Bandwidth
 	}
-	return worse
+	return q
 }

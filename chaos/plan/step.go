@@ -14,9 +14,9 @@ import (
 // Step is a pause followed by an action. Steps are valid in any order: they open a session if they
 // need one, and are no-ops if there is nothing to act on.
 type Step struct {
-	// Think is how long the worker pauses before the action, as measured by the process's clock.
-	Think time.Duration
-	Do    Action
+	// ThinkTime is how long the worker pauses before the action, as measured by the process's clock.
+	ThinkTime time.Duration
+	Action    Action
 }
 
 // Action is implemented by each step type in this package.
@@ -28,115 +28,116 @@ type Action interface {
 type OpenSession struct {
 	// Fields that are zero default to the plan's settings.
 	TTL   time.Duration
-	Grace Grace
+	Grace GracePercent
 }
 
 // Acquire acquires a lock, writes to its resource while it holds the lock, and releases it.
 type Acquire struct {
 	Path string
 	Mode Mode
-	// Permits is the number of permits to acquire from a semaphore of size Of, which defaults to
+	// Permits is the number of permits to acquire from a semaphore of size TotalPermits, which defaults to
 	// Permits. If Permits is zero, the step acquires a regular lock in the given Mode.
-	Permits, Of int
+	Permits, TotalPermits int
 	// Priority is the request's queue priority. It is ignored unless the queueing policy uses priorities.
 	Priority int
-	// Wait is the maximum time to wait in the queue. Use Forever for no limit, or 0 to fail immediately.
-	Wait time.Duration
-	// Hold is the hold limit and Delay is the lock delay. A zero value leaves the option unset.
-	Hold, Delay time.Duration
+	// MaxWait is the maximum time to wait in the queue. Use Forever for no limit, or 0 to fail immediately.
+	MaxWait time.Duration
+	// A zero HoldLimit or LockDelay leaves the option unset.
+	HoldLimit, LockDelay time.Duration
 	// Persistent lets a grant with a hold limit outlive its session until that limit expires.
 	Persistent bool
 	// Timeout is the context timeout, or 0 for none. Short timeouts exercise cancellation.
 	Timeout time.Duration
-	// Through selects the client API used to acquire the lock. The Again and End fields only apply if it
-	// is Handle.
-	Through Through
+	// API selects the client API used to acquire the lock. Reentries and EndAction only apply to
+	// APILockHandle.
+	API ClientAPI
 	// Owner is an explicit owner ID, or 0 to generate one. If the owner already holds a lock, the
 	// request is nested under its most recent grant.
 	Owner int
-	// Again is the number of additional reentrant acquisitions.
-	Again int
-	// Keep is how long the grant is held, if it stays valid that long.
-	Keep time.Duration
-	// Act is the interval between writes to the guarded resource. Each write first checks that the grant
+	// Reentries is the number of additional reentrant acquisitions.
+	Reentries int
+	// KeepFor is how long the grant is held, if it stays valid that long.
+	KeepFor time.Duration
+	// WriteInterval is the interval between writes to the guarded resource. Each write first checks that the grant
 	// is valid. Zero means a single write on acquisition.
-	Act time.Duration
-	// Extend, if nonzero, is the new hold limit that the worker requests after half of Keep has elapsed. The extension precedes the other
-	// actions scheduled for that time.
-	Extend time.Duration
-	// Validate makes the worker validate the grant with the server after half of Keep has elapsed.
+	WriteInterval time.Duration
+	// ExtendTo, if nonzero, is the new hold limit that the worker requests after half of KeepFor. The
+	// extension precedes the other actions scheduled for that time.
+	ExtendTo time.Duration
+	// Validate makes the worker validate the grant with the server after half of KeepFor has elapsed.
 	Validate bool
-	// Become is the mode to convert the grant to after half of Keep has elapsed, or NoMode. BecomeWait is the maximum time to wait for
-	// the conversion.
-	Become     Mode
-	BecomeWait time.Duration
-	// Writes selects the type of value, if any, to write after half of Keep has elapsed. The write precedes any conversion.
-	Writes Writes
-	// Yield is how long the holder waits before releasing a revoked lock.
-	Yield time.Duration
-	// If Late is set, the worker cancels its Release call and retries it to get the outcome. It then
+	// ConvertTo is the mode to convert the grant to after half of KeepFor, or ModeNone. MaxConvertWait
+	// is the maximum time to wait for the conversion.
+	ConvertTo      Mode
+	MaxConvertWait time.Duration
+	// ValueKind selects the type of value, if any, to write after half of KeepFor. The write precedes
+	// any conversion.
+	ValueKind ValueKind
+	// RevokeDelay is how long the holder waits before releasing a revoked lock.
+	RevokeDelay time.Duration
+	// If UseAfterRelease is set, the worker cancels its Release call and retries it to get the outcome. It then
 	// calls methods on the released grant, both immediately and while holding its next grant.
-	Late bool
-	// End selects what the worker does with the grant afterward.
-	End End
+	UseAfterRelease bool
+	// EndAction selects what the worker does with the grant afterward.
+	EndAction EndAction
 }
 
-// Burst sends many concurrent acquires in one session.
-type Burst struct {
+// AcquireBurst sends many concurrent acquires in one session.
+type AcquireBurst struct {
 	Path string
 	Mode Mode
-	// Size is the number of requests. They cycle through owner IDs 1 to Owners, or use unique owners if
-	// Owners is zero.
-	Size, Owners int
-	// Keep is the minimum time to hold each lock.
-	Keep time.Duration
-	// Wait is the maximum time to wait in the queue. Use Forever for no limit, or 0 to fail immediately.
-	Wait time.Duration
+	// RequestCount is the number of requests. They cycle through owner IDs 1 to OwnerCount, or use unique owners if
+	// OwnerCount is zero.
+	RequestCount, OwnerCount int
+	// KeepFor is the minimum time to hold each lock.
+	KeepFor time.Duration
+	// MaxWait is the maximum time to wait in the queue. Use Forever for no limit, or 0 to fail immediately.
+	MaxWait time.Duration
 	// Timeout is the context timeout, or 0 for none.
 	Timeout time.Duration
-	// If Apart is set, each request locks a different sibling of Path and holds it until all requests
+	// If DistinctLocks is set, each request locks a different sibling of Path and holds it until all requests
 	// complete. Otherwise, all requests compete for Path and release it without waiting for the others.
-	Apart bool
-	// If Ends is set, the worker closes the session instead of releasing the grants.
-	Ends bool
-	// Ranked assigns increasing priorities to the requests.
-	Ranked bool
-	// OneHandle sends every request twice through a single shared lock handle. It overrides Owners and Apart.
-	OneHandle bool
+	DistinctLocks bool
+	// If CloseSession is set, the worker closes the session instead of releasing the grants.
+	CloseSession bool
+	// RisingPriorities assigns increasing priorities to the requests.
+	RisingPriorities bool
+	// ShareHandle sends every request twice through a single shared lock handle. It overrides OwnerCount and DistinctLocks.
+	ShareHandle bool
 }
 
-// Write writes a lock's value.
-type Write struct {
+// WriteValue writes a lock's value.
+type WriteValue struct {
 	Path string
-	// If Late is set, the write carries the token of the worker's last grant on this lock, which may no
+	// If UseLastToken is set, the write carries the token of the worker's last grant on this lock, which may no
 	// longer be held.
-	Late bool
-	// Checked makes the write conditional on the last version that the worker saw.
-	Checked bool
+	UseLastToken bool
+	// CheckVersion makes the write conditional on the last version that the worker saw.
+	CheckVersion bool
 	// Clear removes the value.
 	Clear bool
-	// Routed writes with client.Client.SetValue instead of the worker's session.
-	Routed bool
+	// ViaClient writes with client.Client.SetValue instead of the worker's session.
+	ViaClient bool
 	// Timeout is the context timeout, or 0 for none.
 	Timeout time.Duration
 }
 
-// Read reads a lock's value.
-type Read struct {
+// ReadValue reads a lock's value.
+type ReadValue struct {
 	Path string
-	// Stale is the maximum staleness of the read. See List.Stale.
-	Stale time.Duration
-	// If Cache is nonzero, the read goes through a cache with that staleness limit. If Sync is set, the
-	// cache is synced first. If Listed is set, the value is read with the cache's List method.
-	Cache        time.Duration
-	Sync, Listed bool
-	// Guard, if nonzero, makes the read use a guarded cache and sets the TTL of the cache's lease.
-	Guard time.Duration
-	// Others is the number of additional goroutines that make the same read, sharing the cache or guard.
-	Others int
+	// MaxStaleness is the maximum staleness of the read. See List.MaxStaleness.
+	MaxStaleness time.Duration
+	// If CacheStaleness is nonzero, the read goes through a cache with that staleness limit. If SyncCache is set, the
+	// cache is synced first. If ViaCacheList is set, the value is read with the cache's List method.
+	CacheStaleness          time.Duration
+	SyncCache, ViaCacheList bool
+	// GuardTTL, if nonzero, makes the read use a guarded cache and sets the TTL of the cache's lease.
+	GuardTTL time.Duration
+	// ExtraReaders is the number of additional goroutines that make the same read, sharing the cache or guard.
+	ExtraReaders int
 }
 
-// Release releases the newest grant that was kept by EndKeep, or all of them.
+// Release releases the newest grant that was kept by EndKeepGrant, or all of them.
 type Release struct {
 	All bool
 	// Timeout is the context timeout, or 0 for none.
@@ -144,32 +145,32 @@ type Release struct {
 }
 
 // Validate asks the server whether a grant is still held. It checks the newest grant retained by
-// EndKeep or, if there is none, the worker's last grant.
+// EndKeepGrant or, if there is none, the worker's last grant.
 type Validate struct{}
 
 // List fetches all pages of a list of locks, sessions or waiters.
 type List struct {
-	What   Listing
+	Kind   ListKind
 	Prefix string
-	// Stale is the maximum staleness of the listing. Zero requests a linearizable read, and Forever accepts data of any age.
-	Stale time.Duration
-	// Page is the number of items fetched at a time; 0 means the client's default.
-	Page int
+	// MaxStaleness is the maximum staleness of the listing. Zero requests a linearizable read, and Forever accepts data of any age.
+	MaxStaleness time.Duration
+	// PageSize is the number of items fetched at a time; 0 means the client's default.
+	PageSize int
 }
 
-// Watch starts a background watch, replacing any existing watch in the same slot.
+// Watch starts a background watch, replacing any existing watch with the same ID.
 type Watch struct {
-	Slot   int
-	Prefix string
-	// Exact excludes descendants. Listing requests the current state before any events. Resume continues
-	// from the last position seen in this slot.
-	Exact, Listing, Resume bool
-	// Slow is how long the consumer takes to process each event.
-	Slow time.Duration
+	WatchID int
+	Prefix  string
+	// ExactPath excludes descendants. WithInitialState requests the current state before any events. Resume continues
+	// from the last position seen under this ID.
+	ExactPath, WithInitialState, Resume bool
+	// DelayPerEvent is how long the consumer takes to process each event.
+	DelayPerEvent time.Duration
 }
 
-// Unwatch stops the watch in a slot.
-type Unwatch struct{ Slot int }
+// Unwatch stops a watch.
+type Unwatch struct{ WatchID int }
 
 // AbandonSession stops the heartbeats of the worker's session, so that it expires with its grants.
 type AbandonSession struct{}
@@ -180,17 +181,17 @@ type EndSession struct{}
 // Idle does nothing; the session stays alive.
 type Idle struct{}
 
-// AskStatus requests a node's status. Node defaults to the connected node.
-type AskStatus struct{ Node string }
+// GetStatus requests a node's status. Node defaults to the connected node.
+type GetStatus struct{ Node string }
 
-// actions maps plan keywords to action types.
-var actions = []struct {
-	name string
-	zero Action
+// actionTypes maps plan keywords to action types.
+var actionTypes = []struct {
+	keyword   string
+	prototype Action
 }{
 	{"open", new(OpenSession)},
 	{"acquire", new(Acquire)},
-	{"burst", new(Burst)},
+	{"burst", new(AcquireBurst)},
 	{"release", new(Release)},
 	{"validate", new(Validate)},
 	{"list", new(List)},
@@ -199,148 +200,146 @@ var actions = []struct {
 	{"abandon-session", new(AbandonSession)},
 	{"end-session", new(EndSession)},
 	{"idle", new(Idle)},
-	{"probe", new(Probe)},
-	{"status", new(AskStatus)},
-	{"write", new(Write)},
-	{"read", new(Read)},
+	{"probe", new(ProbeWrite)},
+	{"status", new(GetStatus)},
+	{"write", new(WriteValue)},
+	{"read", new(ReadValue)},
 	{"revoke", new(Revoke)},
 	{"rules", new(SetRules)},
 	{"acquire-all", new(AcquireAll)},
 	{"campaign", new(Campaign)},
 	{"barrier", new(Barrier)},
 	{"gate", new(Gate)},
-	{"join", new(Join)},
-	{"steal", new(Steal)},
+	{"join", new(JoinGroup)},
+	{"steal", new(HijackSession)},
 	{"lease", new(Lease)},
-	{"inherit", new(Inherit)},
-	{"reuse", new(Reuse)},
-	{"keys", new(Keys)},
-	{"program", new(Program)},
+	{"inherit", new(AdoptLease)},
+	{"reuse", new(ReuseLeaseSecret)},
+	{"keys", new(RedisKeys)},
+	{"program", new(RedisProgram)},
 	{"http-session", new(HTTPSession)},
-	{"rush", new(Rush)},
-	{"take", new(Take)},
-	{"once", new(Once)},
-	{"misbehave", new(Misbehave)},
+	{"rush", new(GatewayBurst)},
+	{"take", new(TakeRatePermits)},
+	{"once", new(RunOnce)},
+	{"misbehave", new(SendBadRequests)},
 }
 
 // maxDuration is the upper limit for durations in steps and faults.
 const maxDuration = time.Hour
 
 func (s *Step) fields() []planfield.Field {
-	return []planfield.Field{planfield.Duration("think", &s.Think, 0, maxDuration, 0)}
+	return []planfield.Field{planfield.Duration("think", &s.ThinkTime, 0, maxDuration, 0)}
 }
 
 func (a *OpenSession) fields() []planfield.Field {
-	return []planfield.Field{ttl("ttl", &a.TTL, 0), grace("grace", &a.Grace)}
+	return []planfield.Field{ttlField("ttl", &a.TTL, 0), graceField("grace", &a.Grace)}
 }
 
 func (a *Acquire) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/a"),
-		planfield.OneOf("mode", &a.Mode, modes, Exclusive),
-		planfield.Count("permits", &a.Permits, 0, maxPermits, 0),
-		planfield.Count("of", &a.Of, 0, maxPermits, 0),
-		planfield.Count("priority", &a.Priority, 0, maxPriority, 0),
-		bound("wait", &a.Wait, Forever),
-		planfield.Duration("hold", &a.Hold, 0, maxDuration, 0),
-		planfield.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		planfield.Yes("persistent", &a.Persistent),
+		pathField("path", &a.Path, "/a"),
+		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
+		planfield.Int("permits", &a.Permits, 0, maxPermits, 0),
+		planfield.Int("of", &a.TotalPermits, 0, maxPermits, 0),
+		planfield.Int("priority", &a.Priority, 0, maxPriority, 0),
+		durationOrForeverField("wait", &a.MaxWait, Forever),
+		planfield.Duration("hold", &a.HoldLimit, 0, maxDuration, 0),
+		planfield.Duration("delay", &a.LockDelay, 0, maxDuration, 0),
+		planfield.Bool("persistent", &a.Persistent),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		planfield.OneOf("through", &a.Through, throughs, Handle),
-		planfield.Count("owner", &a.Owner, 0, 1<<16, 0),
-		planfield.Count("again", &a.Again, 0, 16, 0),
-		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
-		planfield.Duration("extend", &a.Extend, 0, maxDuration, 0),
-		planfield.Yes("validate", &a.Validate),
-		planfield.OneOf("become", &a.Become, becomes, NoMode),
-		bound("become-wait", &a.BecomeWait, 0),
-		planfield.OneOf("writes", &a.Writes, writes, WritesNothing),
-		planfield.Duration("yield", &a.Yield, 0, maxDuration, 0),
-		planfield.Yes("late", &a.Late),
-		planfield.OneOf("end", &a.End, ends, EndRelease),
+		planfield.Enum("through", &a.API, clientAPINames, APILockHandle),
+		planfield.Int("owner", &a.Owner, 0, 1<<16, 0),
+		planfield.Int("again", &a.Reentries, 0, 16, 0),
+		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		planfield.Duration("act", &a.WriteInterval, 0, maxDuration, 0),
+		planfield.Duration("extend", &a.ExtendTo, 0, maxDuration, 0),
+		planfield.Bool("validate", &a.Validate),
+		planfield.Enum("become", &a.ConvertTo, optionalModeNames, ModeNone),
+		durationOrForeverField("become-wait", &a.MaxConvertWait, 0),
+		planfield.Enum("writes", &a.ValueKind, valueKindNames, ValueNone),
+		planfield.Duration("yield", &a.RevokeDelay, 0, maxDuration, 0),
+		planfield.Bool("late", &a.UseAfterRelease),
+		planfield.Enum("end", &a.EndAction, endActionNames, EndRelease),
 	}
 }
 
-func (a *Burst) fields() []planfield.Field {
+func (a *AcquireBurst) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/a"),
-		planfield.OneOf("mode", &a.Mode, modes, Exclusive),
-		planfield.Count("size", &a.Size, 1, maxBurst, 2),
-		planfield.Count("owners", &a.Owners, 0, maxBurst, 0),
-		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		bound("wait", &a.Wait, Forever),
+		pathField("path", &a.Path, "/a"),
+		planfield.Enum("mode", &a.Mode, modeNames, ModeExclusive),
+		planfield.Int("size", &a.RequestCount, 1, maxBurstSize, 2),
+		planfield.Int("owners", &a.OwnerCount, 0, maxBurstSize, 0),
+		planfield.Duration("keep", &a.KeepFor, 0, maxDuration, 0),
+		durationOrForeverField("wait", &a.MaxWait, Forever),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		planfield.Yes("apart", &a.Apart), planfield.Yes("ends", &a.Ends), planfield.Yes("ranked", &a.Ranked),
-		planfield.Yes("one-handle", &a.OneHandle),
+		planfield.Bool("apart", &a.DistinctLocks), planfield.Bool("ends", &a.CloseSession), planfield.Bool("ranked", &a.RisingPriorities),
+		planfield.Bool("one-handle", &a.ShareHandle),
 	}
 }
 
-func (a *Write) fields() []planfield.Field {
+func (a *WriteValue) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/a"), planfield.Yes("late", &a.Late), planfield.Yes("checked", &a.Checked), planfield.Yes("clear", &a.Clear),
-		planfield.Yes("routed", &a.Routed),
+		pathField("path", &a.Path, "/a"), planfield.Bool("late", &a.UseLastToken), planfield.Bool("checked", &a.CheckVersion), planfield.Bool("clear", &a.Clear),
+		planfield.Bool("routed", &a.ViaClient),
 		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 	}
 }
 
-func (a *Read) fields() []planfield.Field {
+func (a *ReadValue) fields() []planfield.Field {
 	return []planfield.Field{
-		path("path", &a.Path, "/a"), bound("stale", &a.Stale, 0),
-		planfield.Duration("cache", &a.Cache, 0, maxDuration, 0), planfield.Yes("sync", &a.Sync), planfield.Yes("listed", &a.Listed),
-		planfield.Duration("guard", &a.Guard, 0, maxDuration, 0), planfield.Count("others", &a.Others, 0, 8, 0),
+		pathField("path", &a.Path, "/a"), durationOrForeverField("stale", &a.MaxStaleness, 0),
+		planfield.Duration("cache", &a.CacheStaleness, 0, maxDuration, 0), planfield.Bool("sync", &a.SyncCache), planfield.Bool("listed", &a.ViaCacheList),
+		planfield.Duration("guard", &a.GuardTTL, 0, maxDuration, 0), planfield.Int("others", &a.ExtraReaders, 0, 8, 0),
 	}
 }
 
 func (a *Release) fields() []planfield.Field {
-	return []planfield.Field{planfield.Yes("all", &a.All), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
+	return []planfield.Field{planfield.Bool("all", &a.All), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
 }
 
 func (*Validate) fields() []planfield.Field { return nil }
 
 func (a *List) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.OneOf("what", &a.What, listings, Locks),
-		path("prefix", &a.Prefix, "/"),
-		bound("stale", &a.Stale, 0),
-		planfield.Count("page", &a.Page, 0, 10_000, 0),
+		planfield.Enum("what", &a.Kind, listKindNames, ListLocks),
+		pathField("prefix", &a.Prefix, "/"),
+		durationOrForeverField("stale", &a.MaxStaleness, 0),
+		planfield.Int("page", &a.PageSize, 0, 10_000, 0),
 	}
 }
 
 func (a *Watch) fields() []planfield.Field {
 	return []planfield.Field{
-		planfield.Count("slot", &a.Slot, 0, maxSlots-1, 0),
-		path("prefix", &a.Prefix, "/"),
-		planfield.Yes("exact", &a.Exact), planfield.Yes("listing", &a.Listing), planfield.Yes("resume", &a.Resume),
-		planfield.Duration("slow", &a.Slow, 0, maxDuration, 0),
+		planfield.Int("slot", &a.WatchID, 0, maxWatchesPerWorker-1, 0),
+		pathField("prefix", &a.Prefix, "/"),
+		planfield.Bool("exact", &a.ExactPath), planfield.Bool("listing", &a.WithInitialState), planfield.Bool("resume", &a.Resume),
+		planfield.Duration("slow", &a.DelayPerEvent, 0, maxDuration, 0),
 	}
 }
 
 func (a *Unwatch) fields() []planfield.Field {
-	return []planfield.Field{planfield.Count("slot", &a.Slot, 0, maxSlots-1, 0)}
+	return []planfield.Field{planfield.Int("slot", &a.WatchID, 0, maxWatchesPerWorker-1, 0)}
 }
 
 func (*AbandonSession) fields() []planfield.Field { return nil }
 func (*EndSession) fields() []planfield.Field     { return nil }
 func (*Idle) fields() []planfield.Field           { return nil }
 
-func (a *AskStatus) fields() []planfield.Field {
-	return []planfield.Field{planfield.Word{At: &a.Node, Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node")}
+func (a *GetStatus) fields() []planfield.Field {
+	return []planfield.Field{planfield.WordSpec{Ptr: &a.Node, Validate: checkNode, Samples: []string{"n1", "n3"}}.ToField("node")}
 }
 
 // maxPermits is the maximum semaphore size.
 const maxPermits = 1 << 16
 
-// maxBurst is the maximum burst size. It is several times the in-flight request limit.
-const maxBurst = 256
+// maxBurstSize is the maximum burst size. It is several times the in-flight request limit.
+const maxBurstSize = 256
 
-// maxSlots is the maximum number of concurrent watches per worker.
-const maxSlots = 8
+const maxWatchesPerWorker = 8
 
-// bound returns a duration field that also accepts Forever.
-func bound(name string, at *time.Duration, fallback time.Duration) planfield.Field {
-	return planfield.Number[time.Duration]{
-		At: at, Min: Forever, Max: maxDuration, Default: fallback,
+func durationOrForeverField(name string, ptr *time.Duration, def time.Duration) planfield.Field {
+	return planfield.NumberSpec[time.Duration]{
+		Ptr: ptr, Min: Forever, Max: maxDuration, Default: def,
 		Format: func(d time.Duration) string {
 			if d == Forever {
 				return "forever"
@@ -357,49 +356,49 @@ func bound(name string, at *time.Duration, fallback time.Duration) planfield.Fie
 			}
 			return d, err
 		},
-		Expected: "a duration such as 250ms, or forever",
-	}.Named(name)
+		FormatHint: "a duration such as 250ms, or forever",
+	}.ToField(name)
 }
 
-func checkWorker(s string) error {
-	if client, worker, found := strings.Cut(s, "/"); !found || !fault.Numbered(client, 'c') || !fault.Numbered(worker, 'w') {
+func checkWorkerFullName(s string) error {
+	if client, worker, found := strings.Cut(s, "/"); !found || !fault.IsNumberedName(client, 'c') || !fault.IsNumberedName(worker, 'w') {
 		return fmt.Errorf("%q is not a worker such as c1/w2", s)
 	}
 	return nil
 }
 
 func checkNode(s string) error {
-	if !fault.Numbered(s, 'n') {
+	if !fault.IsNumberedName(s, 'n') {
 		return fmt.Errorf("%q is not a node such as n1", s)
 	}
 	return nil
 }
 
 func withDefaults[A Action](a A) A {
-	reset(a.fields())
+	resetFields(a.fields())
 	return a
 }
 
 // newAction returns a new action with default values, or nil if the name is unknown.
 func newAction(name string) Action {
-	if i := slices.Index(actionNames(), name); i >= 0 {
-		return withDefaults(cloneAction(actions[i].zero))
+	if i := slices.Index(actionKeywords(), name); i >= 0 {
+		return withDefaults(cloneAction(actionTypes[i].prototype))
 	}
 	return nil
 }
 
-func nameOf(a Action) string {
-	for _, one := range actions {
-		if reflect.TypeOf(one.zero) == reflect.TypeOf(a) {
-			return one.name
+func actionKeyword(a Action) string {
+	for _, entry := range actionTypes {
+		if reflect.TypeOf(entry.prototype) == reflect.TypeOf(a) {
+			return entry.keyword
 		}
 	}
 	panic(fmt.Sprintf("plan: the action %T has no name", a))
 }
 
-func actionNames() (names []string) {
-	for _, a := range actions {
-		names = append(names, a.name)
+func actionKeywords() (keywords []string) {
+	for _, a := range actionTypes {
+		keywords = append(keywords, a.keyword)
 	}
-	return names
+	return keywords
 }

@@ -9,40 +9,40 @@ import (
 type Transport uint8
 
 const (
-	// Plain is TCP without TLS. It is faster to simulate because TLS handshakes are expensive.
-	Plain Transport = 1
-	// TCP is TLS over TCP.
-	TCP Transport = 2
-	// QUIC runs over simulated datagrams.
-	QUIC Transport = 3
-	// Auto enables both QUIC and TCP, with the same selection logic as in production.
-	Auto Transport = 4
+	// TransportPlain is TCP without TLS. It is faster to simulate because TLS handshakes are expensive.
+	TransportPlain Transport = 1
+	// TransportTCP is TLS over TCP.
+	TransportTCP Transport = 2
+	// TransportQUIC runs over simulated datagrams.
+	TransportQUIC Transport = 3
+	// TransportAuto enables both QUIC and TCP, with the same selection logic as in production.
+	TransportAuto Transport = 4
 )
 
-var transports = []string{Plain: "plain", TCP: "tcp", QUIC: "quic", Auto: "auto"}
+var transportNames = []string{TransportPlain: "plain", TransportTCP: "tcp", TransportQUIC: "quic", TransportAuto: "auto"}
 
-// Transports returns the names of all transports.
-func Transports() []string { return transports[Plain:] }
+// TransportNames returns the names of all transports.
+func TransportNames() []string { return transportNames[TransportPlain:] }
 
 // String returns the name that Set accepts, or "" for 0.
-func (t Transport) String() string { return transports[t] }
+func (t Transport) String() string { return transportNames[t] }
 
 // Set implements pflag.Value.
 func (t *Transport) Set(text string) error {
-	return planfield.OneOf("transport", t, transports, Plain).Set(text)
+	return planfield.Enum("transport", t, transportNames, TransportPlain).Set(text)
 }
 
 // Type implements pflag.Value.
 func (*Transport) Type() string { return "name" }
 
-// Can returns the simulator capabilities available with this transport.
-func (t Transport) Can() fault.Capabilities {
+// Capabilities returns the simulator capabilities available with this transport.
+func (t Transport) Capabilities() fault.Capabilities {
 	switch t {
-	case Auto:
+	case TransportAuto:
 		return fault.AllCapabilities
-	case QUIC:
-		return fault.AllCapabilities &^ (fault.CanForget | fault.CanBlock)
-	case Plain, TCP:
+	case TransportQUIC:
+		return fault.AllCapabilities &^ (fault.CanDropIdleConns | fault.CanBlockProtocol)
+	case TransportPlain, TransportTCP:
 	}
-	return fault.AllCapabilities &^ (fault.CanMangle | fault.CanBlock)
+	return fault.AllCapabilities &^ (fault.CanMangleDatagrams | fault.CanBlockProtocol)
 }

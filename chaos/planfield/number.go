@@ -11,68 +11,69 @@ import (
 	"lockstep/chaos/random"
 )
 
-// Number describes an integer field with a valid range.
-type Number[T ~int | ~int64 | ~uint64] struct {
-	At       *T
+// NumberSpec describes an integer field with a valid range.
+type NumberSpec[T ~int | ~int64 | ~uint64] struct {
+	Ptr      *T
 	Min, Max T
 	// Default may be outside the valid range.
 	Default T
-	// Low and High are the range used by Likely. If unset, Likely picks values near the default.
-	Low, High T
-	Format    func(T) string
-	Parse     func(string) (T, error)
-	// Expected describes the expected format in parse errors, for example "a whole number".
-	Expected string
+	// RandomMin and RandomMax are the range used by Randomize. If unset, it picks values near the
+	// default.
+	RandomMin, RandomMax T
+	Format               func(T) string
+	Parse                func(string) (T, error)
+	// FormatHint describes the expected format in parse errors, for example "a whole number".
+	FormatHint string
 }
 
-// Named returns n as a Field with the given name.
-func (n Number[T]) Named(name string) Field { return Field{name, number[T](n)} }
+// ToField returns n as a Field with the given name.
+func (n NumberSpec[T]) ToField(name string) Field { return Field{name, numberValue[T](n)} }
 
-type number[T ~int | ~int64 | ~uint64] Number[T]
+type numberValue[T ~int | ~int64 | ~uint64] NumberSpec[T]
 
-func (v number[T]) Text() string { return v.Format(*v.At) }
+func (v numberValue[T]) Text() string { return v.Format(*v.Ptr) }
 
-func (v number[T]) Set(text string) error {
+func (v numberValue[T]) Set(text string) error {
 	n, err := v.Parse(text)
 	if err != nil {
-		return fmt.Errorf("%q is not %s", text, v.Expected)
+		return fmt.Errorf("%q is not %s", text, v.FormatHint)
 	}
-	*v.At = n
+	*v.Ptr = n
 	return v.Check()
 }
 
-func (v number[T]) Check() error {
-	if !v.IsDefault() && (*v.At < v.Min || *v.At > v.Max) {
+func (v numberValue[T]) Check() error {
+	if !v.IsDefault() && (*v.Ptr < v.Min || *v.Ptr > v.Max) {
 		return fmt.Errorf("%s is outside the range %s to %s", v.Text(), v.Format(v.Min), v.Format(v.Max))
 	}
 	return nil
 }
 
-func (v number[T]) IsDefault() bool { return *v.At == v.Default }
-func (v number[T]) Reset()          { *v.At = v.Default }
+func (v numberValue[T]) IsDefault() bool { return *v.Ptr == v.Default }
+func (v numberValue[T]) Reset()          { *v.Ptr = v.Default }
 
-func (v number[T]) Simpler() []string {
+func (v numberValue[T]) ShrinkCandidates() []string {
 	if v.IsDefault() {
 		return nil
 	}
 	texts := []string{v.Format(v.Default)}
-	far := max(*v.At, v.Default) - min(*v.At, v.Default)
+	distance := max(*v.Ptr, v.Default) - min(*v.Ptr, v.Default)
 	// Try halfway to the default first, then smaller steps. Prefer round numbers.
-	for _, nearer := range []T{far / 2, far / 4 * 3, far - 1} {
-		nearer -= nearer % tens(nearer)
-		n := v.Default + nearer
-		if *v.At < v.Default {
-			n = v.Default - nearer
+	for _, offset := range []T{distance / 2, distance / 4 * 3, distance - 1} {
+		offset -= offset % roundingUnit(offset)
+		n := v.Default + offset
+		if *v.Ptr < v.Default {
+			n = v.Default - offset
 		}
-		if nearer > 0 && n >= v.Min && n <= v.Max && !slices.Contains(texts, v.Format(n)) {
+		if offset > 0 && n >= v.Min && n <= v.Max && !slices.Contains(texts, v.Format(n)) {
 			texts = append(texts, v.Format(n))
 		}
 	}
 	return texts
 }
 
-// tens returns the largest power of ten that is at most a quarter of n.
-func tens[T ~int | ~int64 | ~uint64](n T) T {
+// roundingUnit returns the largest power of ten that is at most a quarter of n.
+func roundingUnit[T ~int | ~int64 | ~uint64](n T) T {
 	power := T(1)
 	for power <= n/40 {
 		power *= 10
@@ -80,18 +81,18 @@ func tens[T ~int | ~int64 | ~uint64](n T) T {
 	return power
 }
 
-func (v number[T]) Likely(r *rand.Rand) {
+func (v numberValue[T]) Randomize(r *rand.Rand) {
 	switch {
-	case v.Low != v.High:
-		*v.At = v.Low + T(r.Uint64N(uint64(v.High-v.Low)+1))
+	case v.RandomMin != v.RandomMax:
+		*v.Ptr = v.RandomMin + T(r.Uint64N(uint64(v.RandomMax-v.RandomMin)+1))
 	case v.Default > 0:
-		*v.At = T(random.Log(r, int64(max(v.Default/5, v.Min, 1)), int64(min(v.Default*5, v.Max))))
+		*v.Ptr = T(random.LogUniform(r, int64(max(v.Default/5, v.Min, 1)), int64(min(v.Default*5, v.Max))))
 	default:
-		*v.At = v.Default
+		*v.Ptr = v.Default
 	}
 }
 
-func (v number[T]) Some(n uint64) string {
+func (v numberValue[T]) SampleText(n uint64) string {
 	span := uint64(v.Max-v.Min) + 1
 	if n%7 == 0 || span == 0 {
 		return v.Format(v.Default)
@@ -100,60 +101,61 @@ func (v number[T]) Some(n uint64) string {
 }
 
 // Duration returns a duration field.
-func Duration(name string, at *time.Duration, least, most, fallback time.Duration) Field {
-	return Number[time.Duration]{
-		At: at, Min: least, Max: most, Default: fallback,
-		Format: time.Duration.String, Parse: time.ParseDuration, Expected: "a duration such as 250ms",
-	}.Named(name)
+func Duration(name string, ptr *time.Duration, lo, hi, def time.Duration) Field {
+	return NumberSpec[time.Duration]{
+		Ptr: ptr, Min: lo, Max: hi, Default: def,
+		Format: time.Duration.String, Parse: time.ParseDuration, FormatHint: "a duration such as 250ms",
+	}.ToField(name)
 }
 
-// Count returns an integer field.
-func Count(name string, at *int, least, most, fallback int) Field {
-	return Number[int]{
-		At: at, Min: least, Max: most, Default: fallback,
-		Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number",
-	}.Named(name)
+// Int returns an integer field.
+func Int(name string, ptr *int, lo, hi, def int) Field {
+	return NumberSpec[int]{
+		Ptr: ptr, Min: lo, Max: hi, Default: def,
+		Format: strconv.Itoa, Parse: strconv.Atoi, FormatHint: "a whole number",
+	}.ToField(name)
 }
 
-// Few returns an integer field that ranges from 0 (the default) to most. Likely picks values up to high.
-func Few(name string, at *int, most, high int) Field {
-	return Number[int]{At: at, Max: most, High: high, Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number"}.Named(name)
+// OptionalInt returns an integer field that ranges from 0 (the default) to hi. Randomize picks values
+// up to randomMax.
+func OptionalInt(name string, ptr *int, hi, randomMax int) Field {
+	return NumberSpec[int]{Ptr: ptr, Max: hi, RandomMax: randomMax, Format: strconv.Itoa, Parse: strconv.Atoi, FormatHint: "a whole number"}.ToField(name)
 }
 
-// Share returns a percentage field, stored in parts per million.
-func Share(name string, at *int, least, most, fallback int) Field {
-	return Number[int]{
-		At: at, Min: least, Max: most, Default: fallback,
-		Format:   func(n int) string { return Percent(int64(n)) },
-		Parse:    func(s string) (int, error) { n, err := ParsePercent(s); return int(n), err },
-		Expected: "a percentage such as 2.5%",
-	}.Named(name)
+// Percentage returns a percentage field, stored in parts per million.
+func Percentage(name string, ptr *int, lo, hi, def int) Field {
+	return NumberSpec[int]{
+		Ptr: ptr, Min: lo, Max: hi, Default: def,
+		Format:     func(n int) string { return FormatPercent(int64(n)) },
+		Parse:      func(s string) (int, error) { n, err := ParsePercent(s); return int(n), err },
+		FormatHint: "a percentage such as 2.5%",
+	}.ToField(name)
 }
 
-// Percent formats parts per million as a percentage.
-func Percent(millionths int64) string {
-	const whole = 10_000
+// FormatPercent formats parts per million as a percentage.
+func FormatPercent(ppm int64) string {
+	const ppmPerPercent = 10_000
 	sign := ""
-	if millionths < 0 {
-		sign, millionths = "-", -millionths
+	if ppm < 0 {
+		sign, ppm = "-", -ppm
 	}
-	text := strconv.FormatInt(millionths/whole, 10)
-	if rest := millionths % whole; rest != 0 {
-		text += strings.TrimRight(fmt.Sprintf(".%04d", rest), "0")
+	text := strconv.FormatInt(ppm/ppmPerPercent, 10)
+	if fraction := ppm % ppmPerPercent; fraction != 0 {
+		text += strings.TrimRight(fmt.Sprintf(".%04d", fraction), "0")
 	}
 	return sign + text + "%"
 }
 
-// ParsePercent is the inverse of Percent. It also accepts a plus sign.
+// ParsePercent is the inverse of FormatPercent. It also accepts a plus sign.
 func ParsePercent(s string) (int64, error) {
-	text, percent := strings.CutSuffix(s, "%")
+	text, hasSuffix := strings.CutSuffix(s, "%")
 	digits := strings.TrimPrefix(strings.TrimPrefix(text, "+"), "-")
-	whole, part, dotted := strings.Cut(digits, ".")
-	if !percent || len(whole) == 0 || len(whole) > 6 || len(part) > 4 || dotted && part == "" ||
-		strings.Trim(whole+part, "0123456789") != "" || len(text)-len(digits) > 1 {
+	whole, fraction, hasDot := strings.Cut(digits, ".")
+	if !hasSuffix || len(whole) == 0 || len(whole) > 6 || len(fraction) > 4 || hasDot && fraction == "" ||
+		strings.Trim(whole+fraction, "0123456789") != "" || len(text)-len(digits) > 1 {
 		return 0, fmt.Errorf("planfield: %q is not a percentage", s)
 	}
-	n, err := strconv.ParseInt(whole+part+strings.Repeat("0", 4-len(part)), 10, 64)
+	n, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", 4-len(fraction)), 10, 64)
 	if err != nil {
 		return 0, err
 	}

@@ -21,11 +21,11 @@ type Value interface {
 	IsDefault() bool
 	// Reset restores the default.
 	Reset()
-	// Simpler returns candidate values for shrinking, starting with the biggest simplification. Applying
+	// ShrinkCandidates returns candidate values for shrinking, starting with the biggest simplification. Applying
 	// it repeatedly must eventually yield no candidates.
-	Simpler() []string
-	// Likely sets a random, realistic value near the default.
-	Likely(r *rand.Rand)
-	// Some deterministically maps n to the text of a valid value, for use in property tests.
-	Some(n uint64) string
+	ShrinkCandidates() []string
+	// Randomize sets a random, realistic value near the default.
+	Randomize(r *rand.Rand)
+	// SampleText deterministically maps n to the text of a valid value, for use in property tests.
+	SampleText(n uint64) string
 }

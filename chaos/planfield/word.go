@@ -6,41 +6,41 @@ import (
 	"lockstep/chaos/random"
 )
 
-// Word describes a value that is a single word, such as a name or a path.
-type Word struct {
-	At       *string
-	Fallback string
-	// Valid is the validation function for values other than the default.
-	Valid func(string) error
-	// Samples are the words that Some selects from.
+// WordSpec describes a value that is a single word, such as a name or a path.
+type WordSpec struct {
+	Ptr     *string
+	Default string
+	// Validate is the validation function for values other than the default.
+	Validate func(string) error
+	// Samples are the words that SampleText selects from.
 	Samples []string
-	// Probable lists the non-default values that Likely can pick.
-	Probable []string
+	// RandomChoices lists the non-default values that Randomize can pick.
+	RandomChoices []string
 }
 
-// Named returns w as a Field with the given name.
-func (w Word) Named(name string) Field { return Field{name, word(w)} }
+// ToField returns w as a Field with the given name.
+func (w WordSpec) ToField(name string) Field { return Field{name, wordValue(w)} }
 
-type word Word
+type wordValue WordSpec
 
-func (v word) Text() string { return *v.At }
+func (v wordValue) Text() string { return *v.Ptr }
 
-func (v word) Set(text string) error {
-	*v.At = text
+func (v wordValue) Set(text string) error {
+	*v.Ptr = text
 	return v.Check()
 }
 
-func (v word) Check() error {
-	if *v.At == v.Fallback {
+func (v wordValue) Check() error {
+	if *v.Ptr == v.Default {
 		return nil
 	}
-	return v.Valid(*v.At)
+	return v.Validate(*v.Ptr)
 }
 
-func (v word) IsDefault() bool   { return *v.At == v.Fallback }
-func (v word) Reset()            { *v.At = v.Fallback }
-func (v word) Simpler() []string { return nil }
-func (v word) Likely(r *rand.Rand) {
-	*v.At = random.Pick(r, append(v.Probable[:len(v.Probable):len(v.Probable)], v.Fallback)...)
+func (v wordValue) IsDefault() bool            { return *v.Ptr == v.Default }
+func (v wordValue) Reset()                     { *v.Ptr = v.Default }
+func (v wordValue) ShrinkCandidates() []string { return nil }
+func (v wordValue) Randomize(r *rand.Rand) {
+	*v.Ptr = random.Pick(r, append(v.RandomChoices[:len(v.RandomChoices):len(v.RandomChoices)], v.Default)...)
 }
-func (v word) Some(n uint64) string { return v.Samples[n%uint64(len(v.Samples))] }
+func (v wordValue) SampleText(n uint64) string { return v.Samples[n%uint64(len(v.Samples))] }

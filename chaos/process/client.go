@@ -22,7 +22,7 @@ type clientProcess struct {
 	from   string
 
 	// Guarded by world.mu. undelivered holds orders that arrived while the process was paused.
-	undelivered []fault.Order
+	undelivered []fault.ClientCommand
 	done        bool
 }
 
@@ -46,7 +46,7 @@ type act struct {
 	still bool
 }
 
-// StartClient implements fault.Clients.
+// StartClient implements fault.ClientControl.
 func (w *Cluster) StartClient(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,8 +118,8 @@ func encoded[T agent.Begin | agent.Message](t T) []byte {
 	return append(line, '\n')
 }
 
-// Tell implements fault.Clients.
-func (w *Cluster) Tell(name string, o fault.Order) error {
+// SendCommand implements fault.ClientControl.
+func (w *Cluster) SendCommand(name string, o fault.ClientCommand) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c, err := w.client(name)

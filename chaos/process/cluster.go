@@ -93,7 +93,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, streamRelay))
+	w.relay = relay.New(p.Settings.EffectiveLinkQuality(fault.LinkQuality{}), random.New(p.Seed, random.StreamNetwork, streamRelay))
 	if err := w.createMachines(); err != nil {
 		w.End()
 		return nil, err
@@ -109,7 +109,7 @@ func (w *Cluster) createMachines() error {
 		members = append(members, n.Name)
 	}
 	files := &localcluster.Plan{Cluster: clusterName}
-	for i, name := range slices.Concat(members, w.plan.Intruders()) {
+	for i, name := range slices.Concat(members, w.plan.IntruderMachines()) {
 		made, err := w.newNode(name, i+1)
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ func (w *Cluster) createMachines() error {
 			continue
 		}
 		made.members = members
-		made.last = fault.NodeState{Name: name, Member: true, Voter: true}
+		made.last = fault.NodeState{Name: name, IsMember: true, IsVoter: true}
 		w.nodes = append(w.nodes, made)
 	}
 	for i, name := range w.plan.Clients() {
@@ -164,11 +164,11 @@ func (w *Cluster) redisAddresses() map[string]string {
 // Capabilities implements fault.Target.
 func (w *Cluster) Capabilities() fault.Capabilities { return Can }
 
-// Now implements fault.Time.
+// Now implements fault.ReferenceClock.
 func (w *Cluster) Now() time.Duration { return system.Common() - w.began }
 
-// Wait implements fault.Time.
-func (w *Cluster) Wait(ctx context.Context, until time.Duration) error {
+// WaitUntil implements fault.ReferenceClock.
+func (w *Cluster) WaitUntil(ctx context.Context, until time.Duration) error {
 	left := until - w.Now()
 	if left <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -21,7 +21,7 @@ const (
 // data returns the node's data directory.
 func (n *node) data() string { return n.world.layout.Data(n.name) }
 
-// CopyDisk implements fault.Exchanges.
+// CopyDisk implements fault.IdentityControl.
 func (w *Cluster) CopyDisk(name string) error {
 	return w.onNode(name, func(n *node) error { return n.copyTo(n.data() + copySuffix) })
 }
@@ -41,8 +41,8 @@ func copyDir(from, to string) error {
 	return errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from)))
 }
 
-// Exchange replaces a node's data directory.
-func (w *Cluster) Exchange(name string, with fault.Contents) error {
+// SwapDisk replaces a node's data directory.
+func (w *Cluster) SwapDisk(name string, with fault.DiskContents) error {
 	return w.onNode(name, func(n *node) error {
 		if _, err := os.Stat(n.data() + ownSuffix); err != nil {
 			if err := os.Rename(n.data(), n.data()+ownSuffix); err != nil {
@@ -52,33 +52,33 @@ func (w *Cluster) Exchange(name string, with fault.Contents) error {
 		err := os.RemoveAll(n.data())
 		holds := history.DiskEmpty
 		switch with {
-		case fault.ContentsOwn:
+		case fault.DiskOriginal:
 			holds = history.DiskOriginal
 			err = errors.Join(err, os.Rename(n.data()+ownSuffix, n.data()))
-		case fault.ContentsOld:
+		case fault.DiskOldCopy:
 			holds = history.DiskStaleCopy
 			err = errors.Join(err, copyDir(n.data()+copySuffix, n.data()))
-		case fault.ContentsNone:
+		case fault.DiskEmpty:
 		}
 		w.own.Record(history.DiskSwap{Name: name, Contents: holds})
 		return err
 	})
 }
 
-// Intrude starts an intruder's process.
-func (w *Cluster) Intrude(s fault.Intruder) error {
+// StartIntruder starts an intruder's process.
+func (w *Cluster) StartIntruder(s fault.Intruder) error {
 	return w.onNode(s.Name, func(n *node) error {
 		if err := os.RemoveAll(n.data()); err != nil {
 			return fmt.Errorf("process: %w", err)
 		}
 		n.id, n.members = s.Name, s.Members
 		holds := history.DiskEmpty
-		if s.CopyOf != "" {
-			original, err := w.node(s.CopyOf)
+		if s.ClonedNode != "" {
+			original, err := w.node(s.ClonedNode)
 			if err != nil {
 				return err
 			}
-			n.id = s.CopyOf
+			n.id = s.ClonedNode
 			n.members = original.members
 			holds = history.DiskClone
 			if err := original.copyTo(n.data()); err != nil {
@@ -90,5 +90,5 @@ func (w *Cluster) Intrude(s fault.Intruder) error {
 	})
 }
 
-// Expel kills an intruder's process.
-func (w *Cluster) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }
+// RemoveIntruder kills an intruder's process.
+func (w *Cluster) RemoveIntruder(name string) error { return w.Crash(name, fault.UnsyncedKept) }

@@ -7,28 +7,28 @@ import (
 	"lockstep/chaos/process/agent"
 )
 
-// Cut implements fault.Network.
-func (w *Cluster) Cut(from, to string) error { return w.onLink(from, to, w.relay.Cut) }
+// CutLink implements fault.NetworkControl.
+func (w *Cluster) CutLink(from, to string) error { return w.onLink(from, to, w.relay.Cut) }
 
-// Join implements fault.Network.
-func (w *Cluster) Join(from, to string) error { return w.onLink(from, to, w.relay.Join) }
+// RestoreLink implements fault.NetworkControl.
+func (w *Cluster) RestoreLink(from, to string) error { return w.onLink(from, to, w.relay.Join) }
 
-// ResetConnections implements fault.Network. It only affects TCP, because the relay cannot reset QUIC
+// ResetConnections implements fault.NetworkControl. It only affects TCP, because the relay cannot reset QUIC
 // connections.
 func (w *Cluster) ResetConnections(a, b string) error { return w.onLink(a, b, w.relay.Reset) }
 
-// SetLink implements fault.Network.
-func (w *Cluster) SetLink(from, to string, worse fault.LinkQuality) error {
-	return w.onLink(from, to, func(from, to string) { w.relay.SetQuality(from, to, w.plan.Settings.Link(worse)) })
+// SetLinkQuality implements fault.NetworkControl.
+func (w *Cluster) SetLinkQuality(from, to string, worse fault.LinkQuality) error {
+	return w.onLink(from, to, func(from, to string) { w.relay.SetQuality(from, to, w.plan.Settings.EffectiveLinkQuality(worse)) })
 }
 
-// Crash implements fault.Processes.
-func (w *Cluster) Crash(name string, _ fault.Unsynced) error {
+// Crash implements fault.ProcessControl.
+func (w *Cluster) Crash(name string, _ fault.UnsyncedWrites) error {
 	return w.onMachine(name, func(m *machine) { m.kill("") })
 }
 
-// Start implements fault.Processes.
-func (w *Cluster) Start(name string) error {
+// StartNode implements fault.ProcessControl.
+func (w *Cluster) StartNode(name string) error {
 	return w.onNode(name, func(n *node) error {
 		if n.stopping {
 			n.kill("was stopping")
@@ -40,7 +40,7 @@ func (w *Cluster) Start(name string) error {
 	})
 }
 
-// Stop implements fault.Processes.
+// Stop implements fault.ProcessControl.
 func (w *Cluster) Stop(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -56,15 +56,15 @@ func (w *Cluster) Stop(name string) error {
 	return err
 }
 
-// Pause implements fault.Processes. It cannot suspend a machine.
-func (w *Cluster) Pause(name string, how fault.Pausing) error {
+// Pause implements fault.ProcessControl. It cannot suspend a machine.
+func (w *Cluster) Pause(name string, how fault.PauseMode) error {
 	if how == fault.PauseMachine {
 		return fault.ErrUnsupported
 	}
 	return w.onMachine(name, (*machine).pause)
 }
 
-// Resume implements fault.Processes.
+// Resume implements fault.ProcessControl.
 func (w *Cluster) Resume(name string) error {
 	return w.onMachine(name, func(m *machine) {
 		if c, err := w.client(name); err == nil {

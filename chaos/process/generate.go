@@ -26,7 +26,7 @@ var always = []string{"crash-leader", "pause-leader", "partition shape=isolate-l
 
 // GeneratePlan deterministically generates a plan for real processes.
 func GeneratePlan(seed uint64, duration time.Duration) plan.Plan {
-	chance := random.New(seed, random.ForRuntime, 0)
+	chance := random.New(seed, random.StreamRuntime, 0)
 	kinds := slices.Clone(always)
 	var others []string
 	for _, k := range fault.Kinds() {
@@ -37,13 +37,13 @@ func GeneratePlan(seed uint64, duration time.Duration) plan.Plan {
 	chance.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	some := max(minKinds, int(duration/kindEvery)) - len(kinds)
 	kinds = append(kinds, others[:min(some, len(others))]...)
-	limits := plan.Limits{
-		Duration: duration, Can: Can, Transport: plan.Auto, Kinds: kinds,
-		MaxClients: maxClients, MaxRate: maxRate, AllAPIs: true,
+	limits := plan.GenerateOptions{
+		Duration: duration, Capabilities: Can, Transport: plan.TransportAuto, FaultKinds: kinds,
+		MaxClients: maxClients, MaxOpsPerSecond: maxRate, UseAllAPIs: true,
 	}
 	for {
 		p := plan.Generate(seed, limits)
-		if p.Settings.Voters >= 3 && len(p.Clients()) > 1 && len(plan.Actions[*plan.Watch](p)) > 0 {
+		if p.Settings.Voters >= 3 && len(p.Clients()) > 1 && len(plan.ActionsOfType[*plan.Watch](p)) > 0 {
 			return Fit(reducePlan(p))
 		}
 		seed = chance.Uint64() // the plan was too small, so try another seed
@@ -57,15 +57,15 @@ const maxAtOnce = 2
 // each kind in always.
 func reducePlan(p plan.Plan) plan.Plan {
 	faults := slices.Clone(p.Faults)
-	slices.SortStableFunc(faults, func(a, b plan.Fault) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(faults, func(a, b plan.Fault) int { return cmp.Compare(a.StartAt, b.StartAt) })
 	p.Faults = nil
 	for _, f := range faults {
-		busy, needed := 0, slices.Contains(always, f.Kind())
+		busy, needed := 0, slices.Contains(always, f.KindName())
 		for _, before := range p.Faults {
-			if before.At+before.For > f.At {
+			if before.StartAt+before.Duration > f.StartAt {
 				busy++
 			}
-			needed = needed && before.Kind() != f.Kind()
+			needed = needed && before.KindName() != f.KindName()
 		}
 		if busy < maxAtOnce || needed {
 			p.Faults = append(p.Faults, f)

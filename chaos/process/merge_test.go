@@ -132,7 +132,7 @@ func TestRandomPlansFit(t *testing.T) {
 		require.Equal(t, plan.String(), GeneratePlan(seed, time.Minute).String(), "a seed has one plan")
 		var kinds []string
 		for _, f := range plan.Faults {
-			kinds = append(kinds, f.Kind())
+			kinds = append(kinds, f.KindName())
 		}
 		for _, k := range always {
 			require.True(t, slices.Contains(kinds, k), "seed %d: %s is missing", seed, k)

@@ -41,7 +41,7 @@ func (n *node) start() error {
 	n.asked = cachedStatus{}
 	n.told = false
 	n.last.HasJoined = false
-	n.last.Applied = 0
+	n.last.AppliedIndex = 0
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.applied = append(w.applied, appliedBy{n.name, applied})
@@ -71,7 +71,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 		"--transport", string(w.transportOf(n.number, n.incarnation)),
 		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),
-		"--raft-leader-lease", s.LeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),
+		"--raft-leader-lease", s.LeaderLeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),
 		"--raft-snapshot-threshold", strconv.Itoa(s.SnapshotThreshold), "--raft-snapshot-interval", s.SnapshotInterval.String(),
 		"--raft-trailing-logs", strconv.Itoa(s.TrailingLogs), "--raft-write-deadline", s.WriteDeadline.String(),
 		"--disk-min-free", minFree, "--disk-segment-size", segmentSize, "--stop-timeout", s.StopTimeout.String(),

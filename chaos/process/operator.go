@@ -22,7 +22,7 @@ import (
 // operator is the name of the admin client, which is not subject to faults.
 const operator = "operator"
 
-// streamOperator is the operator's stream of random.ForClients.
+// streamOperator is the operator's stream of random.StreamClients.
 const streamOperator = 0
 
 // initCluster waits for the nodes to start, and creates the cluster.
@@ -40,8 +40,8 @@ func (w *Cluster) initCluster(ctx context.Context) error {
 	return nil
 }
 
-// Replace asks the cluster to accept a node's new disk and waits until the node is a voter again.
-func (w *Cluster) Replace(ctx context.Context, name string) error {
+// AcceptNewDisk asks the cluster to accept a node's new disk and waits until the node is a voter again.
+func (w *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 	if err := w.onNode(name, (*node).loseOwn); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (w *Cluster) Replace(ctx context.Context, name string) error {
 		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
-		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}
@@ -82,7 +82,7 @@ func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
 	settings := client.DefaultConfig(slices.Sorted(maps.Values(w.addresses()))...)
 	settings.Cluster, settings.Agent = clusterName, operator
 	c, err := client.New(ctx, settings, client.Deps{
-		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, streamOperator), Logger: logger,
+		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
 		Closed: func() { network.Close() },
 	})
 	if err != nil {

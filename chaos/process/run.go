@@ -74,7 +74,7 @@ func (w *Cluster) execute(ctx context.Context) (nemesis.Outcome, error) {
 // begin starts the cluster and its clients.
 func (w *Cluster) begin(ctx context.Context) error {
 	for _, n := range w.nodes {
-		if err := w.Start(n.name); err != nil {
+		if err := w.StartNode(n.name); err != nil {
 			return err
 		}
 	}
@@ -85,7 +85,7 @@ func (w *Cluster) begin(ctx context.Context) error {
 		if looks == 0 || w.hadUnexpectedExit() {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}
@@ -105,7 +105,7 @@ func (w *Cluster) hadUnexpectedExit() bool {
 	return len(w.unexpected) > 0
 }
 
-// settle waits up to LiveWithin for the core clients to finish, the core nodes to catch up, and other
+// settle waits up to LivenessTimeout for the core clients to finish, the core nodes to catch up, and other
 // clients' state to be cleaned up. It counts polls instead of elapsed time, so that a busy machine
 // does not cause a false liveness failure.
 func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
@@ -116,12 +116,12 @@ func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 	}
 	w.mu.Unlock()
 	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), o.Core)
-	for looks := w.plan.Settings.LiveWithin / settlePoll; ; looks-- {
+	for looks := w.plan.Settings.LivenessTimeout / settlePoll; ; looks-- {
 		w.lookAtEnd(o)
-		if o.Quiet() || looks <= 0 {
+		if o.IsSettled() || looks <= 0 {
 			return nil
 		}
-		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}
@@ -129,14 +129,14 @@ func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 
 // lookAtEnd records any unfinished work in r.
 func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
-	unfinished, running := r.Core.Unfinished(w.Clients())
+	unfinished, running := r.Core.UnfinishedClients(w.Clients())
 	r.UnfinishedClients, r.Remaining = unfinished, history.RemainingCounts{}
 	nodes := w.Nodes()
 	var last uint64
 	for _, n := range nodes {
-		last = max(last, n.Applied)
+		last = max(last, n.AppliedIndex)
 	}
-	r.LaggingNodes = r.Core.Behind(nodes, last, w.Leader(), w.relay.Apart)
+	r.LaggingNodes = r.Core.LaggingNodes(nodes, last, w.Leader(), w.relay.Apart)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	leader := w.leader()
@@ -165,7 +165,7 @@ func lockRecords(s *lockstepv1.Status) uint64 {
 
 // reportProgress prints a status line periodically.
 func (w *Cluster) reportProgress(ctx context.Context) {
-	for w.Wait(ctx, w.Now()+progressInterval) == nil {
+	for w.WaitUntil(ctx, w.Now()+progressInterval) == nil {
 		w.mu.Lock()
 		events := 0
 		for _, s := range w.sessions {
@@ -178,7 +178,7 @@ func (w *Cluster) reportProgress(ctx context.Context) {
 			if n.Running && !n.Paused {
 				running++
 			}
-			last = max(last, n.Applied)
+			last = max(last, n.AppliedIndex)
 		}
 		fmt.Fprintf(w.cfg.Progress, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
 			w.Now().Seconds(), running, len(w.nodes), w.Leader(), last, events)
@@ -220,7 +220,7 @@ func (w *Cluster) write(r *RunResult) error {
 	for _, s := range w.sessions {
 		sources = append(sources, s.reportedEvents())
 	}
-	r.History = merge(nemesis.Header(w.plan, history.TargetProcess, w.cfg.Limits, w.cfg.Mutants), sources...)
+	r.History = merge(nemesis.HistoryHeader(w.plan, history.TargetProcess, w.cfg.Limits, w.cfg.Mutants), sources...)
 	for _, l := range r.History.Lines {
 		if e, is := l.Event.(history.Entry); is {
 			r.Entries = max(r.Entries, e.Index)

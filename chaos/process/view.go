@@ -34,7 +34,7 @@ const (
 
 // look polls a node's status until ctx is done.
 func (w *Cluster) look(ctx context.Context, n *node) {
-	for w.Wait(ctx, w.Now()+statusInterval) == nil {
+	for w.WaitUntil(ctx, w.Now()+statusInterval) == nil {
 		w.ask(ctx, n)
 	}
 }
@@ -52,7 +52,7 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 	defer w.mu.Unlock()
 	if err == nil && n.child == c {
 		n.asked = cachedStatus{status, w.Now()}
-		n.last.Applied = status.GetPosition().GetIndex()
+		n.last.AppliedIndex = status.GetPosition().GetIndex()
 		n.last.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
 		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
 			n.told = true
@@ -81,7 +81,7 @@ func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
 	return status, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, status)
 }
 
-// Leader implements fault.View.
+// Leader implements fault.ClusterView.
 func (w *Cluster) Leader() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -106,7 +106,7 @@ func (w *Cluster) leader() *node {
 	return leader
 }
 
-// Nodes implements fault.View.
+// Nodes implements fault.ClusterView.
 func (w *Cluster) Nodes() []fault.NodeState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,7 +118,7 @@ func (w *Cluster) Nodes() []fault.NodeState {
 	return states
 }
 
-// Clients implements fault.View.
+// Clients implements fault.ClusterView.
 func (w *Cluster) Clients() []fault.ClientState {
 	w.mu.Lock()
 	defer w.mu.Unlock()

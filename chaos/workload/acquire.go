@@ -33,23 +33,23 @@ type lockRequest struct {
 }
 
 func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockRequest {
-	v := lockRequest{Acquire: a, session: session, mode: client.Mode(a.Mode), wait: a.Wait}
+	v := lockRequest{Acquire: a, session: session, mode: client.Mode(a.Mode), wait: a.MaxWait}
 	if a.Permits > 0 {
 		v.mode, v.options = client.ModePermit, append(v.options, client.WithPermits(uint32(a.Permits), v.of()))
 	} else if v.mode != client.ModeExclusive {
 		v.options = append(v.options, client.WithMode(v.mode))
 	}
-	if a.Hold > 0 {
-		v.options = append(v.options, client.WithHold(a.Hold))
+	if a.HoldLimit > 0 {
+		v.options = append(v.options, client.WithHold(a.HoldLimit))
 	}
-	if a.Persistent && a.Hold > 0 { // without a hold limit, the grant would never expire
+	if a.Persistent && a.HoldLimit > 0 { // without a hold limit, the grant would never expire
 		v.options = append(v.options, client.WithPersistence())
 	}
-	if a.Delay > 0 {
-		v.options = append(v.options, client.WithLockDelay(a.Delay))
+	if a.LockDelay > 0 {
+		v.options = append(v.options, client.WithLockDelay(a.LockDelay))
 	}
-	if a.Yield > 0 {
-		v.options = append(v.options, w.yield(a.Yield))
+	if a.RevokeDelay > 0 {
+		v.options = append(v.options, w.yield(a.RevokeDelay))
 	}
 	if a.Owner > 0 {
 		v.options = append(v.options, client.WithOwner(client.OwnerID(a.Owner)))
@@ -62,10 +62,10 @@ func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockReque
 
 // timed reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
 // ID, because a reentrant acquire keeps the existing grant's hold limit, which may be unlimited.
-func (v lockRequest) timed() bool { return v.Hold > 0 && v.Owner == 0 }
+func (v lockRequest) timed() bool { return v.HoldLimit > 0 && v.Owner == 0 }
 
 // of returns the semaphore size, or 0 for a regular lock.
-func (v lockRequest) of() uint32 { return uint32(max(v.Of, v.Permits)) }
+func (v lockRequest) of() uint32 { return uint32(max(v.TotalPermits, v.Permits)) }
 
 // mayWait reports whether the worker can wait for path indefinitely without risking a deadlock.
 //
@@ -74,9 +74,9 @@ func (v lockRequest) of() uint32 { return uint32(max(v.Of, v.Permits)) }
 // order, or in namespace order if locks are hierarchical. Ordering is not sufficient in plans with
 // multi-lock requests, which can wait for a lock whose holder is queued behind them.
 func (w *worker) mayWait(path string, session *client.Session, owner client.OwnerID) bool {
-	p, atOnce := w.cfg.Plan, w.cfg.Plan.AtOnce()
+	p, atOnce := w.cfg.Plan, w.cfg.Plan.HasMultiLockRequests()
 	whole := func(path string) string {
-		if p.Hierarchical(path) {
+		if p.MayBeHierarchical(path) {
 			return plan.NamespaceOf(path)
 		}
 		return path
@@ -86,8 +86,8 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 		switch {
 		case h.timed || g.Session().Context().Err() != nil:
 			return false
-		case p.Resolves(g.Path()):
-			return !p.Resolves(path) || g.Session() != session || g.Owner() != owner
+		case p.ResolvesDeadlocks(g.Path()):
+			return !p.ResolvesDeadlocks(path) || g.Session() != session || g.Owner() != owner
 		default:
 			return atOnce || whole(g.Path()) >= whole(path)
 		}
@@ -99,8 +99,8 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 func (v lockRequest) call(worker string, owner uint64) history.Call {
 	c := in(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
-		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, LockDelay: v.Delay, Priority: uint32(v.Priority),
-		Timeout: v.Timeout, YieldDelay: v.Yield,
+		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.HoldLimit, LockDelay: v.LockDelay, Priority: uint32(v.Priority),
+		Timeout: v.Timeout, YieldDelay: v.RevokeDelay,
 	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.TotalPermits = uint32(v.Permits), v.of()
@@ -134,7 +134,7 @@ func (w *worker) nestedOptions(v lockRequest, owner client.OwnerID) []client.Loc
 
 // acquire runs an acquire step.
 func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
-	if a.Through == plan.Client {
+	if a.API == plan.APIClientAcquire {
 		return w.throughClient(ctx, w.lockRequest(nil, a))
 	}
 	session := w.slot.sessionFor(ctx, w.name, a.Path)
@@ -142,7 +142,7 @@ func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
 		return false
 	}
 	v := w.lockRequest(session, a)
-	if a.Through == plan.DoFunc {
+	if a.API == plan.APIDoFunc {
 		return w.throughDo(ctx, v)
 	}
 	return w.throughHandle(ctx, v)
@@ -150,14 +150,14 @@ func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
 
 func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
 	handle := v.session.Lock(v.Path, v.options...)
-	if v.Again > 0 && v.Owner == 0 {
+	if v.Reentries > 0 && v.Owner == 0 {
 		handle = v.session.Lock(v.Path, append(v.options, client.WithOwner(handle.Owner()))...)
 	}
 	if w.shared != nil {
 		handle, v.session = w.shared, w.shared.Session()
 	}
 	var holdings []*heldLock
-	for range 1 + v.Again {
+	for range 1 + v.Reentries {
 		h := w.acquireOnce(ctx, v, handle)
 		if h == nil {
 			break
@@ -202,7 +202,7 @@ func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.
 func (w *worker) granted(op uint64, v lockRequest, g *client.Grant) *heldLock {
 	w.got(op, g, v.mode)
 	h := w.validities.follow(g, w.name, v.timed())
-	h.late = v.Late
+	h.late = v.UseAfterRelease
 	return h
 }
 
@@ -221,12 +221,12 @@ func (w *worker) got(op uint64, g *client.Grant, mode client.Mode) {
 // hold keeps the grant for the step's duration while writing to the resource.
 func (w *worker) hold(ctx context.Context, v lockRequest, h *heldLock) {
 	held := h.grant.Context()
-	until := w.mono.Now().Add(v.Keep)
-	halfway := w.mono.Now().Add(v.Keep / 2)
-	middle := v.Extend == 0 && !v.Validate && v.Become == plan.NoMode && v.Writes == plan.WritesNothing
+	until := w.mono.Now().Add(v.KeepFor)
+	halfway := w.mono.Now().Add(v.KeepFor / 2)
+	middle := v.ExtendTo == 0 && !v.Validate && v.ConvertTo == plan.ModeNone && v.ValueKind == plan.ValueNone
 	for w.act(ctx, h, true) {
 		left := until.Sub(w.mono.Now())
-		if !middle && (left <= v.Keep/2 || v.Act == 0) {
+		if !middle && (left <= v.KeepFor/2 || v.WriteInterval == 0) {
 			w.keep(ctx, held, halfway.Sub(w.mono.Now()))
 			w.runMidHoldActions(ctx, v, h)
 			middle = true
@@ -245,28 +245,28 @@ func (w *worker) hold(ctx context.Context, v lockRequest, h *heldLock) {
 // nextAct returns the delay until the next write, capped at left. It schedules a write just before the
 // validity expires, to catch a server that expires grants early.
 func (w *worker) nextAct(v lockRequest, h *heldLock, left time.Duration) time.Duration {
-	if v.Act == 0 {
+	if v.WriteInterval == 0 {
 		return left
 	}
 	if _, _, valid := w.validities.sample(h.grant); valid > 2*sharp {
 		left = min(left, valid-2*sharp)
 	}
-	return min(left, v.Act)
+	return min(left, v.WriteInterval)
 }
 
-// runMidHoldActions runs the actions scheduled for when half of Keep has elapsed.
+// runMidHoldActions runs the actions scheduled for when half of KeepFor has elapsed.
 func (w *worker) runMidHoldActions(ctx context.Context, v lockRequest, h *heldLock) {
-	if v.Extend > 0 {
+	if v.ExtendTo > 0 {
 		w.extend(ctx, v, h)
 	}
 	if v.Validate {
 		w.validate(ctx, h)
 	}
-	if v.Writes != plan.WritesNothing {
+	if v.ValueKind != plan.ValueNone {
 		w.writeAsHolder(ctx, v, h)
 	}
-	if v.Become != plan.NoMode && ctx.Err() == nil {
-		w.convert(ctx, v, h, client.Mode(v.Become))
+	if v.ConvertTo != plan.ModeNone && ctx.Err() == nil {
+		w.convert(ctx, v, h, client.Mode(v.ConvertTo))
 		w.act(ctx, h, true)
 	}
 }
@@ -276,13 +276,13 @@ func (w *worker) runMidHoldActions(ctx context.Context, v lockRequest, h *heldLo
 func (w *worker) extend(ctx context.Context, v lockRequest, h *heldLock) {
 	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
-	_ = h.grant.Extend(ctx, v.Extend)
+	_ = h.grant.Extend(ctx, v.ExtendTo)
 	w.validities.ask(h)
 }
 
 func (w *worker) convert(ctx context.Context, v lockRequest, h *heldLock, to client.Mode) {
-	wait := v.BecomeWait
-	if wait == plan.Forever && (len(w.kept)+len(w.abandoned) > 0 || w.cfg.Plan.Hierarchical(v.Path)) {
+	wait := v.MaxConvertWait
+	if wait == plan.Forever && (len(w.kept)+len(w.abandoned) > 0 || w.cfg.Plan.MayBeHierarchical(v.Path)) {
 		// An unlimited wait could deadlock with a waiter for this worker's other locks, or with a
 		// conversion on an ancestor or descendant.
 		wait = boundedWait
@@ -315,22 +315,22 @@ func (w *worker) keep(ctx, held context.Context, d time.Duration) bool {
 // endOf applies the step's End action. After healing, sessions are closed instead of abandoned,
 // because each abandoned session would block the next waiter for a full TTL.
 func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*heldLock) {
-	end := v.End
+	end := v.EndAction
 	if end == plan.EndAbandonSession && w.healed() {
-		end = plan.EndSessionToo
+		end = plan.EndCloseSession
 	}
 	switch end {
 	case plan.EndRelease:
 		w.releaseAll(ctx, &holdings, 0)
-	case plan.EndKeep:
+	case plan.EndKeepGrant:
 		for len(w.kept) >= maxKept {
 			w.release(ctx, w.kept[0], 0)
 			w.kept = w.kept[1:]
 		}
 		w.kept = append(w.kept, holdings...)
-	case plan.EndAbandon:
+	case plan.EndAbandonGrant:
 		w.abandoned = append(w.abandoned, holdings...)
-	case plan.EndSessionToo:
+	case plan.EndCloseSession:
 		w.slot.give(ctx, w.name, v.session, history.OpEndSession)
 		w.drop(holdings)
 	case plan.EndAbandonSession:

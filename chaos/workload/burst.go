@@ -12,49 +12,49 @@ import (
 )
 
 // burst runs concurrent acquires and reports whether any succeeded.
-func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
+func (w *worker) burst(ctx context.Context, a *plan.AcquireBurst) bool {
 	session := w.slot.sessionFor(ctx, w.name, a.Path)
 	if session == nil {
 		return false
 	}
 	request := plan.Acquire{
-		Path: a.Path, Mode: a.Mode, Wait: a.Wait, Timeout: a.Timeout, Keep: a.Keep, Through: plan.Handle, End: plan.EndRelease,
+		Path: a.Path, Mode: a.Mode, MaxWait: a.MaxWait, Timeout: a.Timeout, KeepFor: a.KeepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
 	}
-	if a.Apart || a.Ends {
-		request.End = plan.EndKeep
+	if a.DistinctLocks || a.CloseSession {
+		request.EndAction = plan.EndKeepGrant
 	}
-	if a.Wait == plan.Forever && (a.Apart || a.Ends || !w.mayWait(a.Path, session, 0)) {
-		request.Wait = boundedWait // owners may hold their locks until all requests complete
+	if a.MaxWait == plan.Forever && (a.DistinctLocks || a.CloseSession || !w.mayWait(a.Path, session, 0)) {
+		request.MaxWait = boundedWait // owners may hold their locks until all requests complete
 	}
 	var shared *client.Lock
 	rounds := 1
-	if a.OneHandle {
+	if a.ShareHandle {
 		shared = session.Lock(a.Path, client.WithMode(client.Mode(a.Mode)))
-		request.End, rounds = plan.EndRelease, 2
+		request.EndAction, rounds = plan.EndRelease, 2
 	}
-	members := make([]*worker, a.Size)
-	decided := make([]chan struct{}, a.Size)
+	members := make([]*worker, a.RequestCount)
+	decided := make([]chan struct{}, a.RequestCount)
 	for i := range decided {
 		decided[i] = make(chan struct{})
 	}
 	var got atomic.Int64
 	together(members, func(i int) {
 		own := request
-		if a.Owners > 0 {
-			own.Owner = 1 + i%a.Owners
+		if a.OwnerCount > 0 {
+			own.Owner = 1 + i%a.OwnerCount
 		}
-		if a.Ranked {
+		if a.RisingPriorities {
 			own.Priority = i
 		}
-		if a.Apart && !a.OneHandle {
+		if a.DistinctLocks && !a.ShareHandle {
 			own.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
 		}
 		members[i] = &worker{process: w.process, spec: w.spec, name: w.name + "." + itoa(i+1), slot: w.slot, shared: shared}
 		members[i].acquired = sync.OnceFunc(func() { close(decided[i]) })
 		defer members[i].acquired()
-		if a.Owners > 0 && i >= a.Owners { // an owner makes one request at a time
+		if a.OwnerCount > 0 && i >= a.OwnerCount { // an owner makes one request at a time
 			select {
-			case <-decided[i-a.Owners]:
+			case <-decided[i-a.OwnerCount]:
 			case <-w.deps.Healed:
 				return
 			}
@@ -65,7 +65,7 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 			}
 		}
 	})
-	if a.Ends {
+	if a.CloseSession {
 		w.slot.give(ctx, w.name, session, history.OpEndSession)
 	}
 	together(members, func(i int) {
@@ -73,7 +73,7 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 		m.kept = slices.DeleteFunc(m.kept, func(h *heldLock) bool {
 			// The grant may belong to a newer session if another worker replaced the shared session before
 			// the requests were sent.
-			went := a.Ends && h.grant.Session() == session
+			went := a.CloseSession && h.grant.Session() == session
 			if went {
 				m.validities.leave(h)
 			}

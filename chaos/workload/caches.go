@@ -39,14 +39,14 @@ func cacheOf[K comparable, C io.Closer](c *caches, byKey *map[K]C, key K, open f
 	return (*byKey)[key]
 }
 
-func (w *worker) readCache(ctx context.Context, a *plan.Read) (client.Value, error) {
-	k := cacheOf(&w.caches, &w.caches.bounded, a.Cache, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(a.Cache)) })
-	if a.Sync {
+func (w *worker) readCache(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
+	k := cacheOf(&w.caches, &w.caches.bounded, a.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(a.CacheStaleness)) })
+	if a.SyncCache {
 		if err := k.Sync(ctx); err != nil {
 			return client.Value{}, err
 		}
 	}
-	if !a.Listed {
+	if !a.ViaCacheList {
 		return k.Value(ctx, a.Path)
 	}
 	locks, err := k.List(ctx, a.Path)
@@ -56,10 +56,12 @@ func (w *worker) readCache(ctx context.Context, a *plan.Read) (client.Value, err
 	return *locks[0].Value, nil
 }
 
-func (w *worker) readGuard(ctx context.Context, a *plan.Read) (client.Value, error) {
+func (w *worker) readGuard(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
 	load := func(ctx context.Context, _ *client.GrantInfo) (client.Value, error) {
 		return w.client.Value(ctx, a.Path)
 	}
-	open := func() *cache.Guarded[client.Value] { return cache.Guard(w.client, a.Path, cache.Lease(a.Guard), load) }
+	open := func() *cache.Guarded[client.Value] {
+		return cache.Guard(w.client, a.Path, cache.Lease(a.GuardTTL), load)
+	}
 	return cacheOf(&w.caches, &w.caches.guards, a.Path, open).Get(ctx)
 }

@@ -37,10 +37,10 @@ func (w *worker) finish(ctx context.Context) {
 // healthy cluster: guarded reads need a lock, and a staleness limit may be shorter than a round trip.
 func (w *worker) readAgain(ctx context.Context) {
 	for _, s := range w.spec.Steps {
-		if a, is := s.Do.(*plan.Read); is && a.Guard == 0 && a.Stale == 0 {
+		if a, is := s.Action.(*plan.ReadValue); is && a.GuardTTL == 0 && a.MaxStaleness == 0 {
 			w.retryUntilDone(ctx, a)
 		}
-		if a, is := s.Do.(*plan.Probe); is {
+		if a, is := s.Action.(*plan.ProbeWrite); is {
 			w.retryUntilDone(ctx, a)
 		}
 	}
@@ -54,7 +54,7 @@ func (w *worker) probe(ctx context.Context) {
 	of := w.permits()
 	for _, path := range w.paths() {
 		a := &plan.Acquire{
-			Path: path, Mode: plan.Exclusive, Permits: of[path], Of: of[path], Wait: plan.Forever, Through: plan.Handle, End: plan.EndRelease,
+			Path: path, Mode: plan.ModeExclusive, Permits: of[path], TotalPermits: of[path], MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease,
 		}
 		w.retryUntilDone(ctx, a)
 	}
@@ -68,7 +68,7 @@ func (w *worker) permits() map[string]int {
 	for _, s := range w.spec.Steps {
 		for _, a := range s.Acquires() {
 			if a.Permits > 0 {
-				of[a.Path] = max(of[a.Path], a.Of, a.Permits)
+				of[a.Path] = max(of[a.Path], a.TotalPermits, a.Permits)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (w *worker) paths() []string {
 		for _, a := range s.Acquires() {
 			used[a.Path] = true
 		}
-		if a, is := s.Do.(*plan.Burst); is {
+		if a, is := s.Action.(*plan.AcquireBurst); is {
 			used[a.Path] = true
 		}
 	}

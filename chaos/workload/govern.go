@@ -33,7 +33,7 @@ func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error 
 	})
 	for _, q := range list.Quotas {
 		next.Quotas = append(next.Quotas, admin.Quota{
-			Principal: q.Principal, Namespace: q.Namespace, Sessions: q.Sessions, Locks: q.Locks, Waiters: q.Waiters,
+			Principal: q.Principal, Namespace: q.Namespace, Sessions: q.MaxSessions, Locks: q.MaxLocks, Waiters: q.MaxWaiters,
 		})
 	}
 	slices.SortFunc(next.Quotas, func(a, b admin.Quota) int { return cmp.Compare(a.Principal, b.Principal) })
@@ -41,8 +41,8 @@ func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error 
 	if err != nil {
 		return err
 	}
-	if list.Revoke != "" { // a revocation only has an effect if its time is later than the previous one
-		next.Revoked = []admin.RevokedCertificate{{Principal: list.Revoke, IssuedBefore: time.Unix(int64(now.Version)+1, 0)}}
+	if list.RevokedPrincipal != "" { // a revocation only has an effect if its time is later than the previous one
+		next.Revoked = []admin.RevokedCertificate{{Principal: list.RevokedPrincipal, IssuedBefore: time.Unix(int64(now.Version)+1, 0)}}
 	}
 	return admin.New(c).SetACL(ctx, next, now.Version, true /* allowLockout */)
 }

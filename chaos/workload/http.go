@@ -42,7 +42,7 @@ type httpClient struct {
 	tellsTimeouts bool
 	// next selects the node for the next request.
 	next atomic.Int64
-	// rushes counts the Rush steps in progress. While it is nonzero, requests use longAttemptTimeout and
+	// rushes counts the GatewayBurst steps in progress. While it is nonzero, requests use longAttemptTimeout and
 	// go to the same node until that node fails.
 	rushes atomic.Int32
 	// newest is the ID of the most recently opened session.
@@ -75,7 +75,7 @@ func (p *process) newHTTPClient(life context.Context, cluster int) *httpClient {
 	}
 	if s := p.cfg.Plan.Settings; s.Federated() {
 		c.cluster, c.nodes = plan.ClusterName(cluster), nil
-		for _, n := range s.NodesOf(cluster) {
+		for _, n := range s.ClusterNodes(cluster) {
 			c.nodes = append(c.nodes, n.Name)
 		}
 	}

@@ -29,7 +29,7 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 	ctx, cancel := s.within(ctx, leaseTimeout)
 	defer cancel()
 	sending := s.sendingOf(any(request).(proto.Message))
-	err = s.http.retry(ctx, s.step.Repeats, func(node string) error {
+	err = s.http.retry(ctx, s.step.ResendRequests, func(node string) error {
 		sending.Attempt++
 		sending.Node = node
 		answer, err = attemptSession(ctx, s, sending, method, request)
@@ -66,7 +66,7 @@ func attemptSession[In any](
 
 func (s *httpSession) mayBeRestored() bool {
 	return slices.ContainsFunc(s.cfg.Plan.Faults, func(f plan.Fault) bool {
-		return fault.KindOf(f.What).Needs.Has(fault.CanRestore | fault.CanExchange)
+		return fault.KindOf(f.Effect).Needs.Has(fault.CanRestore | fault.CanSwapDisks)
 	})
 }
 

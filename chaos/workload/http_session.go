@@ -47,16 +47,16 @@ func (w *worker) httpSession(ctx context.Context, a *plan.HTTPSession) (got bool
 	defer following.Wait()
 	stream, stop := context.WithCancel(ctx)
 	defer stop()
-	if a.Follows {
+	if a.FollowEvents {
 		following.Go(func() { s.follow(stream) })
 	}
-	for range a.Times {
+	for range a.Cycles {
 		if !s.take(ctx) {
 			break
 		}
 		got = true
 		s.use(ctx)
-		if a.Abandons && !w.healed() {
+		if a.LetExpire && !w.healed() {
 			return true
 		}
 		if s.Release(ctx) != nil || w.healed() {
@@ -124,7 +124,7 @@ func (s *httpSession) acknowledged(what history.HeartbeatKind, sent time.Duratio
 // take acquires the lock. After a failure the caller must end the session, which withdraws the request.
 func (s *httpSession) take(ctx context.Context) bool {
 	c := s.callOnLock(history.OpAcquire)
-	c.Wait = s.step.Wait
+	c.Wait = s.step.MaxWait
 	op := s.call(c)
 	response, err := askSession(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
 		Header: s.next(), Owner: c.Owner, Path: c.Path, Mode: lockstepv1.Mode(c.Mode), WaitNs: int64(c.Wait),
@@ -188,10 +188,10 @@ func (s *httpSession) heartbeat(ctx context.Context) (changed history.Position, 
 // keeps writing until the grant expires.
 func (s *httpSession) use(ctx context.Context) {
 	t := leaseUse{Call: s.callOnLock(history.OpAcquire), handle: s}
-	for left := s.step.Keep; left >= 0 && s.Extend(ctx, 0) == nil; left -= s.ttl / 3 {
+	for left := s.step.KeepFor; left >= 0 && s.Extend(ctx, 0) == nil; left -= s.ttl / 3 {
 		s.holdLease(ctx, t, min(left, s.ttl/3), 0)
 	}
-	if s.step.Abandons {
+	if s.step.LetExpire {
 		s.holdLease(ctx, t, s.ttl, 0)
 	}
 }

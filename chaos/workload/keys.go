@@ -15,7 +15,7 @@ import (
 // keyUse is an attempt to acquire Redis keys. It implements Lease for the acquired keys.
 type keyUse struct {
 	*worker
-	step *plan.Keys
+	step *plan.RedisKeys
 	// about is the template for this attempt's history records. It contains the keys and a unique value.
 	about  history.Call
 	grants []client.GrantInfo
@@ -23,20 +23,20 @@ type keyUse struct {
 }
 
 // keys runs a keys step.
-func (w *worker) keys(ctx context.Context, a *plan.Keys) bool {
+func (w *worker) keys(ctx context.Context, a *plan.RedisKeys) bool {
 	if !w.useRedis() {
 		return false
 	}
 	took := 0
-	for took < a.Times && w.pause(ctx, 0) && w.poll(ctx, a) {
+	for took < a.Cycles && w.pause(ctx, 0) && w.poll(ctx, a) {
 		took++
 	}
 	return took > 0
 }
 
 // poll retries until it has acquired and used the keys, or the wait times out.
-func (w *worker) poll(ctx context.Context, a *plan.Keys) bool {
-	until := w.mono.Now().Add(a.Wait)
+func (w *worker) poll(ctx context.Context, a *plan.RedisKeys) bool {
+	until := w.mono.Now().Add(a.MaxWait)
 	for tries := 0; ; tries++ {
 		if k := w.keyUseOf(a); k.take(ctx) {
 			k.use(ctx)
@@ -48,10 +48,10 @@ func (w *worker) poll(ctx context.Context, a *plan.Keys) bool {
 	}
 }
 
-func (w *worker) keyUseOf(a *plan.Keys) *keyUse {
-	locks := make([]history.LockRequest, a.Count)
+func (w *worker) keyUseOf(a *plan.RedisKeys) *keyUse {
+	locks := make([]history.LockRequest, a.KeyCount)
 	for i := range locks {
-		locks[i] = history.LockRequest{Path: plan.KeyPath(a.First + i), Mode: history.Exclusive}
+		locks[i] = history.LockRequest{Path: plan.RedisKeyPath(a.FirstKey + i), Mode: history.Exclusive}
 	}
 	slices.SortFunc(locks, func(a, b history.LockRequest) int { return cmp.Compare(a.Path, b.Path) })
 	return &keyUse{worker: w, step: a, about: history.Call{
@@ -70,10 +70,10 @@ func (k *keyUse) take(ctx context.Context) bool {
 	if told.Outcome != history.OutcomeOK {
 		return false
 	}
-	if told.Token == 0 && k.step.Count == 1 {
+	if told.Token == 0 && k.step.KeyCount == 1 {
 		told = k.send(ctx, history.OpReadKeyToken, 0)
 	}
-	for i := 0; i < k.step.Count && told.Token != 0; i++ {
+	for i := 0; i < k.step.KeyCount && told.Token != 0; i++ {
 		token := client.Token(told.ForLock(i).Token)
 		k.grants = append(k.grants, client.GrantInfo{Token: token, Floor: token - 1}) // the resource rejects all lower tokens
 	}
@@ -82,18 +82,18 @@ func (k *keyUse) take(ctx context.Context) bool {
 
 func (k *keyUse) use(ctx context.Context) {
 	a, t := k.step, leaseUse{Call: k.about, handle: k}
-	if a.Again && k.send(ctx, history.OpAcquireKeys, a.TTL).Outcome != history.OutcomeRejected {
+	if a.Reacquire && k.send(ctx, history.OpAcquireKeys, a.TTL).Outcome != history.OutcomeRejected {
 		k.grants = nil // the keys may have been reacquired with new tokens
 	}
-	k.holdLease(ctx, t, a.Keep/2, a.Act)
-	if a.Extend != 0 {
-		_ = k.Extend(ctx, max(a.Extend, 0))
+	k.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
+	if a.ExtendTo != 0 {
+		_ = k.Extend(ctx, max(a.ExtendTo, 0))
 	}
-	k.holdLease(ctx, t, a.Keep/2, a.Act)
-	if a.Late > 0 && k.pause(ctx, a.Late) {
+	k.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
+	if a.LateWriteDelay > 0 && k.pause(ctx, a.LateWriteDelay) {
 		k.writeUnder(ctx, t)
 	}
-	if !a.Abandons {
+	if !a.LetExpire {
 		_ = k.Release(ctx)
 		k.askLease(t)
 	}

@@ -42,7 +42,7 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	command, returnsTokens := k.commandOf(c)
 	op := k.call(c)
 	reply, err := numbersOf(k.redis.do(ctx, op, redisOptions{}, command))
-	if err != nil || k.step.Roams {
+	if err != nil || k.step.RotateNodes {
 		k.redis.next++
 	}
 	r := history.Return{Outcome: history.OutcomeOK}
@@ -69,10 +69,10 @@ func (k *keyUse) commandOf(c history.Call) (command []string, returnsTokens bool
 	switch {
 	case c.Operation == history.OpReadKeyToken:
 		return []string{"LOCKSTEP.TOKEN", path.Base(c.Path), c.Data}, true
-	case takes && k.step.Count == 1 && !k.step.Script:
+	case takes && k.step.KeyCount == 1 && !k.step.UseScript:
 		return []string{"SET", path.Base(c.Path), c.Data, "NX", "PX", ms}, false
 	}
-	command = []string{"EVAL", keyScripts[c.Operation], itoa(k.step.Count)}
+	command = []string{"EVAL", keyScripts[c.Operation], itoa(k.step.KeyCount)}
 	for _, part := range c.SplitByLock() {
 		command = append(command, path.Base(part.Path))
 	}

@@ -24,7 +24,7 @@ type leaseUse struct {
 	// Call is the call that acquired the lease.
 	Call   history.Call
 	handle Lease
-	// key is the idempotency key that the secret is derived from, if any. repeats is plan.Lease.Repeats.
+	// key is the idempotency key that the secret is derived from, if any. repeats is plan.Lease.ResendRequests.
 	key     string
 	repeats bool
 }
@@ -36,9 +36,9 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 		w.old = t
 	}
 	waiting, responded := context.WithCancel(ctx)
-	if a.Dies > 0 {
+	if a.CrashAfter > 0 {
 		go func() {
-			if w.pause(waiting, a.Dies) {
+			if w.pause(waiting, a.CrashAfter) {
 				w.deps.Crash()
 			}
 		}()
@@ -48,21 +48,21 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	if !granted {
 		return false
 	}
-	w.holdLease(ctx, t, a.Keep/2, a.Act)
-	if a.Extend > 0 {
-		w.extendLease(ctx, t, wholeMs(a.Extend))
+	w.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
+	if a.ExtendTo > 0 {
+		w.extendLease(ctx, t, wholeMs(a.ExtendTo))
 	}
-	w.holdLease(ctx, t, a.Keep/2, a.Act)
+	w.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
 	switch {
-	case a.To != "":
+	case a.HandOffTo != "":
 		w.old = leaseUse{}           // do not release the lease while the new holder is using it
 		letter, _ := json.Marshal(t) // history calls always marshal
-		w.deps.Board.Publish(mailbox(a.To), clientapi.SessionCredential{Secret: letter})
-	case a.Abandons:
+		w.deps.Board.Publish(mailbox(a.HandOffTo), clientapi.SessionCredential{Secret: letter})
+	case a.LetExpire:
 		w.old = t
 	default:
 		var renewal sync.WaitGroup
-		if other := t; a.Repeats && !t.Call.HTTP {
+		if other := t; a.ResendRequests && !t.Call.HTTP {
 			other.Call.Worker += ".renewal"
 			renewal.Go(func() { w.extendLease(ctx, other, 0) })
 			w.sleep(ctx, time.Microsecond)
@@ -96,7 +96,7 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	name := w.unique()
 	locks := make([]history.LockRequest, len(a.Locks))
 	for i, l := range a.Locks {
-		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), TotalPermits: uint32(l.Of)}
+		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), TotalPermits: uint32(l.TotalPermits)}
 		if l.Permits > 0 {
 			locks[i].Mode = history.Permit
 		}
@@ -108,22 +108,22 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	c := history.Call{
 		Operation: history.OpAcquireLease, SecretHash: trafficlog.SecretHash([]byte(secret)),
 		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(and...),
-		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), LockDelay: wholeMs(a.Delay), Priority: uint32(a.Priority), CheckVersion: a.Checked,
+		Wait: wholeMs(a.MaxWait), Hold: wholeMs(a.TTL), LockDelay: wholeMs(a.LockDelay), Priority: uint32(a.Priority), CheckVersion: a.CheckVersion,
 	}
-	if a.Value {
+	if a.SetValue {
 		c.Data = name
 	}
-	if a.Checked {
+	if a.CheckVersion {
 		c.IfVersion = uint64(w.versions[c.Path])
 	}
-	t := leaseUse{Secret: secret, Call: c, repeats: a.Repeats}
-	if a.IdempotencyKeys && a.HTTP && a.To == "" && w.http != nil {
+	t := leaseUse{Secret: secret, Call: c, repeats: a.ResendRequests}
+	if a.IdempotencyKeys && a.UseHTTP && a.HandOffTo == "" && w.http != nil {
 		t.key = "the idempotency key of " + name
 		t.Secret, t.Call.SecretHash, _ = w.derive(t.key)
-	} else if a.NoSecret && a.HTTP && w.http != nil {
+	} else if a.NoSecret && a.UseHTTP && w.http != nil {
 		t.Secret, t.Call.SecretHash = "", ""
 	}
-	return w.reopen(t, a.HTTP)
+	return w.reopen(t, a.UseHTTP)
 }
 
 // reopen gives this worker a new handle on a lease.
@@ -139,38 +139,38 @@ func (w *worker) reopen(t leaseUse, http bool) leaseUse {
 }
 
 // inherit runs an inherit step.
-func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
+func (w *worker) inherit(ctx context.Context, a *plan.AdoptLease) bool {
 	var t leaseUse
 	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
 		return false
 	}
 	w.deps.Board.Publish(mailbox(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
-	t = w.reopen(t, a.HTTP)
+	t = w.reopen(t, a.UseHTTP)
 	if duplicate := t; t.Call.Hold == 0 { // a lease without a TTL cannot be adopted
 		w.extendLease(ctx, t, 0)
 	} else if w.adoptLease(ctx, &t, wholeMs(a.TTL)) {
 		w.adoptLease(ctx, &duplicate, wholeMs(a.TTL)) // the reference model expects a rejection
 	}
-	w.holdLease(ctx, t, a.Keep, 0)
+	w.holdLease(ctx, t, a.KeepFor, 0)
 	w.releaseLease(ctx, t)
 	w.old = t
 	return true
 }
 
 // reuse runs a reuse step. It starts with a stale write, which only fencing can reject.
-func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
+func (w *worker) reuse(ctx context.Context, a *plan.ReuseLeaseSecret) bool {
 	if w.old.handle == nil {
 		return false
 	}
 	w.writeUnder(ctx, w.old)
-	w.old = w.reopen(w.old, a.HTTP) // the old handle would not notice a release
-	if t := w.old; a.Acquire {
+	w.old = w.reopen(w.old, a.UseHTTP) // the old handle would not notice a release
+	if t := w.old; a.SendAcquire {
 		w.acquireLease(ctx, &t, leaseTimeout)
 	}
-	if a.Extend {
-		w.extendLease(ctx, w.reopen(w.old, a.HTTP), 0)
+	if a.SendExtend {
+		w.extendLease(ctx, w.reopen(w.old, a.UseHTTP), 0)
 	}
-	if a.Release {
+	if a.SendRelease {
 		w.releaseLease(ctx, w.old)
 	}
 	return true

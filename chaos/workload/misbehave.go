@@ -31,19 +31,19 @@ type rogue struct {
 type rogueRequest func(context.Context) bool
 
 // misbehave runs a misbehave step. It sends the last quarter of the requests after ending the session.
-func (w *worker) misbehave(ctx context.Context, a *plan.Misbehave) bool {
+func (w *worker) misbehave(ctx context.Context, a *plan.SendBadRequests) bool {
 	s := w.openHTTPSession(ctx, new(plan.HTTPSession))
 	if s == nil {
 		return false
 	}
 	r := &rogue{httpSession: s, path: a.Path, node: s.http.node(), seen: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}}}
-	connected, disconnect := w.within(ctx, time.Duration(a.Requests)*a.Pause+stealTimeout)
+	connected, disconnect := w.within(ctx, time.Duration(a.RequestCount)*a.Pause+stealTimeout)
 	defer disconnect()
 	var err error
 	r.ops, err = w.bind(connected, r.node, clientapi.SessionCredential{Session: s.id, Secret: s.secret})
-	answered := err == nil && r.sendSome(connected, a.Requests-a.Requests/4, a.Pause)
+	answered := err == nil && r.sendSome(connected, a.RequestCount-a.RequestCount/4, a.Pause)
 	s.sequence += maxSkipped
-	return s.end(ctx) && answered && r.sendSome(connected, a.Requests/4, a.Pause)
+	return s.end(ctx) && answered && r.sendSome(connected, a.RequestCount/4, a.Pause)
 }
 
 // sendSome sends up to count requests, some of which are replays. It stops and returns false if a

@@ -12,9 +12,9 @@ func (p *process) runOrders(ctx context.Context, done <-chan struct{}) {
 		select {
 		case o := <-p.deps.Orders:
 			switch o.Kind {
-			case fault.OrderLook:
+			case fault.CommandCheckGrants:
 				p.validities.pollAll()
-			case fault.OrderAct:
+			case fault.CommandWriteUnchecked:
 				for _, h := range p.validities.all() {
 					p.act(ctx, h, false)
 				}

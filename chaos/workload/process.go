@@ -34,11 +34,11 @@ type Deps struct {
 	// Open creates the client and is retried on failure. If the "only" argument is set, the client must
 	// connect to that node exclusively.
 	Open func(ctx context.Context, only string) (*client.Client, error)
-	// Rushes, if set, is called before a Rush step sends its requests to a node. If it returns false,
+	// Rushes, if set, is called before a GatewayBurst step sends its requests to a node. If it returns false,
 	// the step picks a different node.
 	Rushes func(node string) bool
 	// Serves reports whether a node is healed and can currently reach the leader. Tours reports whether this
-	// process runs the final API check (see plan.Settings.Tour). Both block until the cluster is healed.
+	// process runs the final API check (see plan.Settings.FinalAPICheck). Both block until the cluster is healed.
 	Serves func(node string) bool
 	Tours  func() bool
 	// HTTP connects to a node's HTTP API using "http/1.1" or "h2". If it is nil, leases use the Go
@@ -66,7 +66,7 @@ type Deps struct {
 	Board Board
 	Act   Act
 	// Orders delivers orders from the nemesis. None may be sent while the process is paused.
-	Orders <-chan fault.Order
+	Orders <-chan fault.ClientCommand
 	// Healed is closed when the safety phase ends.
 	Healed <-chan struct{}
 	// Idle, if not nil, is called when all workers are done. The client stays open until it returns.
@@ -219,16 +219,16 @@ func (p *process) open(ctx context.Context) error {
 func (p *process) createWorkers(specs []plan.Worker) []*worker {
 	slots := map[string]*slot{}
 	for _, s := range specs {
-		if s.Shares == "" {
+		if s.UsesSessionOf == "" {
 			slots[s.Name] = newSlot(p, s.FullName())
 		}
 	}
 	var workers []*worker
 	for _, s := range specs {
 		w := &worker{process: p, spec: s, name: s.FullName(), slot: slots[s.Name], versions: map[string]client.Version{}}
-		if s.Shares != "" {
+		if s.UsesSessionOf != "" {
 			// Fall back to a separate slot if the referenced worker does not exist or is itself sharing a slot.
-			w.slot = slots[s.Shares]
+			w.slot = slots[s.UsesSessionOf]
 			if w.slot == nil {
 				w.slot = newSlot(p, w.name)
 			}
@@ -353,8 +353,8 @@ func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) cl
 	cfg := client.DefaultConfig(endpoints...)
 	cfg.Cluster = cluster
 	cfg.Agent = agent
-	cfg.Connections = s.Connections
-	cfg.NearestReads = s.NearestReads
+	cfg.Connections = s.ClientConnections
+	cfg.NearestReads = s.ReadFromNearestNode
 	cfg.DialTimeout = s.DialTimeout
 	cfg.RequestTimeout = s.RequestTimeout
 	cfg.ResponseTimeout = s.ResponseTimeout

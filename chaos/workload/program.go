@@ -12,7 +12,7 @@ import (
 )
 
 // program runs a program step.
-func (w *worker) program(ctx context.Context, a *plan.Program) bool {
+func (w *worker) program(ctx context.Context, a *plan.RedisProgram) bool {
 	if !w.useRedis() {
 		return false
 	}
@@ -20,13 +20,13 @@ func (w *worker) program(ctx context.Context, a *plan.Program) bool {
 	op := w.call(history.Call{
 		Worker: w.name, Operation: history.OpRedisProgram, Path: "/redis/" + itoa(a.DB), Program: history.ListOf(slices.Concat(parts...)...),
 	})
-	ctx, cancel := w.within(ctx, a.Timeout+a.Pause)
+	ctx, cancel := w.within(ctx, a.Timeout+a.PauseBeforeBatch)
 	defer cancel()
 	r := history.Return{Outcome: history.OutcomeOK}
 	var all []history.RedisReply
 	for i, part := range parts {
 		if i > 0 {
-			w.pause(ctx, a.Pause)
+			w.pause(ctx, a.PauseBeforeBatch)
 		}
 		var commands [][]string
 		for _, s := range part {
@@ -45,7 +45,7 @@ func (w *worker) program(ctx context.Context, a *plan.Program) bool {
 	}
 	r.Replies = history.ListOf(all...)
 	w.returned(op, r)
-	if r.Outcome != history.OutcomeOK || a.Roams {
+	if r.Outcome != history.OutcomeOK || a.RotateNodes {
 		w.redis.next++
 	}
 	return r.Outcome == history.OutcomeOK

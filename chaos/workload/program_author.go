@@ -38,11 +38,11 @@ const takeTemplate = "SET key value NX PX 2500"
 // programBuilder generates the commands of a program step.
 type programBuilder struct {
 	*worker
-	step *plan.Program
+	step *plan.RedisProgram
 }
 
 func (a programBuilder) pick(words ...string) string { return words[a.draw(len(words))] }
-func (a programBuilder) key() string                 { return "k" + itoa(a.step.First+a.draw(a.step.Count)) }
+func (a programBuilder) key() string                 { return "k" + itoa(a.step.FirstKey+a.draw(a.step.KeyCount)) }
 
 // fill instantiates templates with the same two keys. It uses few distinct values so that comparisons
 // often match.
@@ -71,21 +71,21 @@ func (a programBuilder) fill(templates ...string) (all []history.RedisStatement)
 
 // program returns the statements, grouped into pipelined batches.
 func (a programBuilder) program() [][]history.RedisStatement {
-	length := 1 + a.draw(a.step.Length)
+	length := 1 + a.draw(a.step.MaxCommands)
 	var all []history.RedisStatement
-	switch a.step.Form {
-	case plan.Transaction:
+	switch a.step.BatchKind {
+	case plan.BatchTransaction:
 		return a.transaction(length)
-	case plan.Script:
+	case plan.BatchScript:
 		all = a.script(length)
 		if a.draw(3) == 0 {
 			all = []history.RedisStatement{{Command: "SCRIPT LOAD", Script: all[0].Script}, {Command: "EVALSHA", Script: all[0].Script}}
 		}
-	case plan.Pipeline:
+	case plan.BatchPipeline:
 		for range length {
 			all = append(all, a.pipelined()...)
 		}
-		if a.step.Pause == 0 { // put the write in the same batch as the other commands
+		if a.step.PauseBeforeBatch == 0 { // put the write in the same batch as the other commands
 			return [][]history.RedisStatement{append(a.fill(takeTemplate), all...)}
 		}
 	}

@@ -14,29 +14,29 @@ func (w *worker) list(ctx context.Context, a *plan.List) bool {
 	ctx, cancel := w.withPatience(ctx, 0)
 	defer cancel()
 	var options []client.ReadOption
-	if a.Stale != 0 {
-		options = append(options, client.ReadStale(a.Stale))
+	if a.MaxStaleness != 0 {
+		options = append(options, client.ReadStale(a.MaxStaleness))
 	}
-	if a.Page > 0 {
-		options = append(options, client.ReadPageSize(a.Page))
+	if a.PageSize > 0 {
+		options = append(options, client.ReadPageSize(a.PageSize))
 	}
-	call := history.Call{Worker: w.name, Path: a.Prefix, MaxStaleness: a.Stale, Limit: uint32(a.Page)}
-	switch a.What {
-	case plan.Locks:
+	call := history.Call{Worker: w.name, Path: a.Prefix, MaxStaleness: a.MaxStaleness, Limit: uint32(a.PageSize)}
+	switch a.Kind {
+	case plan.ListLocks:
 		call.Operation = history.OpListLocks
-		return pages(w, call, a.Page, w.client.ListLocks(ctx, a.Prefix, options...), func(v *history.View, l client.LockInfo) string {
+		return pages(w, call, a.PageSize, w.client.ListLocks(ctx, a.Prefix, options...), func(v *history.View, l client.LockInfo) string {
 			v.Locks = append(v.Locks, lock(l))
 			return l.Path
 		})
-	case plan.Sessions:
+	case plan.ListSessions:
 		call.Operation, call.Path = history.OpListSessions, ""
-		return pages(w, call, a.Page, w.client.Home().ListSessions(ctx, options...), func(v *history.View, s client.SessionInfo) string {
+		return pages(w, call, a.PageSize, w.client.Home().ListSessions(ctx, options...), func(v *history.View, s client.SessionInfo) string {
 			v.Sessions = append(v.Sessions, session(s))
 			return itoa(int(s.Session))
 		})
-	case plan.Waiters:
+	case plan.ListWaiters:
 		call.Operation = history.OpListWaiters
-		return pages(w, call, a.Page, w.client.ListWaiters(ctx, a.Prefix, options...), func(v *history.View, q client.WaiterInfo) string {
+		return pages(w, call, a.PageSize, w.client.ListWaiters(ctx, a.Prefix, options...), func(v *history.View, q client.WaiterInfo) string {
 			v.Waiters = append(v.Waiters, waiter(q))
 			return q.Path + " " + itoa(int(q.Waiter))
 		})
@@ -77,7 +77,7 @@ func (w *worker) returnPage(op uint64, info client.ReadInfo, rows history.View) 
 	w.returned(op, history.Return{Outcome: history.OutcomeOK, View: v})
 }
 
-func (w *worker) askStatus(ctx context.Context, a *plan.AskStatus) bool {
+func (w *worker) askStatus(ctx context.Context, a *plan.GetStatus) bool {
 	address := ""
 	if a.Node != "" {
 		address = w.deps.Address(a.Node)

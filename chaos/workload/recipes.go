@@ -60,7 +60,7 @@ func (w *worker) campaign(ctx context.Context, a *plan.Campaign) bool {
 		return false
 	}
 	defer w.occupy(term.Grant())()
-	w.wait(ctx, a.Keep, w.deps.Healed, term.Context().Done())
+	w.wait(ctx, a.KeepFor, w.deps.Healed, term.Context().Done())
 	w.lookUp(term.Grant(), w.name, func() (history.Value, error) {
 		leader, err := election.Current(ctx, w.client, a.Path)
 		return history.Value{Data: string(leader.Proclamation), GrantToken: uint64(leader.Token)}, err
@@ -72,9 +72,9 @@ func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
 	bounded, cancel := w.withPatience(ctx, recipeTimeout)
 	defer cancel()
 	var inside *barrier.Inside
-	enter := history.Call{Operation: history.OpEnterBarrier, Path: a.Path, TotalPermits: uint32(a.Size)}
+	enter := history.Call{Operation: history.OpEnterBarrier, Path: a.Path, TotalPermits: uint32(a.Participants)}
 	entered := w.observe(enter, func() (_ client.Token, err error) {
-		inside, err = barrier.NewDouble(a.Path, a.Size).Enter(bounded, w.client, nil /* session */)
+		inside, err = barrier.NewDouble(a.Path, a.Participants).Enter(bounded, w.client, nil /* session */)
 		if err != nil {
 			return 0, err
 		}
@@ -83,7 +83,7 @@ func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
 	if !entered {
 		return false
 	}
-	w.wait(ctx, a.Keep, w.deps.Healed, inside.Grant().Context().Done())
+	w.wait(ctx, a.KeepFor, w.deps.Healed, inside.Grant().Context().Done())
 	return w.observe(history.Call{Operation: history.OpLeaveBarrier, Path: a.Path}, func() (client.Token, error) {
 		return inside.Grant().Token(), inside.Leave(ctx)
 	})
@@ -91,9 +91,9 @@ func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
 
 func (w *worker) gate(ctx context.Context, a *plan.Gate) bool {
 	gate := barrier.NewGate(a.Path)
-	if a.Close > 0 {
+	if a.CloseFor > 0 {
 		err := gate.Close(ctx, w.client)
-		w.pause(ctx, a.Close)
+		w.pause(ctx, a.CloseFor)
 		return errors.Join(err, gate.Open(ctx, w.client)) == nil
 	}
 	bounded, cancel := w.withPatience(ctx, recipeTimeout)
@@ -103,7 +103,7 @@ func (w *worker) gate(ctx context.Context, a *plan.Gate) bool {
 	})
 }
 
-func (w *worker) join(ctx context.Context, a *plan.Join) bool {
+func (w *worker) join(ctx context.Context, a *plan.JoinGroup) bool {
 	var options []members.Option
 	if a.Strict {
 		options = append(options, members.Strict())
@@ -119,13 +119,13 @@ func (w *worker) join(ctx context.Context, a *plan.Join) bool {
 		defer w.occupy(first)()
 	}
 	listing := func() (history.Value, error) { return w.findMember(ctx, a.Path) }
-	w.wait(ctx, a.Keep, w.deps.Healed, me.Context().Done())
+	w.wait(ctx, a.KeepFor, w.deps.Healed, me.Context().Done())
 	w.lookUp(first, w.name, listing)
 	if !a.Strict {
 		w.observe(history.Call{Operation: history.OpAwaitMemberListed, Path: a.Path}, func() (client.Token, error) { return w.awaitListed(ctx, me) })
 	}
-	if a.Drain > 0 && me.Withdraw(ctx) == nil && me.Context().Err() == nil {
-		w.pause(ctx, a.Drain)
+	if a.DrainFor > 0 && me.Withdraw(ctx) == nil && me.Context().Err() == nil {
+		w.pause(ctx, a.DrainFor)
 		w.lookUp(me.Grant(), "" /* data */, listing)
 	}
 	return me.Leave(ctx) == nil

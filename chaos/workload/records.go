@@ -19,7 +19,7 @@ var (
 	errJobFailed = errors.New("the job failed")
 )
 
-func (w *worker) takePermits(ctx context.Context, a *plan.Take) bool {
+func (w *worker) takePermits(ctx context.Context, a *plan.TakeRatePermits) bool {
 	if a.Timeout > 0 { // a deadline would shorten the wait instead of canceling it
 		var cancel context.CancelFunc
 		ctx, cancel = clocks.WithTimeout(ctx, w.mono, a.Timeout, context.Canceled)
@@ -35,16 +35,16 @@ func (w *worker) takePermits(ctx context.Context, a *plan.Take) bool {
 		op := w.call(history.Call{Worker: w.name, Operation: history.OpResetLimiter, Path: a.Path, Limits: history.ListOf(limits...)})
 		return w.concluded(op, history.OpResetLimiter, limiter.Reset(ctx))
 	}
-	if a.Total > 0 {
-		charges = append(charges, ratelimit.New(w.client, a.Path, a.Total, time.Second).Cost(1))
-		limits = append(limits, history.RateLimit{Path: a.Path, Rate: uint64(a.Total), Period: time.Second, Burst: uint64(a.Total), Cost: 1})
+	if a.AllKeysRate > 0 {
+		charges = append(charges, ratelimit.New(w.client, a.Path, a.AllKeysRate, time.Second).Cost(1))
+		limits = append(limits, history.RateLimit{Path: a.Path, Rate: uint64(a.AllKeysRate), Period: time.Second, Burst: uint64(a.AllKeysRate), Cost: 1})
 	}
-	wait := a.Wait
+	wait := a.MaxWait
 	if wait == plan.Forever {
 		wait = ratelimit.Forever
 	}
 	op := w.call(history.Call{
-		Worker: w.name, Operation: history.OpTakePermits, Path: a.Path, Limits: history.ListOf(limits...), Wait: a.Wait, Timeout: a.Timeout,
+		Worker: w.name, Operation: history.OpTakePermits, Path: a.Path, Limits: history.ListOf(limits...), Wait: a.MaxWait, Timeout: a.Timeout,
 	})
 	result, err := ratelimit.TakeAll(ctx, wait, charges...)
 	if err == nil && !result.Allowed {
@@ -53,10 +53,10 @@ func (w *worker) takePermits(ctx context.Context, a *plan.Take) bool {
 	return w.concluded(op, history.OpTakePermits, err)
 }
 
-func (w *worker) runOnce(ctx context.Context, a *plan.Once) bool {
-	ctx, cancel := w.withPatience(ctx, a.Keep+recipeTimeout)
+func (w *worker) runOnce(ctx context.Context, a *plan.RunOnce) bool {
+	ctx, cancel := w.withPatience(ctx, a.JobDuration+recipeTimeout)
 	defer cancel()
-	number := max(int(w.deps.Now()/a.Every)-a.Back, 0)
+	number := max(int(w.deps.Now()/a.RunIDInterval)-a.IntervalsAgo, 0)
 	call := history.Call{
 		Worker: w.name, Operation: history.OpRunOnce, Path: a.Path, Data: "v" + itoa(number), Retry: a.Retry, Rerun: a.Rerun, TTL: a.Retention,
 	}
@@ -93,13 +93,13 @@ func (w *worker) runOnce(ctx context.Context, a *plan.Once) bool {
 
 // job returns a job that records its execution. It deliberately returns nil when interrupted, which is
 // a common application bug.
-func (w *worker) job(caller context.Context, a *plan.Once, run history.Call) once.Job {
+func (w *worker) job(caller context.Context, a *plan.RunOnce, run history.Call) once.Job {
 	return func(ctx context.Context, g *client.Grant) (err error) {
 		op := w.call(history.Call{Worker: w.name + ".1", Operation: history.OpExecuteJob, Path: run.Path, Data: run.Data, Token: uint64(g.Token())})
 		stop := w.occupy(g)
-		w.pause(ctx, a.Keep)
+		w.pause(ctx, a.JobDuration)
 		stop()
-		if a.Fails {
+		if a.JobFails {
 			err = errJobFailed
 		}
 		outcome := err

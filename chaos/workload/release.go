@@ -142,10 +142,10 @@ func (p *process) act(ctx context.Context, h *heldLock, heed bool) bool {
 // covered returns a descendant path that the grant implicitly locks, or "" if the plan has none.
 // Successive calls cycle through the descendants.
 func (p *process) covered(h *heldLock) string {
-	if !p.cfg.Plan.Covers(h.grant.Path()) {
+	if !p.cfg.Plan.IsAlwaysHierarchical(h.grant.Path()) {
 		return ""
 	}
-	below := p.cfg.Plan.Below(h.grant.Path())
+	below := p.cfg.Plan.LockedDescendants(h.grant.Path())
 	if len(below) == 0 {
 		return ""
 	}

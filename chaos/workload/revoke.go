@@ -27,7 +27,7 @@ func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
 			break
 		}
 		for _, h := range l.Holders {
-			if a.Now {
+			if a.Immediate {
 				err = admin.InSession(session).Break(ctx, l.Path, h.Token)
 			} else {
 				_, err = admin.InSession(session).Revoke(ctx, l.Path, h.Token)

@@ -18,7 +18,7 @@ const rulesTimeout = 5 * time.Second
 // workers, so that the hierarchy setting is in place before any lock is acquired. By the time a later
 // process starts, the rules may have changed and locks may be held.
 func (p *process) setInitialRules(ctx context.Context) {
-	if len(p.cfg.Plan.Namespaces) == 0 || p.cfg.Client == plan.Canary {
+	if len(p.cfg.Plan.Namespaces) == 0 || p.cfg.Client == plan.CanaryClient {
 		return
 	}
 	name := p.extraWorkerName()
@@ -39,11 +39,11 @@ func (p *process) setInitialRules(ctx context.Context) {
 
 // change runs a step that changes rules.
 func (w *worker) change(ctx context.Context, a *plan.SetRules) bool {
-	set, _ := w.setRules(ctx, w.slot, w.name, plan.Namespace{Path: a.Path, Hierarchy: a.Hierarchy, Waiting: a.Waiting})
+	set, _ := w.setRules(ctx, w.slot, w.name, plan.NamespaceRules{Path: a.Path, Hierarchy: a.Hierarchy, WaitPolicy: a.WaitPolicy})
 	return set
 }
 
-func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.Namespace) (set, inUse bool) {
+func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.NamespaceRules) (set, inUse bool) {
 	rules := rulesOf(t)
 	if len(rules) == 0 {
 		return true, false // the server rejects an empty change
@@ -56,17 +56,17 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 	defer cancel()
 	op := p.call(in(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
-		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), DeadlockScheme: history.Scheme(t.Waiting.Deadlocks),
+		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.WaitPolicy.Queue), DeadlockScheme: history.Scheme(t.WaitPolicy.Deadlocks),
 	}))
 	err := admin.InSession(session).SetRules(ctx, t.Path, rules...)
 	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }
 
 // rulesOf converts a namespace's rules to the client's types.
-func rulesOf(t plan.Namespace) (rules []admin.Rule) {
-	w := t.Waiting
-	if t.Hierarchy != plan.Unchanged {
-		rules = append(rules, admin.RuleHierarchy(t.Hierarchy == plan.On))
+func rulesOf(t plan.NamespaceRules) (rules []admin.Rule) {
+	w := t.WaitPolicy
+	if t.Hierarchy != plan.ToggleUnchanged {
+		rules = append(rules, admin.RuleHierarchy(t.Hierarchy == plan.ToggleOn))
 	}
 	if w.Queue != 0 {
 		rules = append(rules, admin.RulePolicy(client.Policy(w.Queue)))
@@ -74,11 +74,11 @@ func rulesOf(t plan.Namespace) (rules []admin.Rule) {
 	if w.Deadlocks != 0 {
 		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(w.Deadlocks)))
 	}
-	if w.Step != 0 {
-		rules = append(rules, admin.RuleStep(w.Step))
+	if w.AgingInterval != 0 {
+		rules = append(rules, admin.RuleStep(w.AgingInterval))
 	}
-	if w.Seed != 0 {
-		rules = append(rules, admin.RuleSeed(uint64(w.Seed)))
+	if w.QueueSeed != 0 {
+		rules = append(rules, admin.RuleSeed(uint64(w.QueueSeed)))
 	}
 	return rules
 }

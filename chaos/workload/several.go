@@ -23,7 +23,7 @@ func (w *worker) acquireAll(ctx context.Context, a *plan.AcquireAll) bool {
 		return false
 	}
 	requests := make([]lockRequest, len(a.Locks))
-	for i, one := range a.Each() {
+	for i, one := range a.PerLockAcquires() {
 		requests[i] = w.lockRequest(session, &one)
 	}
 	slices.SortFunc(requests, func(a, b lockRequest) int { return strings.Compare(a.Path, b.Path) })
@@ -39,7 +39,7 @@ func (w *worker) acquireAll(ctx context.Context, a *plan.AcquireAll) bool {
 	}
 	w.last = all.holdings[0]
 	w.holdAll(ctx, v, all)
-	if v.End == plan.EndRelease {
+	if v.EndAction == plan.EndRelease {
 		w.releaseTogether(ctx, all)
 		return true
 	}
@@ -105,7 +105,7 @@ func (w *worker) gotAll(op uint64, grants *client.Grants, requests []lockRequest
 // holdAll writes under each lock until the step's duration has elapsed or a grant is lost.
 func (w *worker) holdAll(ctx context.Context, v lockRequest, all *lockSet) {
 	held := all.grants.Context()
-	until := w.mono.Now().Add(v.Keep)
+	until := w.mono.Now().Add(v.KeepFor)
 	for {
 		each := true
 		for _, h := range all.holdings {

@@ -98,7 +98,7 @@ func (s *slot) session(ctx context.Context, worker string) *client.Session {
 }
 
 // open ends the current session and opens a new one. The caller must have called take.
-func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace plan.Grace) *client.Session {
+func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace plan.GracePercent) *client.Session {
 	s.vacate(ctx, worker)
 	settings := s.p.cfg.Plan.Settings.ForClient(s.p.cfg.Client)
 	ttl, grace = cmp.Or(ttl, settings.TTL), cmp.Or(grace, settings.Grace)
@@ -120,7 +120,7 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 }
 
 // graceOf returns a grace period as a duration; 0 means the client's default.
-func graceOf(ttl time.Duration, g plan.Grace) time.Duration {
+func graceOf(ttl time.Duration, g plan.GracePercent) time.Duration {
 	switch g {
 	case plan.GraceDefault:
 		return 0

@@ -36,12 +36,12 @@ func (t *hijackConn) end() {
 }
 
 // steal sends raw protocol frames, because client.Client cannot produce these requests.
-func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
-	victim, found := w.deps.Board.Find(a.From)
+func (w *worker) steal(ctx context.Context, a *plan.HijackSession) bool {
+	victim, found := w.deps.Board.Find(a.VictimWorker)
 	if !found {
 		return false
 	}
-	if a.Binds {
+	if a.RebindOnly {
 		ctx, cancel := w.within(ctx, stealTimeout)
 		defer cancel()
 		_, err := w.bind(ctx, a.Node, victim)

@@ -20,7 +20,7 @@ import (
 )
 
 // can lists the faults supported by the in-process test cluster.
-const can = fault.CanCut | fault.CanReset | fault.CanCrash | fault.CanCrashClients | fault.CanTell
+const can = fault.CanCutLinks | fault.CanResetConns | fault.CanCrash | fault.CanCrashClients | fault.CanCommandClients
 
 // target adapts world to fault.Target.
 type target struct{ *world }
@@ -31,7 +31,7 @@ func (t target) Capabilities() fault.Capabilities { return can }
 
 func (t target) Now() time.Duration { return t.now() }
 
-func (t target) Wait(ctx context.Context, until time.Duration) error {
+func (t target) WaitUntil(ctx context.Context, until time.Duration) error {
 	select {
 	case <-t.cluster.Clocks().Mono.After(until - t.now()):
 		return nil
@@ -45,7 +45,7 @@ func (t target) Leader() string { return t.cluster.CurrentLeader() }
 func (t target) Nodes() []fault.NodeState {
 	var all []fault.NodeState
 	for _, name := range t.cluster.Names() {
-		all = append(all, fault.NodeState{Name: name, Running: t.cluster.Node(name) != nil, Member: true, Voter: true})
+		all = append(all, fault.NodeState{Name: name, Running: t.cluster.Node(name) != nil, IsMember: true, IsVoter: true})
 	}
 	return all
 }
@@ -75,17 +75,17 @@ func (t target) host(name string) string {
 	return name
 }
 
-func (t target) Cut(from, to string) error {
+func (t target) CutLink(from, to string) error {
 	t.cluster.Net().Cut(t.host(from), t.host(to))
 	return nil
 }
 
-func (t target) Join(from, to string) error {
+func (t target) RestoreLink(from, to string) error {
 	t.cluster.Net().Join(t.host(from), t.host(to))
 	return nil
 }
 
-func (t target) SetLink(from, to string, q fault.LinkQuality) error {
+func (t target) SetLinkQuality(from, to string, q fault.LinkQuality) error {
 	t.cluster.Net().SetLink(t.host(from), t.host(to), simnet.Quality{
 		Latency: t.plan.Settings.Latency + q.Latency, Bandwidth: int64(q.Bandwidth),
 	})
@@ -97,7 +97,7 @@ func (t target) ResetConnections(a, b string) error {
 	return nil
 }
 
-func (t target) Crash(name string, _ fault.Unsynced) error {
+func (t target) Crash(name string, _ fault.UnsyncedWrites) error {
 	if r := t.processes[name]; r != nil {
 		t.cluster.Net().Crash(r.host)
 		t.halt(name)
@@ -107,7 +107,7 @@ func (t target) Crash(name string, _ fault.Unsynced) error {
 	return nil
 }
 
-func (t target) Start(node string) error {
+func (t target) StartNode(node string) error {
 	t.cluster.StartNode(node)
 	return nil
 }
@@ -126,39 +126,39 @@ func (t target) StartClient(name string) error {
 	return nil
 }
 
-func (t target) Tell(client string, o fault.Order) error {
+func (t target) SendCommand(client string, o fault.ClientCommand) error {
 	t.processes[client].orders <- o
 	return nil
 }
 
-func (target) Pause(string, fault.Pausing) error               { return fault.ErrUnsupported }
-func (target) Resume(string) error                             { return fault.ErrUnsupported }
-func (target) SetDisk(string, fault.DiskQuality) error         { return fault.ErrUnsupported }
-func (target) Rot(string) error                                { return fault.ErrUnsupported }
-func (target) CopyDisk(string) error                           { return fault.ErrUnsupported }
-func (target) Exchange(string, fault.Contents) error           { return fault.ErrUnsupported }
-func (target) Replace(context.Context, string) error           { return fault.ErrUnsupported }
-func (target) Intrude(fault.Intruder) error                    { return fault.ErrUnsupported }
-func (target) Expel(string) error                              { return fault.ErrUnsupported }
-func (target) Annex(context.Context, string, string) error     { return fault.ErrUnsupported }
-func (target) SetRate(string, fault.Rate) error                { return fault.ErrUnsupported }
-func (target) Preempt(string, fault.Preemption) error          { return fault.ErrUnsupported }
-func (target) JumpWall(string, time.Duration) error            { return fault.ErrUnsupported }
-func (target) AddNonvoter(context.Context, string) error       { return fault.ErrUnsupported }
-func (target) AddVoter(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Demote(context.Context, string) error            { return fault.ErrUnsupported }
-func (target) HandOver(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) ReplaceBy(context.Context, string, string) error { return fault.ErrUnsupported }
-func (target) SetAddress(context.Context, string) error        { return fault.ErrUnsupported }
-func (target) Promote(context.Context, string) error           { return fault.ErrUnsupported }
-func (target) Remove(context.Context, string) error            { return fault.ErrUnsupported }
-func (target) Govern(context.Context, fault.AccessList) error  { return fault.ErrUnsupported }
-func (target) Transfer(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Backup(context.Context) error                    { return fault.ErrUnsupported }
-func (target) Snapshot(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Restore(fault.Restoration) error                 { return fault.ErrUnsupported }
-func (target) RunMover(context.Context, fault.Mover) error     { return fault.ErrUnsupported }
-func (target) MayRestore(fault.Restoration) bool               { return false }
+func (target) Pause(string, fault.PauseMode) error                     { return fault.ErrUnsupported }
+func (target) Resume(string) error                                     { return fault.ErrUnsupported }
+func (target) SetDiskQuality(string, fault.DiskQuality) error          { return fault.ErrUnsupported }
+func (target) CorruptDisk(string) error                                { return fault.ErrUnsupported }
+func (target) CopyDisk(string) error                                   { return fault.ErrUnsupported }
+func (target) SwapDisk(string, fault.DiskContents) error               { return fault.ErrUnsupported }
+func (target) AcceptNewDisk(context.Context, string) error             { return fault.ErrUnsupported }
+func (target) StartIntruder(fault.Intruder) error                      { return fault.ErrUnsupported }
+func (target) RemoveIntruder(string) error                             { return fault.ErrUnsupported }
+func (target) AddToRivalCluster(context.Context, string, string) error { return fault.ErrUnsupported }
+func (target) SetClockRate(string, fault.ClockRate) error              { return fault.ErrUnsupported }
+func (target) SetPreemption(string, fault.Preemption) error            { return fault.ErrUnsupported }
+func (target) JumpWallClock(string, time.Duration) error               { return fault.ErrUnsupported }
+func (target) AddNonvoter(context.Context, string) error               { return fault.ErrUnsupported }
+func (target) AddVoter(context.Context, string) error                  { return fault.ErrUnsupported }
+func (target) Demote(context.Context, string) error                    { return fault.ErrUnsupported }
+func (target) TransferViaAdminAPI(context.Context, string) error       { return fault.ErrUnsupported }
+func (target) ReplaceMember(context.Context, string, string) error     { return fault.ErrUnsupported }
+func (target) SetAddress(context.Context, string) error                { return fault.ErrUnsupported }
+func (target) Promote(context.Context, string) error                   { return fault.ErrUnsupported }
+func (target) RemoveMember(context.Context, string) error              { return fault.ErrUnsupported }
+func (target) SetACL(context.Context, fault.AccessList) error          { return fault.ErrUnsupported }
+func (target) TransferLeadership(context.Context, string) error        { return fault.ErrUnsupported }
+func (target) Backup(context.Context) error                            { return fault.ErrUnsupported }
+func (target) Snapshot(context.Context, string) error                  { return fault.ErrUnsupported }
+func (target) Restore(fault.RestoreSpec) error                         { return fault.ErrUnsupported }
+func (target) RunRangeMove(context.Context, fault.RangeMove) error     { return fault.ErrUnsupported }
+func (target) IsSafeToRestore(fault.RestoreSpec) bool                  { return false }
 
 // TestRandomPlans runs generated plans and checks that the core clients finish after healing.
 // CHAOS_SEEDS sets the number of runs, and CHAOS_FIRST sets the first seed.
@@ -170,7 +170,7 @@ func TestRandomPlans(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("CHAOS_FIRST"), 10, 64)
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Generate(seed, plan.Limits{Can: can, MaxRate: 60, Duration: 15 * time.Second})
+			p := plan.Generate(seed, plan.GenerateOptions{Capabilities: can, MaxOpsPerSecond: 60, Duration: 15 * time.Second})
 			playWorld(t, p, func(w *world) { playPlan(w, target{w}) })
 		})
 	}
@@ -182,14 +182,14 @@ func playPlan(w *world, target target) {
 		w.start(name)
 	}
 	n := nemesis.New(w.plan, target, w.record)
-	assert.NoError(t, n.Orchestrate(ctx))
+	assert.NoError(t, n.InjectFaults(ctx))
 	core, err := n.Heal(ctx)
 	assert.NoError(t, err)
 	close(w.healed)
-	within, cancel := context.WithTimeout(ctx, w.plan.Settings.LiveWithin)
+	within, cancel := context.WithTimeout(ctx, w.plan.Settings.LivenessTimeout)
 	defer cancel()
 	kept := make(chan error, 1)
-	go func() { kept <- n.Keep(within, core) }()
+	go func() { kept <- n.SuperviseHealed(within, core) }()
 	for within.Err() == nil && slices.ContainsFunc(target.Clients(), func(c fault.ClientState) bool {
 		return slices.Contains(core.Clients, c.Name) && !c.Done
 	}) {

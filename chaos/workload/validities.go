@@ -32,7 +32,7 @@ type heldLock struct {
 	worker string
 	// timed is true if the server expires the grant automatically.
 	timed bool
-	// late is plan.Acquire.Late.
+	// late is plan.Acquire.UseAfterRelease.
 	late bool
 	// unwatch stops monitoring the grant's context. It is called before the grant is released.
 	unwatch func() bool

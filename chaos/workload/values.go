@@ -13,19 +13,19 @@ import (
 )
 
 // write sets a lock's value, optionally using the token from the worker's latest grant.
-func (w *worker) write(ctx context.Context, a *plan.Write) bool {
+func (w *worker) write(ctx context.Context, a *plan.WriteValue) bool {
 	var session *client.Session
-	if !a.Routed {
+	if !a.ViaClient {
 		session = w.slot.sessionFor(ctx, w.name, a.Path)
 		if session == nil {
 			return false
 		}
 	}
-	c := history.Call{Path: a.Path, CheckVersion: a.Checked, IfVersion: uint64(w.versions[a.Path])}
-	if !a.Checked {
+	c := history.Call{Path: a.Path, CheckVersion: a.CheckVersion, IfVersion: uint64(w.versions[a.Path])}
+	if !a.CheckVersion {
 		c.IfVersion = 0
 	}
-	if a.Late && w.last != nil && w.last.grant.Path() == a.Path {
+	if a.UseLastToken && w.last != nil && w.last.grant.Path() == a.Path {
 		c.Token = uint64(w.last.grant.Token())
 	}
 	ctx, cancel := w.within(ctx, a.Timeout)
@@ -38,7 +38,7 @@ func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *heldLock) 
 	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	w.writeValue(ctx, h.grant.Session(), history.Call{
-		Path: h.grant.Path(), Token: uint64(h.grant.Token()), Ephemeral: v.Writes == plan.WritesToGo,
+		Path: h.grant.Path(), Token: uint64(h.grant.Token()), Ephemeral: v.ValueKind == plan.ValueEphemeral,
 	}, false /* clears */)
 }
 
@@ -79,13 +79,13 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 }
 
 // sendProbe runs a probe step, and reports whether the cluster has processed the write.
-func (w *worker) sendProbe(ctx context.Context, a *plan.Probe) bool {
+func (w *worker) sendProbe(ctx context.Context, a *plan.ProbeWrite) bool {
 	s := w.slot.session(ctx, w.name)
 	if s == nil {
 		return false
 	}
 	c := history.Call{
-		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", a.Size),
+		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", a.ValueSize),
 		CheckVersion: true, IfVersion: math.MaxInt64,
 	}
 	op := w.call(in(s, c))
@@ -95,10 +95,10 @@ func (w *worker) sendProbe(ctx context.Context, a *plan.Probe) bool {
 }
 
 // read reads a lock's value.
-func (w *worker) read(ctx context.Context, a *plan.Read) bool {
+func (w *worker) read(ctx context.Context, a *plan.ReadValue) bool {
 	var others sync.WaitGroup
 	defer others.Wait()
-	for i := range a.Others {
+	for i := range a.ExtraReaders {
 		others.Go(func() {
 			w.sleep(ctx, w.fewTrips()/4) // often arrives during another goroutine's load
 			w.readAs(ctx, w.name+"."+itoa(i+1), a)
@@ -111,21 +111,21 @@ func (w *worker) read(ctx context.Context, a *plan.Read) bool {
 	return ok
 }
 
-func (w *worker) readAs(ctx context.Context, name string, a *plan.Read) (client.Version, bool) {
+func (w *worker) readAs(ctx context.Context, name string, a *plan.ReadValue) (client.Version, bool) {
 	ctx, cancel := w.withPatience(ctx, 0)
 	defer cancel()
 	c := history.Call{Worker: name, Operation: history.OpReadValue, Path: a.Path}
 	read := w.readService
 	switch {
-	case a.Guard > 0:
+	case a.GuardTTL > 0:
 		c.Cached, read = true, w.readGuard
-	case a.Cache > 0:
+	case a.CacheStaleness > 0:
 		c.Cached, read = true, w.readCache
-		if !a.Sync {
-			c.MaxStaleness = a.Cache
+		if !a.SyncCache {
+			c.MaxStaleness = a.CacheStaleness
 		}
 	default:
-		c.MaxStaleness = a.Stale
+		c.MaxStaleness = a.MaxStaleness
 	}
 	op := w.call(c)
 	v, err := read(ctx, a)
@@ -137,9 +137,9 @@ func (w *worker) readAs(ctx context.Context, name string, a *plan.Read) (client.
 	return v.Version, true
 }
 
-func (w *worker) readService(ctx context.Context, a *plan.Read) (client.Value, error) {
-	if a.Stale != 0 {
-		return w.client.Value(ctx, a.Path, client.ReadStale(a.Stale))
+func (w *worker) readService(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
+	if a.MaxStaleness != 0 {
+		return w.client.Value(ctx, a.Path, client.ReadStale(a.MaxStaleness))
 	}
 	return w.client.Value(ctx, a.Path)
 }

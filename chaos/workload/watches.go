@@ -31,25 +31,25 @@ type activeWatch struct {
 // watch starts a watch in a slot, in place of the slot's previous watch.
 func (w *worker) watch(ctx context.Context, a *plan.Watch) {
 	var options []client.WatchOption
-	begin := history.Watch{Client: w.cfg.Client, Step: history.WatchBegin, Prefix: a.Prefix, Exact: a.Exact}
-	if before := w.watches[a.Slot]; before != nil {
+	begin := history.Watch{Client: w.cfg.Client, Step: history.WatchBegin, Prefix: a.Prefix, Exact: a.ExactPath}
+	if before := w.watches[a.WatchID]; before != nil {
 		before.end()
 		if a.Resume && before.last != (client.Position{}) {
 			options = append(options, client.WatchAfter(before.last))
 			begin.Resumed, begin.AfterPosition = true, position(before.last)
 		}
 	}
-	if a.Exact {
+	if a.ExactPath {
 		options = append(options, client.WatchExact())
 	}
-	if a.Listing && !begin.Resumed {
+	if a.WithInitialState && !begin.Resumed {
 		options = append(options, client.WatchListing())
 	}
 	w.begun++
 	begin.Watcher = w.name + "/" + itoa(w.cfg.Incarnation) + "." + itoa(w.begun)
 	ctx, stop := context.WithCancel(ctx)
-	next := &activeWatch{stop: stop, done: make(chan struct{}), prefix: a.Prefix, exact: a.Exact, news: make(chan struct{}, 1)}
-	w.watches[a.Slot] = next
+	next := &activeWatch{stop: stop, done: make(chan struct{}), prefix: a.Prefix, exact: a.ExactPath, news: make(chan struct{}, 1)}
+	w.watches[a.WatchID] = next
 	w.record.Record(begin)
 	w.listening.Go(func() {
 		defer close(next.done)
@@ -112,7 +112,7 @@ func (w *worker) consume(ctx context.Context, a *plan.Watch, s *activeWatch, nam
 		if ctx.Err() != nil {
 			break
 		}
-		w.pause(ctx, a.Slow) // no delay after healing
+		w.pause(ctx, a.DelayPerEvent) // no delay after healing
 	}
 	w.record.Record(end)
 }
@@ -148,7 +148,7 @@ func (w *worker) awaitWatches(ctx context.Context) {
 		} else if w.cfg.Plan.Settings.Federated() && !s.exact {
 			path += watched // the root of a sharded namespace cannot be locked
 		}
-		a := &plan.Acquire{Path: path, Mode: plan.Shared, Wait: plan.Forever, Through: plan.Handle, End: plan.EndRelease}
+		a := &plan.Acquire{Path: path, Mode: plan.ModeShared, MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease}
 		for tries := 0; !w.acquire(ctx, a) || !w.awaitToken(ctx, s, w.last.grant.Token()); tries++ {
 			if !w.sleep(ctx, w.backoff(tries)) {
 				return

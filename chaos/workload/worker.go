@@ -36,7 +36,7 @@ type worker struct {
 	watches [maxSlots]*activeWatch
 	begun   int // number of watches started
 	caches  caches
-	// theft is the connection opened by the most recent Steal step.
+	// theft is the connection opened by the most recent HijackSession step.
 	theft hijackConn
 	// idle counts consecutive unsuccessful steps.
 	idle int
@@ -52,7 +52,7 @@ const (
 func (w *worker) run(ctx context.Context) {
 	defer w.unwatchAll()
 	defer w.theft.end()
-	for round := 0; (w.spec.Rounds == 0 || round < w.spec.Rounds) && len(w.spec.Steps) > 0; round++ {
+	for round := 0; (w.spec.Iterations == 0 || round < w.spec.Iterations) && len(w.spec.Steps) > 0; round++ {
 		if !w.round(ctx) {
 			break
 		}
@@ -76,10 +76,10 @@ func (w *worker) run(ctx context.Context) {
 func (w *worker) round(ctx context.Context) bool {
 	began := w.mono.Now()
 	for _, s := range w.spec.Steps {
-		if !w.pause(ctx, s.Think) {
+		if !w.pause(ctx, s.ThinkTime) {
 			return false
 		}
-		if w.do(ctx, s.Do) {
+		if w.do(ctx, s.Action) {
 			w.idle = 0
 			continue
 		}
@@ -91,7 +91,7 @@ func (w *worker) round(ctx context.Context) bool {
 	if w.mono.Now().Sub(began) < minPause && !w.pause(ctx, minPause) {
 		return false // avoid spinning without advancing virtual time
 	}
-	if w.spec.Rounds == 0 {
+	if w.spec.Iterations == 0 {
 		w.clear(ctx)
 	}
 	return ctx.Err() == nil && !w.healed()
@@ -117,7 +117,7 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.acquire(ctx, a)
 	case *plan.AcquireAll:
 		return w.acquireAll(ctx, a)
-	case *plan.Burst:
+	case *plan.AcquireBurst:
 		return w.burst(ctx, a)
 	case *plan.Release:
 		return w.releaseKept(ctx, a)
@@ -129,7 +129,7 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		w.watch(ctx, a)
 		return true
 	case *plan.Unwatch:
-		return w.unwatch(a.Slot)
+		return w.unwatch(a.WatchID)
 	case *plan.AbandonSession:
 		return w.slot.abandon(ctx, w.name)
 	case *plan.EndSession:
@@ -138,11 +138,11 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.revoke(ctx, a)
 	case *plan.SetRules:
 		return w.change(ctx, a)
-	case *plan.AskStatus:
+	case *plan.GetStatus:
 		return w.askStatus(ctx, a)
-	case *plan.Write:
+	case *plan.WriteValue:
 		return w.write(ctx, a)
-	case *plan.Read:
+	case *plan.ReadValue:
 		return w.read(ctx, a)
 	case *plan.Campaign:
 		return w.campaign(ctx, a)
@@ -150,31 +150,31 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.barrier(ctx, a)
 	case *plan.Gate:
 		return w.gate(ctx, a)
-	case *plan.Join:
+	case *plan.JoinGroup:
 		return w.join(ctx, a)
-	case *plan.Steal:
+	case *plan.HijackSession:
 		return w.steal(ctx, a)
-	case *plan.Misbehave:
+	case *plan.SendBadRequests:
 		return w.misbehave(ctx, a)
 	case *plan.Lease:
 		return w.lease(ctx, a)
-	case *plan.Inherit:
+	case *plan.AdoptLease:
 		return w.inherit(ctx, a)
-	case *plan.Reuse:
+	case *plan.ReuseLeaseSecret:
 		return w.reuse(ctx, a)
-	case *plan.Keys:
+	case *plan.RedisKeys:
 		return w.keys(ctx, a)
-	case *plan.Program:
+	case *plan.RedisProgram:
 		return w.program(ctx, a)
-	case *plan.Rush:
+	case *plan.GatewayBurst:
 		return w.rush(ctx, a)
 	case *plan.HTTPSession:
 		return w.httpSession(ctx, a)
-	case *plan.Take:
+	case *plan.TakeRatePermits:
 		return w.takePermits(ctx, a)
-	case *plan.Once:
+	case *plan.RunOnce:
 		return w.runOnce(ctx, a)
-	case *plan.Probe:
+	case *plan.ProbeWrite:
 		return w.sendProbe(ctx, a)
 	case *plan.Idle:
 		return false

@@ -142,7 +142,7 @@ func TestZombieIsRejected(t *testing.T) {
 			w.cluster.Net().Partition(c1.host, n)
 		}
 		w.pass(6 * time.Second)
-		c1.orders <- fault.Order{Kind: fault.OrderAct}
+		c1.orders <- fault.ClientCommand{Kind: fault.CommandWriteUnchecked}
 		w.pass(time.Second)
 		w.cluster.Net().HealAll()
 		w.pass(5 * time.Second)
@@ -170,7 +170,7 @@ func TestProcessCrashesItself(t *testing.T) {
 		w.start("c1")
 		w.pass(2 * time.Second)
 		require.Error(t, <-w.processes["c1"].done, "it ended before it was through")
-		w.plan.Workers[0].Steps[0].Do.(*plan.Acquire).End = plan.EndRelease
+		w.plan.Workers[0].Steps[0].Action.(*plan.Acquire).EndAction = plan.EndRelease
 		w.start("c1")
 		w.pass(5 * time.Second)
 		w.finish()
@@ -183,7 +183,7 @@ func TestProcessCrashesItself(t *testing.T) {
 func TestRandomWorkloads(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Generate(seed, plan.Limits{Calm: true, MaxRate: 60, Duration: 15 * time.Second})
+			p := plan.Generate(seed, plan.GenerateOptions{NoFaults: true, MaxOpsPerSecond: 60, Duration: 15 * time.Second})
 			p.Settings.Voters = 3
 			playWorld(t, p, func(w *world) {
 				for _, name := range p.Clients() {

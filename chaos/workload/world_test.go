@@ -45,7 +45,7 @@ type world struct {
 type running struct {
 	stop    context.CancelFunc
 	done    chan error
-	orders  chan fault.Order
+	orders  chan fault.ClientCommand
 	network transport.Network
 	host    string
 	number  int
@@ -84,7 +84,7 @@ func playWorld(t *testing.T, p plan.Plan, do func(w *world)) {
 func (w *world) start(name string) *running {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	r := &running{done: make(chan error, 1), orders: make(chan fault.Order, 8), number: 1, clocks: w.cluster.Clocks()}
+	r := &running{done: make(chan error, 1), orders: make(chan fault.ClientCommand, 8), number: 1, clocks: w.cluster.Clocks()}
 	if before := w.processes[name]; before != nil {
 		r.network, r.host, r.number = before.network, before.host, before.number+1
 	} else {
@@ -146,7 +146,7 @@ func (w *world) finish() {
 		case err := <-r.done:
 			require.NoError(w.t, err, name)
 			r.done <- nil
-		case <-time.After(w.plan.Settings.LiveWithin): //nolint:forbidigo // virtual time
+		case <-time.After(w.plan.Settings.LivenessTimeout): //nolint:forbidigo // virtual time
 			w.t.Errorf("%s is not through", name)
 		}
 	}

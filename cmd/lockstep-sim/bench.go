@@ -28,10 +28,10 @@ var targets = []struct {
 	// under load.
 	least float64
 }{
-	{"idle, plain", plan.SceneIdle, plan.Plain, time.Hour, 300},
-	{"idle, quic", plan.SceneIdle, plan.QUIC, 0, 20},
-	{"load, plain", plan.SceneLoad, plan.Plain, 2 * time.Second, 500},
-	{"load, quic", plan.SceneLoad, plan.QUIC, time.Second, 100},
+	{"idle, plain", plan.SceneIdle, plan.TransportPlain, time.Hour, 300},
+	{"idle, quic", plan.SceneIdle, plan.TransportQUIC, 0, 20},
+	{"load, plain", plan.SceneLoad, plan.TransportPlain, 2 * time.Second, 500},
+	{"load, quic", plan.SceneLoad, plan.TransportQUIC, time.Second, 100},
 }
 
 // maxShare is the maximum share of a run's real time that the reference-model oracle may take.
@@ -95,7 +95,7 @@ Results are medians, and RATIO is the result divided by its target. Use an idle 
 func measure(cmd *cobra.Command, play swarm.SimulateFunc, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
-		recipe := swarm.PlanConfig{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
+		recipe := swarm.PlanConfig{Limits: plan.GenerateOptions{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measurement
 		for seed := range uint64(runs) {
 			j, err := play(cmd.Context(), recipe.GeneratePlan(seed+1), checker.Options{AllowPartialWorkload: true})

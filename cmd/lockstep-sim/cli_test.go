@@ -103,7 +103,7 @@ func TestDrawPrintsAPlan(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)
 	for _, f := range p.Faults {
-		assert.Equal(t, "zombie", f.Kind())
+		assert.Equal(t, "zombie", f.KindName())
 	}
 	assert.Contains(t, out.String(), "# bin/lockstep-sim run --seed 7 --kinds zombie\n")
 }
@@ -116,7 +116,7 @@ func TestKindsTakesWholeNames(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, p.Faults)
 	for _, f := range p.Faults {
-		assert.Equal(t, "partition shape=split", f.Kind())
+		assert.Equal(t, "partition shape=split", f.KindName())
 	}
 	assert.Contains(t, out.String(), `--kinds partition\ shape=split`)
 }

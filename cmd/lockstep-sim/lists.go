@@ -35,19 +35,19 @@ func (a *app) list(use, short, long string, table func(w io.Writer), document an
 
 // kind is the JSON or YAML output for one kind of fault.
 type kind struct {
-	Name          string        `json:"name"`
-	Family        string        `json:"family"`
-	Description   string        `json:"description"`
-	Healing       string        `json:"healing"`
-	Requirements  string        `json:"requirements"`
-	MinDuration   time.Duration `json:"min_duration_ns"`
-	TestedPromise fault.Promise `json:"tested_promise"`
+	Name          string             `json:"name"`
+	Family        string             `json:"family"`
+	Description   string             `json:"description"`
+	Healing       string             `json:"healing"`
+	Requirements  string             `json:"requirements"`
+	MinDuration   time.Duration      `json:"min_duration_ns"`
+	TestedPromise fault.GuaranteeRef `json:"tested_promise"`
 }
 
 func (a *app) kindsCommand() *cobra.Command {
 	var all []kind
 	for _, k := range fault.Kinds() {
-		all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.MinDuration, k.Tests})
+		all = append(all, kind{k.Name, k.Family, k.Description, k.HealDescription, k.Needs.String(), k.MinDuration, k.Guarantee})
 	}
 	return a.list("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that plans can use. The --kinds flag accepts a full name or a single

@@ -28,16 +28,16 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.Var(&limits.Transport, "transport", transportHelp+" (default: chosen by the seed)")
 	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default: mostly mixed)")
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
-	flags.StringSliceVar(&limits.Kinds, "kinds", nil, "inject faults of exactly these kinds (see lockstep-sim kinds)")
-	flags.BoolVar(&limits.Calm, "calm", false, "inject no faults")
+	flags.StringSliceVar(&limits.FaultKinds, "kinds", nil, "inject faults of exactly these kinds (see lockstep-sim kinds)")
+	flags.BoolVar(&limits.NoFaults, "calm", false, "inject no faults")
 	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
-	flags.IntVar(&limits.MaxRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
+	flags.IntVar(&limits.MaxOpsPerSecond, "rate", 0, "maximum planned operations per second (default: set by the scene)")
 	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "enable these mutants (see lockstep-sim mutants list)")
 	flags.StringSliceVar(&r.given.DisabledOracles, "disable-oracles", nil, "disable these oracles")
 	flags.IntVar(&r.given.MaxOracleSteps, "steps", 0,
 		"maximum linearizability search steps per lock (default: same as lockstep-sim check)")
 	for flag, words := range map[string][]string{
-		"scene": scenes(), "transport": plan.Transports(),
+		"scene": scenes(), "transport": plan.TransportNames(),
 		"kinds": kindNames(), "with-mutant": mutantNames(), "disable-oracles": history.OracleNames(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
@@ -50,7 +50,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
 	recipe := r.given
 	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
+		"kinds": {l.FaultKinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "disable-oracles": {recipe.DisabledOracles, history.OracleNames()},
 	} {
 		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
 			return swarm.PlanConfig{}, err
@@ -58,7 +58,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.PlanConfig, error) {
 	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
 	for flag, n := range map[string]int64{
-		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxRate), "steps": int64(recipe.MaxOracleSteps),
+		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxOpsPerSecond), "steps": int64(recipe.MaxOracleSteps),
 	} {
 		if n <= 0 && cmd.Flags().Changed(flag) {
 			return swarm.PlanConfig{}, usage("%s: --%s %v: must be greater than 0", cmd.CommandPath(), flag, cmd.Flag(flag).Value)

@@ -172,11 +172,11 @@ client logs.`,
 // runOutput is the JSON or YAML output for one run.
 type runOutput struct {
 	swarm.RunSummary
-	Failure  *swarm.Failure    `json:"failure,omitempty"`
-	Faults   []nemesis.Tally   `json:"faults,omitempty"`
-	Marks    map[string]uint64 `json:"marks,omitempty"`
-	Checks   map[string]uint64 `json:"checks,omitempty"`
-	Timeline string            `json:"timeline,omitempty"`
+	Failure  *swarm.Failure       `json:"failure,omitempty"`
+	Faults   []nemesis.FaultTally `json:"faults,omitempty"`
+	Marks    map[string]uint64    `json:"marks,omitempty"`
+	Checks   map[string]uint64    `json:"checks,omitempty"`
+	Timeline string               `json:"timeline,omitempty"`
 }
 
 func (a *app) writeRun(format *render.Format, r runOutput, j *checker.Result) error {

@@ -40,7 +40,7 @@ func (s *Service) deferDeadlockCheck(sess *session, owner, id uint64) {
 	}
 }
 
-// checkOrDeferDeadlock checks whether w caused a deadlock. If DeferSearches is set, the check is deferred to
+// checkOrDeferDeadlock checks whether w caused a deadlock. If DeferDeadlockSearch is set, the check is deferred to
 // runDeadlockChecks.
 func (s *Service) checkOrDeferDeadlock(w *waiter) (links history.List[history.Link], stillWaiting bool) {
 	if !s.limits.DeferDeadlockSearch {

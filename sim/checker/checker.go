@@ -150,7 +150,7 @@ func (j *Result) checkNotVacuous(partial bool) error {
 		healed = len(lines)
 	}
 	c, onlyCalls := countEvents(lines[:healed]), oracle.HasOnlyCalls(j.History)
-	acquires := plan.Actions[*plan.Acquire](j.Plan)
+	acquires := plan.ActionsOfType[*plan.Acquire](j.Plan)
 	switch {
 	case len(lines) == 0:
 		return errors.New("the history is empty")
@@ -169,12 +169,12 @@ func (j *Result) checkNotVacuous(partial bool) error {
 		return errors.New(strings.Join(idle, ", ") + " had nothing to check")
 	case c.Grants == 0 && len(acquires) > 0:
 		return errors.New("no lock was granted, although the plan has acquires")
-	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
+	case c.Writes == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.WriteInterval > 0 }):
 		return errors.New("no guarded resource was used, although the plan has guarded writes")
 	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
-		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):
+		slices.ContainsFunc(plan.ActionsOfType[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.UseHTTP }):
 		return errors.New("no lease was granted over HTTP, although the plan has lease requests")
-	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.Actions[*plan.Keys](j.Plan)) > 0:
+	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.ActionsOfType[*plan.RedisKeys](j.Plan)) > 0:
 		return errors.New("no key was granted on a Redis port, although the plan has Redis requests")
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return errors.New("none of the planned faults was injected")

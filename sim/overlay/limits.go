@@ -26,7 +26,7 @@ func (o Overlay) Instrument(root, out string) error {
 		return os.WriteFile(outPath, text, 0o644)
 	}
 	for _, b := range tinylimits.All {
-		if b.Configured {
+		if b.IsConfigField {
 			continue
 		}
 		if err := weaveLimit(o, root, b, write); err != nil {
@@ -47,14 +47,14 @@ func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file stri
 	used := false
 	for _, file := range files {
 		name := filepath.Base(file)
-		if strings.HasSuffix(name, "_test.go") || b.Files != "" && !slices.Contains(strings.Fields(b.Files), name) {
+		if strings.HasSuffix(name, "_test.go") || b.OnlyInFiles != "" && !slices.Contains(strings.Fields(b.OnlyInFiles), name) {
 			continue
 		}
 		source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
 		if err != nil {
 			return err
 		}
-		if derived, formula, found := strings.Cut(b.Derived, " = "); found {
+		if derived, formula, found := strings.Cut(b.DerivedConst, " = "); found {
 			for _, offset := range slices.Backward(findIdentOffsets(source, derived)) {
 				source = slices.Replace(source, offset, offset+len(derived), []byte("("+formula+")")...)
 			}
@@ -65,7 +65,7 @@ func weaveLimit(o Overlay, root string, b tinylimits.Limit, write func(file stri
 		}
 		used = true
 		for _, offset := range slices.Backward(offsets) {
-			source = slices.Replace(source, offset, offset+len(b.Name), fmt.Appendf(nil, "%s(*tunable_%s)", cmp.Or(b.Type, "int"), b.Name)...)
+			source = slices.Replace(source, offset, offset+len(b.Name), fmt.Appendf(nil, "%s(*tunable_%s)", cmp.Or(b.GoType, "int"), b.Name)...)
 		}
 		if err := write(path.Join(b.Package, name), source); err != nil {
 			return err

@@ -106,13 +106,13 @@ func (s *swarmRunner) firstFailurePerClass() (first []RunSummary) {
 // InvestigateFailure shrinks a failing plan, reruns it, and saves the artifacts. It returns an error if they
 // cannot be written.
 func InvestigateFailure(ctx context.Context, deps Deps, cfg Config, c FailingCase) (Failure, error) {
-	f := Failure{Class: c.Class, ReplayCommand: c.ReplayCommand, DecisionCount: len(c.Plan.Decisions())}
+	f := Failure{Class: c.Class, ReplayCommand: c.ReplayCommand, DecisionCount: len(c.Plan.TextLines())}
 	shrunk := c.Plan
 	if cfg.MaxShrinkRuns > 0 {
 		fmt.Fprintf(deps.Out, "\n%s (%v): %d decisions; shrinking\n", c.Name, c.Class, f.DecisionCount)
 		shrunk = shrinkWithProgress(ctx, deps, cfg, c, &f)
 	}
-	f.DecisionsLeft = len(shrunk.Decisions())
+	f.DecisionsLeft = len(shrunk.TextLines())
 	opts := c.Options
 	opts.AllowPartialWorkload = opts.AllowPartialWorkload || f.DecisionsLeft < f.DecisionCount
 	var history bytes.Buffer
@@ -144,11 +144,11 @@ func shrinkWithProgress(ctx context.Context, deps Deps, cfg Config, c FailingCas
 		defer cancel()
 	}
 	lastReport := deps.Now()
-	budget := plan.Budget{Runs: cfg.MaxShrinkRuns, Parallel: cfg.Workers, Progress: func(p plan.Progress) {
-		f.ShrinkRuns = p.Runs
+	budget := plan.ShrinkBudget{MaxRuns: cfg.MaxShrinkRuns, Parallelism: cfg.Workers, OnProgress: func(p plan.ShrinkProgress) {
+		f.ShrinkRuns = p.RunCount
 		if now := deps.Now(); now.Sub(lastReport) >= shrinkProgressInterval {
 			lastReport = now
-			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.Decisions, p.Runs)
+			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.LineCount, p.RunCount)
 		}
 	}}
 	shrunk := Shrink(shrinkCtx, deps.Simulate, c.Plan, c.Class, c.Options, budget)

@@ -29,7 +29,7 @@ func (r *Report) missingCoverage(cfg Config) []string {
 		r.checkEventCounts(cfg, addGap)
 	}
 	r.checkFaultCoverage(cfg, addGap)
-	mixed := cfg.usesAllScenes() && !cfg.Limits.Calm
+	mixed := cfg.usesAllScenes() && !cfg.Limits.NoFaults
 	missing := slices.DeleteFunc(r.UnreachedMarks(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
 	if len(missing) > 0 && (cfg.RequireFullCoverage || mixed && r.mixedRunCount >= minRunsForMarkCoverage) {
 		addGap("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
@@ -65,7 +65,7 @@ func (r *Report) checkEventCounts(cfg Config, addGap func(format string, args ..
 			addGap("no session expired in %d runs", len(r.Runs))
 		}
 	}
-	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.RejectedWrites == 0) {
+	if cfg.Limits.Scene == plan.SceneExcessDrift && (r.Counts.Overlaps == 0 || r.Counts.RejectedWrites == 0) {
 		addGap("excess clock drift caused %d overlapping validity periods and %d rejected late writes, too few to show that the limit matters",
 			r.Counts.Overlaps, r.Counts.RejectedWrites)
 	}

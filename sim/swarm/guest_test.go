@@ -21,7 +21,7 @@ import (
 
 // Digests depend on the seed alone, not on the other runs, their order, concurrency or the host.
 func TestSeedIsDeterministic(t *testing.T) {
-	planConfig := PlanConfig{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
+	planConfig := PlanConfig{Limits: plan.GenerateOptions{Duration: 2 * time.Second, MaxClients: 2, MaxOpsPerSecond: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
 		r, err := RunAll(t.Context(), Config{PlanConfig: planConfig, Seeds: seeds, Workers: 2, RerunEveryNthSeed: 3},
 			Deps{Simulate: simtest.NewSimulateFunc(t), Now: clockwork.NewRealClock().Now})
@@ -45,19 +45,19 @@ func TestSeedIsDeterministic(t *testing.T) {
 // and fencing must reject the stale writes.
 func TestGrantsOverlapOnlyBeyondMaxClockDrift(t *testing.T) {
 	count := func(scene plan.Scene, seed uint64) checker.Counts {
-		planConfig := PlanConfig{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
+		planConfig := PlanConfig{Limits: plan.GenerateOptions{Scene: scene, Duration: 22 * time.Second}}
 		res, _, err := RunOne(t.Context(), simtest.NewSimulateFunc(t), seed, planConfig.GeneratePlan(seed), checker.Options{}, false)
 		require.NoError(t, err)
 		require.Equal(t, checker.OK, res.Verdict, "%v", res.Findings)
 		require.Greater(t, res.Counts.Grants, 200)
 		return res.Counts
 	}
-	atLimit := count(plan.SceneRatesAtBound, 1)
+	atLimit := count(plan.SceneMaxDrift, 1)
 	assert.Zero(t, atLimit.Overlaps)
 	assert.Zero(t, atLimit.RejectedWrites)
 	var beyond checker.Counts
 	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.RejectedWrites == 0); seed++ {
-		beyond.Add(count(plan.SceneRatesBeyond, seed))
+		beyond.Add(count(plan.SceneExcessDrift, seed))
 	}
 	assert.Positive(t, beyond.Overlaps)
 	assert.Positive(t, beyond.RejectedWrites)
@@ -65,7 +65,7 @@ func TestGrantsOverlapOnlyBeyondMaxClockDrift(t *testing.T) {
 
 // A run that never finishes must time out and report the reason.
 func TestEndlessRunTimesOut(t *testing.T) {
-	p := PlanConfig{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.GeneratePlan(1)
+	p := PlanConfig{Limits: plan.GenerateOptions{Duration: time.Minute, MaxClients: 1, MaxOpsPerSecond: 1}}.GeneratePlan(1)
 	var printed bytes.Buffer
 	o, err := simtest.SharedHost(t).Run(t.Context(), host.RunParams{
 		Seed: 1, Args: []string{"-latest=5s"}, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: io.Discard,

@@ -96,7 +96,7 @@ func (b *SeedBalancer) ChooseSeed(seed uint64) uint64 {
 
 func plannedFaultKinds(p plan.Plan) (kinds []string) {
 	for _, f := range p.Faults {
-		kinds = append(kinds, f.Kind())
+		kinds = append(kinds, f.KindName())
 	}
 	slices.Sort(kinds)
 	return slices.Compact(kinds)

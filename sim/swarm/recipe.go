@@ -15,7 +15,7 @@ type PlanConfig struct {
 	// Limits constrains plan generation. GeneratePlan fills in the capabilities based on the transport.
 	// If Limits specifies neither a transport nor a particular scene, the transport is derived from the
 	// seed.
-	Limits plan.Limits
+	Limits plan.GenerateOptions
 	// Mutants lists the mutants to enable.
 	Mutants, DisabledOracles []string
 	// MaxOracleSteps is the maximum number of steps in each oracle search. 0 selects the default.
@@ -27,7 +27,7 @@ const seedsPerTransportCycle = 16
 
 // transportForSeed picks the transport for a seed. Most seeds skip TLS, which is slow and adds few interleavings.
 func transportForSeed(seed uint64) plan.Transport {
-	return cmp.Or([seedsPerTransportCycle]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%seedsPerTransportCycle], plan.Plain)
+	return cmp.Or([seedsPerTransportCycle]plan.Transport{0: plan.TransportAuto, 4: plan.TransportTCP, 8: plan.TransportQUIC}[seed%seedsPerTransportCycle], plan.TransportPlain)
 }
 
 // Seeds with these values modulo seedsPerTransportCycle generate a federation or a degraded cluster,
@@ -38,7 +38,7 @@ const federatedSeedOffset, degradedSeedOffset = 9, 13
 func (r PlanConfig) restrictsGeneration() bool {
 	rest := r.Limits
 	rest.Duration, rest.Transport = 0, 0
-	return !reflect.DeepEqual(rest, plan.Limits{})
+	return !reflect.DeepEqual(rest, plan.GenerateOptions{})
 }
 
 // GeneratePlan returns the plan for a seed.
@@ -53,7 +53,7 @@ func (r PlanConfig) GeneratePlan(seed uint64) plan.Plan {
 	if seed%seedsPerTransportCycle == degradedSeedOffset && !r.restrictsGeneration() && limits.Duration == 0 { // the scene sets its own duration
 		limits.Scene = plan.SceneDegraded
 	}
-	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
+	limits.Capabilities = cmp.Or(limits.Capabilities, limits.Transport.Capabilities())
 	return plan.Generate(seed, limits)
 }
 
@@ -92,10 +92,10 @@ func (r PlanConfig) formatFlags() string {
 	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)
 	add(l.Duration != 0, "time %v", l.Duration)
-	add(len(l.Kinds) > 0, "kinds %s", strings.ReplaceAll(strings.Join(l.Kinds, ","), " ", `\ `)) // escape spaces for the shell
-	add(l.Calm, "calm")
+	add(len(l.FaultKinds) > 0, "kinds %s", strings.ReplaceAll(strings.Join(l.FaultKinds, ","), " ", `\ `)) // escape spaces for the shell
+	add(l.NoFaults, "calm")
 	add(l.MaxClients != 0, "clients %d", l.MaxClients)
-	add(l.MaxRate != 0, "rate %d", l.MaxRate)
+	add(l.MaxOpsPerSecond != 0, "rate %d", l.MaxOpsPerSecond)
 	add(len(r.Mutants) > 0, "with-mutant %s", strings.Join(r.Mutants, ","))
 	return b.String()
 }

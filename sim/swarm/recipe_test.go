@@ -10,7 +10,7 @@ import (
 )
 
 func TestSeedReplayCommand(t *testing.T) {
-	quic, long := plan.Limits{Transport: plan.QUIC}, plan.Limits{Transport: plan.QUIC}
+	quic, long := plan.GenerateOptions{Transport: plan.TransportQUIC}, plan.GenerateOptions{Transport: plan.TransportQUIC}
 	long.Duration = 30 * time.Minute
 	for _, c := range []struct {
 		name       string
@@ -18,10 +18,10 @@ func TestSeedReplayCommand(t *testing.T) {
 		want       string
 	}{
 		{"as usual", PlanConfig{}, "make sim SEED=7"},
-		{"longer", PlanConfig{Limits: plan.Limits{Duration: time.Minute}}, "make sim SEED=7 TIME=1m0s"},
+		{"longer", PlanConfig{Limits: plan.GenerateOptions{Duration: time.Minute}}, "make sim SEED=7 TIME=1m0s"},
 		{"a transport", PlanConfig{Limits: quic}, "make sim SEED=7 TRANSPORT=quic"},
 		{"a transport, longer", PlanConfig{Limits: long}, "make sim SEED=7 TRANSPORT=quic TIME=30m0s"},
-		{"a scene", PlanConfig{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
+		{"a scene", PlanConfig{Limits: plan.GenerateOptions{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
 		{
 			"mutants",
 			PlanConfig{Mutants: []string{"readers-pass-writer"}, DisabledOracles: []string{"liveness", "reference-model"}},
@@ -34,7 +34,7 @@ func TestSeedReplayCommand(t *testing.T) {
 		},
 		{
 			"some kinds",
-			PlanConfig{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MaxClients: 2}},
+			PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"crash", "shape=ring"}, MaxClients: 2}},
 			"bin/lockstep-sim run --seed 7 --kinds crash,shape=ring --clients 2",
 		},
 	} {
@@ -44,11 +44,11 @@ func TestSeedReplayCommand(t *testing.T) {
 
 func TestGeneratedFaultsMatchTransport(t *testing.T) {
 	for seed := range uint64(50) {
-		for _, f := range (PlanConfig{Limits: plan.Limits{Transport: plan.QUIC}}).GeneratePlan(seed).Faults {
-			assert.NotEqual(t, "middlebox", f.Kind(), "seed %d", seed)
+		for _, f := range (PlanConfig{Limits: plan.GenerateOptions{Transport: plan.TransportQUIC}}).GeneratePlan(seed).Faults {
+			assert.NotEqual(t, "middlebox", f.KindName(), "seed %d", seed)
 		}
-		for _, f := range (PlanConfig{Limits: plan.Limits{Transport: plan.TCP}}).GeneratePlan(seed).Faults {
-			assert.NotContains(t, []string{"reorder", "duplicate", "block-udp"}, f.Kind(), "seed %d", seed)
+		for _, f := range (PlanConfig{Limits: plan.GenerateOptions{Transport: plan.TransportTCP}}).GeneratePlan(seed).Faults {
+			assert.NotContains(t, []string{"reorder", "duplicate", "block-udp"}, f.KindName(), "seed %d", seed)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestSeedsChooseEveryTransport(t *testing.T) {
 	for seed := range uint64(16) {
 		seen[PlanConfig{}.GeneratePlan(seed).Settings.Transport]++
 	}
-	assert.Equal(t, map[plan.Transport]int{plan.Plain: 13, plan.TCP: 1, plan.QUIC: 1, plan.Auto: 1}, seen)
+	assert.Equal(t, map[plan.Transport]int{plan.TransportPlain: 13, plan.TransportTCP: 1, plan.TransportQUIC: 1, plan.TransportAuto: 1}, seen)
 }
 
 func TestSeedGeneration(t *testing.T) {
@@ -89,11 +89,11 @@ func TestOneSeedPerCycleGeneratesFederation(t *testing.T) {
 	for seed := range uint64(2 * seedsPerTransportCycle) {
 		assert.Equal(t, seed == 9 || seed == 25, PlanConfig{}.GeneratePlan(seed).Settings.Federated(), "seed %d", seed)
 	}
-	assert.False(t, PlanConfig{Limits: plan.Limits{Kinds: []string{"crash"}}}.GeneratePlan(9).Settings.Federated())
+	assert.False(t, PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"crash"}}}.GeneratePlan(9).Settings.Federated())
 }
 
 func TestOneSeedPerCycleGeneratesDegradedCluster(t *testing.T) {
 	for seed := range uint64(2 * seedsPerTransportCycle) {
-		assert.Equal(t, seed == 13 || seed == 29, PlanConfig{}.GeneratePlan(seed).Settings.GrantWithin > 0, "seed %d", seed)
+		assert.Equal(t, seed == 13 || seed == 29, PlanConfig{}.GeneratePlan(seed).Settings.MaxGrantGap > 0, "seed %d", seed)
 	}
 }

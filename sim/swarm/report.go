@@ -40,7 +40,7 @@ type Report struct {
 	// never injected are excluded.
 	FeatureFaultCounts FeatureFaultCounts `json:"pairs,omitempty"`
 	// Victims counts the processes that faults hit, by their role and activity.
-	Victims nemesis.Victims `json:"victims,omitempty"`
+	Victims nemesis.VictimCounts `json:"victims,omitempty"`
 	// CoverageGaps lists the coverage gaps.
 	CoverageGaps []string  `json:"coverage_gaps,omitempty"`
 	Failures     []Failure `json:"failures,omitempty"`
@@ -99,7 +99,7 @@ type OracleStats struct {
 func newReport(cfg Config) *Report {
 	r := &Report{
 		faultStatsByKind: map[string]*FaultKindStats{}, markStatsByName: map[string]*MarkStats{}, oracleStatsByName: map[string]*OracleStats{},
-		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{}, Victims: nemesis.Victims{}, planConfig: cfg.PlanConfig,
+		RuleCheckCounts: map[string]uint64{}, FeatureFaultCounts: FeatureFaultCounts{}, Victims: nemesis.VictimCounts{}, planConfig: cfg.PlanConfig,
 		InjectedFaults: map[string]map[string]int{},
 	}
 	if !cfg.BriefOutput && cfg.MinRuns == 0 {
@@ -120,7 +120,7 @@ func (r *Report) addRun(i int, run RunSummary, res *checker.Result, cfg Config) 
 	}
 	if res.Plan.Settings.Federated() {
 		r.federatedRunCount++
-	} else if res.Plan.Settings.GrantWithin == 0 {
+	} else if res.Plan.Settings.MaxGrantGap == 0 {
 		r.mixedRunCount++
 	}
 	r.Counts.Add(run.Counts)
@@ -159,7 +159,7 @@ func (r *Report) addFaultKindStats(res *checker.Result, cfg Config) {
 	}
 	var fired []string
 	for _, t := range res.RunnerResult.World.Faults {
-		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !res.Plan.Admits(fault.KindOf(fault.New(t.Kind))) {
+		if res.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !res.Plan.CouldIncludeKind(fault.KindOf(fault.NewEffect(t.Kind))) {
 			continue // avoid inflating this kind's injection rate
 		}
 		k := getOrInitStats(r.faultStatsByKind, t.Kind, FaultKindStats{Kind: t.Kind})
@@ -179,7 +179,7 @@ func (r *Report) addFaultKindStats(res *checker.Result, cfg Config) {
 	}
 }
 
-func (r *Report) addInjectedFaults(tallies []nemesis.Tally) {
+func (r *Report) addInjectedFaults(tallies []nemesis.FaultTally) {
 	for _, t := range tallies {
 		if t.Fired == 0 {
 			continue
@@ -188,7 +188,7 @@ func (r *Report) addInjectedFaults(tallies []nemesis.Tally) {
 		if strings.HasPrefix(effect, "on=") { // drop the triggering event
 			_, effect, _ = strings.Cut(effect, " ")
 		}
-		family := fault.KindOf(fault.New(effect)).Family
+		family := fault.KindOf(fault.NewEffect(effect)).Family
 		if r.InjectedFaults[family] == nil {
 			r.InjectedFaults[family] = map[string]int{}
 		}
@@ -200,9 +200,9 @@ func (r *Report) addInjectedFaults(tallies []nemesis.Tally) {
 // couldGenerateFault reports whether plan p could have included fault kind k.
 func (r PlanConfig) couldGenerateFault(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
-	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
-	isSupported := p.Settings.Transport.Can().Has(k.Needs)
-	return (r.usesAllScenes() || p.Settings.Federated()) && !l.Calm && chosen && isSupported && p.Admits(k)
+	chosen := len(l.FaultKinds) == 0 || k.MatchesAny(l.FaultKinds)
+	isSupported := p.Settings.Transport.Capabilities().Has(k.Needs)
+	return (r.usesAllScenes() || p.Settings.Federated()) && !l.NoFaults && chosen && isSupported && p.CouldIncludeKind(k)
 }
 
 func (r PlanConfig) usesAllScenes() bool {

@@ -17,7 +17,7 @@ import (
 )
 
 func hasCrashFault(p plan.Plan) bool {
-	return slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind() == "crash" })
+	return slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.KindName() == "crash" })
 }
 
 // runNativeSwarm runs one seed on a fake nondeterministic simulator.
@@ -25,7 +25,7 @@ func runNativeSwarm(t *testing.T, native, deterministic *fakeSimulator) (*Report
 	t.Helper()
 	dir := t.TempDir()
 	cfg := Config{
-		PlanConfig: PlanConfig{Limits: plan.Limits{Kinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
+		PlanConfig: PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
 		Seeds:      ConsecutiveSeeds(1, 1), Workers: 2, FailureDir: dir, MaxFailuresToShrink: 1, MaxShrinkRuns: 3000,
 	}
 	deps := Deps{Simulate: native.simulate, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}

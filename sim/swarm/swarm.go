@@ -152,7 +152,7 @@ func (s *swarmRunner) runSeed(ctx context.Context, i int, seed uint64) error {
 
 // saveFailure saves a failure without shrinking it, in case it cannot be reproduced.
 func (s *swarmRunner) saveFailure(run RunSummary, p plan.Plan, history []byte, res *checker.Result) (err error) {
-	n := len(p.Decisions())
+	n := len(p.TextLines())
 	f := Failure{Seed: run.Seed, Class: ClassifyFailure(run.Verdict, run.Findings), ReplayCommand: s.cfg.SeedReplayCommand(run.Seed), DecisionCount: n, DecisionsLeft: n}
 	if s.deps.SummarizeFailure != nil {
 		f.Summary = s.deps.SummarizeFailure(res)

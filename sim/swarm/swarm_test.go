@@ -70,8 +70,8 @@ func (w *fakeSimulator) simulate(ctx context.Context, p plan.Plan, opts checker.
 		res.RunnerResult.Monitors.CheckCountByRule[rule] = 2
 	}
 	for _, f := range p.Faults {
-		if !slices.ContainsFunc(res.RunnerResult.World.Faults, func(t nemesis.Tally) bool { return t.Kind == f.Kind() }) {
-			res.RunnerResult.World.Faults = append(res.RunnerResult.World.Faults, nemesis.Tally{Kind: f.Kind(), Planned: 1, Fired: 1})
+		if !slices.ContainsFunc(res.RunnerResult.World.Faults, func(t nemesis.FaultTally) bool { return t.Kind == f.KindName() }) {
+			res.RunnerResult.World.Faults = append(res.RunnerResult.World.Faults, nemesis.FaultTally{Kind: f.KindName(), Planned: 1, Fired: 1})
 		}
 	}
 	if w.overrideResult != nil {
@@ -136,7 +136,7 @@ func TestSwarmRunsEverySeedAndRepeatsSome(t *testing.T) {
 
 func TestSummaryListsFaultsAndWritesATimeline(t *testing.T) {
 	w := newFakeSimulator(func(res *checker.Result, _ int) {
-		res.RunnerResult.World.Faults = []nemesis.Tally{
+		res.RunnerResult.World.Faults = []nemesis.FaultTally{
 			{Kind: "partition shape=ring", Fired: 1},
 			{Kind: "on=elected partition shape=split", Fired: 2},
 			{Kind: "loss", Fired: 1},
@@ -224,7 +224,7 @@ func TestSwarmReportsWorstVerdict(t *testing.T) {
 func TestFailureIsShrunkAndSaved(t *testing.T) {
 	dir := t.TempDir()
 	bad := func(p plan.Plan) bool {
-		return len(p.Workers) > 0 && slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind() == "pause-leader" })
+		return len(p.Workers) > 0 && slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.KindName() == "pause-leader" })
 	}
 	w := newFakeSimulator(func(res *checker.Result, _ int) {
 		if bad(res.Plan) {
@@ -232,7 +232,7 @@ func TestFailureIsShrunkAndSaved(t *testing.T) {
 		}
 	})
 	cfg := Config{
-		PlanConfig: PlanConfig{Limits: plan.Limits{Kinds: []string{"pause-leader", "crash"}}},
+		PlanConfig: PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"pause-leader", "crash"}}},
 		Seeds:      ConsecutiveSeeds(1, 3), FailureDir: dir, MaxFailuresToShrink: 2, MaxShrinkRuns: 5000,
 	}
 	r, out := runSwarm(t, cfg, w)
@@ -262,7 +262,7 @@ func TestFailureWithoutDigestSavedUnshrunk(t *testing.T) {
 	dir := t.TempDir()
 	w := newFakeSimulator(func(res *checker.Result, runNumber int) {
 		res.OutputDigest = [32]byte{}
-		if runNumber == 1 && res.Plan.Seed == plan.Generate(2, plan.Limits{}).Seed {
+		if runNumber == 1 && res.Plan.Seed == plan.Generate(2, plan.GenerateOptions{}).Seed {
 			addFailure(res, checker.SafetyViolation, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
@@ -285,10 +285,10 @@ func TestShrinkingPreservesFailureClass(t *testing.T) {
 		}
 		addFailure(res, checker.LivenessViolation, history.OracleLiveness, "stuck")
 	})
-	p := PlanConfig{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.GeneratePlan(1)
+	p := PlanConfig{Limits: plan.GenerateOptions{FaultKinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.GeneratePlan(1)
 	require.Greater(t, len(p.Faults), 3)
 	class := FailureClass{Verdict: checker.SafetyViolation, Oracle: history.OracleReferenceModel}
-	shrunk := Shrink(t.Context(), w.simulate, p, class, checker.Options{}, plan.Budget{Runs: 3000})
+	shrunk := Shrink(t.Context(), w.simulate, p, class, checker.Options{}, plan.ShrinkBudget{MaxRuns: 3000})
 	assert.Len(t, shrunk.Faults, 4)
 }
 
@@ -306,7 +306,7 @@ func TestCoverageRequirements(t *testing.T) {
 	testenv.Slow(t, "generates many plans")
 	never := func(kind string) func(res *checker.Result, _ int) {
 		return func(res *checker.Result, _ int) {
-			res.RunnerResult.World.Faults = slices.DeleteFunc(res.RunnerResult.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
+			res.RunnerResult.World.Faults = slices.DeleteFunc(res.RunnerResult.World.Faults, func(t nemesis.FaultTally) bool { return t.Kind == kind })
 		}
 	}
 	unmarked := func(res *checker.Result, _ int) { res.RunnerResult.Marks[0].Hits = 0 }
@@ -341,7 +341,7 @@ func TestCoverageRequirements(t *testing.T) {
 		{"an oracle is not covered", coverage, 60, idle, "watches performed no checks in 60 runs"},
 		{"a disabled oracle", Config{RequireFullCoverage: true, MinRuns: 20, PlanConfig: PlanConfig{DisabledOracles: []string{history.OracleWatches}}}, 2000, idle, ""},
 		{
-			"no fault is possible", Config{RequireFullCoverage: true, PlanConfig: PlanConfig{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible",
+			"no fault is possible", Config{RequireFullCoverage: true, PlanConfig: PlanConfig{Limits: plan.GenerateOptions{NoFaults: true}}}, 2, nil, "no kind of fault was possible",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -88,7 +88,7 @@ func (r *indexedHistory) describeEvent(cluster string, event fmt.Stringer) strin
 	case history.Fault:
 		for _, k := range fault.Kinds() {
 			if k.Name == e.Name && e.Edge == history.FaultBegins {
-				text += ": " + k.Does
+				text += ": " + k.Description
 			}
 		}
 	case history.Change:

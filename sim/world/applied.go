@@ -71,7 +71,7 @@ func (s *applyObserver) OnApply(e *engine.Engine, a *replica.AppliedEntry) {
 			w.deps.Recorder.Record(history.Role{Node: becomeLeader.Node, Term: becomeLeader.Term, Leader: true, Serving: true})
 		}
 		if c.Kind() == engine.KindUnresponsive {
-			w.nemesis.Happened(fault.EventSilence, "")
+			w.nemesis.ReportEvent(fault.EventSessionUnresponsive, "")
 		}
 	}
 }

@@ -28,9 +28,9 @@ type clientMachine struct {
 
 	// Guarded by world.mu.
 	cancel    context.CancelCauseFunc
-	commandCh chan fault.Order
+	commandCh chan fault.ClientCommand
 	// pendingCommands holds the fault injection commands that arrived while the process was paused.
-	pendingCommands []fault.Order
+	pendingCommands []fault.ClientCommand
 	workloadDone    bool
 }
 
@@ -45,7 +45,7 @@ func (w *World) newClient(name, principal string, number uint64) (*clientMachine
 	return c, w.attachToNetwork(name, simnet.Identity{Principal: principal, Issued: fakeIssueTime()}, c.clocks)
 }
 
-// StartClient implements fault.Clients.
+// StartClient implements fault.ClientControl.
 func (w *World) StartClient(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -59,7 +59,7 @@ func (w *World) StartClient(name string) error {
 	c.sandbox = sb
 	c.cancel = cancel
 	c.workloadDone = false
-	c.commandCh, c.pendingCommands = make(chan fault.Order, maxQueuedCommands), nil
+	c.commandCh, c.pendingCommands = make(chan fault.ClientCommand, maxQueuedCommands), nil
 	w.deps.Recorder.Record(history.Process{Name: name, Transition: history.ProcessStarted, Principal: c.principal})
 	for _, cluster := range w.clusters {
 		cluster.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.RegisterClient(name, c.clocks.Clocks(sandbox.New())) })
@@ -70,7 +70,7 @@ func (w *World) StartClient(name string) error {
 }
 
 // runProcess executes one client process.
-func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, host transport.Network, cfg workload.Config, commandCh <-chan fault.Order) {
+func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, host transport.Network, cfg workload.Config, commandCh <-chan fault.ClientCommand) {
 	w := c.world
 	leakcheck.LabelGoroutine(c.goroutineLabel(uint64(cfg.Incarnation)))
 	network := sb.WrapNetwork(host, w.ioDelays.maybeSleep)
@@ -92,7 +92,7 @@ func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, hos
 			return c.dialGateway(ctx, sb, node, httpPort)
 		},
 		Clocks:      c.clocks.Clocks(sb),
-		Rand:        random.New(w.plan.Seed, random.ForClients, c.index<<16+2*uint64(cfg.Incarnation)),
+		Rand:        random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
 		Record:      nemesisClientRecorder{w.recorder, c},
 		NextOp:      func() uint64 { return w.lastOpID.Add(1) },
 		Board:       &w.workloadMemory,
@@ -136,7 +136,7 @@ func (c *clientMachine) openClient(
 	return client.New(ctx, cfg, client.Deps{
 		Network:  net,
 		Clocks:   c.clocks.Clocks(sb),
-		Rand:     random.New(w.plan.Seed, random.ForClients, c.index<<16+2*incarnation+1),
+		Rand:     random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*incarnation+1),
 		Logger:   slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("client", c.name),
 		Observer: trafficlog.New(c.name, incarnation, nemesisClientRecorder{w.deps.Recorder, c}, w.Now),
 	})
@@ -157,8 +157,8 @@ func (c *clientMachine) beginShutdown() {
 	}
 }
 
-// Tell implements fault.Clients. It drops the order if the queue is full.
-func (w *World) Tell(name string, o fault.Order) error {
+// SendCommand implements fault.ClientControl. It drops the order if the queue is full.
+func (w *World) SendCommand(name string, o fault.ClientCommand) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c, err := w.findClient(name)

@@ -9,7 +9,7 @@ import (
 	"lockstep/chaos/random"
 )
 
-// The streams of random.ForDelays.
+// The streams of random.StreamIODelays.
 const streamIODelays, streamMutexDelays = 0, 1
 
 // ioDelayInjector inserts small random delays before network and disk operations, to vary how operations
@@ -54,7 +54,7 @@ type mutexDelayState struct {
 func (w *World) delayAtMutex(point uint32) {
 	const cooldownFactor, minCooldown = 50, 20 * time.Millisecond
 	s, d := &w.plan.Settings, &w.mutexDelays
-	if random.Mix(w.plan.Seed^uint64(point))%million >= uint64(s.MutexShare) {
+	if random.SplitMix64(w.plan.Seed^uint64(point))%million >= uint64(s.MutexDelayPPM) {
 		return
 	}
 	if !w.mu.TryLock() {

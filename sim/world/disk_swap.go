@@ -14,7 +14,7 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// CopyDisk implements fault.Exchanges.
+// CopyDisk implements fault.IdentityControl.
 func (w *World) CopyDisk(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -25,8 +25,8 @@ func (w *World) CopyDisk(name string) error {
 	return err
 }
 
-// Exchange implements fault.Exchanges. It replaces the contents of a node's disk.
-func (w *World) Exchange(name string, with fault.Contents) error {
+// SwapDisk implements fault.IdentityControl. It replaces the contents of a node's disk.
+func (w *World) SwapDisk(name string, with fault.DiskContents) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, err := w.findNode(name)
@@ -38,12 +38,12 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 		n.originalDisk = &own
 	}
 	switch with {
-	case fault.ContentsOwn:
+	case fault.DiskOriginal:
 		n.swapDiskContents(*n.originalDisk, history.DiskOriginal)
 		n.originalDisk = nil
-	case fault.ContentsNone:
+	case fault.DiskEmpty:
 		n.swapDiskContents(disk.Contents{}, history.DiskEmpty)
-	case fault.ContentsOld:
+	case fault.DiskOldCopy:
 		n.swapDiskContents(n.diskCopy, history.DiskStaleCopy)
 	default:
 		return fmt.Errorf("world: no such contents: %v", with)
@@ -64,8 +64,8 @@ func (n *nodeMachine) swapDiskContents(c disk.Contents, diskKind history.DiskCon
 	n.world.deps.Recorder.Record(history.DiskSwap{Name: n.name, Contents: diskKind})
 }
 
-// Replace asks the leader to accept a node's new disk and make it a voter.
-func (w *World) Replace(ctx context.Context, name string) error {
+// AcceptNewDisk asks the leader to accept a node's new disk and make it a voter.
+func (w *World) AcceptNewDisk(ctx context.Context, name string) error {
 	n, err := w.findNode(name)
 	if err != nil {
 		return err
@@ -85,8 +85,8 @@ func (w *World) Replace(ctx context.Context, name string) error {
 	return err
 }
 
-// Intrude starts a node that does not belong to the cluster.
-func (w *World) Intrude(s fault.Intruder) error {
+// StartIntruder starts a node that does not belong to the cluster.
+func (w *World) StartIntruder(s fault.Intruder) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, err := w.findNode(s.Name)
@@ -95,20 +95,20 @@ func (w *World) Intrude(s fault.Intruder) error {
 	}
 	n.id = s.Name
 	n.initialMembers = s.Members
-	w.setIntruderSite(n, s.Site)
-	n.needsInit = s.CopyOf == "" && len(s.Members) > 0
-	n.hasStolenKey = s.Lies
+	w.setIntruderSite(n, s.ClonesByNode)
+	n.needsInit = s.ClonedNode == "" && len(s.Members) > 0
+	n.hasStolenKey = s.ForgesMessages
 	diskKind, contents := history.DiskEmpty, disk.Contents{}
-	if s.CopyOf != "" {
-		original, err := w.findNode(s.CopyOf)
+	if s.ClonedNode != "" {
+		original, err := w.findNode(s.ClonedNode)
 		if err != nil {
 			return err
 		}
-		n.id = s.CopyOf
+		n.id = s.ClonedNode
 		diskKind = history.DiskClone
 		contents = original.disk.CopyContents()
 	}
-	if s.Restored {
+	if s.FromRestore {
 		contents, err = w.restoreForIntruder(n, s)
 		if err != nil {
 			return err
@@ -152,11 +152,11 @@ func (w *World) formsSeparateCluster(s fault.Intruder) bool {
 	return len(s.Members) > 0
 }
 
-// Expel kills an intruder process.
-func (w *World) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }
+// RemoveIntruder kills an intruder process.
+func (w *World) RemoveIntruder(name string) error { return w.Crash(name, fault.UnsyncedKept) }
 
-// Annex asks the leader of an intruder cluster to add one of this cluster's nodes.
-func (w *World) Annex(ctx context.Context, intruder, name string) error {
+// AddToRivalCluster asks the leader of an intruder cluster to add one of this cluster's nodes.
+func (w *World) AddToRivalCluster(ctx context.Context, intruder, name string) error {
 	return w.callOnNode(ctx, intruder, func(ctx context.Context, leader *nodes.Node) error {
 		return leader.AddVoter(ctx, name, w.nodeAddress(name))
 	})

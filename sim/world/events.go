@@ -34,14 +34,14 @@ func (l *nemesisLogStore) StoreLogs(entries []*raft.Log) error {
 		l.node.world.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.ObserveLogWrite(l.node.name, entries) })
 	}
 	if entries[0].Type == raft.LogCommand && l.node.raftStatus().State == raftwire.StateLeader {
-		l.node.world.nemesis.Happened(fault.EventAppending, l.node.name)
+		l.node.world.nemesis.ReportEvent(fault.EventAppendingLog, l.node.name)
 	}
 	if err := l.LogStore.StoreLogs(entries); err != nil {
 		return err
 	}
 	for _, e := range entries {
 		if event := l.observeStoredEntry(e); event != 0 {
-			l.node.world.nemesis.Happened(event, l.node.name)
+			l.node.world.nemesis.ReportEvent(event, l.node.name)
 		}
 	}
 	return nil
@@ -50,7 +50,7 @@ func (l *nemesisLogStore) StoreLogs(entries []*raft.Log) error {
 // DeleteRange implements raft.LogStore.
 func (l *nemesisLogStore) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last >= end {
-		l.node.world.nemesis.Happened(fault.EventDiscarding, l.node.name)
+		l.node.world.nemesis.ReportEvent(fault.EventDiscardingLog, l.node.name)
 	}
 	return l.LogStore.DeleteRange(first, last)
 }
@@ -65,14 +65,14 @@ type nemesisStableStore struct {
 func (s nemesisStableStore) Set(key, value []byte) error {
 	n := s.node
 	if process := n.currentProcess(); string(key) == "CurrentTerm" && process != nil && len(process.Members()) == 0 {
-		n.world.nemesis.Happened(fault.EventJoining, n.name)
+		n.world.nemesis.ReportEvent(fault.EventJoining, n.name)
 	}
 	if string(key) == "lockstep.vote" && n.raftStatus().State == raftwire.StateCandidate {
-		n.world.nemesis.Happened(fault.EventCampaigning, n.name)
+		n.world.nemesis.ReportEvent(fault.EventCampaigning, n.name)
 	}
 	err := s.StableStore.Set(key, value)
 	if string(key) == "lockstep.vote" {
-		n.world.nemesis.Happened(fault.EventVoted, n.name)
+		n.world.nemesis.ReportEvent(fault.EventVoted, n.name)
 	}
 	return err
 }
@@ -114,7 +114,7 @@ func (l *nemesisLogStore) observeStoredEntry(e *raft.Log) fault.Event {
 			voterDelta--
 		}
 	}
-	return map[int]fault.Event{1: fault.EventVoteGiven, -1: fault.EventVoteTaken}[voterDelta]
+	return map[int]fault.Event{1: fault.EventVoterAdded, -1: fault.EventVoterRemoved}[voterDelta]
 }
 
 // membersAfterEntry returns the leader's membership after it stores e.
@@ -171,7 +171,7 @@ type nemesisClientRecorder struct {
 }
 
 var faultEventsByOperation = map[history.Operation]fault.Event{
-	history.OpOpenSession: fault.EventOpening, history.OpConvert: fault.EventConverting,
+	history.OpOpenSession: fault.EventOpeningSession, history.OpConvert: fault.EventConverting,
 	history.OpAcquire: fault.EventAcquiring, history.OpAcquireLease: fault.EventAcquiring, history.OpAcquireKeys: fault.EventAcquiring,
 	history.OpRelease: fault.EventReleasing, history.OpReleaseLease: fault.EventReleasing, history.OpDeleteKeys: fault.EventReleasing,
 }
@@ -181,7 +181,7 @@ func (r nemesisClientRecorder) Record(e history.Event) {
 	r.Recorder.Record(e)
 	report := func(happened bool, event fault.Event) {
 		if happened {
-			r.client.world.nemesis.Happened(event, r.client.name)
+			r.client.world.nemesis.ReportEvent(event, r.client.name)
 		}
 	}
 	switch e := e.(type) {
@@ -189,9 +189,9 @@ func (r nemesisClientRecorder) Record(e history.Event) {
 		event, found := faultEventsByOperation[e.Operation]
 		report(found, event)
 	case history.Response:
-		report(e.Result.Kind == history.ResultQueued, fault.EventWaiting)
+		report(e.Result.Kind == history.ResultQueued, fault.EventRequestQueued)
 	case history.ValidityCheck:
-		report(e.Held, fault.EventHolding)
+		report(e.Held, fault.EventHoldingGrant)
 	case history.Session:
 		report(e.State == history.SessionJeopardy, fault.EventJeopardy)
 	}

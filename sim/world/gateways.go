@@ -95,7 +95,7 @@ func (c *clientMachine) shouldVerifyAllAPIs() bool {
 // reach the leader.
 func (w *World) isServingAfterHeal(node string) bool {
 	<-w.healedCh
-	member := slices.ContainsFunc(w.Nodes(), func(n fault.NodeState) bool { return n.Name == node && n.Member })
+	member := slices.ContainsFunc(w.Nodes(), func(n fault.NodeState) bool { return n.Name == node && n.IsMember })
 	return slices.Contains(w.healedMachines.Nodes, node) && member && !w.isLinkImpaired(node, w.Leader())
 }
 
@@ -108,11 +108,11 @@ func (c *clientMachine) reportRequestBurst(node string) bool {
 	}
 	const maxLag = 4 // entries
 	leader, n := w.Leader(), states[node]
-	isServing := n.Member && n.Running && !n.Paused && n.HasJoined && n.Applied+maxLag >= states[leader].Applied
+	isServing := n.IsMember && n.Running && !n.Paused && n.HasJoined && n.AppliedIndex+maxLag >= states[leader].AppliedIndex
 	if !isServing || leader == "" || w.isPartitioned(node, leader) || w.isPartitioned(c.name, node) {
 		return false
 	}
-	w.nemesis.Happened(fault.EventRush, node)
+	w.nemesis.ReportEvent(fault.EventGatewayBurst, node)
 	return true
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // leakSampleInterval is the initial delay between leak check samples. The delay increases over time,
-// because a real leak keeps the check running until LiveWithin elapses.
+// because a real leak keeps the check running until LivenessTimeout elapses.
 const leakSampleInterval = 103 * time.Millisecond
 
 // kernelKeepAlive is the TCP keepalive timeout for gateway sockets, which have no application-level pings.
@@ -80,7 +80,7 @@ func (c *clientMachine) checkSessionLeaks(ctx context.Context, sb *sandbox.Sandb
 		return name == "client.Cluster" || name == "client.clusterLink" || name == "client.conn" || leakCheck.ShouldSkip(name)
 	}
 	measure := func(*machine) leakcheck.Counts { return leakcheck.MeasureFields(skip, []any{s}, nil /* orphans */) }
-	for start := w.Now(); w.Now() < start+w.plan.Settings.LiveWithin/3; {
+	for start := w.Now(); w.Now() < start+w.plan.Settings.LivenessTimeout/3; {
 		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.waitUntilAllBlocked(ctx, time.Millisecond+(w.Now()-start)/2) != nil {
 			return
 		}
@@ -108,7 +108,7 @@ func (o *orphanSet) add(object any) {
 
 // checkLeaks checks the healed machines for leaks, first with idle clients and again after closing
 // them. It starts by killing all other clients, to verify that the nodes clean up after them.
-func (w *World) checkLeaks(ctx context.Context, core nemesis.Core) error {
+func (w *World) checkLeaks(ctx context.Context, core nemesis.HealedSet) error {
 	w.clearSlowdowns()
 	w.stopImpostors()
 	var machines []*machine
@@ -119,14 +119,14 @@ func (w *World) checkLeaks(ctx context.Context, core nemesis.Core) error {
 			_ = w.Crash(c.Name, fault.UnsyncedKept) // only fails for unknown names
 		case c.Running:
 			machines = append(machines, &w.clients[i].machine)
-			connections += w.plan.Settings.Connections
-			if w.plan.Settings.NearestReads {
+			connections += w.plan.Settings.ClientConnections
+			if w.plan.Settings.ReadFromNearestNode {
 				connections++
 			}
 		}
 	}
 	for i, n := range w.allNodeStates() {
-		if n.Member && slices.Contains(core.Nodes, n.Name) {
+		if n.IsMember && slices.Contains(core.Nodes, n.Name) {
 			machines = append(machines, &w.allNodes()[i].machine)
 		}
 	}
@@ -146,7 +146,7 @@ func (w *World) stopImpostors() {
 		isImpostor := n.hasStolenKey
 		w.mu.Unlock()
 		if isImpostor {
-			_ = w.Expel(n.name) // only fails for unknown names
+			_ = w.RemoveIntruder(n.name) // only fails for unknown names
 		}
 	}
 }
@@ -155,19 +155,19 @@ func (w *World) stopImpostors() {
 // link or node would never drain and would be reported as leaks.
 func (w *World) clearSlowdowns() {
 	for _, n := range w.allNodes() { // the calls only fail for unknown names
-		_ = n.world.SetDisk(n.name, fault.DiskQuality{})
-		_ = n.world.Preempt(n.name, fault.Preemption{})
+		_ = n.world.SetDiskQuality(n.name, fault.DiskQuality{})
+		_ = n.world.SetPreemption(n.name, fault.Preemption{})
 		for _, other := range w.machineNames() {
 			for _, link := range []directedLink{{n.name, other}, {other, n.name}} {
 				if w.net.isDegraded(link) {
-					_ = n.world.SetLink(link.from, link.to, fault.LinkQuality{})
+					_ = n.world.SetLinkQuality(link.from, link.to, fault.LinkQuality{})
 				}
 			}
 		}
 	}
 }
 
-// awaitNoLeaks samples the processes until every value has returned to its baseline or LiveWithin elapses.
+// awaitNoLeaks samples the processes until every value has returned to its baseline or LivenessTimeout elapses.
 func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connections int, when string) error {
 	unhealed := 0
 	for _, n := range w.allNodeStates() {
@@ -180,13 +180,13 @@ func (w *World) awaitNoLeaks(ctx context.Context, machines []*machine, connectio
 		leakCheck.AllowDefaultSessions(len(w.clusters))
 	}
 	start := w.Now()
-	for idle := false; !idle && w.Now() < start+w.plan.Settings.LiveWithin; {
+	for idle := false; !idle && w.Now() < start+w.plan.Settings.LivenessTimeout; {
 		if err := w.waitUntilAllBlocked(ctx, leakSampleInterval+(w.Now()-start)/3); err != nil {
 			return err
 		}
 		waited := w.Now() - start
 		idle = w.sampleLeakCounts(leakCheck, machines, "fields", func(m *machine) leakcheck.Counts { return m.measureLeakCounts(leakCheck.ShouldSkip) })
-		if idle || waited > w.plan.Settings.LiveWithin/4 { // goroutine profiles are expensive
+		if idle || waited > w.plan.Settings.LivenessTimeout/4 { // goroutine profiles are expensive
 			goroutines := leakcheck.CountGoroutines(leakCheck.ShouldSkip)
 			idle = w.sampleLeakCounts(leakCheck, machines, "goroutines", func(m *machine) leakcheck.Counts {
 				return goroutines[m.goroutineLabel(m.incarnation)]

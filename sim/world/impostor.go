@@ -33,7 +33,7 @@ func (l *impostor) run(ctx context.Context) {
 			l.disconnect()
 			cancel()
 		}
-		if l.world.Wait(ctx, l.world.Now()+attackInterval) != nil {
+		if l.world.WaitUntil(ctx, l.world.Now()+attackInterval) != nil {
 			return
 		}
 	}

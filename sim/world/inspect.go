@@ -26,7 +26,7 @@ func (w *World) waitUntilAllBlocked(ctx context.Context, d time.Duration) error 
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	for {
 		jitter := time.Duration(137+w.blockedWaitCount.Add(1)%701) * time.Microsecond / 10 // stagger concurrent callers
-		if err := w.Wait(ctx, w.Now()+d+jitter); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+d+jitter); err != nil {
 			return err
 		}
 		metrics.Read(runnable)
@@ -70,7 +70,7 @@ func (h *networkHost) monitorEnv() monitors.ProcessEnv {
 	s, clock := h.world.plan.Settings, h.clocks.UnpausableClock()
 	return monitors.ProcessEnv{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCPConfig: tcpConfig(s),
-		MaxTLSRecord: s.Bounds.Or("tcp.record", 16<<10), MaxUnacceptedStreams: s.Bounds.Or("tcp.maxAnnounced", 32),
+		MaxTLSRecord: s.TinyLimits.ValueOr("tcp.record", 16<<10), MaxUnacceptedStreams: s.TinyLimits.ValueOr("tcp.maxAnnounced", 32),
 		TimeSinceResume: func() time.Duration { return clock.Now().Sub(h.lastResumeAt) },
 		TimeSinceFault:  h.timeSinceFault,
 	}
@@ -104,7 +104,7 @@ func (h *networkHost) timeSinceFault(peer transport.Peer) time.Duration {
 	defer w.net.mu.Unlock()
 	for _, link := range []directedLink{{local, remote}, {remote, local}} {
 		degradation := *w.net.degradations[link]
-		degradation.Reset, degradation.BulkLag = 0, 0 // these only affect streams
+		degradation.ResetPPM, degradation.MaxBulkDelay = 0, 0 // these only affect streams
 		if w.cutLinks[link] || degradation != (fault.LinkQuality{}) {
 			return 0
 		}
@@ -119,5 +119,5 @@ func (h *networkHost) timeSinceFault(peer transport.Peer) time.Duration {
 func packetLossCanTimeOut(s plan.Settings) bool {
 	const lowLoss = million / 200
 	stall := max(simnet.MinStall, 6*(s.Latency+s.Jitter))
-	return s.Loss > lowLoss || s.Loss > 0 && 7*stall > tcpConfig(s).KeepAlive/2
+	return s.LossPPM > lowLoss || s.LossPPM > 0 && 7*stall > tcpConfig(s).KeepAlive/2
 }

@@ -59,21 +59,21 @@ func (w *World) saveBackupIfDue(n *nodeMachine, e *engine.Engine, entry history.
 	}
 }
 
-// MayRestore implements fault.Federation. At least one cluster must retain its routes, or the
+// IsSafeToRestore implements fault.FederationControl. At least one cluster must retain its routes, or the
 // federation would have to be recreated.
-func (w *World) MayRestore(r fault.Restoration) bool {
+func (w *World) IsSafeToRestore(r fault.RestoreSpec) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	knowsRoutes := func(cluster *World) bool { return cluster.routeTable.Routes != "" && (cluster != w) == r.Empty }
-	return w.Now() >= w.lastEpochAt+minEpochInterval && (r.Age > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
+	knowsRoutes := func(cluster *World) bool { return cluster.routeTable.Routes != "" && (cluster != w) == r.StartEmpty }
+	return w.Now() >= w.lastEpochAt+minEpochInterval && (r.BackupAge > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
 }
 
 // loadBackupState returns the newest backup that is at least r.Age old, or the oldest backup if there is
 // none. The caller holds world.mu.
-func (w *World) loadBackupState(r *fault.Restoration) (recovery.SavedState, error) {
+func (w *World) loadBackupState(r *fault.RestoreSpec) (recovery.SavedState, error) {
 	chosen := w.backups[0]
 	for _, b := range w.backups {
-		if b.takenAt <= w.Now()-r.Age {
+		if b.takenAt <= w.Now()-r.BackupAge {
 			chosen = b
 		}
 	}

@@ -27,12 +27,12 @@ type machine struct {
 }
 
 func (w *World) newMachine(name string) machine {
-	c := w.plan.Clock(name)
-	return machine{name: name, world: w, clocks: clock.NewHost(w.deps.Clock, million+int64(c.Rate), c.Wall)}
+	c := w.plan.ClockSkewOf(name)
+	return machine{name: name, world: w, clocks: clock.NewHost(w.deps.Clock, million+int64(c.Rate), c.WallOffset)}
 }
 
 // pause pauses the running process, if any. The caller holds world.mu.
-func (m *machine) pause(how fault.Pausing) {
+func (m *machine) pause(how fault.PauseMode) {
 	if m.sandbox == nil || m.sandbox.IsPaused() {
 		return
 	}
@@ -72,7 +72,7 @@ func (m *machine) wakeFromSuspend() {
 func (m *machine) kill() {
 	m.wakeFromSuspend()
 	m.sandbox.Close()
-	if m.world.plan.Settings.HangUp {
+	if m.world.plan.Settings.CloseConnsOnExit {
 		m.world.net.tcp.Kill(m.name)
 	} else {
 		m.world.net.tcp.Crash(m.name)

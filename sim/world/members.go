@@ -19,22 +19,22 @@ import (
 // errNoLeader means that there is no leader to ask.
 var errNoLeader = errors.New("world: no leader")
 
-// AddNonvoter implements fault.Membership.
+// AddNonvoter implements fault.MembershipControl.
 func (w *World) AddNonvoter(ctx context.Context, name string) error {
 	return w.startAndAddMember(ctx, name, monitors.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddReplica(ctx, name, address)
 	})
 }
 
-// AddVoter implements fault.Membership.
+// AddVoter implements fault.MembershipControl.
 func (w *World) AddVoter(ctx context.Context, name string) error {
 	return w.startAndAddMember(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddMember(ctx, name, address)
 	})
 }
 
-// ReplaceBy implements fault.Membership.
-func (w *World) ReplaceBy(ctx context.Context, old, name string) error {
+// ReplaceMember implements fault.MembershipControl.
+func (w *World) ReplaceMember(ctx context.Context, old, name string) error {
 	w.deps.Monitors.RecordRemovalRequest(old)
 	return w.startAndAddMember(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.ReplaceMemberBy(ctx, old, name, address)
@@ -65,7 +65,7 @@ func (w *World) startAndAddMember(
 	return err
 }
 
-// Promote implements fault.Membership. It returns an error if the member has not become a voter yet.
+// Promote implements fault.MembershipControl. It returns an error if the member has not become a voter yet.
 func (w *World) Promote(ctx context.Context, name string) error {
 	members, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.PromoteMember(ctx, name)
@@ -76,19 +76,19 @@ func (w *World) Promote(ctx context.Context, name string) error {
 	return checkIsVoter(members, name)
 }
 
-// Remove implements fault.Membership.
-func (w *World) Remove(ctx context.Context, name string) error {
+// RemoveMember implements fault.MembershipControl.
+func (w *World) RemoveMember(ctx context.Context, name string) error {
 	return w.removeOrDemote(ctx, name, monitors.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
 }
 
-// Demote implements fault.Membership.
+// Demote implements fault.MembershipControl.
 func (w *World) Demote(ctx context.Context, name string) error {
 	return w.removeOrDemote(ctx, name, monitors.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
 }
 
 func (w *World) removeOrDemote(ctx context.Context, name string, role monitors.MemberRole, request memberRequestFunc) error {
 	w.deps.Monitors.RecordRemovalRequest(name)
-	w.nemesis.Happened(fault.EventRemoval, "")
+	w.nemesis.ReportEvent(fault.EventRemovingMember, "")
 	// The request may take effect long after the fault and cause a leader change.
 	w.deps.Recorder.Record(history.Impairment{Name: name, Type: "removal"})
 	defer w.deps.Recorder.Record(history.Impairment{Name: name, Type: "removal", Ended: true})
@@ -99,7 +99,7 @@ func (w *World) removeOrDemote(ctx context.Context, name string, role monitors.M
 // aliasSeparator separates an alias prefix from the real host name.
 const aliasSeparator = ".alias."
 
-// SetAddress implements fault.Membership.
+// SetAddress implements fault.MembershipControl.
 func (w *World) SetAddress(ctx context.Context, name string) error {
 	address := fmt.Sprint(w.lastSerialID.Add(1), aliasSeparator, w.nodeAddress(name))
 	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
@@ -108,8 +108,8 @@ func (w *World) SetAddress(ctx context.Context, name string) error {
 	return err
 }
 
-// HandOver implements fault.Membership.
-func (w *World) HandOver(ctx context.Context, to string) error {
+// TransferViaAdminAPI implements fault.MembershipControl.
+func (w *World) TransferViaAdminAPI(ctx context.Context, to string) error {
 	_, err := w.requestMemberChange(ctx, monitors.MemberChange{Node: to, IsLeaderTransfer: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		for _, n := range w.nodes { // the request may reach any node that becomes leader
 			w.deps.Recorder.Record(history.Impairment{Name: n.name, Type: "requested transfer", CausesElection: true})
@@ -140,9 +140,9 @@ func (w *World) nodesWithPendingChange(healed []string) (names []string) {
 	return names
 }
 
-// Transfer implements fault.Membership. It calls the leader directly so that faults can be timed
+// TransferLeadership implements fault.MembershipControl. It calls the leader directly so that faults can be timed
 // precisely around the transfer.
-func (w *World) Transfer(ctx context.Context, to string) error {
+func (w *World) TransferLeadership(ctx context.Context, to string) error {
 	from := w.Leader()
 	return w.callOnNode(ctx, from, func(ctx context.Context, leader *nodes.Node) error {
 		transfer := history.LeaderTransfer{OldLeader: from, NewLeader: to}

@@ -32,7 +32,7 @@ var (
 // rangeMover is a process that runs the production code behind `lockstep routes`. It is only affected by
 // the fault that started it.
 type rangeMover struct {
-	fault.Mover
+	fault.RangeMove
 	machine *machine
 	sandbox *sandbox.Sandbox
 	cancel  context.CancelCauseFunc
@@ -60,7 +60,7 @@ func (w *World) formFederation(ctx context.Context) error {
 	defer cancel()
 	for {
 		err := w.runInMoverProcess(ctx, new(rangeMover), w.addClustersToFederation)
-		if err == nil || w.Wait(ctx, w.Now()+time.Second) != nil {
+		if err == nil || w.WaitUntil(ctx, w.Now()+time.Second) != nil {
 			return err
 		}
 	}
@@ -78,9 +78,9 @@ func (w *World) addClustersToFederation(ctx context.Context, o *federation.Opera
 	return nil
 }
 
-// RunMover implements fault.Federation.
-func (w *World) RunMover(ctx context.Context, order fault.Mover) error {
-	m := &rangeMover{Mover: order}
+// RunRangeMove implements fault.FederationControl.
+func (w *World) RunRangeMove(ctx context.Context, order fault.RangeMove) error {
+	m := &rangeMover{RangeMove: order}
 	if m.Path != "" {
 		return w.runInMoverProcess(ctx, m, func(ctx context.Context, o *federation.Operator) error { return m.moveRange(ctx, o, w.clusterName) })
 	}
@@ -164,7 +164,7 @@ func (w *World) startMover(m *rangeMover) (client.Deps, error) {
 	return client.Deps{
 		Network:  sb.WrapNetwork(w.net.hostsByName[assigned.name].openProcessNetwork(), w.ioDelays.maybeSleep),
 		Clocks:   assigned.clocks.Clocks(sb),
-		Rand:     random.New(w.plan.Seed, random.ForClients, uint64(operatorRandomStream+1+i)<<16+assigned.incarnation),
+		Rand:     random.New(w.plan.Seed, random.StreamClients, uint64(operatorRandomStream+1+i)<<16+assigned.incarnation),
 		Logger:   slog.New(sb.WrapLogHandler(w.deps.Logger.Handler())).With("mover", assigned.name),
 		Observer: trafficlog.New(assigned.name, assigned.incarnation, m, w.Now),
 	}, nil
@@ -185,7 +185,7 @@ func (m *rangeMover) terminateProcess(fate history.ProcessTransition, err error)
 }
 
 func (m *rangeMover) moveRange(ctx context.Context, o *federation.Operator, to string) error {
-	r := routes.Range{Prefix: lockpath.Namespace(m.Path), SlotCount: uint32(m.Slots)}
+	r := routes.Range{Prefix: lockpath.Namespace(m.Path), SlotCount: uint32(m.SlotCount)}
 	if r.SlotCount > 0 {
 		r.FirstSlot = min(uint32(model.HashSlot(m.Path))/r.SlotCount*r.SlotCount, routes.Slots-r.SlotCount)
 		if err := o.Spread(ctx, r.Prefix); err != nil {
@@ -200,7 +200,7 @@ func (m *rangeMover) onProgress(s federation.Step) {
 	m.machine.world.mu.Lock()
 	defer m.machine.world.mu.Unlock()
 	m.phase = s.Phase
-	if m.Step.String() == string(s.Phase) {
+	if m.InterruptStep.String() == string(s.Phase) {
 		m.injectFault()
 	}
 }
@@ -219,7 +219,7 @@ func (m *rangeMover) Record(event history.Event) {
 	sendsRoutes := request.Command.Kind == history.CommandSetRoutes || request.Command.Kind == history.CommandActivateCluster
 	isPublishing := sendsRoutes && (m.phase == federation.PhaseGiven || m.Path == "")
 	isCleaning := request.Command.Kind == history.CommandCopyValues && m.phase == federation.PhaseMoved
-	if isPublishing && m.Step == fault.StepTelling || isCleaning && m.Step == fault.StepCleaning {
+	if isPublishing && m.InterruptStep == fault.MoveStepSyncingRoutes || isCleaning && m.InterruptStep == fault.MoveStepCleaning {
 		m.injectFault()
 	}
 }
@@ -229,14 +229,14 @@ func (m *rangeMover) injectFault() {
 	if m.machine.sandbox != m.sandbox {
 		return
 	}
-	m.Step = 0
-	m.machine.world.nemesis.Happened(fault.EventMover, "")
+	m.InterruptStep = 0
+	m.machine.world.nemesis.ReportEvent(fault.EventMoveStep, "")
 	switch {
 	case m.Crashes:
 		m.terminateProcess(history.ProcessCrashed, errMoverCrashed)
-	case m.Stalls > 0:
+	case m.StallDuration > 0:
 		m.machine.pause(fault.PauseProcess)
-		time.AfterFunc(m.Stalls, m.resume) //nolint:forbidigo // runs in virtual time
+		time.AfterFunc(m.StallDuration, m.resume) //nolint:forbidigo // runs in virtual time
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"lockstep/transport/simnet/datagrams"
 )
 
-// The streams of random.ForNetwork.
+// The streams of random.StreamNetwork.
 const streamUDP, streamTCP, streamConnFaults = 0, 1, 2
 
 // simNetwork carries TCP and UDP traffic between machines, and applies faults to both. The maps are
@@ -26,7 +26,7 @@ const streamUDP, streamTCP, streamConnFaults = 0, 1, 2
 type simNetwork struct {
 	tcp *simnet.Net
 	udp *datagrams.Net
-	// ca is nil when the transport is plan.Plain.
+	// ca is nil when the transport is plan.TransportPlain.
 	ca             *certs.CA
 	hostsByName    map[string]*networkHost
 	namesByAddress map[string]string
@@ -42,18 +42,18 @@ type simNetwork struct {
 func (n *simNetwork) init(p plan.Plan) (err error) {
 	s := p.Settings
 	deps := func(number uint64) simnet.Deps {
-		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.ForNetwork, number)}
+		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.StreamNetwork, number)}
 	}
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
 	n.udp = datagrams.New(deps(streamUDP), udp)
 	n.tcp = simnet.NewWith(deps(streamTCP), simnet.Config{Latency: s.Latency, SocketBuffer: socketBufferSize(s), TCP: tcpConfig(s)})
-	n.rng = random.New(p.Seed, random.ForNetwork, streamConnFaults)
+	n.rng = random.New(p.Seed, random.StreamNetwork, streamConnFaults)
 	n.hostsByName = map[string]*networkHost{}
 	n.namesByAddress = map[string]string{}
 	n.degradations = map[directedLink]*fault.LinkQuality{}
 	n.lastFaultAt = map[directedLink]time.Duration{}
-	if s.Transport != plan.Plain {
+	if s.Transport != plan.TransportPlain {
 		n.ca, err = certs.NewCA(clusterName, certValidity())
 	}
 	return err
@@ -63,7 +63,7 @@ func (n *simNetwork) init(p plan.Plan) (err error) {
 func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *clock.Host) error {
 	h := &networkHost{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
 	hostAddress := name
-	if w.plan.Settings.Transport != plan.Plain {
+	if w.plan.Settings.Transport != plan.TransportPlain {
 		hostAddress, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
 	h.address, h.tcp = hostAddress+nodePort, w.net.tcp.Add(simnet.Machine{Name: name, Address: hostAddress, Clock: clocks.UnpausableClock()})
@@ -77,13 +77,13 @@ func (w *World) attachToNetwork(name string, identity simnet.Identity, clocks *c
 	return h.setIdentity(identity)
 }
 
-// Cut implements fault.Network.
-func (w *World) Cut(from, to string) error {
+// CutLink implements fault.NetworkControl.
+func (w *World) CutLink(from, to string) error {
 	return w.setLinkCut(directedLink{from, to}, true, simnet.Links.Cut)
 }
 
-// Join implements fault.Network.
-func (w *World) Join(from, to string) error {
+// RestoreLink implements fault.NetworkControl.
+func (w *World) RestoreLink(from, to string) error {
 	return w.setLinkCut(directedLink{from, to}, false, simnet.Links.Join)
 }
 
@@ -115,9 +115,9 @@ func (w *World) isLinkImpaired(a, b string) bool {
 	return w.isPartitioned(a, b) || w.net.isDegraded(directedLink{a, b}) || w.net.isDegraded(directedLink{b, a})
 }
 
-// SetLink implements fault.Network. It degrades one direction of a link relative to the plan's
+// SetLinkQuality implements fault.NetworkControl. It degrades one direction of a link relative to the plan's
 // baseline link quality.
-func (w *World) SetLink(from, to string, degradation fault.LinkQuality) error {
+func (w *World) SetLinkQuality(from, to string, degradation fault.LinkQuality) error {
 	if err := w.checkMachinesExist(from, to); err != nil {
 		return err
 	}
@@ -139,20 +139,20 @@ func isUsableAtFullSpeed(q fault.LinkQuality) bool {
 	if q.MaxPacket >= datagrams.MinMTU {
 		q.MaxPacket = 0
 	}
-	q.Duplicate = 0
-	return q == fault.LinkQuality{NoUDP: q.NoUDP} || q == fault.LinkQuality{NoTCP: true}
+	q.DuplicatePPM = 0
+	return q == fault.LinkQuality{BlockUDP: q.BlockUDP} || q == fault.LinkQuality{BlockTCP: true}
 }
 
 func (w *World) applyLinkQuality(link directedLink, degradation fault.LinkQuality) {
 	w.recordLinkFault(link)
-	w.net.tcp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.NoTCP))
-	w.net.udp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.NoUDP))
+	w.net.tcp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.BlockTCP))
+	w.net.udp.SetLink(link.from, link.to, effectiveLinkQuality(w.plan.Settings, degradation, degradation.BlockUDP))
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
 	*w.net.degradations[link] = degradation
 }
 
-// ResetConnections implements fault.Network.
+// ResetConnections implements fault.NetworkControl.
 func (w *World) ResetConnections(a, b string) error {
 	if err := w.checkMachinesExist(a, b); err != nil {
 		return err

@@ -82,7 +82,7 @@ type nodeMachine struct {
 }
 
 func (w *World) newNode(name string, number uint64) (*nodeMachine, error) {
-	d, err := disk.New(diskConfig(w.plan.Settings), clockwork.NewRealClock(), random.New(w.plan.Seed, random.ForDisks, number))
+	d, err := disk.New(diskConfig(w.plan.Settings), clockwork.NewRealClock(), random.New(w.plan.Seed, random.StreamDisks, number))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (n *nodeMachine) startProcess() {
 	}
 	if n.hasSwappedDisk && !n.isIntruder {
 		n.hasSwappedDisk = false
-		n.world.nemesis.Happened(fault.EventOtherDisk, "")
+		n.world.nemesis.ReportEvent(fault.EventDiskSwapped, "")
 	}
 	go n.runProcess(ctx, sb, n.world.net.hostsByName[n.name].openProcessNetwork(), n.incarnation)
 }
@@ -183,7 +183,7 @@ func (n *nodeMachine) initCluster(ctx context.Context, sb *sandbox.Sandbox, proc
 	w.mu.Lock()
 	isNeeded := n.needsInit && n.originalDisk == nil
 	w.mu.Unlock()
-	for delay := settlePollInterval; isNeeded && w.Wait(ctx, w.Now()+delay) == nil; delay = min(2*delay, maxInitRetryDelay) {
+	for delay := settlePollInterval; isNeeded && w.WaitUntil(ctx, w.Now()+delay) == nil; delay = min(2*delay, maxInitRetryDelay) {
 		sb.WaitIfPaused()
 		problem := process.InitCluster(ctx)
 		sb.WaitIfPaused()
@@ -221,7 +221,7 @@ func (n *nodeMachine) newProcess(
 		Network:   sb.WrapNetwork(net, w.ioDelays.maybeSleep),
 		Stores:    observer.wrapStores(stores),
 		Clocks:    n.clocks.Clocks(sb),
-		Rand:      random.New(w.plan.Seed, random.ForNodes, n.index<<16+incarnation),
+		Rand:      random.New(w.plan.Seed, random.StreamNodes, n.index<<16+incarnation),
 		Logger:    logger,
 		Halt:      halt,
 		ApplySink: observer,
@@ -241,7 +241,7 @@ func (n *nodeMachine) trySetProcess(sb *sandbox.Sandbox, process *nodes.Node, op
 	n.leakCheckRoots = append(n.leakCheckRoots, process)
 	// Operators do not start older versions after the cluster version is raised.
 	w, s := n.world, n.world.plan.Settings
-	n.runsOldVersion = int(n.index) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.isUpgraded
+	n.runsOldVersion = int(n.index) < min(s.OldVersionVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.isUpgraded
 	if n.runsOldVersion {
 		process.SetMaxClusterVersion(engine.MaxClusterVersion - 1)
 	}

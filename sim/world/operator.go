@@ -55,7 +55,7 @@ func (w *World) connectAsOperator(ctx context.Context, observed bool) (*client.C
 	cfg.Agent = workload.Operator
 	deps := client.Deps{
 		Network: network, Clocks: w.operator.clocks.Clocks(sandbox.New()), Logger: w.deps.Logger,
-		Rand: random.New(w.plan.Seed, random.ForClients, operatorRandomStream<<16+incarnation),
+		Rand: random.New(w.plan.Seed, random.StreamClients, operatorRandomStream<<16+incarnation),
 	}
 	if observed {
 		deps.Observer = trafficlog.New(w.operator.name, incarnation, w.deps.Recorder, w.Now)
@@ -103,7 +103,7 @@ func checkIsVoter(members []admin.MemberInfo, name string) error {
 	return fmt.Errorf("%w: %s", errNotYetVoter, name)
 }
 
-// Backup implements fault.Exchanges.
+// Backup implements fault.IdentityControl.
 func (w *World) Backup(ctx context.Context) error {
 	c, disconnect, err := w.connectAsOperator(ctx, false /* observed */)
 	if err != nil {
@@ -119,10 +119,10 @@ func (w *World) Backup(ctx context.Context) error {
 	return nil
 }
 
-// Govern implements fault.Governance. Like `lockstep acl`, it changes every cluster of a federation.
-func (w *World) Govern(ctx context.Context, list fault.AccessList) (err error) {
+// SetACL implements fault.ACLControl. Like `lockstep acl`, it changes every cluster of a federation.
+func (w *World) SetACL(ctx context.Context, list fault.AccessList) (err error) {
 	if len(w.clusters) > 1 {
-		list.Revoke = "" // revocation times would differ between clusters, which prevents moves and activations
+		list.RevokedPrincipal = "" // revocation times would differ between clusters, which prevents moves and activations
 	}
 	for _, cluster := range w.clusters {
 		err = errors.Join(err, cluster.setClusterACL(ctx, list))

@@ -21,8 +21,8 @@ func (w *World) findMachine(name string) (*machine, error) {
 	return &c.machine, nil
 }
 
-// Crash implements fault.Processes.
-func (w *World) Crash(name string, unsynced fault.Unsynced) error {
+// Crash implements fault.ProcessControl.
+func (w *World) Crash(name string, unsynced fault.UnsyncedWrites) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m, err := w.findMachine(name)
@@ -40,12 +40,12 @@ func (w *World) Crash(name string, unsynced fault.Unsynced) error {
 }
 
 // diskCrashByUnsynced maps fault options to disk crash kinds.
-var diskCrashByUnsynced = map[fault.Unsynced]disk.CrashKind{
+var diskCrashByUnsynced = map[fault.UnsyncedWrites]disk.CrashKind{
 	fault.UnsyncedKept: disk.CrashKeepsWrites, fault.UnsyncedLost: disk.CrashLosesWrites, fault.UnsyncedTorn: disk.CrashTearsWrites,
 }
 
-// Start implements fault.Processes. It starts a node on its current disk contents.
-func (w *World) Start(name string) error {
+// StartNode implements fault.ProcessControl. It starts a node on its current disk contents.
+func (w *World) StartNode(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, err := w.findNode(name)
@@ -63,7 +63,7 @@ func (w *World) Start(name string) error {
 	return nil
 }
 
-// Stop implements fault.Processes. It begins a clean shutdown.
+// Stop implements fault.ProcessControl. It begins a clean shutdown.
 func (w *World) Stop(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,8 +79,8 @@ func (w *World) Stop(name string) error {
 	return nil
 }
 
-// Pause implements fault.Processes.
-func (w *World) Pause(name string, how fault.Pausing) error {
+// Pause implements fault.ProcessControl.
+func (w *World) Pause(name string, how fault.PauseMode) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m, err := w.findMachine(name)
@@ -90,7 +90,7 @@ func (w *World) Pause(name string, how fault.Pausing) error {
 	return err
 }
 
-// Resume implements fault.Processes.
+// Resume implements fault.ProcessControl.
 func (w *World) Resume(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,14 +105,14 @@ func (w *World) Resume(name string) error {
 	return nil
 }
 
-// Preempt implements fault.Processes.
-func (w *World) Preempt(node string, p fault.Preemption) error {
+// SetPreemption implements fault.ProcessControl.
+func (w *World) SetPreemption(node string, p fault.Preemption) error {
 	n, err := w.findNode(node)
 	if err == nil {
-		n.clocks.SetPreemptHook(func() { w.ioDelays.maybeSleepWith(p.Share, p.Max) })
+		n.clocks.SetPreemptHook(func() { w.ioDelays.maybeSleepWith(p.ProbabilityPPM, p.MaxPause) })
 		n.setImpairment("preemption", &n.isPreempted, p != fault.Preemption{})
-		n.applyDelay.Store(int64(p.Apply))
-		n.exhaustResources(p.Shares)
+		n.applyDelay.Store(int64(p.ApplyDelay))
+		n.exhaustResources(p.ExhaustedResources)
 		w.mu.Lock()
 		n.timersDelayedUntil = n.delayedUntil
 		w.mu.Unlock()
@@ -120,8 +120,8 @@ func (w *World) Preempt(node string, p fault.Preemption) error {
 	return err
 }
 
-// SetRate implements fault.Clocks.
-func (w *World) SetRate(name string, rate fault.Rate) error {
+// SetClockRate implements fault.ClockControl.
+func (w *World) SetClockRate(name string, rate fault.ClockRate) error {
 	m, err := w.findMachine(name)
 	if err == nil {
 		m.clocks.SetRate(million + int64(rate))
@@ -129,8 +129,8 @@ func (w *World) SetRate(name string, rate fault.Rate) error {
 	return err
 }
 
-// JumpWall implements fault.Clocks.
-func (w *World) JumpWall(name string, d time.Duration) error {
+// JumpWallClock implements fault.ClockControl.
+func (w *World) JumpWallClock(name string, d time.Duration) error {
 	m, err := w.findMachine(name)
 	if err == nil {
 		w.deps.Recorder.Record(history.ClockJump{Name: name, Offset: d})
@@ -139,8 +139,8 @@ func (w *World) JumpWall(name string, d time.Duration) error {
 	return err
 }
 
-// SetDisk implements fault.Disks.
-func (w *World) SetDisk(name string, q fault.DiskQuality) error {
+// SetDiskQuality implements fault.DiskControl.
+func (w *World) SetDiskQuality(name string, q fault.DiskQuality) error {
 	n, err := w.findNode(name)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 	n.hadFailingDisk = n.hadFailingDisk || n.hasFailingDisk
 	w.mu.Unlock()
 	n.setImpairment("bad disk", &n.hasBadDisk, q != fault.DiskQuality{})
-	n.setImpairment(history.ImpairmentSlowDisk, &n.hasSlowDisk, q.SyncDelay >= plan.SlowSync)
+	n.setImpairment(history.ImpairmentSlowDisk, &n.hasSlowDisk, q.SyncDelay >= plan.SlowSyncThreshold)
 	n.disk.ClearFaults()
 	n.disk.SlowDownSyncs(q.SyncDelay)
 	if q.FailSyncs {
@@ -165,8 +165,8 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 	return nil
 }
 
-// Rot implements fault.Disks.
-func (w *World) Rot(name string) error {
+// CorruptDisk implements fault.DiskControl.
+func (w *World) CorruptDisk(name string) error {
 	n, err := w.findNode(name)
 	if err == nil {
 		w.mu.Lock()

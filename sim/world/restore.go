@@ -22,8 +22,8 @@ import (
 // keepLeasesDuration is the value that the operator passes to --keep-leases. It lies between the workload's shortest and longest lease TTLs.
 const keepLeasesDuration = time.Second
 
-// Restore implements fault.Exchanges. It performs an operator's backup restore procedure instantly.
-func (w *World) Restore(r fault.Restoration) error {
+// Restore implements fault.IdentityControl. It performs an operator's backup restore procedure instantly.
+func (w *World) Restore(r fault.RestoreSpec) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	target, err := w.findNode(r.Node)
@@ -44,18 +44,18 @@ func (w *World) Restore(r fault.Restoration) error {
 	w.lastEpochAt = w.Now()
 	w.isVoterByMember, w.membershipTerm = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {
-		w.isVoterByMember[name] = name == r.Node || r.Empty // the others are promoted once they catch up
+		w.isVoterByMember[name] = name == r.Node || r.StartEmpty // the others are promoted once they catch up
 	}
 	for _, n := range w.nodes {
 		n.originalDisk, n.initialMembers, n.advertiseAddress = nil, nil, ""
-		n.needsInit = r.Empty && n.name == r.Node
+		n.needsInit = r.StartEmpty && n.name == r.Node
 		if slices.Contains(r.Members, n.name) {
 			n.initialMembers = r.Members
 		}
 		switch n.name {
 		case r.Node:
 			n.swapDiskContents(initial, history.DiskOriginal)
-		case r.Forgotten:
+		case r.UnerasedNode:
 			n.originalDisk = new(disk.Contents)
 			n.swapDiskContents(n.disk.CopyContents(), history.DiskStaleCopy)
 		default:
@@ -66,13 +66,13 @@ func (w *World) Restore(r fault.Restoration) error {
 }
 
 // beginRestoredEpoch returns the initial disk contents for a restored cluster. The caller holds world.mu.
-func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.Restoration) (initial disk.Contents, err error) {
+func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.RestoreSpec) (initial disk.Contents, err error) {
 	loadState := w.loadNewestState
 	switch {
-	case r.Empty:
+	case r.StartEmpty:
 		w.recordLogLoss(history.DataLoss{})
 		return initial, nil
-	case r.Age > 0:
+	case r.BackupAge > 0:
 		loadState = w.loadBackupState
 	}
 	state, err := loadState(r)
@@ -96,7 +96,7 @@ func (w *World) beginRestoredEpoch(target *nodeMachine, r *fault.Restoration) (i
 func (w *World) withOfflineDisk(c disk.Contents, f func(raftwire.Stores) error) (disk.Contents, error) {
 	cfg := diskConfig(w.plan.Settings)
 	cfg.SyncTime, cfg.SyncJitter = 0, 0
-	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.ForDisks, offlineDiskRandomStream))
+	d, err := disk.New(cfg, clockwork.NewRealClock(), random.New(w.plan.Seed, random.StreamDisks, offlineDiskRandomStream))
 	if err != nil {
 		return disk.Contents{}, err
 	}
@@ -113,10 +113,10 @@ const offlineDiskRandomStream = 1 << 32
 
 // loadNewestState returns the most recent state on the nodes' disks. It also records unapplied entries,
 // which become part of the new epoch even if they were never committed. The caller holds world.mu.
-func (w *World) loadNewestState(r *fault.Restoration) (recovery.SavedState, error) {
+func (w *World) loadNewestState(r *fault.RestoreSpec) (recovery.SavedState, error) {
 	var newest recovery.SavedState
 	var newestDisk disk.Contents
-	for _, name := range r.From {
+	for _, name := range r.SourceNodes {
 		n, err := w.findNode(name)
 		if err != nil {
 			return recovery.SavedState{}, err
@@ -125,8 +125,8 @@ func (w *World) loadNewestState(r *fault.Restoration) (recovery.SavedState, erro
 		_, err = w.withOfflineDisk(contents, func(stores raftwire.Stores) error {
 			s, _, err := recovery.ReadSavedState(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 			if errors.Is(err, recovery.ErrNoData) {
-				if name == r.Forgotten { // a node with an empty disk would simply join the new cluster
-					r.Forgotten = ""
+				if name == r.UnerasedNode { // a node with an empty disk would simply join the new cluster
+					r.UnerasedNode = ""
 				}
 				return nil
 			}
@@ -201,7 +201,7 @@ func (w *World) restoreForIntruder(n *nodeMachine, s fault.Intruder) (disk.Conte
 func (w *World) newEpochDisk(n *nodeMachine, s recovery.SavedState, members map[string]string) (initial disk.Contents, begun recovery.EpochInfo, err error) {
 	cfg := recovery.Config{
 		Cluster: w.clusterName, Node: n.id, Members: members, Now: n.wallTime(), MinLeaseRetention: keepLeasesDuration,
-		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDiskRandomStream+uint64(w.Now())+s.Index),
+		Rand: random.New(w.plan.Seed, random.StreamDisks, offlineDiskRandomStream+uint64(w.Now())+s.Index),
 	}
 	if _, err := recovery.NextEpoch(s, cfg.Now, 0); errors.Is(err, recovery.ErrClockBehind) {
 		cfg.KnownIssuedToken = max(1, uint64(s.Engine.LastToken())) // set the token explicitly if the clock is unusable; 0 means unset

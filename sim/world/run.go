@@ -23,7 +23,7 @@ const (
 // MaxDuration returns an upper bound on the duration of Run.
 func (w *World) MaxDuration() time.Duration {
 	s := w.plan.Settings
-	return time.Duration(s.Clusters*(1+s.Nonvoters))*startupTimeout + s.Duration + 5*s.LiveWithin + maxDurationMargin
+	return time.Duration(s.Clusters*(1+s.Nonvoters))*startupTimeout + s.Duration + 5*s.LivenessTimeout + maxDurationMargin
 }
 
 // Run executes the plan. It starts the cluster, injects faults, heals a subset of the machines (the
@@ -65,9 +65,9 @@ func (w *World) startNodes() error {
 	w.mu.Lock()
 	w.nodes[0].needsInit = true
 	w.mu.Unlock()
-	for _, n := range w.plan.Settings.NodesOf(w.clusterIndex) {
-		if n.Role != plan.Spare {
-			if err := w.Start(n.Name); err != nil {
+	for _, n := range w.plan.Settings.ClusterNodes(w.clusterIndex) {
+		if n.Role != plan.RoleSpare {
+			if err := w.StartNode(n.Name); err != nil {
 				return err
 			}
 		}
@@ -81,12 +81,12 @@ func (w *World) formCluster(ctx context.Context) error {
 		if w.Now() > startupTimeout {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.Wait(ctx, w.Now()+settlePollInterval); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
-	for _, n := range w.plan.Settings.NodesOf(w.clusterIndex) {
-		if n.Role == plan.Nonvoter {
+	for _, n := range w.plan.Settings.ClusterNodes(w.clusterIndex) {
+		if n.Role == plan.RoleNonvoter {
 			if err := w.addNonvoterWithRetry(ctx, n.Name); err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (w *World) addNonvoterWithRetry(ctx context.Context, name string) error {
 	defer cancel()
 	for {
 		err := w.AddNonvoter(joinCtx, name)
-		if err == nil || w.Wait(joinCtx, w.Now()+settlePollInterval) != nil {
+		if err == nil || w.WaitUntil(joinCtx, w.Now()+settlePollInterval) != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error 
 	for _, cluster := range w.clusters {
 		defer cluster.recordAppliedIndexes()
 	}
-	if err := w.awaitQuiescence(ctx, o); err != nil || !o.Quiet() {
+	if err := w.awaitQuiescence(ctx, o); err != nil || !o.IsSettled() {
 		return err
 	}
 	if err := w.checkLeaks(ctx, o.Core); err != nil {
@@ -125,29 +125,29 @@ func (w *World) runRecoveryPhase(ctx context.Context, o *nemesis.Outcome) error 
 	return w.awaitQuiescence(ctx, o)
 }
 
-// awaitQuiescence waits up to LiveWithin for the healed clients to finish, the healed nodes to converge,
+// awaitQuiescence waits up to LivenessTimeout for the healed clients to finish, the healed nodes to converge,
 // and the other clients' state to be cleaned up.
 func (w *World) awaitQuiescence(ctx context.Context, o *nemesis.Outcome) error {
-	for deadline := w.Now() + w.plan.Settings.LiveWithin; ; {
-		unfinished, running := o.Core.Unfinished(w.Clients())
+	for deadline := w.Now() + w.plan.Settings.LivenessTimeout; ; {
+		unfinished, running := o.Core.UnfinishedClients(w.Clients())
 		o.UnfinishedClients = unfinished
 		o.LaggingNodes, o.Remaining = nil, history.RemainingCounts{}
 		for _, cluster := range w.clusters {
 			o.LaggingNodes = append(o.LaggingNodes, cluster.laggingNodes(o.Core)...)
 			o.Remaining = cmp.Or(o.Remaining, cluster.remainingLeaderState(running))
 		}
-		if o.Quiet() || w.Now() >= deadline {
+		if o.IsSettled() || w.Now() >= deadline {
 			return nil
 		}
-		if err := w.Wait(ctx, min(w.Now()+settlePollInterval, deadline)); err != nil {
+		if err := w.WaitUntil(ctx, min(w.Now()+settlePollInterval, deadline)); err != nil {
 			return err
 		}
 	}
 }
 
 // laggingNodes returns the healed nodes in this cluster that are lagging or have a pending membership change.
-func (w *World) laggingNodes(core nemesis.Core) []string {
-	if names := core.Behind(w.Nodes(), w.lastEntryIndex(), w.Leader(), w.isLinkImpaired); len(names) > 0 {
+func (w *World) laggingNodes(core nemesis.HealedSet) []string {
+	if names := core.LaggingNodes(w.Nodes(), w.lastEntryIndex(), w.Leader(), w.isLinkImpaired); len(names) > 0 {
 		return names
 	}
 	return w.nodesWithPendingChange(core.Nodes)
@@ -167,7 +167,7 @@ func (w *World) remainingLeaderState(running bool) history.RemainingCounts {
 
 // sampleAppliedIndexes periodically records each node's applied index for the oracles until the run has settled.
 func (w *World) sampleAppliedIndexes(ctx context.Context) {
-	for w.Wait(ctx, w.Now()+appliedIndexInterval) == nil && !w.recoveryDone.Load() {
+	for w.WaitUntil(ctx, w.Now()+appliedIndexInterval) == nil && !w.recoveryDone.Load() {
 		for _, cluster := range w.clusters {
 			cluster.recordAppliedIndexes()
 		}
@@ -178,7 +178,7 @@ func (w *World) sampleAppliedIndexes(ctx context.Context) {
 func (w *World) recordAppliedIndexes() {
 	for _, n := range w.Nodes() {
 		if n.Running && !n.Paused {
-			w.deps.Recorder.Record(history.Applied{Node: n.Name, Index: n.Applied})
+			w.deps.Recorder.Record(history.Applied{Node: n.Name, Index: n.AppliedIndex})
 		}
 	}
 }
@@ -191,13 +191,13 @@ func (w *World) lastEntryIndex() uint64 {
 
 // HistoryHeader returns the first line of the history, which describes the run.
 func HistoryHeader(p plan.Plan, mutants []string) history.Header {
-	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supportedLimitOverrides(p.Settings.Bounds)
-	limits.MaxHoldCount = tiny.Or("engine.MaxHoldCount", 0)
-	limits.MaxOwnerAges = tiny.Or("engine.MaxVictimAges", 0)
-	limits.MaxDeadlockLinks = tiny.Or("engine.MaxDeadlockLinks", 0)
-	limits.MaxDeadlocks = tiny.Or("engine.MaxRecentDeadlocks", 0)
-	limits.MaxRateWaiters = tiny.Or("engine.MaxRateWaiters", 0)
-	limits.RequeuedAtOnce = tiny.Or("engine.immediateRequeueBudget", 0)
-	limits.RequeuedLater = tiny.Or("engine.intervalRequeueBudget", 0)
-	return nemesis.Header(p, history.TargetSim, limits, mutants)
+	limits, tiny := HistoryLimits(engineLimits(p.Settings)), supportedLimitOverrides(p.Settings.TinyLimits)
+	limits.MaxHoldCount = tiny.ValueOr("engine.MaxHoldCount", 0)
+	limits.MaxOwnerAges = tiny.ValueOr("engine.MaxVictimAges", 0)
+	limits.MaxDeadlockLinks = tiny.ValueOr("engine.MaxDeadlockLinks", 0)
+	limits.MaxDeadlocks = tiny.ValueOr("engine.MaxRecentDeadlocks", 0)
+	limits.MaxRateWaiters = tiny.ValueOr("engine.MaxRateWaiters", 0)
+	limits.RequeuedAtOnce = tiny.ValueOr("engine.immediateRequeueBudget", 0)
+	limits.RequeuedLater = tiny.ValueOr("engine.intervalRequeueBudget", 0)
+	return nemesis.HistoryHeader(p, history.TargetSim, limits, mutants)
 }

@@ -36,9 +36,9 @@ func (w *World) nodeAddress(node string) string {
 }
 
 // supportedLimitOverrides clears the overrides that this build cannot apply.
-func supportedLimitOverrides(values tinylimits.Values) tinylimits.Values {
+func supportedLimitOverrides(values tinylimits.Overrides) tinylimits.Overrides {
 	for i, b := range tinylimits.All {
-		if !b.Configured && tunable.Lookup(b.String()) == nil {
+		if !b.IsConfigField && tunable.Lookup(b.String()) == nil {
 			values[i] = 0
 		}
 	}
@@ -46,10 +46,10 @@ func supportedLimitOverrides(values tinylimits.Values) tinylimits.Values {
 }
 
 // applyLimitOverrides applies values to the tunable constants, and clears any that this build cannot change.
-func applyLimitOverrides(values *tinylimits.Values) {
+func applyLimitOverrides(values *tinylimits.Overrides) {
 	*values = supportedLimitOverrides(*values)
 	for i, b := range tinylimits.All {
-		if values[i] != 0 && !b.Configured {
+		if values[i] != 0 && !b.IsConfigField {
 			*tunable.Lookup(b.String()) = values[i]
 		}
 	}
@@ -57,10 +57,10 @@ func applyLimitOverrides(values *tinylimits.Values) {
 
 func engineLimits(s plan.Settings) engine.Limits {
 	return engine.Limits{
-		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
+		Sessions: uint32(s.MaxSessions), Locks: uint32(s.MaxLocks), RequestsPerLock: uint32(s.RequestsPerLock),
 		LocksPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
-		DeadlinesPerEntry: uint32(s.DuePerEntry), CleanupsPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
-		WorkPerEntry: uint32(s.MovesPerEntry), DeferDeadlockSearch: s.DeferSearches,
+		DeadlinesPerEntry: uint32(s.DeadlinesPerEntry), CleanupsPerEntry: uint32(s.ReleasesPerEntry), ValueBytes: uint32(s.MaxValueBytes),
+		WorkPerEntry: uint32(s.WorkPerEntry), DeferDeadlockSearch: s.DeferDeadlockSearch,
 	}
 }
 
@@ -90,7 +90,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.ListenAddress, cfg.Address = w.nodeAddress(name), w.nodeAddress(name)
 	cfg.HeartbeatTimeout = toTrueTime(s.HeartbeatTimeout, rate)
 	cfg.ElectionTimeout = max(toTrueTime(s.ElectionTimeout(), rate), cfg.HeartbeatTimeout)
-	cfg.LeaderLease = min(toTrueTime(s.LeaseTimeout(), rate), cfg.HeartbeatTimeout)
+	cfg.LeaderLease = min(toTrueTime(s.LeaderLeaseTimeout(), rate), cfg.HeartbeatTimeout)
 	cfg.CommitTimeout = s.CommitTimeout
 	cfg.SnapshotThreshold, cfg.TrailingLogs = uint64(s.SnapshotThreshold), uint64(s.TrailingLogs)
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
@@ -98,16 +98,16 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.EngineLimits = engineLimits(s)
 	cfg.Proposer.MaxQueued, cfg.Proposer.MaxBatchCommands = s.ProposalQueue, s.BatchCommands
 	cfg.Proposer.MaxBatchBytes, cfg.Proposer.Linger = s.BatchBytes, s.BatchLinger
-	cfg.QuorumCheck.Linger = s.RoundLinger
-	cfg.QuorumCheck.RetryInterval = s.RoundAgain
-	cfg.QuorumCheck.Timeout = s.RoundTimeout
-	cfg.Watches.MaxHistoryEvents = s.WatchEvents
-	cfg.Watches.MaxHistoryBytes = s.WatchBytes
+	cfg.QuorumCheck.Linger = s.QuorumCheckLinger
+	cfg.QuorumCheck.RetryInterval = s.QuorumCheckRetry
+	cfg.QuorumCheck.Timeout = s.QuorumCheckTimeout
+	cfg.Watches.MaxHistoryEvents = s.MaxWatchEvents
+	cfg.Watches.MaxHistoryBytes = s.MaxWatchBytes
 	cfg.Watches.MaxStreamWatches = s.WatchesPerStream
 	cfg.ShareLimits[fairshare.ResourceConnections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
-	cfg.MaxAppendEntries = s.Bounds.Or("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
-	cfg.Watches.MaxFrameEvents = s.Bounds.Or("watch.MaxFrameEvents", cfg.Watches.MaxFrameEvents)
-	cfg.Watches.MaxListingFrameLocks = s.Bounds.Or("watch.MaxListingFrameLocks", cfg.Watches.MaxListingFrameLocks)
+	cfg.MaxAppendEntries = s.TinyLimits.ValueOr("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
+	cfg.Watches.MaxFrameEvents = s.TinyLimits.ValueOr("watch.MaxFrameEvents", cfg.Watches.MaxFrameEvents)
+	cfg.Watches.MaxListingFrameLocks = s.TinyLimits.ValueOr("watch.MaxListingFrameLocks", cfg.Watches.MaxListingFrameLocks)
 	return cfg
 }
 
@@ -123,8 +123,8 @@ func (w *World) nodeAddresses(nodes []string) map[string]string {
 func (w *World) clientConfig(name string) client.Config {
 	s := w.plan.Settings.ForClient(name)
 	var endpoints []string
-	for _, n := range s.NodesOf(w.clusterIndex) {
-		if n.Role != plan.Spare {
+	for _, n := range s.ClusterNodes(w.clusterIndex) {
+		if n.Role != plan.RoleSpare {
 			endpoints = append(endpoints, w.nodeAddress(n.Name))
 		}
 	}
@@ -133,20 +133,20 @@ func (w *World) clientConfig(name string) client.Config {
 
 // effectiveLinkQuality applies a degradation to the configured link quality.
 func effectiveLinkQuality(s plan.Settings, degradation fault.LinkQuality, blocked bool) simnet.Quality {
-	q := s.Link(degradation)
+	q := s.EffectiveLinkQuality(degradation)
 	if blocked {
-		q.Loss = million
+		q.LossPPM = million
 	}
 	return simnet.Quality{
-		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.ForgetAfter, Loss: ppmToProbability(q.Loss), Stall: q.LossStall,
-		Duplicate: ppmToProbability(q.Duplicate), Reorder: ppmToProbability(q.Reorder), Bandwidth: int64(q.Bandwidth), MaxPacket: q.MaxPacket,
+		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.DropIdleAfter, Loss: ppmToProbability(q.LossPPM), Stall: q.LossStall,
+		Duplicate: ppmToProbability(q.DuplicatePPM), Reorder: ppmToProbability(q.ReorderPPM), Bandwidth: int64(q.Bandwidth), MaxPacket: q.MaxPacket,
 	}
 }
 
 func ppmToProbability(ppm int) float64 { return min(float64(ppm)/million, 1) }
 
 func diskConfig(s plan.Settings) disk.Config {
-	return disk.Config{SegmentSize: s.Segment, SyncTime: s.SyncTime, SyncJitter: s.SyncTime / 4}
+	return disk.Config{SegmentSize: s.LogSegmentBytes, SyncTime: s.SyncLatency, SyncJitter: s.SyncLatency / 4}
 }
 
 // toTrueTime converts a duration on a drifting clock to true time. rate is in parts per million.

@@ -112,8 +112,8 @@ func (c *faultyConn) wrapWithTap(s transport.Stream, opener bool) transport.Stre
 	end.Purpose = s.Purpose()
 	end.IsOpener = opener
 	if !opener && end.Purpose == transport.PurposeBulk && end.PeerIdentity.Node != "" {
-		c.world.nemesis.Happened(fault.EventSendingSnapshot, end.RemoteHost)
-		c.world.nemesis.Happened(fault.EventReceivingSnapshot, end.LocalHost)
+		c.world.nemesis.ReportEvent(fault.EventSendingSnapshot, end.RemoteHost)
+		c.world.nemesis.ReportEvent(fault.EventReceivingSnapshot, end.LocalHost)
 	}
 	return &tappedStream{Stream: s, tap: c.world.deps.Monitors.NewStreamTap(end)}
 }
@@ -121,7 +121,7 @@ func (c *faultyConn) wrapWithTap(s transport.Stream, opener bool) transport.Stre
 func (c *faultyConn) wrapWithFaults(s transport.Stream) transport.Stream {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if limit := c.degradation.BulkLag; limit > 0 && s.Purpose() == transport.PurposeBulk {
+	if limit := c.degradation.MaxBulkDelay; limit > 0 && s.Purpose() == transport.PurposeBulk {
 		s = &delayedStream{Stream: s, delay: time.Duration(c.net.rng.Int64N(int64(limit)) + 1)}
 	}
 	return &faultyStream{Stream: s, conn: c, stallWeight: random.Pick(c.net.rng, 0, 0, 1, 3)}
@@ -133,7 +133,7 @@ func (c *faultyConn) Park(ready func()) bool { return sandbox.Park(c.Conn, ready
 func (c *faultyConn) randomResetOffset(size int) (int, bool) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if c.degradation.Reset == 0 || c.net.rng.IntN(million) >= c.degradation.Reset {
+	if c.degradation.ResetPPM == 0 || c.net.rng.IntN(million) >= c.degradation.ResetPPM {
 		return 0, false
 	}
 	return c.net.rng.IntN(size + 1), true
@@ -142,16 +142,16 @@ func (c *faultyConn) randomResetOffset(size int) (int, bool) {
 func (c *faultyConn) randomStallDuration(weight int) time.Duration {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if c.degradation.Stall == 0 || c.net.rng.IntN(million) >= weight*c.degradation.Stall {
+	if c.degradation.StallPPM == 0 || c.net.rng.IntN(million) >= weight*c.degradation.StallPPM {
 		return 0
 	}
-	return time.Duration(c.net.rng.Int64N(int64(c.degradation.StallFor)))
+	return time.Duration(c.net.rng.Int64N(int64(c.degradation.MaxStall)))
 }
 
 func (c *faultyConn) hasStallFault() bool {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return c.degradation.Stall > 0
+	return c.degradation.StallPPM > 0
 }
 
 // tappedStream copies a process's reads and writes to the monitors.
@@ -208,7 +208,7 @@ func (s *faultyStream) Park(ready func()) bool { return sandbox.Park(s.Stream, r
 // resets are being injected.
 func (s *faultyStream) TryWrite(p []byte) bool {
 	s.conn.net.mu.Lock()
-	eager := s.conn.degradation.Reset == 0 && s.conn.net.rng.IntN(2) == 0
+	eager := s.conn.degradation.ResetPPM == 0 && s.conn.net.rng.IntN(2) == 0
 	s.conn.net.mu.Unlock()
 	return eager && sandbox.TryWrite(s.Stream, p)
 }
@@ -250,7 +250,7 @@ func (s *snapshotStream) Park(ready func()) bool { return sandbox.Park(s.Stream,
 func (s *snapshotStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
 	w := s.conn.world
-	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLease) / 100
+	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLeasePercent) / 100
 	if n > 0 && w.Now()-s.lastReportAt > lease/2 {
 		s.lastReportAt = w.Now()
 		w.deps.Recorder.Record(history.Impairment{Name: s.conn.streamEnd.LocalHost, Type: history.ImpairmentSlowSnapshot, Ended: true, CausesElection: true})

@@ -75,11 +75,11 @@ func (h *networkHost) openProcessNetwork() transport.Network {
 
 func (h *networkHost) newTransport() transport.Network {
 	s, credentials := h.world.plan.Settings, h.credentials
-	if s.Transport == plan.Plain {
+	if s.Transport == plan.TransportPlain {
 		return h.newTCPTransport(simnet.Trusting())
 	}
 	security := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return credentials }, Logger: h.world.deps.Logger})
-	if s.Transport == plan.TCP {
+	if s.Transport == plan.TransportTCP {
 		return h.newTCPTransport(tcp.TLS(security))
 	}
 	net, err := quictcp.New(
@@ -130,7 +130,7 @@ func trueWallTime() time.Time {
 // queues. It still allows 250 kB/s on a healthy link.
 func socketBufferSize(s plan.Settings) int {
 	const smallWindow, minBuffer = 16 << 10, 64
-	if s.StreamWindow > smallWindow && s.Bounds.Or("tcp.record", 0) == 0 {
+	if s.StreamWindow > smallWindow && s.TinyLimits.ValueOr("tcp.record", 0) == 0 {
 		return 4 * s.StreamWindow
 	}
 	return minBuffer + int((s.Latency+s.Jitter).Microseconds()/4)
@@ -141,7 +141,7 @@ func tcpConfig(s plan.Settings) tcp.Config {
 	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
 	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/2)
 	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
-	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", listenBacklog)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.TinyLimits.ValueOr("tcp.Backlog", listenBacklog)
 	return cfg
 }
 
@@ -150,7 +150,7 @@ func quicConfig(s plan.Settings) quic.Config {
 	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
 	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/3)
 	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
-	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.Bounds.Or("tcp.Backlog", listenBacklog)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, s.TinyLimits.ValueOr("tcp.Backlog", listenBacklog)
 	cfg.DialFrom = ":0"
 	return cfg
 }

@@ -8,7 +8,7 @@ import (
 	"lockstep/nodes/splitbrain"
 )
 
-// Leader implements fault.View.
+// Leader implements fault.ClusterView.
 func (w *World) Leader() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -25,7 +25,7 @@ func (w *World) Leader() string {
 	return leader
 }
 
-// Nodes implements fault.View.
+// Nodes implements fault.ClusterView.
 func (w *World) Nodes() []fault.NodeState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -35,7 +35,7 @@ func (w *World) Nodes() []fault.NodeState {
 	}
 	for _, n := range w.nodes {
 		voter, member := w.isVoterByMember[n.name]
-		n.lastState.Member, n.lastState.Voter = member, voter
+		n.lastState.IsMember, n.lastState.IsVoter = member, voter
 		states = append(states, n.lastState)
 	}
 	return states
@@ -49,7 +49,7 @@ func (c *sharedState) allNodeStates() (all []fault.NodeState) {
 	return all
 }
 
-// Clients implements fault.View.
+// Clients implements fault.ClusterView.
 func (w *World) Clients() []fault.ClientState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,7 +64,7 @@ func (w *World) Clients() []fault.ClientState {
 
 // refreshState updates n.lastState if the node's status is available. The caller holds world.mu.
 func (n *nodeMachine) refreshState() {
-	n.lastState.Name, n.lastState.Applied = n.name, n.appliedIndex // the applied index resets on restart
+	n.lastState.Name, n.lastState.AppliedIndex = n.name, n.appliedIndex // the applied index resets on restart
 	n.lastState.Running, n.lastState.HasJoined = n.sandbox != nil, n.sandbox != nil && n.hasJoined
 	n.lastState.Paused = n.sandbox != nil && n.sandbox.IsPaused()
 	if n.process == nil || n.lastState.Paused || n.isIntruder {

@@ -56,7 +56,7 @@ type sharedState struct {
 	nemesis          *nemesis.Nemesis
 	// healedCh is closed when fault injection ends. healedMachines is set before that.
 	healedCh       chan struct{}
-	healedMachines nemesis.Core
+	healedMachines nemesis.HealedSet
 	recoveryDone   atomic.Bool
 	// The leak check closes closeClientsCh to make the idle clients disconnect, and then closes exitClientsCh
 	// to let their processes exit.
@@ -124,15 +124,15 @@ var _ fault.Target = (*World)(nil)
 
 // New creates the machines for a plan and returns the first cluster's World. It does not start any processes.
 func New(p plan.Plan, deps Deps) (*World, error) {
-	applyLimitOverrides(&p.Settings.Bounds)
+	applyLimitOverrides(&p.Settings.TinyLimits)
 	c := &sharedState{
 		plan: p, recorder: deps.Monitors.WrapRecorder(deps.Recorder), transportChecker: deps.Monitors,
 		guardedResources: workload.NewGuarded(), healedCh: make(chan struct{}), cutLinks: make(map[directedLink]bool),
 		closeClientsCh: make(chan struct{}), exitClientsCh: make(chan struct{}),
 		ioDelays: ioDelayInjector{
-			rng: random.New(p.Seed, random.ForDelays, streamIODelays), probabilityPPM: p.Settings.DelayShare, maxDelay: p.Settings.DelayMost,
+			rng: random.New(p.Seed, random.StreamIODelays, streamIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,
 		},
-		mutexDelays: mutexDelayState{rng: random.New(p.Seed, random.ForDelays, streamMutexDelays), cooldownEndByPoint: map[uint32]time.Duration{}},
+		mutexDelays: mutexDelayState{rng: random.New(p.Seed, random.StreamIODelays, streamMutexDelays), cooldownEndByPoint: map[uint32]time.Duration{}},
 	}
 	if p.Settings.Federated() {
 		c.recorder = newEventDispatcher(c, deps.Recorder)
@@ -152,7 +152,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	tunable.Delay = c.clusters[0].delayAtMutex
 	tunable.CPUTime = c.clusters[0].chargedCPUTime
 	c.nemesis = nemesis.New(p, targets[0], c.recorder, targets[1:]...)
-	testprobe.OnReached(testprobe.QuorumCheckRequestSent, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
+	testprobe.OnReached(testprobe.QuorumCheckRequestSent, func() { c.nemesis.ReportEvent(fault.EventQuorumCheck, "") })
 	return c.clusters[0], c.clusters[0].addExternalMachines()
 }
 
@@ -167,14 +167,14 @@ func (c *sharedState) addCluster(deps Deps) error {
 	}
 	c.clusters = append(c.clusters, w)
 	var names []string
-	for _, n := range c.plan.Settings.NodesOf(w.clusterIndex) {
+	for _, n := range c.plan.Settings.ClusterNodes(w.clusterIndex) {
 		created, err := w.newNode(n.Name, uint64(len(c.allNodes())))
 		if err != nil {
 			return err
 		}
 		w.nodes = append(w.nodes, created)
 		names = append(names, n.Name)
-		if n.Role == plan.Voter {
+		if n.Role == plan.RoleVoter {
 			w.isVoterByMember[n.Name] = true
 			created.initialMembers = c.plan.ClusterAt(w.clusterIndex).Voters
 		}
@@ -185,7 +185,7 @@ func (c *sharedState) addCluster(deps Deps) error {
 
 // addExternalMachines creates the machines outside the clusters. Each client is configured with one cluster's addresses.
 func (w *World) addExternalMachines() (err error) {
-	for i, name := range w.plan.Intruders() {
+	for i, name := range w.plan.IntruderMachines() {
 		created, err := w.newNode(name, uint64(len(w.allNodes())+i))
 		if err != nil {
 			return err
@@ -215,18 +215,18 @@ func (c *sharedState) allNodes() (all []*nodeMachine) {
 // Capabilities implements fault.Target. The simulator supports all faults, although some require a
 // specific transport and intruders are not available in federations.
 func (w *World) Capabilities() fault.Capabilities {
-	capabilities := w.plan.Settings.Transport.Can()
+	capabilities := w.plan.Settings.Transport.Capabilities()
 	if w.plan.Settings.Federated() {
-		return capabilities &^ fault.CanIntrude
+		return capabilities &^ fault.CanStartIntruders
 	}
 	return capabilities &^ fault.CanFederate
 }
 
-// Now implements fault.Time.
+// Now implements fault.ReferenceClock.
 func (w *World) Now() time.Duration { return w.deps.Clock.Now() }
 
-// Wait implements fault.Time.
-func (w *World) Wait(ctx context.Context, until time.Duration) error {
+// WaitUntil implements fault.ReferenceClock.
+func (w *World) WaitUntil(ctx context.Context, until time.Duration) error {
 	remaining := until - w.Now()
 	if remaining <= 0 {
 		return context.Cause(ctx)

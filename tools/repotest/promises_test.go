@@ -20,7 +20,7 @@ func TestEachFaultTestsAPromise(t *testing.T) {
 	require.NoError(t, err)
 	markup := regexp.MustCompile(`\*|\[|\]\([^)]*\)`)
 	for _, k := range fault.Kinds() {
-		p := k.Tests
+		p := k.Guarantee
 		// Match the guarantee's section and its rows in the feature table.
 		guarantee := regexp.MustCompile(fmt.Sprintf(`(?s:\n### %d\. .*?\n#)|\| %[1]d \|.*`, p.Guarantee))
 		text := markup.ReplaceAllString(strings.Join(guarantee.FindAllString(string(document), -1), " "), "")

@@ -46,7 +46,7 @@ func Run(in io.Reader, out, logs io.Writer) error {
 		return err
 	}
 	a := &agent{
-		begin: begin, plan: p, healed: make(chan struct{}), orders: make(chan fault.Order, maxOrders),
+		begin: begin, plan: p, healed: make(chan struct{}), orders: make(chan fault.ClientCommand, maxOrders),
 		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", begin.Client),
 	}
 	a.output = newLineWriter(out, begin.now, func(error) { crash() })
@@ -67,7 +67,7 @@ type agent struct {
 	output *lineWriter
 	shared *shared
 	logger *slog.Logger
-	orders chan fault.Order
+	orders chan fault.ClientCommand
 	healed chan struct{}
 	ops    atomic.Uint64
 }
@@ -117,7 +117,7 @@ func (a *agent) work(ctx context.Context) error {
 		Open: func(ctx context.Context, _ string) (*client.Client, error) {
 			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
 			return client.New(ctx, cfg, client.Deps{
-				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
+				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.StreamClients, chance(1)),
 				Logger: a.logger, Observer: trafficlog.New(a.begin.Client, incarnation, a.output, a.begin.now),
 			})
 		},
@@ -128,7 +128,7 @@ func (a *agent) work(ctx context.Context) error {
 		Network:   network,
 		Address:   func(node string) string { return a.begin.Nodes[node] },
 		Clocks:    clocks,
-		Rand:      random.New(a.plan.Seed, random.ForClients, chance(0)),
+		Rand:      random.New(a.plan.Seed, random.StreamClients, chance(0)),
 		Record:    a.output,
 		NextOp:    func() uint64 { return a.ops.Add(1) },
 		Board:     a.shared,

@@ -67,7 +67,7 @@ type Message struct {
 	// Response is the reply to an earlier Request.
 	Response *Response `json:"response,omitempty"`
 	// Order is an instruction from the nemesis.
-	Order *fault.Order `json:"order,omitempty"`
+	Order *fault.ClientCommand `json:"order,omitempty"`
 	// Healed signals the end of the safety phase. Stop requests a graceful shutdown.
 	Healed bool `json:"healed,omitzero"`
 	Stop   bool `json:"stop,omitzero"`

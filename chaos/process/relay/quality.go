@@ -10,7 +10,7 @@ import (
 
 // Quality describes the impairments in one direction. The zero value has none. Latency and Jitter
 // preserve packet order. Packets queued for longer than maxQueueDelay are dropped. Duplicate and
-// Reorder only apply to UDP, and BulkLag and Reset are ignored.
+// Reorder only apply to UDP, and MaxBulkDelay and Reset are ignored.
 type Quality = fault.LinkQuality
 
 const (
@@ -39,14 +39,14 @@ type directedLink struct {
 func (w *directedLink) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
 	q := w.quality
 	w.asked++
-	if w.cut || happens(q.Loss, chance) {
+	if w.cut || happens(q.LossPPM, chance) {
 		return nil
 	}
 	if q.Bandwidth > 0 && w.free.Sub(now) > maxQueueDelay {
 		return nil
 	}
 	at := w.send(now, size).Add(q.Latency + upTo(q.Jitter, chance))
-	if happens(q.Reorder, chance) {
+	if happens(q.ReorderPPM, chance) {
 		at = at.Add(time.Millisecond + upTo(maxReorderDelay, chance))
 	} else {
 		if at.Before(w.last) {
@@ -54,7 +54,7 @@ func (w *directedLink) arrivals(now time.Time, size int, chance *rand.Rand) []ti
 		}
 		w.last = at
 	}
-	if happens(q.Duplicate, chance) {
+	if happens(q.DuplicatePPM, chance) {
 		return []time.Time{at, at.Add(upTo(maxDuplicateDelay, chance))}
 	}
 	return []time.Time{at}
@@ -65,7 +65,7 @@ func (w *directedLink) arrivals(now time.Time, size int, chance *rand.Rand) []ti
 func (w *directedLink) segment(now time.Time, size int, chance *rand.Rand) (due time.Time, pause time.Duration) {
 	q, sent := w.quality, w.send(now, size)
 	due = sent.Add(q.Latency + upTo(q.Jitter, chance))
-	if happens(q.Loss, chance) {
+	if happens(q.LossPPM, chance) {
 		due = due.Add(cmp.Or(q.LossStall, defaultStall))
 	}
 	return due, sent.Sub(now)

@@ -143,7 +143,7 @@ func TestQualityIsPerDirection(t *testing.T) {
 	got, from := e.send("slow")
 	require.Equal(t, "slow", got)
 	assert.GreaterOrEqual(t, time.Since(began), 200*time.Millisecond) //nolint:forbidigo // see above
-	e.relay.SetQuality("n1", "c1", Quality{Duplicate: million})
+	e.relay.SetQuality("n1", "c1", Quality{DuplicatePPM: million})
 	_, err := e.server.WriteTo([]byte("twice"), from)
 	require.NoError(t, err)
 	for range 2 {

@@ -86,7 +86,7 @@ func TestBlockedPacketsAreLost(t *testing.T) {
 }
 
 func TestSegmentsWaitWherePacketsAreLost(t *testing.T) {
-	w := &directedLink{quality: Quality{Latency: time.Millisecond, Loss: million, Bandwidth: 1000}}
+	w := &directedLink{quality: Quality{Latency: time.Millisecond, LossPPM: million, Bandwidth: 1000}}
 	due, pause := w.segment(begin, 2000, rand.New(rand.NewPCG(1, 1)))
 	assert.Equal(t, 2*time.Second+time.Millisecond+defaultStall, due.Sub(begin))
 	assert.Equal(t, 2*time.Second, pause)

@@ -77,17 +77,17 @@ func TestJitterKeepsTheOrder(t *testing.T) {
 }
 
 func TestLoss(t *testing.T) {
-	lost := count(sent(&directedLink{quality: Quality{Loss: 100_000}}, 10_000, 1000), 0)
+	lost := count(sent(&directedLink{quality: Quality{LossPPM: 100_000}}, 10_000, 1000), 0)
 	assert.InDelta(t, 1000, lost, 150)
 }
 
 func TestDuplicate(t *testing.T) {
-	twice := count(sent(&directedLink{quality: Quality{Duplicate: 100_000}}, 10_000, 1000), 2)
+	twice := count(sent(&directedLink{quality: Quality{DuplicatePPM: 100_000}}, 10_000, 1000), 2)
 	assert.InDelta(t, 1000, twice, 150)
 }
 
 func TestReorder(t *testing.T) {
-	late := overtaken(sent(&directedLink{quality: Quality{Reorder: 100_000}}, 10_000, 1000))
+	late := overtaken(sent(&directedLink{quality: Quality{ReorderPPM: 100_000}}, 10_000, 1000))
 	assert.Greater(t, late, 300)
 }
 

@@ -1,0 +1,90 @@
+package fault
+
+import "time"
+
+// clientNetworkKinds lists the faults that disrupt the network between clients and nodes.
+var clientNetworkKinds = []Kind{
+	{
+		Name: "client-without-leader", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond, DoubleWeight: true,
+		Guarantee:       guaranteeAnyRouteWorks,
+		Description:     "a client can reach every node except the leader",
+		HealDescription: "the client can reach that node again",
+		params:          []paramDef{clientParam},
+		inject:          injectClientWithoutLeader,
+	},
+	{
+		Name: "client-cut-off", Family: familyNetwork, Needs: CanCutLinks,
+		MinDuration: 200 * time.Millisecond, DurationClass: DurationNearTTL,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client cannot reach any node",
+		HealDescription: "the client can reach the nodes again",
+		params:          []paramDef{clientParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.clients(), func(name string) { in.partitionGroups([]string{name}, in.members()) })
+		},
+	},
+	{
+		Name: "client-one-node", Family: familyNetwork, Needs: CanCutLinks,
+		MinDuration: 200 * time.Millisecond, precondition: hasMultipleNodes,
+		Guarantee:       guaranteeAnyRouteWorks,
+		Description:     "a client can reach only one node",
+		HealDescription: "the client can reach all nodes again",
+		params:          []paramDef{clientParam, followerParam},
+		inject:          injectClientOneNode,
+	},
+	{
+		Name: "client-one-way", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "a client can send to the nodes but not receive from them, or the reverse",
+		HealDescription: "both directions work again",
+		params:          []paramDef{clientParam, directionParam(cutInbound)},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.clients(), func(client string) { in.cutOneWay(client, in.members(), v.direction) })
+		},
+	},
+	{
+		Name: "clients-cut-off", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 200 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "all clients are partitioned from the cluster",
+		HealDescription: "the clients can reach the nodes again",
+		inject: func(in *Injection, _ paramValues) error {
+			return in.applyToAll(in.clients(), func(client string) { in.partitionGroups([]string{client}, in.members()) })
+		},
+	},
+	{
+		Name: "client-flap", Family: familyNetwork, Needs: CanCutLinks, MinDuration: 500 * time.Millisecond,
+		Guarantee:       guaranteeExactlyOnce,
+		Description:     "the links between a client and all nodes are cut and restored repeatedly",
+		HealDescription: "the links stay up",
+		params:          []paramDef{clientParam, intervalParam(20*time.Millisecond, 500*time.Millisecond)},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.clients(), func(name string) { in.flapLinks(name, v.interval) })
+		},
+	},
+	{
+		Name: "slow-client", Family: familyNetwork, Needs: CanImpairLinks, MinDuration: 200 * time.Millisecond,
+		Guarantee:       guaranteeExclusion,
+		Description:     "every packet to and from a client is delayed",
+		HealDescription: "latency returns to normal",
+		params:          []paramDef{clientParam, delayParam},
+		inject: func(in *Injection, v paramValues) error {
+			return in.applyToOne(v.clientSelector, in.clients(), func(client string) { in.impairLinksOf(client, LinkQuality{Latency: v.amount}) })
+		},
+	},
+}
+
+func injectClientWithoutLeader(in *Injection, v paramValues) error {
+	client, err := in.pickVictim(v.clientSelector, in.clients())
+	if err != nil {
+		return err
+	}
+	return in.applyToOne(selectorLeader, in.members(), func(leader string) { in.cutBothWays(client, leader) })
+}
+
+func injectClientOneNode(in *Injection, v paramValues) error {
+	client, err := in.pickVictim(v.clientSelector, in.clients())
+	if err != nil {
+		return err
+	}
+	return in.applyToOne(v.nodeSelector, in.members(), func(node string) { in.partitionGroups([]string{client}, withoutName(in.members(), node)) })
+}

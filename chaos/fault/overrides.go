@@ -1,0 +1,111 @@
+package fault
+
+import "slices"
+
+// overrideMap maps a key, such as a node or a link, to the faults that currently affect it and the state
+// that each one requires. The key is removed once all of those faults have healed.
+type overrideMap[K comparable, V any] map[K][]faultOverride[V]
+
+type faultOverride[V any] struct {
+	faultID int
+	state   V
+}
+
+// set records a fault's state for key as the newest one, replacing any earlier state from that fault.
+func (h overrideMap[K, V]) set(key K, faultID int, state V) {
+	h.remove(key, faultID)
+	h[key] = append(h[key], faultOverride[V]{faultID, state})
+}
+
+// remove removes the state that a fault set for key, and reports whether there was one.
+func (h overrideMap[K, V]) remove(key K, faultID int) bool {
+	before := len(h[key])
+	remaining := slices.DeleteFunc(h[key], func(o faultOverride[V]) bool { return o.faultID == faultID })
+	if len(remaining) == 0 {
+		delete(h, key)
+	} else {
+		h[key] = remaining
+	}
+	return len(remaining) < before
+}
+
+// statesOf returns the active states for key, oldest first.
+func (h overrideMap[K, V]) statesOf(key K) []V {
+	var states []V
+	for _, o := range h[key] {
+		states = append(states, o.state)
+	}
+	return states
+}
+
+// hasKey reports whether any fault currently affects key.
+func (h overrideMap[K, V]) hasKey(key K) bool { return len(h[key]) > 0 }
+
+// hasFault reports whether the given fault still affects at least one key.
+func (h overrideMap[K, V]) hasFault(faultID int) bool {
+	for _, overrides := range h {
+		if slices.ContainsFunc(overrides, func(o faultOverride[V]) bool { return o.faultID == faultID }) {
+			return true
+		}
+	}
+	return false
+}
+
+func (h overrideMap[K, V]) anyKeyMatches(match func(key K) bool) bool {
+	for key := range h {
+		if match(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// targetSetting is a target setting that several faults can override concurrently.
+type targetSetting[K comparable, V any] struct {
+	overrideMap[K, V]
+	// applyStates combines the active states, given oldest first, and applies the result to the target.
+	applyStates func(key K, states []V) error
+}
+
+func newTargetSetting[K comparable, V any](apply func(key K, states []V) error) *targetSetting[K, V] {
+	return &targetSetting[K, V]{overrideMap[K, V]{}, apply}
+}
+
+// addOverride applies state to key until the fault heals or calls removeOverride.
+func (p *targetSetting[K, V]) addOverride(in *Injection, key K, state V, affected ...string) {
+	o := in.injector
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(affected) > 0 {
+		o.runPreFaultCleanups(affected...)
+	}
+	p.set(key, in.id, state)
+	o.recordErrLocked(p.applyStates(key, p.statesOf(key)))
+	in.addUndo(p, key, func() { p.removeOverride(in, key) })
+}
+
+// removeOverride removes a fault's state for key and reapplies the remaining states.
+func (p *targetSetting[K, V]) removeOverride(in *Injection, key K) {
+	in.injector.mu.Lock()
+	defer in.injector.mu.Unlock()
+	if p.remove(key, in.id) {
+		in.injector.recordErrLocked(p.applyStates(key, p.statesOf(key)))
+	}
+}
+
+// clearOverrides removes all states for key. The caller must hold Injector.mu.
+func (p *targetSetting[K, V]) clearOverrides(key K) error {
+	if !p.hasKey(key) {
+		return nil
+	}
+	delete(p.overrideMap, key)
+	return p.applyStates(key, nil)
+}
+
+// newestState returns the newest state, or initial if there is none.
+func newestState[V any](states []V, initial V) V {
+	if len(states) == 0 {
+		return initial
+	}
+	return states[len(states)-1]
+}

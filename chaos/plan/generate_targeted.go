@@ -1,0 +1,71 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
+)
+
+// targetedFaultGroups lists, for nodes and for clients, the activities and the faults that may interrupt them.
+var targetedFaultGroups = []struct {
+	triggers []fault.Event
+	kinds    []string
+}{
+	{
+		[]fault.Event{
+			fault.EventCampaigning, fault.EventVoted, fault.EventElected, fault.EventAppendingLog, fault.EventDiscardingLog, fault.EventJoining,
+			fault.EventSendingSnapshot, fault.EventReceivingSnapshot,
+		},
+		[]string{
+			"crash", "stop", "pause", "suspend", "slow-engine", "snapshot", "stalled-disk", "failing-disk", "slow-link",
+			"partition shape=isolate", "partition shape=one-way",
+		},
+	},
+	{
+		[]fault.Event{
+			fault.EventOpeningSession, fault.EventAcquiring, fault.EventRequestQueued, fault.EventHoldingGrant, fault.EventConverting, fault.EventReleasing,
+			fault.EventJeopardy,
+		},
+		[]string{"client-crash", "client-stop", "client-pause", "client-suspend", "client-cut-off", "client-one-way", "client-wall-forward"},
+	},
+}
+
+// addTargetedFaults adds faults that hit a process as it starts a specific activity. Most activities are
+// too short to be hit by randomly timed faults.
+func (d *generator) addTargetedFaults(r *rand.Rand) {
+	if !d.opts.allowExtraFaults() || len(d.plan.Faults) == 0 || random.OneIn(r, 2) {
+		return
+	}
+	s := d.plan.Settings
+	for range random.Between(r, 2, 6) {
+		group := random.Pick(r, targetedFaultGroups...)
+		at := minFaultStart + random.Between(r, 0, s.Duration*3/4)
+		f := d.newRandomFault(r, fault.KindOf(fault.NewEffect(random.Pick(r, group.kinds...))), at)
+		f.Trigger = random.Pick(r, group.triggers...)
+		f.targetEventSource()
+		setOneIn(r, 2, &f.TriggerDelay, random.Between(r, 0, s.commitLatency()).Truncate(time.Microsecond))
+		faults := []Fault{f}
+		// A three-voter cluster can only lose one disk, so save that for the disk faults.
+		if cause, needed := f.Trigger.CausingKind(); needed && !cause.Needs.Has(fault.CanSwapDisks) {
+			faults = append(faults, d.newRandomFault(r, cause, at))
+		}
+		if f.StartAt >= s.Duration || !allFaultsApply(faults, d.plan.FirstCluster()) {
+			continue
+		}
+		for _, f := range faults {
+			f.ID = len(d.plan.Faults) + 1
+			d.plan.Faults = append(d.plan.Faults, f)
+		}
+	}
+}
+
+// targetEventSource directs a fault at the process that triggers it.
+func (f Fault) targetEventSource() {
+	for _, field := range f.Effect.Fields() {
+		if field.Name == "who" || field.Name == "client" {
+			field.Reset()
+		}
+	}
+}
