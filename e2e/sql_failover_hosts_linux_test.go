@@ -62,9 +62,9 @@ type dbHost struct {
 // script. See exampleText.
 func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 	bin, dir, as := postgreSQLEnv(t)
-	p := &dbPair{client: c.Client(t), lock: "/" + filepath.Base(dir), relay: relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))}
+	p := &dbPair{client: c.Client(t), lock: "/" + filepath.Base(dir), relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))}
 	t.Cleanup(p.relay.Close)
-	p.relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
+	p.relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	a := &dbHost{name: "a", dir: dir + "/a/", address: harness.FreeAddress(t)}
 	b := &dbHost{name: "b", dir: dir + "/b/", address: harness.FreeAddress(t)}
 	p.primary, p.standby = a, b
@@ -114,7 +114,7 @@ func (p *dbPair) link(t *testing.T, to string, hosts ...*dbHost) string {
 	// A concurrently forked process may briefly hold the socket that FreeAddress used to probe the port.
 	harness.Eventually(t, "a port for the relay", func() bool {
 		address = harness.FreeAddress(t)
-		return p.relay.Serve(address, address, to) == nil
+		return p.relay.StartProxy(address, address, to) == nil
 	})
 	for _, h := range hosts {
 		h.links = append(h.links, address)

@@ -103,9 +103,9 @@ func (p *dbPair) replacesPrimary(t *testing.T) {
 	p.primary.wake()
 	p.awaitBoth(t)
 
-	p.primary.eachLink(p.relay.Cut)
+	p.primary.eachLink(p.relay.CutLink)
 	p.standby.awaitCommits(t)
-	p.primary.eachLink(p.relay.Join)
+	p.primary.eachLink(p.relay.RestoreLink)
 	p.awaitBoth(t)
 }
 

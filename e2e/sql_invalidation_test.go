@@ -53,7 +53,7 @@ func TestInvalidationExample(t *testing.T) {
 			r.cluster, r.transport = harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true}), "tcp"
 			s := r.serve(t, nil)
 			s.awaitCached(t)
-			r.cluster.Relay.Block(relay.TCP)
+			r.cluster.Relay.BlockProtocol(relay.TCP)
 			r.transport = "quic"
 			r.set(t, "200")
 			assert.Equal(t, "200", s.get())

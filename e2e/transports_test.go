@@ -26,7 +26,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 	for first, then := range map[relay.Protocol]relay.Protocol{relay.UDP: relay.TCP, relay.TCP: relay.UDP} {
 		t.Run(fmt.Sprintf("%s, then %s", first, then), func(t *testing.T) {
 			t.Parallel()
-			c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(first) }})
+			c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.BlockProtocol(first) }})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			session, err := c.Client(t, client.WithRequestTimeout(0)).NewSession(ctx, client.WithTTL(time.Minute))
@@ -34,7 +34,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 			held, err := session.Lock("/held").Acquire(ctx)
 			require.NoError(t, err)
 
-			c.Relay.Block(then)
+			c.Relay.BlockProtocol(then)
 			began := time.Now()
 			_, err = session.Lock("/another").Acquire(ctx)
 			require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 func TestStatusThroughATunnel(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
-	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(relay.TCP) }})
+	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.BlockProtocol(relay.TCP) }})
 	follower := c.Followers(c.WaitLeader(t))[0]
 	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Listen)
 	require.Contains(t, out, follower.Name+" is reachable at the endpoint")

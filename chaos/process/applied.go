@@ -17,70 +17,70 @@ import (
 // appliedLog merges the applied entries recorded by all nodes.
 type appliedLog struct {
 	events []timedEvent
-	// checks counts cross-process comparisons, and disagreements lists the mismatches.
-	checks        uint64
-	disagreements []string
+	// comparisonCount counts cross-process comparisons, and mismatches describes those that failed.
+	comparisonCount uint64
+	mismatches      []string
 
-	seed    maphash.Seed
-	entries map[uint64]seenEntry
-	digests map[uint64]string
-	roles   map[history.Role]bool
+	hashSeed        maphash.Seed
+	entriesByIndex  map[uint64]appliedEntry
+	digestsByIndex  map[uint64]string
+	seenRoleChanges map[history.Role]bool
 }
 
-type seenEntry struct {
-	at   time.Duration
-	node string
-	line []byte
-	sum  uint64
+type appliedEntry struct {
+	appliedAt time.Duration
+	node      string
+	rawLine   []byte
+	bodyHash  uint64
 }
 
-func newTestimony() *appliedLog {
+func newAppliedLog() *appliedLog {
 	return &appliedLog{
-		seed: maphash.MakeSeed(), entries: map[uint64]seenEntry{}, digests: map[uint64]string{}, roles: map[history.Role]bool{},
+		hashSeed: maphash.MakeSeed(), entriesByIndex: map[uint64]appliedEntry{}, digestsByIndex: map[uint64]string{}, seenRoleChanges: map[history.Role]bool{},
 	}
 }
 
-// readApplied reads the log entries that each node applied. An entry's timestamp is the earliest time
+// readAppliedLog reads the log entries that each node applied. An entry's timestamp is the earliest time
 // at which any node applied it.
-func (w *Cluster) readApplied() (*appliedLog, error) {
-	t := newTestimony()
+func (w *Cluster) readAppliedLog() (*appliedLog, error) {
+	log := newAppliedLog()
 	w.mu.Lock()
-	applied := slices.Clone(w.applied)
+	files := slices.Clone(w.appliedFiles)
 	w.mu.Unlock()
-	for _, one := range applied {
-		text, err := os.ReadFile(one.path)
+	for _, file := range files {
+		text, err := os.ReadFile(file.path)
 		if os.IsNotExist(err) {
 			continue // it was killed before it applied an entry
 		}
 		if err != nil {
 			return nil, fmt.Errorf("process: %w", err)
 		}
-		begun := false
+		sawEntry := false
 		for line := range bytes.Lines(text) {
-			line, whole := bytes.CutSuffix(line, []byte("\n"))
-			if !whole {
+			line, isComplete := bytes.CutSuffix(line, []byte("\n"))
+			if !isComplete {
 				break // a partially recorded entry was never visible to other processes
 			}
-			if err := t.line(one.node, line); err != nil {
-				return nil, fmt.Errorf("process: %s: %w", one.path, err)
+			if err := log.addLine(file.node, line); err != nil {
+				return nil, fmt.Errorf("process: %s: %w", file.path, err)
 			}
-			if !begun && bytes.Contains(line, entryMark) {
-				begun = true
-				t.begins(one.node, line)
+			if !sawEntry && bytes.Contains(line, entryKindMarker) {
+				sawEntry = true
+				log.recordFirstEntry(file.node, line)
 			}
 		}
 	}
-	if err := t.finish(); err != nil {
+	if err := log.emitEntryEvents(); err != nil {
 		return nil, err
 	}
-	for i := range t.events {
-		t.events[i].at -= w.began // nodes do not know when the run began
+	for i := range log.events {
+		log.events[i].timestamp -= w.startTime // nodes do not know when the run began
 	}
-	return t, nil
+	return log, nil
 }
 
-// begins records that a process has joined, based on its first applied entry.
-func (t *appliedLog) begins(node string, line []byte) {
+// recordFirstEntry records that a process has joined, based on its first applied entry.
+func (t *appliedLog) recordFirstEntry(node string, line []byte) {
 	if l, err := history.ParseLine(line); err == nil {
 		e := l.Event.(history.Entry)
 		t.events = append(t.events, timedEvent{
@@ -89,18 +89,18 @@ func (t *appliedLog) begins(node string, line []byte) {
 	}
 }
 
-var entryMark = []byte(`"kind":"entry",`)
+var entryKindMarker = []byte(`"kind":"entry",`)
 
-// line processes one line. Each entry is parsed only once, even if several nodes applied it.
-func (t *appliedLog) line(node string, line []byte) error {
-	head, body, isEntry := bytes.Cut(line, entryMark)
+// addLine processes one line. Each entry is parsed only once, even if several nodes applied it.
+func (t *appliedLog) addLine(node string, line []byte) error {
+	head, body, isEntry := bytes.Cut(line, entryKindMarker)
 	if isEntry {
 		var index uint64
 		var at int64
 		if _, err := fmt.Sscanf(string(head), `{"seq":%d,"at":%d,`, &index, &at); err != nil {
 			return fmt.Errorf("%w: %.60q", err, line)
 		}
-		t.entry(index, seenEntry{time.Duration(at), node, line, maphash.Bytes(t.seed, body)})
+		t.addEntry(index, appliedEntry{time.Duration(at), node, line, maphash.Bytes(t.hashSeed, body)})
 		return nil
 	}
 	l, err := history.ParseLine(line)
@@ -109,10 +109,10 @@ func (t *appliedLog) line(node string, line []byte) error {
 	}
 	switch e := l.Event.(type) {
 	case history.Applied:
-		t.applied(l.At, e)
+		t.addDigest(l.At, e)
 	case history.Role:
-		if !t.roles[e] { // deduplicate across nodes and restarts
-			t.roles[e] = true
+		if !t.seenRoleChanges[e] { // deduplicate across nodes and restarts
+			t.seenRoleChanges[e] = true
 			t.events = append(t.events, timedEvent{l.At, e})
 		}
 	default:
@@ -121,45 +121,44 @@ func (t *appliedLog) line(node string, line []byte) error {
 	return nil
 }
 
-func (t *appliedLog) entry(index uint64, e seenEntry) {
-	first, known := t.entries[index]
-	if known {
-		t.checks++
-		if first.sum != e.sum && len(t.disagreements) < maxDisagreements {
-			const says = "at index %d %s applied a different entry, or got a different result, than %s: %.300s and %.300s"
-			t.disagreements = append(t.disagreements, fmt.Sprintf(says, index, e.node, first.node, e.line, first.line))
+func (t *appliedLog) addEntry(index uint64, e appliedEntry) {
+	first, ok := t.entriesByIndex[index]
+	if ok {
+		t.comparisonCount++
+		if first.bodyHash != e.bodyHash && len(t.mismatches) < maxReportedMismatches {
+			const format = "at index %d %s applied a different entry, or got a different result, than %s: %.300s and %.300s"
+			t.mismatches = append(t.mismatches, fmt.Sprintf(format, index, e.node, first.node, e.rawLine, first.rawLine))
 		}
 	}
-	if !known || e.at < first.at {
-		t.entries[index] = e
+	if !ok || e.appliedAt < first.appliedAt {
+		t.entriesByIndex[index] = e
 	}
 }
 
-func (t *appliedLog) applied(at time.Duration, e history.Applied) {
-	first, known := t.digests[e.Index]
-	if !known {
-		t.digests[e.Index] = e.Digest
+func (t *appliedLog) addDigest(at time.Duration, e history.Applied) {
+	first, ok := t.digestsByIndex[e.Index]
+	if !ok {
+		t.digestsByIndex[e.Index] = e.Digest
 		t.events = append(t.events, timedEvent{at, e})
 		return
 	}
-	t.checks++
+	t.comparisonCount++
 	if first != e.Digest {
 		t.events = append(t.events, timedEvent{at, e}) // record the mismatch for the replica-state oracle
 	}
 }
 
-// maxDisagreements is the maximum number of disagreements to report.
-const maxDisagreements = 10
+const maxReportedMismatches = 10
 
-// finish parses the entries in order of their index.
-func (t *appliedLog) finish() error {
-	for _, i := range slices.Sorted(maps.Keys(t.entries)) {
-		e := t.entries[i]
-		l, err := history.ParseLine(e.line)
+// emitEntryEvents parses the entries in order of their index.
+func (t *appliedLog) emitEntryEvents() error {
+	for _, i := range slices.Sorted(maps.Keys(t.entriesByIndex)) {
+		e := t.entriesByIndex[i]
+		l, err := history.ParseLine(e.rawLine)
 		if err != nil {
 			return fmt.Errorf("process: entry %d of %s: %w", i, e.node, err)
 		}
-		t.events = append(t.events, timedEvent{e.at, l.Event})
+		t.events = append(t.events, timedEvent{e.appliedAt, l.Event})
 	}
 	return nil
 }

@@ -15,103 +15,100 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// clientProcess is a machine that runs a client.
-type clientProcess struct {
+type clientMachine struct {
 	machine
-	number int
-	from   string
+	index      int
+	sourceAddr string
 
-	// Guarded by world.mu. undelivered holds orders that arrived while the process was paused.
-	undelivered []fault.ClientCommand
-	done        bool
+	// Guarded by cluster.mu. pendingCommands arrived while the process was paused.
+	pendingCommands []fault.ClientCommand
+	done            bool
 }
 
-// session is the parent's connection to one client incarnation.
-type session struct {
-	client *clientProcess
-	book   *eventLog
-	// tell writes a line to the process's stdin.
-	tell func([]byte)
+// agentConn is the parent's connection to one client incarnation.
+type agentConn struct {
+	client     *clientMachine
+	events     *eventLog
+	writeStdin func([]byte)
 
 	mu sync.Mutex
-	// acts holds the requested writes, keyed by request ID. done is set when the agent reports that it
-	// has finished.
-	acts map[uint64]*act
-	done bool
+	// writesByID is keyed by request ID. done is set when the agent reports that it has finished.
+	writesByID map[uint64]*resourceWrite
+	done       bool
 }
 
-// act records a write to a guarded resource and whether the resource accepted it.
-type act struct {
+// resourceWrite records a write to a guarded resource and whether the resource accepted it.
+type resourceWrite struct {
 	timedEvent
-	still bool
+	stillValid bool
 }
 
 // StartClient implements fault.ClientControl.
 func (w *Cluster) StartClient(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c, err := w.client(name)
-	if err != nil || c.child != nil {
+	c, err := w.findClient(name)
+	if err != nil || c.childProcess != nil {
 		return err
 	}
 	return c.start()
 }
 
-// start starts a process. The caller must hold world.mu.
-func (c *clientProcess) start() error {
-	w := c.world
+// start starts a process. The caller must hold cluster.mu.
+func (c *clientMachine) start() error {
+	cluster := c.cluster
 	c.incarnation++
-	c.done, c.undelivered = false, nil
-	s := &session{client: c, book: &eventLog{now: w.Now}, acts: map[uint64]*act{}}
-	w.sessions = append(w.sessions, s)
-	begin := encoded(agent.Begin{
-		Plan: w.planText, Client: c.name, ClientNumber: uint64(c.number), Incarnation: c.incarnation, Healed: w.healed,
-		StartTime: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
-		Transport: w.transportOf(c.number, c.incarnation), Redis: w.redisAddresses(),
+	c.done, c.pendingCommands = false, nil
+	conn := &agentConn{client: c, events: &eventLog{now: cluster.Now}, writesByID: map[uint64]*resourceWrite{}}
+	cluster.agentConns = append(cluster.agentConns, conn)
+	startLine := encodeLine(agent.Config{
+		Plan: cluster.planText, Client: c.name, ClientNumber: uint64(c.index), Incarnation: c.incarnation, Healed: cluster.healed,
+		StartTime: cluster.startTime, Nodes: cluster.addressesByNode(), Cluster: clusterName, From: c.sourceAddr, Dir: cluster.cfg.Dir,
+		Transport: cluster.chooseTransport(c.index, c.incarnation), Redis: cluster.redisAddressesByNode(),
 	})
 	ready := make(chan struct{})
 	defer close(ready)
-	err := c.run(localcluster.Command{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
+	err := c.startProcess(localcluster.Command{Path: cluster.cfg.AgentCommand[0], Args: cluster.cfg.AgentCommand[1:], Line: func(line []byte) {
 		<-ready
-		if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {
-			s.line(line) // partial lines from a killed process are dropped
+		if line, isComplete := bytes.CutSuffix(line, []byte("\n")); isComplete {
+			conn.handleLine(line) // partial lines from a killed process are dropped
 		}
-	}}, s.ended)
+	}}, conn.handleExit)
 	if err == nil {
-		s.tell = c.child.Send
-		s.tell(begin)
+		conn.writeStdin = c.childProcess.Send
+		conn.writeStdin(startLine)
 	}
 	return err
 }
 
-// Exit codes above bySignal mean that the process was killed by a signal.
-const bySignal = 128
+// Exit codes above signalExitBase mean that the process was killed by a signal.
+const signalExitBase = 128
 
-// ended handles a process exit that was not caused by kill. The caller must hold world.mu.
-func (s *session) ended(code int, stopping bool) {
+// handleExit handles a process exit that was not caused by kill. The caller must hold cluster.mu.
+func (s *agentConn) handleExit(code int, stopping bool) {
 	c := s.client
 	s.mu.Lock()
 	c.done = s.done
 	s.mu.Unlock()
 	switch {
 	case code == 0:
-		c.world.recordLifecycle(c.name, history.ProcessStopped, "")
-	case code > bySignal: // a step crashed the process on purpose
-		c.world.recordLifecycle(c.name, history.ProcessCrashed, "")
+		c.cluster.recordLifecycle(c.name, history.ProcessStopped, "")
+	case code > signalExitBase: // a step crashed the process on purpose
+		c.cluster.recordLifecycle(c.name, history.ProcessCrashed, "")
 	default:
-		c.halted(code, stopping)
+		c.recordHalt(code, stopping)
 	}
 }
 
-// send sends a message to the process. The caller must hold world.mu.
-func (c *clientProcess) send(t agent.Message) {
-	if c.child != nil {
-		c.child.Send(encoded(t))
+// The caller must hold cluster.mu.
+func (c *clientMachine) sendMessage(msg agent.ParentMessage) {
+	if c.childProcess != nil {
+		c.childProcess.Send(encodeLine(msg))
 	}
 }
 
-func encoded[T agent.Begin | agent.Message](t T) []byte {
-	line, err := json.Marshal(t)
+func encodeLine[T agent.Config | agent.ParentMessage](msg T) []byte {
+	line, err := json.Marshal(msg)
 	if err != nil {
 		panic("process: cannot encode a message to an agent: " + err.Error())
 	}
@@ -119,103 +116,103 @@ func encoded[T agent.Begin | agent.Message](t T) []byte {
 }
 
 // SendCommand implements fault.ClientControl.
-func (w *Cluster) SendCommand(name string, o fault.ClientCommand) error {
+func (w *Cluster) SendCommand(name string, cmd fault.ClientCommand) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c, err := w.client(name)
-	if err != nil || c.child == nil {
+	c, err := w.findClient(name)
+	if err != nil || c.childProcess == nil {
 		return err
 	}
-	c.undelivered = append(c.undelivered, o)
+	c.pendingCommands = append(c.pendingCommands, cmd)
 	if !c.paused {
-		c.deliver()
+		c.flushCommands()
 	}
 	return nil
 }
 
-// deliver sends the pending orders. The caller must hold world.mu.
-func (c *clientProcess) deliver() {
-	for _, o := range c.undelivered {
-		c.send(agent.Message{Order: &o})
+// flushCommands sends the pending commands. The caller must hold cluster.mu.
+func (c *clientMachine) flushCommands() {
+	for _, cmd := range c.pendingCommands {
+		c.sendMessage(agent.ParentMessage{Order: &cmd})
 	}
-	c.undelivered = nil
+	c.pendingCommands = nil
 }
 
-// line handles one line of the process's output. Calls are sequential.
-func (s *session) line(line []byte) {
-	w := s.client.world
+// handleLine handles one line of the process's output. Calls are sequential.
+func (s *agentConn) handleLine(line []byte) {
+	cluster := s.client.cluster
 	if len(line) == 0 {
 		return
 	}
-	switch letter, body := line[0], line[1:]; letter {
-	case agent.LetterEvent:
+	switch prefix, body := line[0], line[1:]; prefix {
+	case agent.LinePrefixEvent:
 		l, err := history.ParseLine(body)
 		if err != nil {
-			w.broke(fmt.Errorf("process: cannot parse an event from %s: %w", s.client.name, err))
+			cluster.setHarnessErr(fmt.Errorf("process: cannot parse an event from %s: %w", s.client.name, err))
 			return
 		}
-		s.book.put(l.At, l.Event)
-	case agent.LetterSay:
-		var say agent.Request
-		if err := json.Unmarshal(body, &say); err != nil {
-			w.broke(fmt.Errorf("process: cannot parse a request from %s: %w", s.client.name, err))
+		s.events.recordAt(l.At, l.Event)
+	case agent.LinePrefixRequest:
+		var req agent.Request
+		if err := json.Unmarshal(body, &req); err != nil {
+			cluster.setHarnessErr(fmt.Errorf("process: cannot parse a request from %s: %w", s.client.name, err))
 			return
 		}
-		s.handleRequest(say)
+		s.handleRequest(req)
 	default:
-		w.broke(fmt.Errorf("process: unexpected output from %s: %.60q", s.client.name, line))
+		cluster.setHarnessErr(fmt.Errorf("process: unexpected output from %s: %.60q", s.client.name, line))
 	}
 }
 
 // handleRequest handles a request from the agent.
-func (s *session) handleRequest(say agent.Request) {
-	board := &s.client.world.board
-	response := agent.Response{ID: say.ID}
+func (s *agentConn) handleRequest(req agent.Request) {
+	store := &s.client.cluster.credentials
+	response := agent.Response{ID: req.ID}
 	switch {
-	case say.PublishSession != nil:
-		board.Publish(say.PublishSession.Worker, say.PublishSession.Credential)
-	case say.FindSession != "":
-		response.Credential, response.Found = board.Find(say.FindSession)
-	case say.ResourceWrite != nil:
-		s.decide(say.ID, *say.ResourceWrite)
-	case say.StillValid:
+	case req.PublishSession != nil:
+		store.Publish(req.PublishSession.Worker, req.PublishSession.Credential)
+	case req.FindSession != "":
+		response.Credential, response.Found = store.Find(req.FindSession)
+	case req.ResourceWrite != nil:
+		s.applyWrite(req.ID, *req.ResourceWrite)
+	case req.StillValid:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if a := s.acts[say.ID]; a != nil {
-			a.still = true
+		if write := s.writesByID[req.ID]; write != nil {
+			write.stillValid = true
 		}
 		return
-	case say.Done:
+	case req.Done:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.done = true
 		return
 	}
-	s.tell(encoded(agent.Message{Response: &response}))
+	s.writeStdin(encodeLine(agent.ParentMessage{Response: &response}))
 }
 
-// decide submits a write to the guarded resource and records when it was accepted or rejected.
-func (s *session) decide(id uint64, e history.ResourceWrite) {
-	w := s.client.world
-	write := w.resources.Act(func(e history.Event) {
+// applyWrite submits a write to the guarded resource and records when it was accepted or rejected.
+func (s *agentConn) applyWrite(id uint64, e history.ResourceWrite) {
+	cluster := s.client.cluster
+	write := cluster.resources.NewWriteFunc(func(e history.Event) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.acts[id] = &act{timedEvent: timedEvent{w.Now(), e}}
+		s.writesByID[id] = &resourceWrite{timedEvent: timedEvent{cluster.Now(), e}}
 	})
 	if err := write(context.Background(), e, nil); err != nil {
-		w.broke(fmt.Errorf("process: the guarded resource failed: %w", err))
+		cluster.setHarnessErr(fmt.Errorf("process: the guarded resource failed: %w", err))
 	}
 }
 
 // reportedEvents returns all events that the process reported.
-func (s *session) reportedEvents() []timedEvent {
+func (s *agentConn) reportedEvents() []timedEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	events := s.book.all()
-	for _, a := range s.acts {
-		e := a.event.(history.ResourceWrite)
-		e.GrantValid = a.still
-		events = append(events, timedEvent{a.at, e})
+	events := s.events.snapshotEvents()
+	for _, write := range s.writesByID {
+		e := write.event.(history.ResourceWrite)
+		e.GrantValid = write.stillValid
+		events = append(events, timedEvent{write.timestamp, e})
 	}
 	return events
 }

@@ -11,8 +11,8 @@ import (
 
 // timedEvent is an event with its true time.
 type timedEvent struct {
-	at    time.Duration
-	event history.Event
+	timestamp time.Duration
+	event     history.Event
 }
 
 // eventLog collects events from a single source. It also serves as the parent process's
@@ -20,9 +20,9 @@ type timedEvent struct {
 type eventLog struct {
 	now func() time.Duration
 
-	mu     sync.Mutex
-	last   time.Duration
-	events []timedEvent
+	mu            sync.Mutex
+	lastTimestamp time.Duration
+	events        []timedEvent
 }
 
 var _ history.Recorder = (*eventLog)(nil)
@@ -32,22 +32,22 @@ func (b *eventLog) Record(e history.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := b.now()
-	for at <= b.last {
+	for at <= b.lastTimestamp {
 		at = b.now()
 	}
-	b.last = at
+	b.lastTimestamp = at
 	b.events = append(b.events, timedEvent{at, e})
 }
 
-// put adds an event that happened at the given time.
-func (b *eventLog) put(at time.Duration, e history.Event) {
+// recordAt adds an event that happened at the given time.
+func (b *eventLog) recordAt(at time.Duration, e history.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.events = append(b.events, timedEvent{at, e})
 }
 
-// all returns the events so far.
-func (b *eventLog) all() []timedEvent {
+// snapshotEvents returns the events so far.
+func (b *eventLog) snapshotEvents() []timedEvent {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.events

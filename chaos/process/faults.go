@@ -8,32 +8,36 @@ import (
 )
 
 // CutLink implements fault.NetworkControl.
-func (w *Cluster) CutLink(from, to string) error { return w.onLink(from, to, w.relay.Cut) }
+func (w *Cluster) CutLink(from, to string) error { return w.withLink(from, to, w.relay.CutLink) }
 
 // RestoreLink implements fault.NetworkControl.
-func (w *Cluster) RestoreLink(from, to string) error { return w.onLink(from, to, w.relay.Join) }
+func (w *Cluster) RestoreLink(from, to string) error {
+	return w.withLink(from, to, w.relay.RestoreLink)
+}
 
 // ResetConnections implements fault.NetworkControl. It only affects TCP, because the relay cannot reset QUIC
 // connections.
-func (w *Cluster) ResetConnections(a, b string) error { return w.onLink(a, b, w.relay.Reset) }
+func (w *Cluster) ResetConnections(a, b string) error {
+	return w.withLink(a, b, w.relay.ResetConnections)
+}
 
 // SetLinkQuality implements fault.NetworkControl.
-func (w *Cluster) SetLinkQuality(from, to string, worse fault.LinkQuality) error {
-	return w.onLink(from, to, func(from, to string) { w.relay.SetQuality(from, to, w.plan.Settings.EffectiveLinkQuality(worse)) })
+func (w *Cluster) SetLinkQuality(from, to string, quality fault.LinkQuality) error {
+	return w.withLink(from, to, func(from, to string) { w.relay.SetLinkQuality(from, to, w.plan.Settings.EffectiveLinkQuality(quality)) })
 }
 
 // Crash implements fault.ProcessControl.
 func (w *Cluster) Crash(name string, _ fault.UnsyncedWrites) error {
-	return w.onMachine(name, func(m *machine) { m.kill("") })
+	return w.withMachine(name, func(m *machine) { m.kill("") })
 }
 
 // StartNode implements fault.ProcessControl.
 func (w *Cluster) StartNode(name string) error {
-	return w.onNode(name, func(n *node) error {
-		if n.stopping {
+	return w.withNode(name, func(n *nodeMachine) error {
+		if n.stopRequested {
 			n.kill("was stopping")
 		}
-		if n.child != nil {
+		if n.childProcess != nil {
 			return nil
 		}
 		return n.start()
@@ -44,31 +48,31 @@ func (w *Cluster) StartNode(name string) error {
 func (w *Cluster) Stop(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c, err := w.client(name); err == nil {
-		c.stopping = c.child != nil
-		c.send(agent.Message{Stop: true})
+	if c, err := w.findClient(name); err == nil {
+		c.stopRequested = c.childProcess != nil
+		c.sendMessage(agent.ParentMessage{Stop: true})
 		return nil
 	}
-	n, err := w.node(name)
+	n, err := w.findNode(name)
 	if err == nil {
-		n.stop()
+		n.beginShutdown()
 	}
 	return err
 }
 
 // Pause implements fault.ProcessControl. It cannot suspend a machine.
-func (w *Cluster) Pause(name string, how fault.PauseMode) error {
-	if how == fault.PauseMachine {
+func (w *Cluster) Pause(name string, mode fault.PauseMode) error {
+	if mode == fault.PauseMachine {
 		return fault.ErrUnsupported
 	}
-	return w.onMachine(name, (*machine).pause)
+	return w.withMachine(name, (*machine).pause)
 }
 
 // Resume implements fault.ProcessControl.
 func (w *Cluster) Resume(name string) error {
-	return w.onMachine(name, func(m *machine) {
-		if c, err := w.client(name); err == nil {
-			c.deliver()
+	return w.withMachine(name, func(m *machine) {
+		if c, err := w.findClient(name); err == nil {
+			c.flushCommands()
 		}
 		m.resume()
 	})

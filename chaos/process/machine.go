@@ -20,125 +20,124 @@ import (
 
 // machine holds the state that survives process restarts, such as the network address and disk.
 type machine struct {
-	name  string
-	world *Cluster
+	name    string
+	cluster *Cluster
 
-	// Guarded by world.mu.
-	child *localcluster.Process
+	// Guarded by cluster.mu.
+	childProcess *localcluster.Process
 	// incarnation is the number of processes started on this machine so far.
 	incarnation int
-	// logged is the log file offset at which the current process started.
-	logged int64
-	paused bool
-	// stopping means that the process was asked to stop.
-	stopping bool
+	// logStartOffset is the log file offset at which the current process started.
+	logStartOffset int64
+	paused         bool
+	stopRequested  bool
 }
 
 const (
-	// stopTimeout limits the time a process may take to stop after SIGSTOP.
-	stopTimeout = time.Second
-	stopLook    = 200 * time.Microsecond
+	// sigstopTimeout limits the time a process may take to stop after SIGSTOP.
+	sigstopTimeout      = time.Second
+	sigstopPollInterval = 200 * time.Microsecond
 )
 
-// pause freezes the process. The caller must hold world.mu.
+// pause freezes the process. The caller must hold cluster.mu.
 func (m *machine) pause() {
-	if m.child == nil || m.paused {
+	if m.childProcess == nil || m.paused {
 		return
 	}
 	m.paused = true
-	m.child.Signal(syscall.SIGSTOP)
-	m.world.recordLifecycle(m.name, history.ProcessPaused, "")
+	m.childProcess.Signal(syscall.SIGSTOP)
+	m.cluster.recordLifecycle(m.name, history.ProcessPaused, "")
 }
 
-// awaitStop waits until the operating system has stopped the process.
-func awaitStop(c *localcluster.Process, clock clockwork.Clock) {
-	for waited := time.Duration(0); !stopped(c.Pid()) && waited < stopTimeout; waited += stopLook {
-		clock.Sleep(stopLook)
+// waitForSigstop waits until the operating system has stopped the process.
+func waitForSigstop(c *localcluster.Process, clock clockwork.Clock) {
+	for waited := time.Duration(0); !allThreadsStopped(c.Pid()) && waited < sigstopTimeout; waited += sigstopPollInterval {
+		clock.Sleep(sigstopPollInterval)
 	}
 }
 
-// resume continues the process. The caller must hold world.mu.
+// resume continues the process. The caller must hold cluster.mu.
 func (m *machine) resume() {
-	if m.child == nil || !m.paused {
+	if m.childProcess == nil || !m.paused {
 		return
 	}
 	m.paused = false
-	m.world.recordLifecycle(m.name, history.ProcessResumed, "")
-	m.child.Signal(syscall.SIGCONT)
+	m.cluster.recordLifecycle(m.name, history.ProcessResumed, "")
+	m.childProcess.Signal(syscall.SIGCONT)
 }
 
-// gone detaches and returns the process. The caller must hold world.mu.
-func (m *machine) gone() *localcluster.Process {
-	c := m.child
-	m.child = nil
+// detachProcess detaches and returns the process. The caller must hold cluster.mu.
+func (m *machine) detachProcess() *localcluster.Process {
+	c := m.childProcess
+	m.childProcess = nil
 	m.paused = false
-	m.stopping = false
+	m.stopRequested = false
 	return c
 }
 
-// kill kills the process and records the reason. The caller must hold world.mu.
-func (m *machine) kill(why string) {
-	if m.child == nil {
+// kill kills the process and records the reason. The caller must hold cluster.mu.
+func (m *machine) kill(reason string) {
+	if m.childProcess == nil {
 		return
 	}
-	m.gone().Kill()
-	m.world.recordLifecycle(m.name, history.ProcessCrashed, why)
+	m.detachProcess().Kill()
+	m.cluster.recordLifecycle(m.name, history.ProcessCrashed, reason)
 }
 
-// end kills the process during teardown without recording an event. The caller must hold world.mu.
-func (m *machine) end() {
-	if m.child != nil {
-		m.gone().Kill()
+// killUnrecorded kills the process during teardown without recording an event. The caller must hold cluster.mu.
+func (m *machine) killUnrecorded() {
+	if m.childProcess != nil {
+		m.detachProcess().Kill()
 	}
 }
 
-// run starts a process. If it exits without being killed, ended is called with its exit code and
-// whether a stop was requested. Both run and ended execute with world.mu held.
-func (m *machine) run(p localcluster.Command, ended func(code int, stopping bool)) error {
-	w := m.world
-	log, err := os.OpenFile(w.path("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+// startProcess calls onExit if the process exits without being killed, with its exit code and whether a
+// stop was requested. Both startProcess and onExit execute with cluster.mu held.
+func (m *machine) startProcess(cmd localcluster.Command, onExit func(code int, stopping bool)) error {
+	cluster := m.cluster
+	log, err := os.OpenFile(cluster.runPath("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("process: %w", err)
 	}
 	defer log.Close()
-	m.logged, err = log.Seek(0, io.SeekEnd)
+	m.logStartOffset, err = log.Seek(0, io.SeekEnd)
 	if err != nil {
 		return fmt.Errorf("process: %w", err)
 	}
-	w.recordLifecycle(m.name, history.ProcessStarted, "")
-	p.Errors = log
-	child, err := localcluster.StartProcess(p)
+	cluster.recordLifecycle(m.name, history.ProcessStarted, "")
+	cmd.Errors = log
+	child, err := localcluster.StartProcess(cmd)
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", m.name, err)
 	}
-	m.child = child
-	w.beside.Go(func() {
+	m.childProcess = child
+	cluster.supervisors.Go(func() {
 		<-child.Ended()
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if stopping := m.stopping; m.child == child {
-			ended(m.gone().Code(), stopping)
+		cluster.mu.Lock()
+		defer cluster.mu.Unlock()
+		if stopping := m.stopRequested; m.childProcess == child {
+			onExit(m.detachProcess().Code(), stopping)
 		}
 	})
 	return nil
 }
 
-// halted records a process's exit code. The caller must hold world.mu.
-func (m *machine) halted(code int, expected bool) {
-	why := m.logTail(code)
-	m.world.recordLifecycle(m.name, history.ProcessHalted, why)
+// recordHalt records a process's exit code. The caller must hold cluster.mu.
+func (m *machine) recordHalt(code int, expected bool) {
+	reason := m.exitReasonFromLog(code)
+	m.cluster.recordLifecycle(m.name, history.ProcessHalted, reason)
 	if !expected {
-		m.world.unexpected = append(m.world.unexpected, fmt.Sprintf("%s exited with code %d: %s", m.name, code, why))
+		m.cluster.unexpectedExits = append(m.cluster.unexpectedExits, fmt.Sprintf("%s exited with code %d: %s", m.name, code, reason))
 	}
 }
 
-// logTail returns the end of the last process's log. The caller must hold world.mu.
-func (m *machine) logTail(code int) string {
-	text, err := os.ReadFile(m.world.path("logs", m.name))
+// exitReasonFromLog returns the end of the last process's log. The caller must hold cluster.mu.
+func (m *machine) exitReasonFromLog(code int) string {
+	text, err := os.ReadFile(m.cluster.runPath("logs", m.name))
 	if err != nil {
 		return err.Error()
 	}
-	text = text[min(m.logged, int64(len(text))):]
+	text = text[min(m.logStartOffset, int64(len(text))):]
 	lines := strings.Split(strings.TrimSpace(string(bytes.ToValidUTF8(text, nil))), "\n")
 	for _, l := range slices.Backward(lines) {
 		if strings.Contains(l, "has halted: ") || strings.HasPrefix(l, "panic: ") || strings.HasPrefix(l, "fatal error: ") {

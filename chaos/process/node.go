@@ -14,87 +14,87 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// node is a machine that runs lockstepd.
-type node struct {
+// nodeMachine is a machine that runs lockstepd.
+type nodeMachine struct {
 	machine
-	number int
-	place  netLocation
-	// id is the node name that the process uses, and members is its initial member list.
-	id      string
-	members []string
+	hostNumber int
+	addrs      nodeAddrs
+	// nodeID is the node name that the process uses.
+	nodeID         string
+	initialMembers []string
 
-	// These fields cache the node's last known status. They are guarded by world.mu.
-	last  fault.NodeState
-	asked cachedStatus
-	// told is true once the current process has reported its cluster ID.
-	told bool
+	// These fields cache the node's last known status. They are guarded by cluster.mu.
+	lastState  fault.NodeState
+	lastStatus cachedStatus
+	// clusterIDRecorded is true once the current process has reported its cluster ID.
+	clusterIDRecorded bool
 }
 
-// appliedVariable is the environment variable that tells a probes build of lockstepd where to record
+// appliedLogEnvVar is the environment variable that tells a probes build of lockstepd where to record
 // applied entries.
-const appliedVariable = "LOCKSTEP_APPLIED"
+const appliedLogEnvVar = "LOCKSTEP_APPLIED"
 
-// start starts lockstepd on the existing data directory. The caller must hold world.mu.
-func (n *node) start() error {
-	w := n.world
+// start starts lockstepd on the existing data directory. The caller must hold cluster.mu.
+func (n *nodeMachine) start() error {
+	cluster := n.cluster
 	n.incarnation++
-	n.asked = cachedStatus{}
-	n.told = false
-	n.last.HasJoined = false
-	n.last.AppliedIndex = 0
+	n.lastStatus = cachedStatus{}
+	n.clusterIDRecorded = false
+	n.lastState.HasJoined = false
+	n.lastState.AppliedIndex = 0
 	// Each process has its own file, because a killed process may leave half a line.
-	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
-	w.applied = append(w.applied, appliedBy{n.name, applied})
-	return n.run(localcluster.Command{
-		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
-		Env: []string{appliedVariable + "=" + applied, testprobe.MutantsEnvVar + "=" + strings.Join(w.cfg.Mutants, ",")},
-	}, n.ended)
+	appliedPath := cluster.runPath("applied", n.name+"."+strconv.Itoa(n.incarnation))
+	cluster.appliedFiles = append(cluster.appliedFiles, appliedLogFile{n.name, appliedPath})
+	return n.startProcess(localcluster.Command{
+		Path: cluster.cfg.LockstepdPath, Args: cluster.lockstepdArgs(n), Line: func([]byte) {},
+		Env: []string{appliedLogEnvVar + "=" + appliedPath, testprobe.MutantsEnvVar + "=" + strings.Join(cluster.cfg.Mutants, ",")},
+	}, n.handleExit)
 }
 
-func (w *Cluster) serveArgs(n *node) []string {
+func (w *Cluster) lockstepdArgs(n *nodeMachine) []string {
 	s := w.plan.Settings
 	var members []string
-	for _, name := range n.members {
-		at := n.place.front
-		if one, err := w.node(name); err == nil {
-			at = one.place.front
+	for _, name := range n.initialMembers {
+		address := n.addrs.proxyAddr
+		if member, err := w.findNode(name); err == nil {
+			address = member.addrs.proxyAddr
 		}
-		members = append(members, name+"="+at)
+		members = append(members, name+"="+address)
 	}
-	advertise := n.place.front
-	if original, err := w.node(n.id); err == nil {
-		advertise = original.place.front
+	advertise := n.addrs.proxyAddr
+	if original, err := w.findNode(n.nodeID); err == nil {
+		advertise = original.addrs.proxyAddr
 	}
 	// An intruder may borrow another node's configuration and certificate, but has a separate listener and disk.
-	return w.layout.Serve(n.id, append(localcluster.RedisFlags(n.place.redisBehind, localcluster.Principal),
-		"--listen", n.place.behind, "--advertise", advertise, "--admin-listen", n.place.admin,
-		"--transport", string(w.transportOf(n.number, n.incarnation)),
-		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
+	return w.fileLayout.Serve(n.nodeID, append(localcluster.RedisFlags(n.addrs.redisListenAddr, localcluster.Principal),
+		"--listen", n.addrs.listenAddr, "--advertise", advertise, "--admin-listen", n.addrs.adminAddr,
+		"--transport", string(w.chooseTransport(n.hostNumber, n.incarnation)),
+		"--data", n.dataDir(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),
 		"--raft-leader-lease", s.LeaderLeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),
 		"--raft-snapshot-threshold", strconv.Itoa(s.SnapshotThreshold), "--raft-snapshot-interval", s.SnapshotInterval.String(),
 		"--raft-trailing-logs", strconv.Itoa(s.TrailingLogs), "--raft-write-deadline", s.WriteDeadline.String(),
-		"--disk-min-free", minFree, "--disk-segment-size", segmentSize, "--stop-timeout", s.StopTimeout.String(),
+		"--disk-min-free", minFreeDiskSpace, "--disk-segment-size", logSegmentSize, "--stop-timeout", s.StopTimeout.String(),
 	)...)
 }
 
-// Small segments let a short run exercise log rotation. minFree effectively disables the free space check.
-const segmentSize, minFree = "64KiB", "1MiB"
+// Small segments let a short run exercise log rotation. minFreeDiskSpace effectively disables the free space check.
+const logSegmentSize, minFreeDiskSpace = "64KiB", "1MiB"
 
-// ended handles a process exit that was not caused by kill. The caller must hold world.mu.
-func (n *node) ended(code int, stopping bool) {
+// handleExit handles a process exit that was not caused by kill. The caller must hold cluster.mu.
+func (n *nodeMachine) handleExit(code int, stopping bool) {
 	if code == 0 && stopping {
-		n.world.recordLifecycle(n.name, history.ProcessStopped, "")
+		n.cluster.recordLifecycle(n.name, history.ProcessStopped, "")
 		return
 	}
 	// These exit codes indicate a deliberate halt. See lockstepd --help.
-	n.halted(code, slices.Contains([]int{0, 70, 73, 74}, code))
+	n.recordHalt(code, slices.Contains([]int{0, 70, 73, 74}, code))
 }
 
-// stop initiates a graceful shutdown. The caller must hold world.mu.
-func (n *node) stop() {
-	if n.child != nil {
-		n.stopping = true
-		n.child.Signal(syscall.SIGTERM)
+// beginShutdown initiates a graceful shutdown. The caller must hold cluster.mu.
+func (n *nodeMachine) beginShutdown() {
+	if n.childProcess != nil {
+		n.stopRequested = true
+		n.childProcess.Signal(syscall.SIGTERM)
 	}
 }

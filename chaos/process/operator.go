@@ -19,17 +19,17 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// operator is the name of the admin client, which is not subject to faults.
-const operator = "operator"
+// operatorName is the name of the admin client, which is not subject to faults.
+const operatorName = "operator"
 
 // streamOperator is the operator's stream of random.StreamClients.
 const streamOperator = 0
 
 // initCluster waits for the nodes to start, and creates the cluster.
 func (w *Cluster) initCluster(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, firstLeaderTimeout)
 	defer cancel()
-	c, err := w.operate(ctx)
+	c, err := w.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -42,10 +42,10 @@ func (w *Cluster) initCluster(ctx context.Context) error {
 
 // AcceptNewDisk asks the cluster to accept a node's new disk and waits until the node is a voter again.
 func (w *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
-	if err := w.onNode(name, (*node).loseOwn); err != nil {
+	if err := w.withNode(name, (*nodeMachine).deleteOriginalDisk); err != nil {
 		return err
 	}
-	c, err := w.operate(ctx)
+	c, err := w.newOperatorClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,31 +57,31 @@ func (w *Cluster) AcceptNewDisk(ctx context.Context, name string) error {
 		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// loseOwn deletes the node's original disk, making the current one permanent. The caller must hold world.mu.
-func (n *node) loseOwn() error {
-	if _, err := os.Stat(n.data() + ownSuffix); err != nil {
+// deleteOriginalDisk deletes the node's original disk, making the current one permanent. The caller must hold cluster.mu.
+func (n *nodeMachine) deleteOriginalDisk() error {
+	if _, err := os.Stat(n.dataDir() + originalDirSuffix); err != nil {
 		return nil //nolint:nilerr // already lost
 	}
-	n.world.own.Record(history.DiskSwap{Name: n.name, Contents: history.DiskOriginal})
-	return os.RemoveAll(n.data() + ownSuffix)
+	n.cluster.parentEvents.Record(history.DiskSwap{Name: n.name, Contents: history.DiskOriginal})
+	return os.RemoveAll(n.dataDir() + originalDirSuffix)
 }
 
-// operate connects the operator to the cluster. The caller must close the client.
-func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
+// newOperatorClient connects the operator to the cluster. The caller must close the client.
+func (w *Cluster) newOperatorClient(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
-	network, err := w.layout.Network(w.block.ip(kindOperator, 1).String()+":0", transport.Auto)
+	network, err := w.fileLayout.Network(w.subnet.hostIP(hostKindOperator, 1).String()+":0", transport.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}
-	settings := client.DefaultConfig(slices.Sorted(maps.Values(w.addresses()))...)
-	settings.Cluster, settings.Agent = clusterName, operator
-	c, err := client.New(ctx, settings, client.Deps{
+	cfg := client.DefaultConfig(slices.Sorted(maps.Values(w.addressesByNode()))...)
+	cfg.Cluster, cfg.Agent = clusterName, operatorName
+	c, err := client.New(ctx, cfg, client.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.StreamClients, streamOperator), Logger: logger,
 		Closed: func() { network.Close() },
 	})

@@ -18,10 +18,9 @@ import (
 )
 
 const (
-	// startTimeout limits the time until the first leader is elected.
-	startTimeout = time.Minute
-	// settlePoll is how often to check whether the run has settled.
-	settlePoll = 200 * time.Millisecond
+	firstLeaderTimeout = time.Minute
+	// settlePollInterval is how often to check whether the run has settled.
+	settlePollInterval = 200 * time.Millisecond
 	// progressInterval is how often progress is printed.
 	progressInterval = 10 * time.Second
 	// shutdownTimeout is how long to wait for the nodes to shut down.
@@ -33,46 +32,46 @@ type RunResult struct {
 	nemesis.Outcome
 	// History is the history of the whole run.
 	History *history.Log
-	// Compared counts cross-node comparisons of applied entries. Disagreements lists the mismatches.
-	Compared      uint64
-	Disagreements []string
-	// Unexpected lists process exits that are not explained by a fault or by documented behavior.
-	Unexpected []string
+	// ComparisonCount counts cross-node comparisons of applied entries. Mismatches describes those that
+	// failed.
+	ComparisonCount uint64
+	Mismatches      []string
+	// UnexpectedExits lists process exits that are not explained by a fault or by documented behavior.
+	UnexpectedExits []string
 }
 
 // Run starts the cluster, injects the faults, heals the core and shuts down. An error indicates a
 // broken run, in which case the history is incomplete.
 func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
-	looking, enough := context.WithCancel(context.WithoutCancel(ctx))
-	var asking sync.WaitGroup
+	pollCtx, stopPolling := context.WithCancel(context.WithoutCancel(ctx))
+	var pollers sync.WaitGroup
 	for _, n := range w.nodes {
-		asking.Go(func() { w.look(looking, n) })
+		pollers.Go(func() { w.pollStatus(pollCtx, n) })
 	}
-	o, err := w.execute(ctx)
-	r := RunResult{Outcome: o}
-	enough()
-	asking.Wait()
-	r.VirtualTime = w.Now()
+	outcome, err := w.startAndRunNemesis(ctx)
+	result := RunResult{Outcome: outcome}
+	stopPolling()
+	pollers.Wait()
+	result.VirtualTime = w.Now()
 	w.stopAll()
-	w.End()
+	w.Close()
 	w.mu.Lock()
-	r.Unexpected = w.unexpected
+	result.UnexpectedExits = w.unexpectedExits
 	w.mu.Unlock()
-	return r, errors.Join(err, w.isBroken(), w.write(&r))
+	return result, errors.Join(err, w.firstHarnessErr(), w.assembleHistory(&result))
 }
 
-func (w *Cluster) execute(ctx context.Context) (nemesis.Outcome, error) {
-	if err := w.begin(ctx); err != nil {
+func (w *Cluster) startAndRunNemesis(ctx context.Context) (nemesis.Outcome, error) {
+	if err := w.startNodesAndClients(ctx); err != nil {
 		return nemesis.Outcome{}, err
 	}
-	telling, enough := context.WithCancel(ctx)
-	defer enough()
-	w.beside.Go(func() { w.reportProgress(telling) })
-	return nemesis.New(w.plan, w, w.own).Run(ctx, w.settle)
+	progressCtx, stopProgress := context.WithCancel(ctx)
+	defer stopProgress()
+	w.supervisors.Go(func() { w.reportProgress(progressCtx) })
+	return nemesis.New(w.plan, w, w.parentEvents).Run(ctx, w.waitUntilSettled)
 }
 
-// begin starts the cluster and its clients.
-func (w *Cluster) begin(ctx context.Context) error {
+func (w *Cluster) startNodesAndClients(ctx context.Context) error {
 	for _, n := range w.nodes {
 		if err := w.StartNode(n.name); err != nil {
 			return err
@@ -81,15 +80,15 @@ func (w *Cluster) begin(ctx context.Context) error {
 	if err := w.initCluster(ctx); err != nil {
 		return fmt.Errorf("%w: %w", nemesis.ErrNoInitialLeader, err)
 	}
-	for looks := startTimeout / settlePoll; w.Leader() == ""; looks-- {
-		if looks == 0 || w.hadUnexpectedExit() {
+	for pollsLeft := firstLeaderTimeout / settlePollInterval; w.Leader() == ""; pollsLeft-- {
+		if pollsLeft == 0 || w.hadUnexpectedExit() {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(w.cfg.Progress, "%6.1fs  started %d nodes (leader: %s)\n", w.Now().Seconds(), len(w.nodes), w.Leader())
+	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  started %d nodes (leader: %s)\n", w.Now().Seconds(), len(w.nodes), w.Leader())
 	for _, c := range w.clients {
 		if err := w.StartClient(c.name); err != nil {
 			return err
@@ -102,59 +101,59 @@ func (w *Cluster) begin(ctx context.Context) error {
 func (w *Cluster) hadUnexpectedExit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.unexpected) > 0
+	return len(w.unexpectedExits) > 0
 }
 
-// settle waits up to LivenessTimeout for the core clients to finish, the core nodes to catch up, and other
+// waitUntilSettled waits up to LivenessTimeout for the core clients to finish, the core nodes to catch up, and other
 // clients' state to be cleaned up. It counts polls instead of elapsed time, so that a busy machine
 // does not cause a false liveness failure.
-func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
+func (w *Cluster) waitUntilSettled(ctx context.Context, outcome *nemesis.Outcome) error {
 	w.mu.Lock()
 	w.healed = true
 	for _, c := range w.clients {
-		c.send(agent.Message{Healed: true})
+		c.sendMessage(agent.ParentMessage{Healed: true})
 	}
 	w.mu.Unlock()
-	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), o.Core)
-	for looks := w.plan.Settings.LivenessTimeout / settlePoll; ; looks-- {
-		w.lookAtEnd(o)
-		if o.IsSettled() || looks <= 0 {
+	fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  healed: %v\n", w.Now().Seconds(), outcome.Core)
+	for pollsLeft := w.plan.Settings.LivenessTimeout / settlePollInterval; ; pollsLeft-- {
+		w.updateUnfinishedWork(outcome)
+		if outcome.IsSettled() || pollsLeft <= 0 {
 			return nil
 		}
-		if err := w.WaitUntil(ctx, w.Now()+settlePoll); err != nil {
+		if err := w.WaitUntil(ctx, w.Now()+settlePollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// lookAtEnd records any unfinished work in r.
-func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
-	unfinished, running := r.Core.UnfinishedClients(w.Clients())
-	r.UnfinishedClients, r.Remaining = unfinished, history.RemainingCounts{}
+// updateUnfinishedWork records any unfinished work in outcome.
+func (w *Cluster) updateUnfinishedWork(outcome *nemesis.Outcome) {
+	unfinished, anyRunning := outcome.Core.UnfinishedClients(w.Clients())
+	outcome.UnfinishedClients, outcome.Remaining = unfinished, history.RemainingCounts{}
 	nodes := w.Nodes()
-	var last uint64
+	var maxApplied uint64
 	for _, n := range nodes {
-		last = max(last, n.AppliedIndex)
+		maxApplied = max(maxApplied, n.AppliedIndex)
 	}
-	r.LaggingNodes = r.Core.LaggingNodes(nodes, last, w.Leader(), w.relay.Apart)
+	outcome.LaggingNodes = outcome.Core.LaggingNodes(nodes, maxApplied, w.Leader(), w.relay.IsPartitioned)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	leader := w.leader()
+	leader := w.findLeaderLocked()
 	if leader == nil {
 		// Leftover state cannot be checked without the leader's status, so keep waiting.
-		r.LaggingNodes = append(r.LaggingNodes, "the leader")
+		outcome.LaggingNodes = append(outcome.LaggingNodes, "the leader")
 		return
 	}
-	if !running {
-		s := leader.asked.status
+	if !anyRunning {
+		status := leader.lastStatus.status
 		// Values are expected to outlive their clients.
-		r.Remaining = history.RemainingCounts{Sessions: s.GetSessions(), Locks: lockRecords(s) - s.GetValues(), Waiters: s.GetWaiters()}
+		outcome.Remaining = history.RemainingCounts{Sessions: status.GetSessions(), Locks: countLockRecords(status) - status.GetValues(), Waiters: status.GetWaiters()}
 	}
 }
 
-// lockRecords returns the number of lock records. Unlike Status.locks, it includes the records of
+// countLockRecords returns the number of lock records. Unlike Status.locks, it includes the records of
 // ancestors, which can also leak. The capacity report may be slightly out of date.
-func lockRecords(s *lockstepv1.Status) uint64 {
+func countLockRecords(s *lockstepv1.Status) uint64 {
 	for _, c := range s.GetCapacity() {
 		if c.GetName() == capacity.Locks.Name {
 			return max(c.GetUsed(), s.GetLocks())
@@ -168,20 +167,20 @@ func (w *Cluster) reportProgress(ctx context.Context) {
 	for w.WaitUntil(ctx, w.Now()+progressInterval) == nil {
 		w.mu.Lock()
 		events := 0
-		for _, s := range w.sessions {
-			events += len(s.book.all())
+		for _, conn := range w.agentConns {
+			events += len(conn.events.snapshotEvents())
 		}
 		w.mu.Unlock()
 		running := 0
-		var last uint64
+		var maxApplied uint64
 		for _, n := range w.Nodes() {
 			if n.Running && !n.Paused {
 				running++
 			}
-			last = max(last, n.AppliedIndex)
+			maxApplied = max(maxApplied, n.AppliedIndex)
 		}
-		fmt.Fprintf(w.cfg.Progress, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
-			w.Now().Seconds(), running, len(w.nodes), w.Leader(), last, events)
+		fmt.Fprintf(w.cfg.ProgressWriter, "%6.1fs  %d of %d nodes running, leader %q, log index %d, %d client events\n",
+			w.Now().Seconds(), running, len(w.nodes), w.Leader(), maxApplied, events)
 	}
 }
 
@@ -190,40 +189,39 @@ func (w *Cluster) stopAll() {
 	w.mu.Lock()
 	var stopping []*localcluster.Process
 	for _, c := range w.clients {
-		c.end()
+		c.killUnrecorded()
 	}
 	for _, n := range w.nodes {
-		if n.child != nil && !n.paused {
-			n.stop()
-			stopping = append(stopping, n.child)
+		if n.childProcess != nil && !n.paused {
+			n.beginShutdown()
+			stopping = append(stopping, n.childProcess)
 		}
 	}
 	w.mu.Unlock()
-	late := w.clock.After(shutdownTimeout)
+	timeout := w.clock.After(shutdownTimeout)
 	for _, c := range stopping {
 		select {
 		case <-c.Ended():
-		case <-late:
+		case <-timeout:
 			return
 		}
 	}
 }
 
-// write assembles the history.
-func (w *Cluster) write(r *RunResult) error {
-	testimony, err := w.readApplied()
+func (w *Cluster) assembleHistory(result *RunResult) error {
+	applied, err := w.readAppliedLog()
 	if err != nil {
 		return err
 	}
-	r.Compared, r.Disagreements = testimony.checks, testimony.disagreements
-	sources := [][]timedEvent{w.own.all(), testimony.events}
-	for _, s := range w.sessions {
-		sources = append(sources, s.reportedEvents())
+	result.ComparisonCount, result.Mismatches = applied.comparisonCount, applied.mismatches
+	sources := [][]timedEvent{w.parentEvents.snapshotEvents(), applied.events}
+	for _, conn := range w.agentConns {
+		sources = append(sources, conn.reportedEvents())
 	}
-	r.History = merge(nemesis.HistoryHeader(w.plan, history.TargetProcess, w.cfg.Limits, w.cfg.Mutants), sources...)
-	for _, l := range r.History.Lines {
-		if e, is := l.Event.(history.Entry); is {
-			r.Entries = max(r.Entries, e.Index)
+	result.History = mergeHistories(nemesis.HistoryHeader(w.plan, history.TargetProcess, w.cfg.StateLimits, w.cfg.Mutants), sources...)
+	for _, l := range result.History.Lines {
+		if e, ok := l.Event.(history.Entry); ok {
+			result.Entries = max(result.Entries, e.Index)
 		}
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// stopped reports whether all of a process's threads are stopped.
-func stopped(pid int) bool {
+// allThreadsStopped reports whether all of a process's threads are stopped.
+func allThreadsStopped(pid int) bool {
 	stats, err := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/stat")
 	if err != nil || len(stats) == 0 {
 		return false

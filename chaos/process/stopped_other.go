@@ -2,5 +2,5 @@
 
 package process
 
-// stopped always returns true, because thread states are only available on Linux.
-func stopped(int) bool { return true }
+// allThreadsStopped always returns true, because thread states are only available on Linux.
+func allThreadsStopped(int) bool { return true }

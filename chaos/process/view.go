@@ -18,50 +18,49 @@ import (
 // cachedStatus is the last status that a node's process returned.
 type cachedStatus struct {
 	status *lockstepv1.Status
-	// at is when the status was received. The status may have come from an earlier process.
-	at time.Duration
+	// receivedAt is when the status was received. The status may have come from an earlier process.
+	receivedAt time.Duration
 }
 
 const (
 	// Polling interval and timeout for node status requests.
-	statusInterval = 100 * time.Millisecond
-	statusTimeout  = time.Second
-	// forgetAfter is the age at which a status is too stale to identify the leader.
-	forgetAfter = 2 * time.Second
-	// maxStatus is the maximum response size in bytes.
-	maxStatus = 1 << 20
+	statusPollInterval = 100 * time.Millisecond
+	statusTimeout      = time.Second
+	// maxStatusAge is the age at which a status is too stale to identify the leader.
+	maxStatusAge   = 2 * time.Second
+	maxStatusBytes = 1 << 20
 )
 
-// look polls a node's status until ctx is done.
-func (w *Cluster) look(ctx context.Context, n *node) {
-	for w.WaitUntil(ctx, w.Now()+statusInterval) == nil {
-		w.ask(ctx, n)
+// pollStatus polls a node's status until ctx is done.
+func (w *Cluster) pollStatus(ctx context.Context, n *nodeMachine) {
+	for w.WaitUntil(ctx, w.Now()+statusPollInterval) == nil {
+		w.refreshStatus(ctx, n)
 	}
 }
 
-// ask fetches a node's status unless the node is stopped or paused.
-func (w *Cluster) ask(ctx context.Context, n *node) {
+// refreshStatus fetches a node's status unless the node is stopped or paused.
+func (w *Cluster) refreshStatus(ctx context.Context, n *nodeMachine) {
 	w.mu.Lock()
-	c, paused := n.child, n.paused
+	child, paused := n.childProcess, n.paused
 	w.mu.Unlock()
-	if c == nil || paused {
+	if child == nil || paused {
 		return
 	}
-	status, err := statusOf(ctx, n.place.admin)
+	status, err := fetchStatus(ctx, n.addrs.adminAddr)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err == nil && n.child == c {
-		n.asked = cachedStatus{status, w.Now()}
-		n.last.AppliedIndex = status.GetPosition().GetIndex()
-		n.last.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
-		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
-			n.told = true
-			w.own.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
+	if err == nil && n.childProcess == child {
+		n.lastStatus = cachedStatus{status, w.Now()}
+		n.lastState.AppliedIndex = status.GetPosition().GetIndex()
+		n.lastState.HasJoined = status.GetClusterId() != "" && status.GetJoinWaitReason() == ""
+		if id := status.GetClusterId(); !n.clusterIDRecorded && id != "" && status.GetLeader() != nil {
+			n.clusterIDRecorded = true
+			w.parentEvents.Record(history.Participation{Name: n.name, Activity: history.ParticipationServe, Cluster: id})
 		}
 	}
 }
 
-func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
+func fetchStatus(ctx context.Context, address string) (*lockstepv1.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/status", http.NoBody)
@@ -73,7 +72,7 @@ func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxStatus))
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxStatusBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -85,21 +84,21 @@ func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
 func (w *Cluster) Leader() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := w.leader(); n != nil {
+	if n := w.findLeaderLocked(); n != nil {
 		return n.name
 	}
 	return ""
 }
 
-// leader returns the node that most recently served as leader in the latest term. The caller must hold w.mu.
-func (w *Cluster) leader() *node {
-	var leader *node
+// findLeaderLocked returns the node that most recently served as leader in the latest term. The caller must hold w.mu.
+func (w *Cluster) findLeaderLocked() *nodeMachine {
+	var leader *nodeMachine
 	for _, n := range w.nodes {
-		s := n.asked.status
-		if n.child == nil || n.paused || !s.GetServing() || w.Now()-n.asked.at > forgetAfter {
+		s := n.lastStatus.status
+		if n.childProcess == nil || n.paused || !s.GetServing() || w.Now()-n.lastStatus.receivedAt > maxStatusAge {
 			continue
 		}
-		if leader == nil || s.GetTerm() > leader.asked.status.GetTerm() {
+		if leader == nil || s.GetTerm() > leader.lastStatus.status.GetTerm() {
 			leader = n
 		}
 	}
@@ -112,8 +111,8 @@ func (w *Cluster) Nodes() []fault.NodeState {
 	defer w.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(w.nodes))
 	for _, n := range w.nodes {
-		n.last.Running, n.last.Paused = n.child != nil, n.paused
-		states = append(states, n.last)
+		n.lastState.Running, n.lastState.Paused = n.childProcess != nil, n.paused
+		states = append(states, n.lastState)
 	}
 	return states
 }
@@ -124,7 +123,7 @@ func (w *Cluster) Clients() []fault.ClientState {
 	defer w.mu.Unlock()
 	states := make([]fault.ClientState, 0, len(w.clients))
 	for _, c := range w.clients {
-		states = append(states, fault.ClientState{Name: c.name, Running: c.child != nil, Paused: c.paused, Done: c.done})
+		states = append(states, fault.ClientState{Name: c.name, Running: c.childProcess != nil, Paused: c.paused, Done: c.done})
 	}
 	return states
 }

@@ -10,9 +10,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// requestOf converts a request to its history form, omitting the session secret. Reads that are not
+// convertRequest converts a request to its history form, omitting the session secret. Reads that are not
 // checked by any oracle are recorded as CommandGetStatus.
-func requestOf(f *lockstepv1.ClientFrame) history.Command {
+func convertRequest(f *lockstepv1.ClientFrame) history.Command {
 	c := commandOf(f)
 	c.Kind = cmp.Or(c.Kind, history.CommandGetStatus)
 	switch b := f.GetBody().(type) {
@@ -25,7 +25,7 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	case *lockstepv1.ClientFrame_ReleaseLease:
 		c.SecretHash = SecretHash(b.ReleaseLease.GetSecret())
 	case *lockstepv1.ClientFrame_TakePermits:
-		limits := each(b.TakePermits.GetLimits(), rateLimitOf)
+		limits := convertEach(b.TakePermits.GetLimits(), rateLimitOf)
 		for i := range limits {
 			limits[i].Key = keyHash(limits[i].Key)
 		}
@@ -63,19 +63,19 @@ func keyHash(key string) string {
 	return shortHash(key)
 }
 
-// responseOf converts a response to its history form. The view is only set for reads.
-func responseOf(f *lockstepv1.NodeFrame) (history.Result, history.View) {
+// convertResponse converts a response to its history form. The view is only set for reads.
+func convertResponse(f *lockstepv1.NodeFrame) (history.Result, history.View) {
 	if r := resultOf(f); r.Kind != 0 {
 		return r, history.View{}
 	}
-	return history.Result{Kind: history.ResultView}, viewOf(f)
+	return history.Result{Kind: history.ResultView}, convertReadResult(f)
 }
 
-// viewOf converts the result of a read to its history form.
-func viewOf(f *lockstepv1.NodeFrame) history.View {
+// convertReadResult converts the result of a read to its history form.
+func convertReadResult(f *lockstepv1.NodeFrame) history.View {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.NodeFrame_SessionState:
-		return sessionStateOf(b.SessionState)
+		return viewFromSessionState(b.SessionState)
 	case *lockstepv1.NodeFrame_Validated:
 		r := b.Validated
 		v := history.View{Position: positionOf(r.GetPosition()), Linearizable: true, Held: r.GetHeld()}
@@ -84,33 +84,33 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 		}
 		return v
 	case *lockstepv1.NodeFrame_LockList:
-		v := readInfo(b.LockList.GetReadInfo(), b.LockList.GetMore())
-		v.Locks = each(b.LockList.GetLocks(), lockWithPaths)
+		v := viewFromReadInfo(b.LockList.GetReadInfo(), b.LockList.GetMore())
+		v.Locks = convertEach(b.LockList.GetLocks(), lockWithHolderPaths)
 		return v
 	case *lockstepv1.NodeFrame_LockInfo:
-		v := readInfo(b.LockInfo.GetReadInfo(), false /* more */)
+		v := viewFromReadInfo(b.LockInfo.GetReadInfo(), false /* more */)
 		if l := b.LockInfo.GetLock(); l != nil {
-			v.Locks = []history.Lock{lockWithPaths(l)}
+			v.Locks = []history.Lock{lockWithHolderPaths(l)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_SessionList:
-		v := readInfo(b.SessionList.GetReadInfo(), b.SessionList.GetMore())
-		v.Sessions = each(b.SessionList.GetSessions(), sessionInfoOf)
+		v := viewFromReadInfo(b.SessionList.GetReadInfo(), b.SessionList.GetMore())
+		v.Sessions = convertEach(b.SessionList.GetSessions(), sessionInfoOf)
 		return v
 	case *lockstepv1.NodeFrame_WaiterList:
-		v := readInfo(b.WaiterList.GetReadInfo(), b.WaiterList.GetMore())
-		v.Waiters = each(b.WaiterList.GetWaiters(), waiterOf)
+		v := viewFromReadInfo(b.WaiterList.GetReadInfo(), b.WaiterList.GetMore())
+		v.Waiters = convertEach(b.WaiterList.GetWaiters(), waiterOf)
 		return v
 	case *lockstepv1.NodeFrame_RunInfo:
-		v := readInfo(b.RunInfo.GetReadInfo(), false /* more */)
+		v := viewFromReadInfo(b.RunInfo.GetReadInfo(), false /* more */)
 		v.RunID = b.RunInfo.GetId()
 		if r := b.RunInfo.GetRun(); r != nil {
 			v.Runs = []history.Run{runOf(r)}
 		}
 		return v
 	case *lockstepv1.NodeFrame_RunList:
-		v := readInfo(b.RunList.GetReadInfo(), b.RunList.GetMore())
-		v.Runs = each(b.RunList.GetRuns(), runOf)
+		v := viewFromReadInfo(b.RunList.GetReadInfo(), b.RunList.GetMore())
+		v.Runs = convertEach(b.RunList.GetRuns(), runOf)
 		return v
 	case *lockstepv1.NodeFrame_Status:
 		s := b.Status
@@ -120,8 +120,8 @@ func viewOf(f *lockstepv1.NodeFrame) history.View {
 	}
 }
 
-// lockWithPaths converts a lock and copies its path into each holder.
-func lockWithPaths(m *lockstepv1.Lock) history.Lock {
+// lockWithHolderPaths converts a lock and copies its path into each holder.
+func lockWithHolderPaths(m *lockstepv1.Lock) history.Lock {
 	l := lockOf(m)
 	for i := range l.Holders {
 		l.Holders[i].Path = l.Path
@@ -129,10 +129,10 @@ func lockWithPaths(m *lockstepv1.Lock) history.Lock {
 	return l
 }
 
-func sessionStateOf(r *lockstepv1.SessionState) history.View {
+func viewFromSessionState(r *lockstepv1.SessionState) history.View {
 	v := history.View{
 		Position: positionOf(r.GetPosition()), Linearizable: true,
-		Waiters: each(r.GetWaiters(), waiterOf), WaitOutcomes: each(r.GetWaitOutcomes(), waitOutcomeOf),
+		Waiters: convertEach(r.GetWaiters(), waiterOf), WaitOutcomes: convertEach(r.GetWaitOutcomes(), waitOutcomeOf),
 	}
 	if r.GetSession() != nil {
 		v.Sessions = []history.SessionInfo{sessionInfoOf(r.GetSession())}
@@ -144,10 +144,10 @@ func sessionStateOf(r *lockstepv1.SessionState) history.View {
 	return v
 }
 
-func readInfo(i *lockstepv1.ReadInfo, more bool) history.View {
+func viewFromReadInfo(info *lockstepv1.ReadInfo, more bool) history.View {
 	return history.View{
-		Node: i.GetNode(), Position: positionOf(i.GetPosition()), Linearizable: i.GetLinearizable(),
-		Staleness: time.Duration(i.GetStalenessNs()), More: more,
+		Node: info.GetNode(), Position: positionOf(info.GetPosition()), Linearizable: info.GetLinearizable(),
+		Staleness: time.Duration(info.GetStalenessNs()), More: more,
 	}
 }
 
@@ -155,10 +155,10 @@ func positionOf(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
-// each converts the elements of a repeated field.
-func each[M, T any](messages []M, convert func(M) T) (all []T) {
+// convertEach converts the elements of a repeated field.
+func convertEach[M, T any](messages []M, convert func(M) T) (converted []T) {
 	for _, m := range messages {
-		all = append(all, convert(m))
+		converted = append(converted, convert(m))
 	}
-	return all
+	return converted
 }

@@ -11,7 +11,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-func TestRequestsBecomeCommands(t *testing.T) {
+func TestRequestsConvertToCommands(t *testing.T) {
 	for text, want := range map[string]history.Command{
 		`acquire {header {session: 1 sequence: 2 events_seen_through {index: 3}} path: "/a" wait_ns: 4
 			additional_locks {path: "/b" mode: MODE_SHARED}}`: {
@@ -34,11 +34,11 @@ func TestRequestsBecomeCommands(t *testing.T) {
 	} {
 		var f lockstepv1.ClientFrame
 		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
-		require.Equal(t, want, requestOf(&f), text)
+		require.Equal(t, want, convertRequest(&f), text)
 	}
 }
 
-func TestResponsesBecomeResultsOrViews(t *testing.T) {
+func TestResponsesConvertToResultsOrViews(t *testing.T) {
 	read := history.Result{Kind: history.ResultView}
 	for text, want := range map[string]history.Response{
 		`rejection {reason: REASON_HELD holder {token: 7}}`: {
@@ -56,7 +56,7 @@ func TestResponsesBecomeResultsOrViews(t *testing.T) {
 		var f lockstepv1.NodeFrame
 		require.NoError(t, prototext.Unmarshal([]byte(text), &f))
 		var got history.Response
-		got.Result, got.View = responseOf(&f)
+		got.Result, got.View = convertResponse(&f)
 		require.Equal(t, want, got, text)
 	}
 }

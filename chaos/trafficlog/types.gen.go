@@ -17,7 +17,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			TTL:             time.Duration(b.OpenSession.GetTtlNs()),
 			Grace:           time.Duration(b.OpenSession.GetGraceNs()),
 			Label:           b.OpenSession.GetLabel(),
-			EnclosingOwners: history.ListOf(each(b.OpenSession.GetEnclosingOwners(), enclosingOwnerOf)...),
+			EnclosingOwners: history.ListOf(convertEach(b.OpenSession.GetEnclosingOwners(), enclosingOwnerOf)...),
 		}
 	case *lockstepv1.ClientFrame_EndSession:
 		return history.Command{
@@ -44,7 +44,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			TotalPermits:      b.Acquire.GetTotalPermits(),
 			Priority:          b.Acquire.GetPriority(),
 			Persistent:        b.Acquire.GetPersistent(),
-			AdditionalLocks:   history.ListOf(each(b.Acquire.GetAdditionalLocks(), lockRequestOf)...),
+			AdditionalLocks:   history.ListOf(convertEach(b.Acquire.GetAdditionalLocks(), lockRequestOf)...),
 		}
 	case *lockstepv1.ClientFrame_Release:
 		return history.Command{
@@ -160,7 +160,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Permits:         b.AcquireLease.GetPermits(),
 			TotalPermits:    b.AcquireLease.GetTotalPermits(),
 			Priority:        b.AcquireLease.GetPriority(),
-			AdditionalLocks: history.ListOf(each(b.AcquireLease.GetAdditionalLocks(), lockRequestOf)...),
+			AdditionalLocks: history.ListOf(convertEach(b.AcquireLease.GetAdditionalLocks(), lockRequestOf)...),
 			Data:            string(b.AcquireLease.GetData()),
 			IfVersion:       b.AcquireLease.GetIfVersion(),
 		}
@@ -184,7 +184,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:    history.CommandChangeKeys,
 			Label:   b.ChangeKeys.GetLabel(),
-			Keys:    history.ListOf(each(b.ChangeKeys.GetKeys(), keyChangeOf)...),
+			Keys:    history.ListOf(convertEach(b.ChangeKeys.GetKeys(), keyChangeOf)...),
 			IsRetry: b.ChangeKeys.GetIsRetry(),
 		}
 	case *lockstepv1.ClientFrame_InitRoutes:
@@ -204,8 +204,8 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			AckedThrough:      b.SetClusters.GetHeader().GetAckedThrough(),
 			EventsSeenThrough: positionOf(b.SetClusters.GetHeader().GetEventsSeenThrough()),
 			Federation:        b.SetClusters.GetFederation(),
-			Clusters:          history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
-			ExpectedClusters:  history.ListOf(each(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
+			Clusters:          history.ListOf(convertEach(b.SetClusters.GetClusters(), federatedClusterOf)...),
+			ExpectedClusters:  history.ListOf(convertEach(b.SetClusters.GetExpectedClusters(), federatedClusterOf)...),
 			AboveToken:        b.SetClusters.GetAboveToken(),
 		}
 	case *lockstepv1.ClientFrame_SetRoutes:
@@ -259,7 +259,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			EventsSeenThrough: positionOf(b.CopyValues.GetHeader().GetEventsSeenThrough()),
 			Range:             rangeOf(b.CopyValues.GetRange()),
 			FencingNumber:     b.CopyValues.GetFencingNumber(),
-			Values:            history.ListOf(each(b.CopyValues.GetValues(), copiedValueOf)...),
+			Values:            history.ListOf(convertEach(b.CopyValues.GetValues(), copiedValueOf)...),
 		}
 	case *lockstepv1.ClientFrame_TransferRange:
 		return history.Command{
@@ -287,7 +287,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 	case *lockstepv1.ClientFrame_TakePermits:
 		return history.Command{
 			Kind:      history.CommandTakePermits,
-			Limits:    history.ListOf(each(b.TakePermits.GetLimits(), rateLimitOf)...),
+			Limits:    history.ListOf(convertEach(b.TakePermits.GetLimits(), rateLimitOf)...),
 			RequestID: b.TakePermits.GetRequestId(),
 			Wait:      time.Duration(b.TakePermits.GetWaitNs()),
 			Withdraw:  b.TakePermits.GetWithdraw(),
@@ -455,7 +455,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		return history.Result{
 			Kind:             history.ResultGranted,
 			Grant:            grantOf(b.Granted.GetGrant()),
-			AdditionalGrants: history.ListOf(each(b.Granted.GetAdditionalGrants(), grantOf)...),
+			AdditionalGrants: history.ListOf(convertEach(b.Granted.GetAdditionalGrants(), grantOf)...),
 			HoldRemaining:    time.Duration(b.Granted.GetHoldRemainingNs()),
 			Position:         positionOf(b.Granted.GetPosition()),
 		}
@@ -477,7 +477,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Kind:             history.ResultCancelled,
 			Outcome:          history.CancelOutcome(b.Cancelled.GetOutcome()),
 			Grant:            grantOf(b.Cancelled.GetGrant()),
-			AdditionalGrants: history.ListOf(each(b.Cancelled.GetAdditionalGrants(), grantOf)...),
+			AdditionalGrants: history.ListOf(convertEach(b.Cancelled.GetAdditionalGrants(), grantOf)...),
 			HoldRemaining:    time.Duration(b.Cancelled.GetHoldRemainingNs()),
 			Position:         positionOf(b.Cancelled.GetPosition()),
 		}
@@ -498,7 +498,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Kind:             history.ResultLeased,
 			Session:          b.Leased.GetSession(),
 			Grant:            grantOf(b.Leased.GetGrant()),
-			AdditionalGrants: history.ListOf(each(b.Leased.GetAdditionalGrants(), grantOf)...),
+			AdditionalGrants: history.ListOf(convertEach(b.Leased.GetAdditionalGrants(), grantOf)...),
 			HoldRemaining:    time.Duration(b.Leased.GetHoldRemainingNs()),
 			Time:             time.Duration(b.Leased.GetTimeNs()),
 			Waiter:           b.Leased.GetWaiter(),
@@ -509,7 +509,7 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		return history.Result{
 			Kind:     history.ResultKeys,
 			Changed:  b.Keys.GetChanged(),
-			Keys:     history.ListOf(each(b.Keys.GetKeys(), keyStateOf)...),
+			Keys:     history.ListOf(convertEach(b.Keys.GetKeys(), keyStateOf)...),
 			Time:     time.Duration(b.Keys.GetTimeNs()),
 			Position: positionOf(b.Keys.GetPosition()),
 		}
@@ -587,7 +587,7 @@ func waiterOf(m *lockstepv1.Waiter) history.Waiter {
 		Permits:         m.GetPermits(),
 		TotalPermits:    m.GetTotalPermits(),
 		Priority:        m.GetPriority(),
-		AdditionalLocks: history.ListOf(each(m.GetAdditionalLocks(), lockRequestOf)...),
+		AdditionalLocks: history.ListOf(convertEach(m.GetAdditionalLocks(), lockRequestOf)...),
 	}
 }
 
@@ -647,8 +647,8 @@ func lockDelayOf(m *lockstepv1.LockDelay) history.LockDelay {
 func lockOf(m *lockstepv1.Lock) history.Lock {
 	return history.Lock{
 		Path:           m.GetPath(),
-		Holders:        each(m.GetHolders(), grantOf),
-		LockDelays:     each(m.GetLockDelays(), lockDelayOf),
+		Holders:        convertEach(m.GetHolders(), grantOf),
+		LockDelays:     convertEach(m.GetLockDelays(), lockDelayOf),
 		Waiters:        m.GetWaiters(),
 		LastToken:      m.GetLastToken(),
 		Value:          valueOf(m.GetValue()),
@@ -692,9 +692,9 @@ func enclosingOwnerOf(m *lockstepv1.OpenSession_EnclosingOwner) history.Enclosin
 
 func aclOf(m *lockstepv1.ACL) history.ACL {
 	return history.ACL{
-		Rules:   history.ListOf(each(m.GetRules(), accessRuleOf)...),
-		Quotas:  history.ListOf(each(m.GetQuotas(), quotaOf)...),
-		Revoked: history.ListOf(each(m.GetRevoked(), revokedCertificateOf)...),
+		Rules:   history.ListOf(convertEach(m.GetRules(), accessRuleOf)...),
+		Quotas:  history.ListOf(convertEach(m.GetQuotas(), quotaOf)...),
+		Revoked: history.ListOf(convertEach(m.GetRevoked(), revokedCertificateOf)...),
 	}
 }
 
@@ -766,8 +766,8 @@ func routeTableOf(m *lockstepv1.RouteTable) history.RouteTable {
 		Cluster:    m.GetCluster(),
 		Active:     m.GetActive(),
 		LastToken:  m.GetLastToken(),
-		Clusters:   history.ListOf(each(m.GetClusters(), federatedClusterOf)...),
-		Routes:     history.ListOf(each(m.GetRoutes(), routeOf)...),
+		Clusters:   history.ListOf(convertEach(m.GetClusters(), federatedClusterOf)...),
+		Routes:     history.ListOf(convertEach(m.GetRoutes(), routeOf)...),
 	}
 }
 

@@ -12,373 +12,371 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// boundedWait replaces an unlimited wait that could deadlock because it violates the lock order.
-const boundedWait = 2 * time.Second
+// deadlockSafeWait replaces an unlimited wait that could deadlock because it violates the lock order.
+const deadlockSafeWait = 2 * time.Second
 
-// within derives a context that times out after d on the process's clock. If d is zero, there is no timeout.
-func (p *process) within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withTimeout derives a context that times out after d on the process's clock. If d is zero, there is no timeout.
+func (p *clientProcess) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d == 0 {
 		return context.WithCancel(ctx)
 	}
-	return clockwork.WithTimeout(ctx, p.mono, d)
+	return clockwork.WithTimeout(ctx, p.monoClock, d)
 }
 
-// lockRequest is an acquire step converted to the client library's types.
-type lockRequest struct {
+// acquireRequest is an acquire step converted to the client library's types.
+type acquireRequest struct {
 	*plan.Acquire
-	session *client.Session
-	options []client.LockOption
-	mode    client.Mode
-	wait    time.Duration
+	session     *client.Session
+	lockOptions []client.LockOption
+	mode        client.Mode
+	waitLimit   time.Duration
 }
 
-func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockRequest {
-	v := lockRequest{Acquire: a, session: session, mode: client.Mode(a.Mode), wait: a.MaxWait}
-	if a.Permits > 0 {
-		v.mode, v.options = client.ModePermit, append(v.options, client.WithPermits(uint32(a.Permits), v.of()))
-	} else if v.mode != client.ModeExclusive {
-		v.options = append(v.options, client.WithMode(v.mode))
+func (w *worker) newAcquireRequest(session *client.Session, step *plan.Acquire) acquireRequest {
+	req := acquireRequest{Acquire: step, session: session, mode: client.Mode(step.Mode), waitLimit: step.MaxWait}
+	if step.Permits > 0 {
+		req.mode, req.lockOptions = client.ModePermit, append(req.lockOptions, client.WithPermits(uint32(step.Permits), req.semaphoreSize()))
+	} else if req.mode != client.ModeExclusive {
+		req.lockOptions = append(req.lockOptions, client.WithMode(req.mode))
 	}
-	if a.HoldLimit > 0 {
-		v.options = append(v.options, client.WithHold(a.HoldLimit))
+	if step.HoldLimit > 0 {
+		req.lockOptions = append(req.lockOptions, client.WithHold(step.HoldLimit))
 	}
-	if a.Persistent && a.HoldLimit > 0 { // without a hold limit, the grant would never expire
-		v.options = append(v.options, client.WithPersistence())
+	if step.Persistent && step.HoldLimit > 0 { // without a hold limit, the grant would never expire
+		req.lockOptions = append(req.lockOptions, client.WithPersistence())
 	}
-	if a.LockDelay > 0 {
-		v.options = append(v.options, client.WithLockDelay(a.LockDelay))
+	if step.LockDelay > 0 {
+		req.lockOptions = append(req.lockOptions, client.WithLockDelay(step.LockDelay))
 	}
-	if a.RevokeDelay > 0 {
-		v.options = append(v.options, w.yield(a.RevokeDelay))
+	if step.RevokeDelay > 0 {
+		req.lockOptions = append(req.lockOptions, w.delayedYieldOption(step.RevokeDelay))
 	}
-	if a.Owner > 0 {
-		v.options = append(v.options, client.WithOwner(client.OwnerID(a.Owner)))
+	if step.Owner > 0 {
+		req.lockOptions = append(req.lockOptions, client.WithOwner(client.OwnerID(step.Owner)))
 	}
-	if v.wait == plan.Forever && !w.mayWait(a.Path, session, client.OwnerID(a.Owner)) {
-		v.wait = boundedWait
+	if req.waitLimit == plan.Forever && !w.canWaitForever(step.Path, session, client.OwnerID(step.Owner)) {
+		req.waitLimit = deadlockSafeWait
 	}
-	return v
+	return req
 }
 
-// timed reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
+// willExpire reports whether the grant is guaranteed to expire. That is not the case with an explicit owner
 // ID, because a reentrant acquire keeps the existing grant's hold limit, which may be unlimited.
-func (v lockRequest) timed() bool { return v.HoldLimit > 0 && v.Owner == 0 }
+func (v acquireRequest) willExpire() bool { return v.HoldLimit > 0 && v.Owner == 0 }
 
-// of returns the semaphore size, or 0 for a regular lock.
-func (v lockRequest) of() uint32 { return uint32(max(v.TotalPermits, v.Permits)) }
+// semaphoreSize returns the semaphore size, or 0 for a regular lock.
+func (v acquireRequest) semaphoreSize() uint32 { return uint32(max(v.TotalPermits, v.Permits)) }
 
-// mayWait reports whether the worker can wait for path indefinitely without risking a deadlock.
+// canWaitForever reports whether the worker can wait for path indefinitely without risking a deadlock.
 //
 // In namespaces with deadlock resolution, all of the worker's grants must belong to the waiting owner,
 // or the server cannot see the cycle. Elsewhere, workers avoid deadlocks by acquiring locks in path
 // order, or in namespace order if locks are hierarchical. Ordering is not sufficient in plans with
 // multi-lock requests, which can wait for a lock whose holder is queued behind them.
-func (w *worker) mayWait(path string, session *client.Session, owner client.OwnerID) bool {
-	p, atOnce := w.cfg.Plan, w.cfg.Plan.HasMultiLockRequests()
-	whole := func(path string) string {
+func (w *worker) canWaitForever(path string, session *client.Session, owner client.OwnerID) bool {
+	p, hasMultiLock := w.cfg.Plan, w.cfg.Plan.HasMultiLockRequests()
+	orderKey := func(path string) string {
 		if p.MayBeHierarchical(path) {
 			return plan.NamespaceOf(path)
 		}
 		return path
 	}
-	forever := func(h *heldLock) bool {
-		g := h.grant
+	risksDeadlock := func(tracked *trackedGrant) bool {
+		g := tracked.grant
 		switch {
-		case h.timed || g.Session().Context().Err() != nil:
+		case tracked.willExpire || g.Session().Context().Err() != nil:
 			return false
 		case p.ResolvesDeadlocks(g.Path()):
 			return !p.ResolvesDeadlocks(path) || g.Session() != session || g.Owner() != owner
 		default:
-			return atOnce || whole(g.Path()) >= whole(path)
+			return hasMultiLock || orderKey(g.Path()) >= orderKey(path)
 		}
 	}
-	return !slices.ContainsFunc(w.kept, forever) && !slices.ContainsFunc(w.abandoned, forever)
+	return !slices.ContainsFunc(w.keptGrants, risksDeadlock) && !slices.ContainsFunc(w.abandonedGrants, risksDeadlock)
 }
 
-// call returns the history record for an acquire.
-func (v lockRequest) call(worker string, owner uint64) history.Call {
-	c := in(v.session, history.Call{
+// callRecord returns the history record for an acquire.
+func (v acquireRequest) callRecord(worker string, owner uint64) history.Call {
+	c := withSession(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
-		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.HoldLimit, LockDelay: v.LockDelay, Priority: uint32(v.Priority),
+		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.waitLimit, Hold: v.HoldLimit, LockDelay: v.LockDelay, Priority: uint32(v.Priority),
 		Timeout: v.Timeout, YieldDelay: v.RevokeDelay,
 	})
 	if v.mode == client.ModePermit {
-		c.Permits, c.TotalPermits = uint32(v.Permits), v.of()
+		c.Permits, c.TotalPermits = uint32(v.Permits), v.semaphoreSize()
 	}
-	if v.wait == 0 {
+	if v.waitLimit == 0 {
 		c.Operation = history.OpTryAcquire
 	}
 	return c
 }
 
-func (v lockRequest) acquireOptions() (options []client.LockOption) {
+func (v acquireRequest) acquireOptions() (options []client.LockOption) {
 	if v.Priority > 0 {
 		options = append(options, client.WithPriority(uint32(v.Priority)))
 	}
-	if v.wait != plan.Forever {
-		options = append(options, client.WithWait(v.wait))
+	if v.waitLimit != plan.Forever {
+		options = append(options, client.WithWait(v.waitLimit))
 	}
 	return options
 }
 
-// nestedOptions returns lock options that nest the request under the owner's most recent grant, if any. That
+// nestedAcquireOptions returns lock options that nest the request under the owner's most recent grant, if any. That
 // grant may belong to another worker, so the request can race with its release and with other nested requests.
-func (w *worker) nestedOptions(v lockRequest, owner client.OwnerID) []client.LockOption {
-	for _, h := range slices.Backward(w.validities.all()) {
-		if g := h.grant; w.shared == nil && g.Session() == v.session && g.Owner() == owner && g.Held() {
-			return append(v.acquireOptions(), client.Within(g), client.Reentrant())
+func (w *worker) nestedAcquireOptions(req acquireRequest, owner client.OwnerID) []client.LockOption {
+	for _, tracked := range slices.Backward(w.tracker.listGrants()) {
+		if g := tracked.grant; w.sharedHandle == nil && g.Session() == req.session && g.Owner() == owner && g.Held() {
+			return append(req.acquireOptions(), client.Within(g), client.Reentrant())
 		}
 	}
-	return v.acquireOptions()
+	return req.acquireOptions()
 }
 
-// acquire runs an acquire step.
-func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
-	if a.API == plan.APIClientAcquire {
-		return w.throughClient(ctx, w.lockRequest(nil, a))
+func (w *worker) runAcquire(ctx context.Context, step *plan.Acquire) bool {
+	if step.API == plan.APIClientAcquire {
+		return w.acquireViaClient(ctx, w.newAcquireRequest(nil, step))
 	}
-	session := w.slot.sessionFor(ctx, w.name, a.Path)
+	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}
-	v := w.lockRequest(session, a)
-	if a.API == plan.APIDoFunc {
-		return w.throughDo(ctx, v)
+	req := w.newAcquireRequest(session, step)
+	if step.API == plan.APIDoFunc {
+		return w.acquireViaDo(ctx, req)
 	}
-	return w.throughHandle(ctx, v)
+	return w.acquireViaHandle(ctx, req)
 }
 
-func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
-	handle := v.session.Lock(v.Path, v.options...)
-	if v.Reentries > 0 && v.Owner == 0 {
-		handle = v.session.Lock(v.Path, append(v.options, client.WithOwner(handle.Owner()))...)
+func (w *worker) acquireViaHandle(ctx context.Context, req acquireRequest) bool {
+	handle := req.session.Lock(req.Path, req.lockOptions...)
+	if req.Reentries > 0 && req.Owner == 0 {
+		handle = req.session.Lock(req.Path, append(req.lockOptions, client.WithOwner(handle.Owner()))...)
 	}
-	if w.shared != nil {
-		handle, v.session = w.shared, w.shared.Session()
+	if w.sharedHandle != nil {
+		handle, req.session = w.sharedHandle, w.sharedHandle.Session()
 	}
-	var holdings []*heldLock
-	for range 1 + v.Reentries {
-		h := w.acquireOnce(ctx, v, handle)
-		if h == nil {
+	var acquired []*trackedGrant
+	for range 1 + req.Reentries {
+		tracked := w.acquireAndTrack(ctx, req, handle)
+		if tracked == nil {
 			break
 		}
-		holdings = append(holdings, h)
+		acquired = append(acquired, tracked)
 	}
-	if len(holdings) == 0 {
+	if len(acquired) == 0 {
 		return false
 	}
-	if w.acquired != nil {
-		w.acquired()
+	if w.onAcquired != nil {
+		w.onAcquired()
 	}
-	w.last = holdings[0]
-	w.useReleased(ctx)
-	w.released = nil
-	w.hold(ctx, v, holdings[0])
-	w.endOf(ctx, v, holdings)
+	w.lastGrant = acquired[0]
+	w.useReleasedGrant(ctx)
+	w.releasedGrant = nil
+	w.holdAndWrite(ctx, req, acquired[0])
+	w.applyEndAction(ctx, req, acquired)
 	return true
 }
 
-// acquireOnce acquires through a handle and starts tracking the grant. It returns nil on failure.
-func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.Lock) *heldLock {
+// acquireAndTrack acquires through a handle and starts tracking the grant. It returns nil on failure.
+func (w *worker) acquireAndTrack(ctx context.Context, req acquireRequest, handle *client.Lock) *trackedGrant {
 	if ctx.Err() != nil {
 		return nil // the process was stopped between reentrant acquires
 	}
-	ctx, cancel := w.within(ctx, v.Timeout)
+	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	call := v.call(w.name, uint64(handle.Owner()))
-	if handle == w.shared {
-		call.Owner = placeholderOwner + w.deps.NextOp()
+	call := req.callRecord(w.name, uint64(handle.Owner()))
+	if handle == w.sharedHandle {
+		call.Owner = placeholderOwnerBase + w.deps.NextOpID()
 	}
-	op := w.call(call)
-	g, err := handle.Acquire(ctx, w.nestedOptions(v, handle.Owner())...)
+	op := w.recordCall(call)
+	g, err := handle.Acquire(ctx, w.nestedAcquireOptions(req, handle.Owner())...)
 	if err != nil {
-		w.failed(op, call.Operation, err)
+		w.recordError(op, call.Operation, err)
 		return nil
 	}
-	return w.granted(op, v, g)
+	return w.recordAndTrackGrant(op, req, g)
 }
 
-// granted records a grant and starts tracking its validity.
-func (w *worker) granted(op uint64, v lockRequest, g *client.Grant) *heldLock {
-	w.got(op, g, v.mode)
-	h := w.validities.follow(g, w.name, v.timed())
-	h.late = v.UseAfterRelease
-	return h
+func (w *worker) recordAndTrackGrant(op uint64, req acquireRequest, g *client.Grant) *trackedGrant {
+	w.recordGrantReturn(op, g, req.mode)
+	tracked := w.tracker.track(g, w.name, req.willExpire())
+	tracked.useAfterRelease = req.UseAfterRelease
+	return tracked
 }
 
-// got records a successful result, or an unknown outcome if the same owner has since converted the grant.
-func (w *worker) got(op uint64, g *client.Grant, mode client.Mode) {
-	now := g.State()
+// recordGrantReturn records a successful result, or an unknown outcome if the same owner has since converted the grant.
+func (w *worker) recordGrantReturn(op uint64, g *client.Grant, mode client.Mode) {
+	state := g.State()
 	r := history.Return{
-		Outcome: history.OutcomeOK, Session: uint64(g.Session().ID()), Token: uint64(now.Token), Floor: uint64(now.Floor),
+		Outcome: history.OutcomeOK, Session: uint64(g.Session().ID()), Token: uint64(state.Token), Floor: uint64(state.Floor),
 	}
-	if now.Mode != mode {
+	if state.Mode != mode {
 		r = history.Return{Outcome: history.OutcomeUnknown, Detail: "converted meanwhile"}
 	}
-	w.returned(op, r)
+	w.recordReturn(op, r)
 }
 
-// hold keeps the grant for the step's duration while writing to the resource.
-func (w *worker) hold(ctx context.Context, v lockRequest, h *heldLock) {
-	held := h.grant.Context()
-	until := w.mono.Now().Add(v.KeepFor)
-	halfway := w.mono.Now().Add(v.KeepFor / 2)
-	middle := v.ExtendTo == 0 && !v.Validate && v.ConvertTo == plan.ModeNone && v.ValueKind == plan.ValueNone
-	for w.act(ctx, h, true) {
-		left := until.Sub(w.mono.Now())
-		if !middle && (left <= v.KeepFor/2 || v.WriteInterval == 0) {
-			w.keep(ctx, held, halfway.Sub(w.mono.Now()))
-			w.runMidHoldActions(ctx, v, h)
-			middle = true
-			left = until.Sub(w.mono.Now())
+// holdAndWrite keeps the grant for the step's duration while writing to the resource.
+func (w *worker) holdAndWrite(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
+	grantCtx := tracked.grant.Context()
+	deadline := w.monoClock.Now().Add(req.KeepFor)
+	halfway := w.monoClock.Now().Add(req.KeepFor / 2)
+	midHoldDone := req.ExtendTo == 0 && !req.Validate && req.ConvertTo == plan.ModeNone && req.ValueKind == plan.ValueNone
+	for w.writeUnderGrant(ctx, tracked, true) {
+		remaining := deadline.Sub(w.monoClock.Now())
+		if !midHoldDone && (remaining <= req.KeepFor/2 || req.WriteInterval == 0) {
+			w.sleepWhileHeld(ctx, grantCtx, halfway.Sub(w.monoClock.Now()))
+			w.runMidHoldActions(ctx, req, tracked)
+			midHoldDone = true
+			remaining = deadline.Sub(w.monoClock.Now())
 		}
-		if left <= 0 {
+		if remaining <= 0 {
 			return
 		}
-		if !w.keep(ctx, held, w.nextAct(v, h, left)) {
-			w.validities.ask(h)
+		if !w.sleepWhileHeld(ctx, grantCtx, w.nextWriteDelay(req, tracked, remaining)) {
+			w.tracker.checkValidity(tracked)
 			return
 		}
 	}
 }
 
-// nextAct returns the delay until the next write, capped at left. It schedules a write just before the
+// nextWriteDelay returns the delay until the next write, capped at remaining. It schedules a write just before the
 // validity expires, to catch a server that expires grants early.
-func (w *worker) nextAct(v lockRequest, h *heldLock, left time.Duration) time.Duration {
-	if v.WriteInterval == 0 {
-		return left
+func (w *worker) nextWriteDelay(req acquireRequest, tracked *trackedGrant, remaining time.Duration) time.Duration {
+	if req.WriteInterval == 0 {
+		return remaining
 	}
-	if _, _, valid := w.validities.sample(h.grant); valid > 2*sharp {
-		left = min(left, valid-2*sharp)
+	if _, _, validFor := w.tracker.sampleValidity(tracked.grant); validFor > 2*coarseExpiryMargin {
+		remaining = min(remaining, validFor-2*coarseExpiryMargin)
 	}
-	return min(left, v.WriteInterval)
+	return min(remaining, req.WriteInterval)
 }
 
 // runMidHoldActions runs the actions scheduled for when half of KeepFor has elapsed.
-func (w *worker) runMidHoldActions(ctx context.Context, v lockRequest, h *heldLock) {
-	if v.ExtendTo > 0 {
-		w.extend(ctx, v, h)
+func (w *worker) runMidHoldActions(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
+	if req.ExtendTo > 0 {
+		w.extendGrant(ctx, req, tracked)
 	}
-	if v.Validate {
-		w.validate(ctx, h)
+	if req.Validate {
+		w.validateOnServer(ctx, tracked)
 	}
-	if v.ValueKind != plan.ValueNone {
-		w.writeAsHolder(ctx, v, h)
+	if req.ValueKind != plan.ValueNone {
+		w.writeValueAsHolder(ctx, req, tracked)
 	}
-	if v.ConvertTo != plan.ModeNone && ctx.Err() == nil {
-		w.convert(ctx, v, h, client.Mode(v.ConvertTo))
-		w.act(ctx, h, true)
+	if req.ConvertTo != plan.ModeNone && ctx.Err() == nil {
+		w.convertGrant(ctx, req, tracked, client.Mode(req.ConvertTo))
+		w.writeUnderGrant(ctx, tracked, true)
 	}
 }
 
-// extend extends a grant's hold limit. It ignores errors, because the oracles check the recorded traffic and the
+// extendGrant extends a grant's hold limit. It ignores errors, because the oracles check the recorded traffic and the
 // resulting validity.
-func (w *worker) extend(ctx context.Context, v lockRequest, h *heldLock) {
-	ctx, cancel := w.within(ctx, v.Timeout)
+func (w *worker) extendGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
+	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	_ = h.grant.Extend(ctx, v.ExtendTo)
-	w.validities.ask(h)
+	_ = tracked.grant.Extend(ctx, req.ExtendTo)
+	w.tracker.checkValidity(tracked)
 }
 
-func (w *worker) convert(ctx context.Context, v lockRequest, h *heldLock, to client.Mode) {
-	wait := v.MaxConvertWait
-	if wait == plan.Forever && (len(w.kept)+len(w.abandoned) > 0 || w.cfg.Plan.MayBeHierarchical(v.Path)) {
+func (w *worker) convertGrant(ctx context.Context, req acquireRequest, tracked *trackedGrant, mode client.Mode) {
+	wait := req.MaxConvertWait
+	if wait == plan.Forever && (len(w.keptGrants)+len(w.abandonedGrants) > 0 || w.cfg.Plan.MayBeHierarchical(req.Path)) {
 		// An unlimited wait could deadlock with a waiter for this worker's other locks, or with a
 		// conversion on an ancestor or descendant.
-		wait = boundedWait
+		wait = deadlockSafeWait
 	}
 	var options []client.LockOption
 	if wait != plan.Forever {
 		options = append(options, client.WithWait(wait))
 	}
-	ctx, cancel := w.within(ctx, v.Timeout)
+	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	g := h.grant
-	c := w.about(g, history.OpConvert)
-	c.Mode = history.Mode(to)
+	g := tracked.grant
+	c := w.grantCallRecord(g, history.OpConvert)
+	c.Mode = history.Mode(mode)
 	c.Wait = wait
-	c.Timeout = v.Timeout
-	op := w.call(c)
-	w.validities.askSoon(h)
-	if err := g.Convert(ctx, to, options...); err != nil {
-		w.failed(op, history.OpConvert, err)
+	c.Timeout = req.Timeout
+	op := w.recordCall(c)
+	w.tracker.scheduleCheckSoon(tracked)
+	if err := g.Convert(ctx, mode, options...); err != nil {
+		w.recordError(op, history.OpConvert, err)
 		return
 	}
-	w.got(op, g, to)
+	w.recordGrantReturn(op, g, mode)
 }
 
-// keep waits for d. It returns early if the grant becomes invalid or the safety phase ends.
-func (w *worker) keep(ctx, held context.Context, d time.Duration) bool {
-	return w.wait(ctx, d, held.Done(), w.deps.Healed)
+// sleepWhileHeld waits for d. It returns early if the grant becomes invalid or the safety phase ends.
+func (w *worker) sleepWhileHeld(ctx, grantCtx context.Context, d time.Duration) bool {
+	return w.sleepOrWake(ctx, d, grantCtx.Done(), w.deps.HealedCh)
 }
 
-// endOf applies the step's End action. After healing, sessions are closed instead of abandoned,
+// applyEndAction applies the step's EndAction. After healing, sessions are closed instead of abandoned,
 // because each abandoned session would block the next waiter for a full TTL.
-func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*heldLock) {
-	end := v.EndAction
-	if end == plan.EndAbandonSession && w.healed() {
+func (w *worker) applyEndAction(ctx context.Context, req acquireRequest, acquired []*trackedGrant) {
+	end := req.EndAction
+	if end == plan.EndAbandonSession && w.isHealed() {
 		end = plan.EndCloseSession
 	}
 	switch end {
 	case plan.EndRelease:
-		w.releaseAll(ctx, &holdings, 0)
+		w.releaseGrants(ctx, &acquired, 0)
 	case plan.EndKeepGrant:
-		for len(w.kept) >= maxKept {
-			w.release(ctx, w.kept[0], 0)
-			w.kept = w.kept[1:]
+		for len(w.keptGrants) >= maxKeptGrants {
+			w.releaseGrant(ctx, w.keptGrants[0], 0)
+			w.keptGrants = w.keptGrants[1:]
 		}
-		w.kept = append(w.kept, holdings...)
+		w.keptGrants = append(w.keptGrants, acquired...)
 	case plan.EndAbandonGrant:
-		w.abandoned = append(w.abandoned, holdings...)
+		w.abandonedGrants = append(w.abandonedGrants, acquired...)
 	case plan.EndCloseSession:
-		w.slot.give(ctx, w.name, v.session, history.OpEndSession)
-		w.drop(holdings)
+		w.sessionSlot.discardSession(ctx, w.name, req.session, history.OpEndSession)
+		w.untrackGrants(acquired)
 	case plan.EndAbandonSession:
-		w.slot.give(ctx, w.name, v.session, history.OpAbandonSession)
-		w.drop(holdings)
+		w.sessionSlot.discardSession(ctx, w.name, req.session, history.OpAbandonSession)
+		w.untrackGrants(acquired)
 	case plan.EndCrash:
-		w.deps.Crash()
+		w.deps.CrashProcess()
 	}
 }
 
-// drop runs a final validity check on acquisitions whose session is gone.
-func (w *worker) drop(holdings []*heldLock) {
-	for _, h := range holdings {
-		w.validities.leave(h)
+// untrackGrants runs a final validity check on acquisitions whose session is gone.
+func (w *worker) untrackGrants(acquired []*trackedGrant) {
+	for _, tracked := range acquired {
+		w.tracker.checkAndUntrack(tracked)
 	}
 }
 
-// throughDo acquires with client.Lock.Do.
-func (w *worker) throughDo(ctx context.Context, v lockRequest) bool {
-	ctx, cancel := w.within(ctx, v.Timeout)
+// acquireViaDo acquires with client.Lock.Do.
+func (w *worker) acquireViaDo(ctx context.Context, req acquireRequest) bool {
+	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	handle := v.session.Lock(v.Path, v.options...)
-	call := v.call(w.name, uint64(handle.Owner()))
-	op := w.call(call)
-	var h *heldLock
+	handle := req.session.Lock(req.Path, req.lockOptions...)
+	call := req.callRecord(w.name, uint64(handle.Owner()))
+	op := w.recordCall(call)
+	var tracked *trackedGrant
 	err := handle.Do(ctx, func(ctx context.Context, g *client.Grant) error {
-		h = w.granted(op, v, g)
-		w.last = h
-		w.hold(ctx, v, h)
-		call = w.releaseCall(h)
-		op = w.call(call)
+		tracked = w.recordAndTrackGrant(op, req, g)
+		w.lastGrant = tracked
+		w.holdAndWrite(ctx, req, tracked)
+		call = w.prepareRelease(tracked)
+		op = w.recordCall(call)
 		return nil
-	}, w.nestedOptions(v, handle.Owner())...)
-	if h == nil {
-		w.failed(op, call.Operation, err)
+	}, w.nestedAcquireOptions(req, handle.Owner())...)
+	if tracked == nil {
+		w.recordError(op, call.Operation, err)
 		return false
 	}
-	w.validities.leave(h)
+	w.tracker.checkAndUntrack(tracked)
 	// Do does not report that the release is still pending, so success only means that the release
 	// has begun.
 	if err == nil {
-		w.returned(op, history.Return{Outcome: history.OutcomeUnknown, Detail: "Do does not report the release outcome"})
+		w.recordReturn(op, history.Return{Outcome: history.OutcomeUnknown, Detail: "Do does not report the release outcome"})
 	} else {
-		w.failed(op, call.Operation, err)
+		w.recordError(op, call.Operation, err)
 	}
 	return true
 }
 
-// placeholderOwner is the base for placeholder owner IDs, which are recorded when the client has not
+// placeholderOwnerBase is the base for placeholder owner IDs, which are recorded when the client has not
 // chosen the real owner yet.
-const placeholderOwner = 1 << 62
+const placeholderOwnerBase = 1 << 62

@@ -11,84 +11,84 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// burst runs concurrent acquires and reports whether any succeeded.
-func (w *worker) burst(ctx context.Context, a *plan.AcquireBurst) bool {
-	session := w.slot.sessionFor(ctx, w.name, a.Path)
+// runAcquireBurst runs concurrent acquires and reports whether any succeeded.
+func (w *worker) runAcquireBurst(ctx context.Context, step *plan.AcquireBurst) bool {
+	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}
-	request := plan.Acquire{
-		Path: a.Path, Mode: a.Mode, MaxWait: a.MaxWait, Timeout: a.Timeout, KeepFor: a.KeepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
+	template := plan.Acquire{
+		Path: step.Path, Mode: step.Mode, MaxWait: step.MaxWait, Timeout: step.Timeout, KeepFor: step.KeepFor, API: plan.APILockHandle, EndAction: plan.EndRelease,
 	}
-	if a.DistinctLocks || a.CloseSession {
-		request.EndAction = plan.EndKeepGrant
+	if step.DistinctLocks || step.CloseSession {
+		template.EndAction = plan.EndKeepGrant
 	}
-	if a.MaxWait == plan.Forever && (a.DistinctLocks || a.CloseSession || !w.mayWait(a.Path, session, 0)) {
-		request.MaxWait = boundedWait // owners may hold their locks until all requests complete
+	if step.MaxWait == plan.Forever && (step.DistinctLocks || step.CloseSession || !w.canWaitForever(step.Path, session, 0)) {
+		template.MaxWait = deadlockSafeWait // owners may hold their locks until all requests complete
 	}
-	var shared *client.Lock
+	var sharedHandle *client.Lock
 	rounds := 1
-	if a.ShareHandle {
-		shared = session.Lock(a.Path, client.WithMode(client.Mode(a.Mode)))
-		request.EndAction, rounds = plan.EndRelease, 2
+	if step.ShareHandle {
+		sharedHandle = session.Lock(step.Path, client.WithMode(client.Mode(step.Mode)))
+		template.EndAction, rounds = plan.EndRelease, 2
 	}
-	members := make([]*worker, a.RequestCount)
-	decided := make([]chan struct{}, a.RequestCount)
-	for i := range decided {
-		decided[i] = make(chan struct{})
+	workers := make([]*worker, step.RequestCount)
+	doneChs := make([]chan struct{}, step.RequestCount)
+	for i := range doneChs {
+		doneChs[i] = make(chan struct{})
 	}
-	var got atomic.Int64
-	together(members, func(i int) {
-		own := request
-		if a.OwnerCount > 0 {
-			own.Owner = 1 + i%a.OwnerCount
+	var acquiredCount atomic.Int64
+	runConcurrently(workers, func(i int) {
+		ownStep := template
+		if step.OwnerCount > 0 {
+			ownStep.Owner = 1 + i%step.OwnerCount
 		}
-		if a.RisingPriorities {
-			own.Priority = i
+		if step.RisingPriorities {
+			ownStep.Priority = i
 		}
-		if a.DistinctLocks && !a.ShareHandle {
-			own.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
+		if step.DistinctLocks && !step.ShareHandle {
+			ownStep.Path += "-" + itoa(i+1) // a sibling, because a holder of Path would block all locks below it
 		}
-		members[i] = &worker{process: w.process, spec: w.spec, name: w.name + "." + itoa(i+1), slot: w.slot, shared: shared}
-		members[i].acquired = sync.OnceFunc(func() { close(decided[i]) })
-		defer members[i].acquired()
-		if a.OwnerCount > 0 && i >= a.OwnerCount { // an owner makes one request at a time
+		workers[i] = &worker{clientProcess: w.clientProcess, spec: w.spec, name: w.name + "." + itoa(i+1), sessionSlot: w.sessionSlot, sharedHandle: sharedHandle}
+		workers[i].onAcquired = sync.OnceFunc(func() { close(doneChs[i]) })
+		defer workers[i].onAcquired()
+		if step.OwnerCount > 0 && i >= step.OwnerCount { // an owner makes one request at a time
 			select {
-			case <-decided[i-a.OwnerCount]:
-			case <-w.deps.Healed:
+			case <-doneChs[i-step.OwnerCount]:
+			case <-w.deps.HealedCh:
 				return
 			}
 		}
 		for range rounds {
-			if members[i].acquire(ctx, &own) {
-				got.Add(1)
+			if workers[i].runAcquire(ctx, &ownStep) {
+				acquiredCount.Add(1)
 			}
 		}
 	})
-	if a.CloseSession {
-		w.slot.give(ctx, w.name, session, history.OpEndSession)
+	if step.CloseSession {
+		w.sessionSlot.discardSession(ctx, w.name, session, history.OpEndSession)
 	}
-	together(members, func(i int) {
-		m := members[i]
-		m.kept = slices.DeleteFunc(m.kept, func(h *heldLock) bool {
+	runConcurrently(workers, func(i int) {
+		member := workers[i]
+		member.keptGrants = slices.DeleteFunc(member.keptGrants, func(tracked *trackedGrant) bool {
 			// The grant may belong to a newer session if another worker replaced the shared session before
 			// the requests were sent.
-			went := a.CloseSession && h.grant.Session() == session
-			if went {
-				m.validities.leave(h)
+			sessionEnded := step.CloseSession && tracked.grant.Session() == session
+			if sessionEnded {
+				member.tracker.checkAndUntrack(tracked)
 			}
-			return went
+			return sessionEnded
 		})
-		m.releaseAll(ctx, &m.kept, 0)
+		member.releaseGrants(ctx, &member.keptGrants, 0)
 	})
-	return got.Load() > 0
+	return acquiredCount.Load() > 0
 }
 
-// together calls do for each element concurrently.
-func together[T any](some []T, do func(i int)) {
-	var all sync.WaitGroup
-	for i := range some {
-		all.Go(func() { do(i) })
+// runConcurrently calls do for each element concurrently.
+func runConcurrently[T any](items []T, do func(i int)) {
+	var wg sync.WaitGroup
+	for i := range items {
+		wg.Go(func() { do(i) })
 	}
-	all.Wait()
+	wg.Wait()
 }

@@ -11,22 +11,21 @@ import (
 	"lockstep/client/cache"
 )
 
-// caches holds a worker's caches, keyed by staleness limit, and its guards, keyed by path.
-type caches struct {
-	mu      sync.Mutex
-	bounded map[time.Duration]*cache.Cache
-	guards  map[string]*cache.Guarded[client.Value]
-	all     []io.Closer
+// workerCaches holds a worker's caches, keyed by staleness limit, and its guards, keyed by path.
+type workerCaches struct {
+	mu           sync.Mutex
+	byStaleness  map[time.Duration]*cache.Cache
+	guardsByPath map[string]*cache.Guarded[client.Value]
+	closers      []io.Closer
 }
 
-func (c *caches) close() {
-	for _, one := range c.all {
-		_ = one.Close() // never fails
+func (c *workerCaches) close() {
+	for _, closer := range c.closers {
+		_ = closer.Close() // never fails
 	}
 }
 
-// cacheOf returns the cache for key, opening it on first use.
-func cacheOf[K comparable, C io.Closer](c *caches, byKey *map[K]C, key K, open func() C) C {
+func findOrOpenCache[K comparable, C io.Closer](c *workerCaches, byKey *map[K]C, key K, open func() C) C {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if *byKey == nil {
@@ -34,34 +33,34 @@ func cacheOf[K comparable, C io.Closer](c *caches, byKey *map[K]C, key K, open f
 	}
 	if _, found := (*byKey)[key]; !found {
 		(*byKey)[key] = open()
-		c.all = append(c.all, (*byKey)[key])
+		c.closers = append(c.closers, (*byKey)[key])
 	}
 	return (*byKey)[key]
 }
 
-func (w *worker) readCache(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
-	k := cacheOf(&w.caches, &w.caches.bounded, a.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(a.CacheStaleness)) })
-	if a.SyncCache {
-		if err := k.Sync(ctx); err != nil {
+func (w *worker) readViaCache(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
+	c := findOrOpenCache(&w.caches, &w.caches.byStaleness, step.CacheStaleness, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(step.CacheStaleness)) })
+	if step.SyncCache {
+		if err := c.Sync(ctx); err != nil {
 			return client.Value{}, err
 		}
 	}
-	if !a.ViaCacheList {
-		return k.Value(ctx, a.Path)
+	if !step.ViaCacheList {
+		return c.Value(ctx, step.Path)
 	}
-	locks, err := k.List(ctx, a.Path)
-	if len(locks) == 0 || locks[0].Path != a.Path || locks[0].Value == nil {
+	locks, err := c.List(ctx, step.Path)
+	if len(locks) == 0 || locks[0].Path != step.Path || locks[0].Value == nil {
 		return client.Value{}, err
 	}
 	return *locks[0].Value, nil
 }
 
-func (w *worker) readGuard(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
+func (w *worker) readViaGuard(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
 	load := func(ctx context.Context, _ *client.GrantInfo) (client.Value, error) {
-		return w.client.Value(ctx, a.Path)
+		return w.client.Value(ctx, step.Path)
 	}
 	open := func() *cache.Guarded[client.Value] {
-		return cache.Guard(w.client, a.Path, cache.Lease(a.GuardTTL), load)
+		return cache.Guard(w.client, step.Path, cache.Lease(step.GuardTTL), load)
 	}
-	return cacheOf(&w.caches, &w.caches.guards, a.Path, open).Get(ctx)
+	return findOrOpenCache(&w.caches, &w.caches.guardsByPath, step.Path, open).Get(ctx)
 }

@@ -2,5 +2,6 @@
 // check and write for the oracles. Clocks, randomness and the network are injected through [Deps].
 //
 // [Run] executes one incarnation of a client process, which may be paused or killed at any point. Only the
-// [Board], where workers publish sessions and lease secrets, and the [Guarded] resources survive a restart.
+// [CredentialStore], where workers publish sessions and lease secrets, and the [GuardedResources]
+// survive a restart.
 package workload

@@ -18,130 +18,129 @@ import (
 )
 
 const (
-	// attemptTimeout is the timeout for most HTTP requests. When it expires, the caller retries on the next node.
-	attemptTimeout = 2 * time.Second
-	// longAttemptTimeout is the timeout for the remaining HTTP requests. It tests that gateways keep a waiting lease in the queue.
-	longAttemptTimeout = 12 * time.Second
-	// attemptPause is the time between two attempts.
-	attemptPause = 100 * time.Millisecond
-	// firstHTTPCall keeps HTTP call numbers from colliding with the Go client's.
-	firstHTTPCall = 1 << 47
+	// httpAttemptTimeout is the timeout for most HTTP requests. When it expires, the caller retries on the next node.
+	httpAttemptTimeout = 2 * time.Second
+	// longHTTPAttemptTimeout is the timeout for the remaining HTTP requests. It tests that gateways keep a waiting lease in the queue.
+	longHTTPAttemptTimeout = 12 * time.Second
+	httpRetryDelay         = 100 * time.Millisecond
+	// httpCallNumberBase keeps HTTP call numbers from colliding with the Go client's.
+	httpCallNumberBase = 1 << 47
 )
 
 // httpClient calls one cluster's HTTP API, following docs/clients/http.md.
 type httpClient struct {
-	*process
-	// cluster is empty outside a federation. nodes and record are limited to that cluster.
-	cluster string
-	nodes   []string
-	record  history.Recorder
-	carrier *http.Client
+	*clientProcess
+	// clusterName is empty outside a federation. nodeNames and recorder are limited to that cluster.
+	clusterName string
+	nodeNames   []string
+	recorder    history.Recorder
+	netClient   *http.Client
 	// encoding selects JSON, gRPC or gRPC-Web.
 	encoding connect.ClientOption
-	// tellsTimeouts sends the timeout in a request header. Otherwise the caller just disconnects.
-	tellsTimeouts bool
-	// next selects the node for the next request.
-	next atomic.Int64
-	// rushes counts the GatewayBurst steps in progress. While it is nonzero, requests use longAttemptTimeout and
+	// If sendsTimeoutHeader is false, the caller just disconnects when it times out.
+	sendsTimeoutHeader bool
+	// nodeIndex selects the node for the next request.
+	nodeIndex atomic.Int64
+	// activeBursts counts the GatewayBurst steps in progress. While it is nonzero, requests use longHTTPAttemptTimeout and
 	// go to the same node until that node fails.
-	rushes atomic.Int32
-	// newest is the ID of the most recently opened session.
-	newest atomic.Uint64
+	activeBursts atomic.Int32
+	// lastSessionID is the ID of the most recently opened session.
+	lastSessionID atomic.Uint64
 }
 
-// newHTTPClient creates a client with a random protocol. Its connections are closed when life is done.
-func (p *process) newHTTPClient(life context.Context, cluster int) *httpClient {
-	protocol, binary := "http/1.1", connect.WithGRPCWeb()
-	if p.draw(2) == 0 {
-		protocol, binary = "h2", connect.WithGRPC()
+// newHTTPClient creates a client with a random protocol. Its connections are closed when lifetime is done.
+func (p *clientProcess) newHTTPClient(lifetime context.Context, cluster int) *httpClient {
+	protocol, binaryEncoding := "http/1.1", connect.WithGRPCWeb()
+	if p.randIntN(2) == 0 {
+		protocol, binaryEncoding = "h2", connect.WithGRPC()
 	}
-	carrier := &http.Transport{
-		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{SendPingTimeout: attemptTimeout, PingTimeout: 2 * attemptTimeout},
+	httpTransport := &http.Transport{
+		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{SendPingTimeout: httpAttemptTimeout, PingTimeout: 2 * httpAttemptTimeout},
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			ctx, cancel := p.within(ctx, attemptTimeout)
+			ctx, cancel := p.withTimeout(ctx, httpAttemptTimeout)
 			defer cancel()
-			conn, err := p.deps.HTTP(ctx, strings.TrimSuffix(address, ":80"), protocol)
+			conn, err := p.deps.DialHTTP(ctx, strings.TrimSuffix(address, ":80"), protocol)
 			if err == nil {
-				context.AfterFunc(life, func() { _ = conn.Close() })
+				context.AfterFunc(lifetime, func() { _ = conn.Close() })
 			}
 			return conn, err
 		},
 	}
-	carrier.Protocols.SetHTTP1(protocol != "h2")
-	carrier.Protocols.SetUnencryptedHTTP2(protocol == "h2") // Deps.HTTP handles TLS
-	c := &httpClient{process: p, nodes: p.nodes, carrier: &http.Client{Transport: carrier}, encoding: connect.WithProtoJSON()}
-	if p.draw(3) == 0 {
-		c.encoding, c.tellsTimeouts = binary, true
+	httpTransport.Protocols.SetHTTP1(protocol != "h2")
+	httpTransport.Protocols.SetUnencryptedHTTP2(protocol == "h2") // Deps.DialHTTP handles TLS
+	c := &httpClient{clientProcess: p, nodeNames: p.nodeNames, netClient: &http.Client{Transport: httpTransport}, encoding: connect.WithProtoJSON()}
+	if p.randIntN(3) == 0 {
+		c.encoding, c.sendsTimeoutHeader = binaryEncoding, true
 	}
 	if s := p.cfg.Plan.Settings; s.Federated() {
-		c.cluster, c.nodes = plan.ClusterName(cluster), nil
+		c.clusterName, c.nodeNames = plan.ClusterName(cluster), nil
 		for _, n := range s.ClusterNodes(cluster) {
-			c.nodes = append(c.nodes, n.Name)
+			c.nodeNames = append(c.nodeNames, n.Name)
 		}
 	}
-	c.record = history.ClusterRecorder{Cluster: c.cluster, Next: p.record}
+	c.recorder = history.ClusterRecorder{Cluster: c.clusterName, Next: p.recorder}
 	return c
 }
 
-// httpIn returns the client for a cluster. An empty name picks a random cluster, which exercises
+// httpClientFor returns the client for a cluster. An empty name picks a random cluster, which exercises
 // misrouted requests.
-func (p *process) httpIn(cluster string) *httpClient {
-	for _, c := range p.http {
-		if c.cluster == cluster {
+func (p *clientProcess) httpClientFor(cluster string) *httpClient {
+	for _, c := range p.httpClients {
+		if c.clusterName == cluster {
 			return c
 		}
 	}
-	return p.http[p.draw(len(p.http))]
+	return p.httpClients[p.randIntN(len(p.httpClients))]
 }
 
-// node picks the node for a request. It switches nodes frequently, like a load balancer.
-func (c *httpClient) node() string {
-	if c.draw(4) == 0 && !c.healed() && c.rushes.Load() == 0 {
-		c.next.Add(1)
+// pickNode picks the node for a request. It switches nodes frequently, like a load balancer.
+func (c *httpClient) pickNode() string {
+	if c.randIntN(4) == 0 && !c.isHealed() && c.activeBursts.Load() == 0 {
+		c.nodeIndex.Add(1)
 	}
-	return c.nodes[int(c.next.Load())%len(c.nodes)]
+	return c.nodeNames[int(c.nodeIndex.Load())%len(c.nodeNames)]
 }
 
-// retry calls attempt until it gets a definite result or ctx is done. If repeats is set, it discards
+// sendWithRetries calls attempt until it gets a definite result or ctx is done. If resend is set, it discards
 // the first result to simulate a lost response.
-func (c *httpClient) retry(ctx context.Context, repeats bool, attempt func(node string) error) error {
+func (c *httpClient) sendWithRetries(ctx context.Context, resend bool, attempt func(node string) error) error {
 	for {
-		err := attempt(c.node())
-		decided := err == nil || reasonOf(err) != ""
-		if decided && !repeats {
+		err := attempt(c.pickNode())
+		isDefinite := err == nil || permanentErrorReason(err) != ""
+		if isDefinite && !resend {
 			return err
 		}
-		c.next.Add(1)
-		if decided {
-			repeats = false
-		} else if !c.sleep(ctx, attemptPause) || ctx.Err() != nil {
+		c.nodeIndex.Add(1)
+		if isDefinite {
+			resend = false
+		} else if !c.sleep(ctx, httpRetryDelay) || ctx.Err() != nil {
 			return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 		}
 	}
 }
 
-// once makes a single attempt, for requests that are not safe to retry.
-func (c *httpClient) once(attempt func(node string) error) error {
-	err := attempt(c.node())
-	if err == nil || reasonOf(err) != "" {
+// sendOnce makes a single attempt, for requests that are not safe to retry.
+func (c *httpClient) sendOnce(attempt func(node string) error) error {
+	err := attempt(c.pickNode())
+	if err == nil || permanentErrorReason(err) != "" {
 		return err
 	}
-	c.next.Add(1)
+	c.nodeIndex.Add(1)
 	return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 }
 
-// reasonOf returns the reason for a permanent error, or "" for a retryable one.
-func reasonOf(err error) string {
-	failed, is := errors.AsType[*connect.Error](err)
-	if !is || failed.Code() == connect.CodeUnavailable || failed.Code() == connect.CodeDeadlineExceeded {
+// permanentErrorReason returns the reason for a permanent error, or "" for a retryable one.
+func permanentErrorReason(err error) string {
+	connectErr, ok := errors.AsType[*connect.Error](err)
+	if !ok || connectErr.Code() == connect.CodeUnavailable || connectErr.Code() == connect.CodeDeadlineExceeded {
 		return ""
 	}
-	return failed.Meta().Get("Lockstep-Reason")
+	return connectErr.Meta().Get("Lockstep-Reason")
 }
 
-// clientError maps an HTTP rejection to the equivalent Go client error, which the oracles understand.
-func clientError(err error) error {
-	reason := reasonOf(err)
+// toClientError maps an HTTP rejection to the equivalent Go client error, which the oracles understand.
+func toClientError(err error) error {
+	reason := permanentErrorReason(err)
 	rejection := &client.Error{Err: client.ErrInvalid, Detail: reason}
 	switch code := connect.CodeOf(err); {
 	case reason == "":
@@ -166,30 +165,29 @@ func clientError(err error) error {
 	return rejection
 }
 
-func urlOf(node, method string) string { return "http://" + node + "/lockstep.v1." + method }
+func methodURL(node, method string) string { return "http://" + node + "/lockstep.v1." + method }
 
-// post sends one request without retries.
-func post[Out, In any](ctx context.Context, c *httpClient, url string, header http.Header, in *In) (*connect.Response[Out], error) {
-	timeout := attemptTimeout
-	if (c.draw(4) == 0 || c.rushes.Load() > 0) && !c.healed() || len(c.nodes) == 1 {
-		timeout = longAttemptTimeout
+// postRPC sends one request without retries.
+func postRPC[Out, In any](ctx context.Context, c *httpClient, url string, header http.Header, in *In) (*connect.Response[Out], error) {
+	timeout := httpAttemptTimeout
+	if (c.randIntN(4) == 0 || c.activeBursts.Load() > 0) && !c.isHealed() || len(c.nodeNames) == 1 {
+		timeout = longHTTPAttemptTimeout
 	}
-	ctx, cancel := c.within(ctx, timeout)
+	ctx, cancel := c.withTimeout(ctx, timeout)
 	defer cancel()
-	if !c.tellsTimeouts {
-		ctx = hiddenDeadline{ctx}
+	if !c.sendsTimeoutHeader {
+		ctx = hiddenDeadlineContext{ctx}
 	}
 	request := connect.NewRequest(in)
 	maps.Copy(request.Header(), header)
-	response, err := connect.NewClient[In, Out](c.carrier, url, c.encoding).CallUnary(ctx, request)
-	c.mono.Now() // blocks while the simulated process is paused
+	response, err := connect.NewClient[In, Out](c.netClient, url, c.encoding).CallUnary(ctx, request)
+	c.monoClock.Now() // blocks while the simulated process is paused
 	if err != nil && !connect.IsWireError(err) {
-		c.carrier.CloseIdleConnections()
+		c.netClient.CloseIdleConnections()
 	}
 	return response, err
 }
 
-// hiddenDeadline wraps a context to hide its deadline.
-type hiddenDeadline struct{ context.Context }
+type hiddenDeadlineContext struct{ context.Context }
 
-func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (hiddenDeadlineContext) Deadline() (time.Time, bool) { return time.Time{}, false }

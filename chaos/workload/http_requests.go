@@ -21,94 +21,94 @@ import (
 	"lockstep/linearizability/history"
 )
 
-const headerSession = "Lockstep-Session"
+const sessionHeaderName = "Lockstep-Session"
 
-// askSession sends a session request and returns the response. It records each attempt for the
+// sendSessionRequest sends a session request and returns the response. It records each attempt for the
 // reference-model oracle.
-func askSession[In any](ctx context.Context, s *httpSession, method string, request *In) (answer *lockstepv1.NodeFrame, err error) {
-	ctx, cancel := s.within(ctx, leaseTimeout)
+func sendSessionRequest[In any](ctx context.Context, s *httpSession, method string, request *In) (response *lockstepv1.NodeFrame, err error) {
+	ctx, cancel := s.withTimeout(ctx, leaseTimeout)
 	defer cancel()
-	sending := s.sendingOf(any(request).(proto.Message))
-	err = s.http.retry(ctx, s.step.ResendRequests, func(node string) error {
-		sending.Attempt++
-		sending.Node = node
-		answer, err = attemptSession(ctx, s, sending, method, request)
+	attempt := s.newAttempt(any(request).(proto.Message))
+	err = s.api.sendWithRetries(ctx, s.step.ResendRequests, func(node string) error {
+		attempt.Attempt++
+		attempt.Node = node
+		response, err = sendSessionAttempt(ctx, s, attempt, method, request)
 		return err
 	})
 	switch {
 	case err == nil:
-		return answer, nil
-	case sending.Attempt > 1 && (frameIn(err).GetRejection() == nil || reasonOf(err) == "wrong_credential" && s.mayBeRestored()):
+		return response, nil
+	case attempt.Attempt > 1 && (frameFromError(err).GetRejection() == nil || permanentErrorReason(err) == "wrong_credential" && s.planMayRestoreCluster()):
 		// An earlier attempt may still have succeeded, for example before a restore invalidated the secret.
 		return nil, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 	}
-	return nil, clientError(err)
+	return nil, toClientError(err)
 }
 
-// attemptSession sends and records one attempt. On error, it also returns the rejection or problem
+// sendSessionAttempt sends and records one attempt. On error, it also returns the rejection or problem
 // frame, if any.
-func attemptSession[In any](
-	ctx context.Context, s *httpSession, sending clientapi.RequestAttempt, method string, request *In,
+func sendSessionAttempt[In any](
+	ctx context.Context, s *httpSession, attempt clientapi.RequestAttempt, method string, request *In,
 ) (*lockstepv1.NodeFrame, error) {
-	s.observer().OnRequest(sending)
+	s.newTrafficObserver().OnRequest(attempt)
 	// Every response type can be decoded as a NodeFrame.
-	response, err := post[lockstepv1.NodeFrame](ctx, s.http, urlOf(sending.Node, method), s.header, request)
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, methodURL(attempt.Node, method), s.credentialHeader, request)
 	if err != nil {
-		s.recordError(sending, err)
-		return frameIn(err), err
+		s.recordErrorResponse(attempt, err)
+		return frameFromError(err), err
 	}
 	if response.Msg.GetSessionOpened() != nil {
-		s.header = http.Header{headerSession: response.Header()[headerSession]}
+		s.credentialHeader = http.Header{sessionHeaderName: response.Header()[sessionHeaderName]}
 	}
-	s.observer().OnResponse(sending, response.Msg)
+	s.newTrafficObserver().OnResponse(attempt, response.Msg)
 	return response.Msg, nil
 }
 
-func (s *httpSession) mayBeRestored() bool {
+func (s *httpSession) planMayRestoreCluster() bool {
 	return slices.ContainsFunc(s.cfg.Plan.Faults, func(f plan.Fault) bool {
 		return fault.KindOf(f.Effect).Needs.Has(fault.CanRestore | fault.CanSwapDisks)
 	})
 }
 
-func (s *httpSession) observer() *trafficlog.Observer {
-	return trafficlog.New(s.cfg.Client, 1, s.http.record, s.deps.Now)
+func (s *httpSession) newTrafficObserver() *trafficlog.Observer {
+	return trafficlog.New(s.cfg.ClientName, 1, s.api.recorder, s.deps.Now)
 }
 
-func (s *httpSession) sendingOf(request proto.Message) clientapi.RequestAttempt {
-	return clientapi.RequestAttempt{CallID: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
+func (s *httpSession) newAttempt(request proto.Message) clientapi.RequestAttempt {
+	return clientapi.RequestAttempt{CallID: httpCallNumberBase + s.deps.NextOpID(), Frame: setFrameBody(new(lockstepv1.ClientFrame), request)}
 }
 
-// recordError records the rejection or problem carried by err. Gateways bind the session first, so
+// recordErrorResponse records the rejection or problem carried by err. Gateways bind the session first, so
 // session errors are recorded as responses to BindSession, which is not logged.
-func (s *httpSession) recordError(sending clientapi.RequestAttempt, err error) {
-	answer := frameIn(err)
-	if answer == nil {
+func (s *httpSession) recordErrorResponse(attempt clientapi.RequestAttempt, err error) {
+	response := frameFromError(err)
+	if response == nil {
 		return
 	}
-	if reason := reasonOf(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" { // a restore invalidates secrets
-		node := sending.Node
-		sending = s.sendingOf(&lockstepv1.BindSession{Session: s.id})
-		sending.Attempt, sending.Node = 1, node
-		s.observer().OnRequest(sending)
+	if reason := permanentErrorReason(err); strings.HasPrefix(reason, "session_") || reason == "wrong_credential" { // a restore invalidates secrets
+		node := attempt.Node
+		attempt = s.newAttempt(&lockstepv1.BindSession{Session: s.id})
+		attempt.Attempt, attempt.Node = 1, node
+		s.newTrafficObserver().OnRequest(attempt)
 	}
-	s.observer().OnResponse(sending, answer)
+	s.newTrafficObserver().OnResponse(attempt, response)
 }
 
-// frameIn returns the detail of an error as a frame, or nil.
-func frameIn(err error) *lockstepv1.NodeFrame {
-	failed, is := errors.AsType[*connect.Error](err)
-	if !is || len(failed.Details()) == 0 {
+// frameFromError returns the detail of an error as a frame, or nil.
+func frameFromError(err error) *lockstepv1.NodeFrame {
+	connectErr, ok := errors.AsType[*connect.Error](err)
+	if !ok || len(connectErr.Details()) == 0 {
 		return nil
 	}
-	detail, err := failed.Details()[0].Value()
+	detail, err := connectErr.Details()[0].Value()
 	if err != nil {
 		panic("workload: malformed error detail from the HTTP API: " + err.Error())
 	}
-	return withBody(new(lockstepv1.NodeFrame), detail)
+	return setFrameBody(new(lockstepv1.NodeFrame), detail)
 }
 
-// withBody stores body in the frame field of the matching type.
-func withBody[F proto.Message](frame F, body proto.Message) F {
+// setFrameBody stores body in the frame field of the matching type.
+func setFrameBody[F proto.Message](frame F, body proto.Message) F {
 	fields := frame.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		if fields.Get(i).Message() == body.ProtoReflect().Descriptor() {
@@ -118,102 +118,104 @@ func withBody[F proto.Message](frame F, body proto.Message) F {
 	return frame
 }
 
-func positionOf(p *lockstepv1.Position) history.Position {
+func positionFromProto(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), Ordinal: p.GetOrdinal()}
 }
 
-func forged(session uint64) string { return fmt.Sprintf("%d.%x", session, "the secret of nobody") }
+func forgedCredential(session uint64) string {
+	return fmt.Sprintf("%d.%x", session, "the secret of nobody")
+}
 
-// sendHeartbeat sends one heartbeat request. It sometimes prepends a forged heartbeat for another session.
-func (s *httpSession) sendHeartbeat(ctx context.Context, node string) (*lockstepv1.HeartbeatResult, error) {
-	sessions := s.header[headerSession]
-	forges := s.neighbour != 0 && s.neighbour != s.id && s.draw(3) == 0
-	if forges {
-		sessions = append([]string{forged(s.neighbour)}, sessions...)
+// postHeartbeat sends one heartbeat request. It sometimes prepends a forged heartbeat for another session.
+func (s *httpSession) postHeartbeat(ctx context.Context, node string) (*lockstepv1.HeartbeatResult, error) {
+	sessions := s.credentialHeader[sessionHeaderName]
+	addForged := s.previousID != 0 && s.previousID != s.id && s.randIntN(3) == 0
+	if addForged {
+		sessions = append([]string{forgedCredential(s.previousID)}, sessions...)
 	}
-	url := urlOf(node, "SessionService/SendHeartbeats")
-	response, err := post[lockstepv1.NodeFrame](ctx, s.http, url, http.Header{headerSession: sessions}, new(lockstepv1.SendHeartbeats))
+	url := methodURL(node, "SessionService/SendHeartbeats")
+	response, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, url, http.Header{sessionHeaderName: sessions}, new(lockstepv1.SendHeartbeats))
 	if err != nil {
 		return nil, err
 	}
 	results := response.Msg.GetHeartbeatReply().GetResults()
-	if forges {
-		s.recordTheft(s.neighbour, "SendHeartbeats", results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE)
+	if addForged {
+		s.recordHijackAttempt(s.previousID, "SendHeartbeats", results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE)
 	}
 	return results[len(sessions)-1], nil
 }
 
-// recordTheft records an attempt to use another caller's session, and whether the node accepted it.
-func (s *httpSession) recordTheft(session uint64, method string, served bool) {
-	c, r := s.callOf(history.OpStealSession), history.Return{Outcome: history.OutcomeRejected, Detail: method}
+// recordHijackAttempt records an attempt to use another caller's session, and whether the node accepted it.
+func (s *httpSession) recordHijackAttempt(session uint64, method string, accepted bool) {
+	c, r := s.sessionCallRecord(history.OpStealSession), history.Return{Outcome: history.OutcomeRejected, Detail: method}
 	c.Worker, c.Session = s.name+".thief", session
-	if served {
+	if accepted {
 		r.Outcome = history.OutcomeOK
 	}
-	s.returned(s.call(c), r)
+	s.recordReturn(s.recordCall(c), r)
 }
 
-// forge calls GetSession with a wrong or missing secret. Like a proxy, it usually reuses a connection
+// sendForgedRequest calls GetSession with a wrong or missing secret. Like a proxy, it usually reuses a connection
 // that has carried the correct secret.
-func (s *httpSession) forge(ctx context.Context) {
+func (s *httpSession) sendForgedRequest(ctx context.Context) {
 	header := http.Header{}
-	if s.draw(3) > 0 {
-		header.Set(headerSession, forged(s.id))
+	if s.randIntN(3) > 0 {
+		header.Set(sessionHeaderName, forgedCredential(s.id))
 	}
-	op := s.call(s.callOf(history.OpStealSession))
-	url := urlOf(s.http.node(), "SessionService/GetSession")
-	_, err := post[lockstepv1.NodeFrame](ctx, s.http, url, header, &lockstepv1.GetSession{Session: s.id})
-	s.concluded(op, history.OpStealSession, err)
+	op := s.recordCall(s.sessionCallRecord(history.OpStealSession))
+	url := methodURL(s.api.pickNode(), "SessionService/GetSession")
+	_, err := postRPC[lockstepv1.NodeFrame](ctx, s.api, url, header, &lockstepv1.GetSession{Session: s.id})
+	s.recordOutcome(op, history.OpStealSession, err)
 }
 
-// follow keeps a Follow stream open until ctx is done. Each stream is recorded as one operation in the history.
-func (s *httpSession) follow(ctx context.Context) {
-	c := s.callOf(history.OpFollowSession)
+// followEvents keeps a Follow stream open until ctx is done. Each stream is recorded as one operation in the history.
+func (s *httpSession) followEvents(ctx context.Context) {
+	c := s.sessionCallRecord(history.OpFollowSession)
 	c.Worker += ".follower"
 	for {
-		op := s.call(c)
-		r := s.readStream(ctx)
-		s.mono.Now() // blocks while the simulated process is paused
-		s.returned(op, r)
-		if !s.sleep(ctx, maxPause) {
+		op := s.recordCall(c)
+		r := s.readFollowStream(ctx)
+		s.monoClock.Now() // blocks while the simulated process is paused
+		s.recordReturn(op, r)
+		if !s.sleep(ctx, maxBackoff) {
 			return
 		}
 	}
 }
 
-func (s *httpSession) readStream(ctx context.Context) history.Return {
+func (s *httpSession) readFollowStream(ctx context.Context) history.Return {
 	r := history.Return{Outcome: history.OutcomeRejected}
-	sending := s.sendingOf(&lockstepv1.GetSession{Session: s.id})
-	sending.Attempt, sending.Node = 1, s.http.node()
-	s.observer().OnRequest(sending)
-	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.draw(2))})
-	request.Header().Set(headerSession, s.header.Get(headerSession))
-	url := urlOf(sending.Node, "SessionService/Follow")
-	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.http.carrier, url, s.http.encoding)
+	attempt := s.newAttempt(&lockstepv1.GetSession{Session: s.id})
+	attempt.Attempt, attempt.Node = 1, s.api.pickNode()
+	s.newTrafficObserver().OnRequest(attempt)
+	request := connect.NewRequest(&lockstepv1.FollowRequest{KeepaliveMs: 250 * uint32(s.randIntN(2))})
+	request.Header().Set(sessionHeaderName, s.credentialHeader.Get(sessionHeaderName))
+	url := methodURL(attempt.Node, "SessionService/Follow")
+	method := connect.NewClient[lockstepv1.FollowRequest, lockstepv1.FollowResponse](s.api.netClient, url, s.api.encoding)
 	stream, err := method.CallServerStream(ctx, request)
 	if err != nil {
 		return r
 	}
 	defer stream.Close()
-	var all []history.FollowMessage
+	var messages []history.FollowMessage
 	for stream.Receive() {
-		s.mono.Now() // blocks while the simulated process is paused
+		s.monoClock.Now() // blocks while the simulated process is paused
 		m := stream.Msg()
 		if state := m.GetSessionState(); state != nil {
-			s.observer().OnResponse(sending, withBody(new(lockstepv1.NodeFrame), state))
-			r.Outcome, r.View.Position = history.OutcomeOK, positionOf(state.GetPosition())
+			s.newTrafficObserver().OnResponse(attempt, setFrameBody(new(lockstepv1.NodeFrame), state))
+			r.Outcome, r.View.Position = history.OutcomeOK, positionFromProto(state.GetPosition())
 		}
-		if answer := m.GetResponse(); answer != nil {
-			all = append(all, history.FollowMessage{Sequence: answer.GetSequence()})
+		if response := m.GetResponse(); response != nil {
+			messages = append(messages, history.FollowMessage{Sequence: response.GetSequence()})
 		}
 		for _, e := range m.GetSessionEvents().GetEvents() {
-			all = append(all, history.FollowMessage{Position: positionOf(e.GetPosition())})
+			messages = append(messages, history.FollowMessage{Position: positionFromProto(e.GetPosition())})
 			select {
-			case s.news <- struct{}{}:
+			case s.eventCh <- struct{}{}:
 			default:
 			}
 		}
 	}
-	r.FollowMessages = history.ListOf(all...)
+	r.FollowMessages = history.ListOf(messages...)
 	return r
 }

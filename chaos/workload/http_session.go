@@ -13,139 +13,137 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// httpSession is an HTTP session. It holds at most one lock, for which it implements Lease.
+// httpSession is an HTTP session. It holds at most one lock, for which it implements LeaseHandle.
 type httpSession struct {
 	*worker
 	step *plan.HTTPSession
-	// http is the client of the session's cluster.
-	http   *httpClient
+	// api is the client of the session's cluster.
+	api    *httpClient
 	id     uint64
 	secret []byte
-	// neighbour is the process's previous session, or 0.
-	neighbour  uint64
-	ttl, grace time.Duration
-	// header carries the session credential.
-	header http.Header
-	// sequence is the sequence number of the most recent request.
-	sequence uint64
-	// news is signaled when the Follow stream delivers an event.
-	news chan struct{}
+	// previousID is the process's previous session, or 0.
+	previousID       uint64
+	ttl, grace       time.Duration
+	credentialHeader http.Header
+	lastSequence     uint64
+	// eventCh is signaled when the Follow stream delivers an event.
+	eventCh chan struct{}
 
-	// grant is the latest grant, and known is the last log position at which it was confirmed to be held.
-	grant *lockstepv1.Grant
-	known history.Position
-	span  validity.Span
+	// grant is the latest grant, and confirmedPosition is the last log position at which it was known
+	// to be held.
+	grant             *lockstepv1.Grant
+	confirmedPosition history.Position
+	validSpan         validity.Span
 }
 
-// httpSession runs an http-session step and reports whether it acquired the lock.
-func (w *worker) httpSession(ctx context.Context, a *plan.HTTPSession) (got bool) {
-	s := w.openHTTPSession(ctx, a)
+// runHTTPSession reports whether it acquired the lock.
+func (w *worker) runHTTPSession(ctx context.Context, step *plan.HTTPSession) (acquired bool) {
+	s := w.openHTTPSession(ctx, step)
 	if s == nil {
 		return false
 	}
-	var following sync.WaitGroup
-	defer following.Wait()
-	stream, stop := context.WithCancel(ctx)
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	streamCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	if a.FollowEvents {
-		following.Go(func() { s.follow(stream) })
+	if step.FollowEvents {
+		follower.Go(func() { s.followEvents(streamCtx) })
 	}
-	for range a.Cycles {
-		if !s.take(ctx) {
+	for range step.Cycles {
+		if !s.acquireLock(ctx) {
 			break
 		}
-		got = true
-		s.use(ctx)
-		if a.LetExpire && !w.healed() {
+		acquired = true
+		s.writeWhileHeld(ctx)
+		if step.LetExpire && !w.isHealed() {
 			return true
 		}
-		if s.Release(ctx) != nil || w.healed() {
+		if s.Release(ctx) != nil || w.isHealed() {
 			break
 		}
 	}
-	s.forge(ctx)
-	s.end(ctx)
-	return got
+	s.sendForgedRequest(ctx)
+	s.endSession(ctx)
+	return acquired
 }
 
-func (s *httpSession) end(ctx context.Context) bool {
-	op := s.call(s.callOf(history.OpEndSession))
-	_, err := askSession(ctx, s, "SessionService/EndSession", &lockstepv1.EndSession{Header: s.next()})
-	return s.concluded(op, history.OpEndSession, err)
+func (s *httpSession) endSession(ctx context.Context) bool {
+	op := s.recordCall(s.sessionCallRecord(history.OpEndSession))
+	_, err := sendSessionRequest(ctx, s, "SessionService/EndSession", &lockstepv1.EndSession{Header: s.nextRequestHeader()})
+	return s.recordOutcome(op, history.OpEndSession, err)
 }
 
-func (s *httpSession) callOf(operation history.Operation) history.Call {
-	return history.Call{Worker: s.name, Operation: operation, Cluster: s.http.cluster, Session: s.id, HTTP: true}
+func (s *httpSession) sessionCallRecord(operation history.Operation) history.Call {
+	return history.Call{Worker: s.name, Operation: operation, Cluster: s.api.clusterName, Session: s.id, HTTP: true}
 }
 
-func (s *httpSession) callOnLock(operation history.Operation) history.Call {
-	c := s.callOf(operation)
-	c.Owner = leaseOwner
+func (s *httpSession) lockCallRecord(operation history.Operation) history.Call {
+	c := s.sessionCallRecord(operation)
+	c.Owner = leaseOwnerID
 	c.Path, c.Mode = s.step.Path, history.Mode(s.step.Mode)
 	return c
 }
 
-// next returns the header of the next request.
-func (s *httpSession) next() *lockstepv1.RequestHeader {
-	s.sequence++
-	return &lockstepv1.RequestHeader{Session: s.id, Sequence: s.sequence, AckedThrough: s.sequence - 1}
+func (s *httpSession) nextRequestHeader() *lockstepv1.RequestHeader {
+	s.lastSequence++
+	return &lockstepv1.RequestHeader{Session: s.id, Sequence: s.lastSequence, AckedThrough: s.lastSequence - 1}
 }
 
 // openHTTPSession opens a session over HTTP. It returns nil on failure or if HTTP is unavailable.
-func (w *worker) openHTTPSession(ctx context.Context, a *plan.HTTPSession) *httpSession {
-	if w.http == nil {
+func (w *worker) openHTTPSession(ctx context.Context, step *plan.HTTPSession) *httpSession {
+	if w.httpClients == nil {
 		return nil
 	}
-	s := &httpSession{worker: w, step: a, http: w.httpIn(""), secret: []byte("the secret of " + w.unique()), news: make(chan struct{}, 1)}
+	s := &httpSession{worker: w, step: step, api: w.httpClientFor(""), secret: []byte("the secret of " + w.uniqueString()), eventCh: make(chan struct{}, 1)}
 	s.ttl = s.cfg.Plan.Settings.TTL
 	s.grace = validity.MinGrace(s.ttl)
-	c := s.callOf(history.OpOpenSession)
+	c := s.sessionCallRecord(history.OpOpenSession)
 	c.TTL, c.Grace = s.ttl, s.grace
-	op := s.call(c)
-	sent := s.deps.Now()
-	response, err := askSession(ctx, s, "SessionService/OpenSession", &lockstepv1.OpenSession{
+	op := s.recordCall(c)
+	sentAt := s.deps.Now()
+	response, err := sendSessionRequest(ctx, s, "SessionService/OpenSession", &lockstepv1.OpenSession{
 		Secret: s.secret, TtlNs: int64(s.ttl), GraceNs: int64(s.grace), Label: s.name,
 	})
 	if err != nil {
-		s.failed(op, history.OpOpenSession, err)
+		s.recordError(op, history.OpOpenSession, err)
 		return nil
 	}
 	s.id = response.GetSessionOpened().GetSession()
-	s.neighbour = s.http.newest.Swap(s.id)
-	s.acknowledged(history.HeartbeatOpenSession, sent)
-	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
+	s.previousID = s.api.lastSessionID.Swap(s.id)
+	s.recordAck(history.HeartbeatOpenSession, sentAt)
+	s.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
 	return s
 }
 
-func (s *httpSession) acknowledged(what history.HeartbeatKind, sent time.Duration) {
-	s.http.record.Record(history.HeartbeatAck{Client: s.cfg.Client, Session: s.id, Source: what, SentAt: sent, TTL: s.ttl, Grace: s.grace})
+func (s *httpSession) recordAck(kind history.HeartbeatKind, sentAt time.Duration) {
+	s.api.recorder.Record(history.HeartbeatAck{Client: s.cfg.ClientName, Session: s.id, Source: kind, SentAt: sentAt, TTL: s.ttl, Grace: s.grace})
 }
 
-// take acquires the lock. After a failure the caller must end the session, which withdraws the request.
-func (s *httpSession) take(ctx context.Context) bool {
-	c := s.callOnLock(history.OpAcquire)
+// acquireLock acquires the lock. After a failure the caller must end the session, which withdraws the request.
+func (s *httpSession) acquireLock(ctx context.Context) bool {
+	c := s.lockCallRecord(history.OpAcquire)
 	c.Wait = s.step.MaxWait
-	op := s.call(c)
-	response, err := askSession(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
-		Header: s.next(), Owner: c.Owner, Path: c.Path, Mode: lockstepv1.Mode(c.Mode), WaitNs: int64(c.Wait),
+	op := s.recordCall(c)
+	response, err := sendSessionRequest(ctx, s, "LockService/Acquire", &lockstepv1.Acquire{
+		Header: s.nextRequestHeader(), Owner: c.Owner, Path: c.Path, Mode: lockstepv1.Mode(c.Mode), WaitNs: int64(c.Wait),
 	})
-	s.grant, s.known = response.GetGranted().GetGrant(), positionOf(response.GetGranted().GetPosition())
+	s.grant, s.confirmedPosition = response.GetGranted().GetGrant(), positionFromProto(response.GetGranted().GetPosition())
 	if response.GetQueued() != nil {
-		err = s.await(ctx)
+		err = s.waitForGrant(ctx)
 	}
 	if err != nil {
-		s.failed(op, c.Operation, err)
+		s.recordError(op, c.Operation, err)
 		return false
 	}
-	s.returned(op, leaseUse{handle: s}.buildReturn())
+	s.recordReturn(op, leaseState{handle: s}.returnRecord())
 	return true
 }
 
-// await polls until the request leaves the queue. Follow events trigger an immediate poll.
-func (s *httpSession) await(ctx context.Context) error {
-	for tries := 4; ; tries++ {
-		s.wait(ctx, s.backoff(tries), s.news, nil)
-		state, err := s.state(ctx)
+// waitForGrant polls until the request leaves the queue. Follow events trigger an immediate poll.
+func (s *httpSession) waitForGrant(ctx context.Context) error {
+	for attempts := 4; ; attempts++ {
+		s.sleepOrWake(ctx, s.backoffDelay(attempts), s.eventCh, nil)
+		state, err := s.fetchState(ctx)
 		switch {
 		case err != nil:
 			return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
@@ -155,82 +153,82 @@ func (s *httpSession) await(ctx context.Context) error {
 		case len(state.GetWaiters()) == 0:
 			return &client.Error{Err: client.ErrLost, Detail: "the wait has ended"}
 		}
-		s.heartbeat(ctx)
+		s.sendHeartbeat(ctx)
 	}
 }
 
-func (s *httpSession) state(ctx context.Context) (*lockstepv1.SessionState, error) {
-	response, err := askSession(ctx, s, "SessionService/GetSession", &lockstepv1.GetSession{Session: s.id})
+func (s *httpSession) fetchState(ctx context.Context) (*lockstepv1.SessionState, error) {
+	response, err := sendSessionRequest(ctx, s, "SessionService/GetSession", &lockstepv1.GetSession{Session: s.id})
 	return response.GetSessionState(), err
 }
 
-// heartbeat sends a heartbeat. If it is acknowledged, changed is the position of the last change to
+// sendHeartbeat sends a heartbeat. If it is acknowledged, changed is the position of the last change to
 // the session's grants.
-func (s *httpSession) heartbeat(ctx context.Context) (changed history.Position, alive bool) {
-	ctx, cancel := s.within(ctx, s.ttl)
+func (s *httpSession) sendHeartbeat(ctx context.Context) (changed history.Position, alive bool) {
+	ctx, cancel := s.withTimeout(ctx, s.ttl)
 	defer cancel()
-	_ = s.http.retry(ctx, false /* repeats */, func(node string) error {
-		sent := s.deps.Now()
-		result, err := s.sendHeartbeat(ctx, node)
+	_ = s.api.sendWithRetries(ctx, false /* resend */, func(node string) error {
+		sentAt := s.deps.Now()
+		result, err := s.postHeartbeat(ctx, node)
 		if err != nil {
 			return err
 		}
-		changed, alive = positionOf(result.GetLastGrantChange()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
+		changed, alive = positionFromProto(result.GetLastGrantChange()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
 		if alive {
-			s.acknowledged(history.HeartbeatRegular, sent)
+			s.recordAck(history.HeartbeatRegular, sentAt)
 		}
 		return nil
 	})
 	return changed, alive
 }
 
-// use writes to the guarded resource while holding the grant. If the step abandons the session, it
+// writeWhileHeld writes to the guarded resource while holding the grant. If the step abandons the session, it
 // keeps writing until the grant expires.
-func (s *httpSession) use(ctx context.Context) {
-	t := leaseUse{Call: s.callOnLock(history.OpAcquire), handle: s}
-	for left := s.step.KeepFor; left >= 0 && s.Extend(ctx, 0) == nil; left -= s.ttl / 3 {
-		s.holdLease(ctx, t, min(left, s.ttl/3), 0)
+func (s *httpSession) writeWhileHeld(ctx context.Context) {
+	lease := leaseState{Call: s.lockCallRecord(history.OpAcquire), handle: s}
+	for remaining := s.step.KeepFor; remaining >= 0 && s.Extend(ctx, 0) == nil; remaining -= s.ttl / 3 {
+		s.holdLeaseAndWrite(ctx, lease, min(remaining, s.ttl/3), 0)
 	}
 	if s.step.LetExpire {
-		s.holdLease(ctx, t, s.ttl, 0)
+		s.holdLeaseAndWrite(ctx, lease, s.ttl, 0)
 	}
 }
 
-// Extend implements Lease by sending a heartbeat. If the session's grants have changed, it first
+// Extend implements LeaseHandle by sending a heartbeat. If the session's grants have changed, it first
 // confirms that this one is still held.
 func (s *httpSession) Extend(ctx context.Context, _ time.Duration) error {
-	sent := s.reading()
-	changed, alive := s.heartbeat(ctx)
+	sentAt := s.readClocks()
+	changed, alive := s.sendHeartbeat(ctx)
 	if !alive {
 		return client.ErrLost
 	}
-	if changed.Compare(s.known) > 0 {
-		state, err := s.state(ctx)
+	if changed.Compare(s.confirmedPosition) > 0 {
+		state, err := s.fetchState(ctx)
 		if err != nil || len(state.GetGrants()) == 0 || state.GetGrants()[0].GetGrant().GetRevocationNumber() != 0 {
 			return client.ErrLost
 		}
-		s.known = positionOf(state.GetPosition())
+		s.confirmedPosition = positionFromProto(state.GetPosition())
 	}
-	s.span = validity.Since(sent, s.ttl-s.grace)
+	s.validSpan = validity.Since(sentAt, s.ttl-s.grace)
 	return nil
 }
 
-// Release implements Lease.
+// Release implements LeaseHandle.
 func (s *httpSession) Release(ctx context.Context) error {
-	s.span = validity.Span{}
-	c := s.callOnLock(history.OpRelease)
+	s.validSpan = validity.Span{}
+	c := s.lockCallRecord(history.OpRelease)
 	c.Token = s.grant.GetToken()
-	op := s.call(c)
-	_, err := askSession(ctx, s, "LockService/Release", &lockstepv1.Release{Header: s.next(), Owner: c.Owner, Path: c.Path, Token: c.Token})
-	s.concluded(op, c.Operation, err)
+	op := s.recordCall(c)
+	_, err := sendSessionRequest(ctx, s, "LockService/Release", &lockstepv1.Release{Header: s.nextRequestHeader(), Owner: c.Owner, Path: c.Path, Token: c.Token})
+	s.recordOutcome(op, c.Operation, err)
 	return err
 }
 
-// Grants implements Lease.
+// Grants implements LeaseHandle.
 func (s *httpSession) Grants() []client.GrantInfo {
 	token, floor := client.Token(s.grant.GetToken()), client.Token(s.grant.GetFloor())
 	return []client.GrantInfo{{Session: client.SessionID(s.id), Token: token, Floor: floor}}
 }
 
-// HeldUntil implements Lease.
-func (s *httpSession) HeldUntil() time.Time { return s.spanExpiry(&s.span) }
+// HeldUntil implements LeaseHandle.
+func (s *httpSession) HeldUntil() time.Time { return s.spanExpiry(&s.validSpan) }

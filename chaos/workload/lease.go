@@ -17,247 +17,245 @@ import (
 // leaseTimeout is the default timeout for lease requests.
 const leaseTimeout = 5 * time.Second
 
-// leaseUse tracks a worker's lease. The exported fields are serialized when the lease is handed over.
-type leaseUse struct {
+// leaseState tracks a worker's lease. The exported fields are serialized when the lease is handed over.
+type leaseState struct {
 	// Secret is initially empty if the node generates it.
 	Secret string
 	// Call is the call that acquired the lease.
 	Call   history.Call
-	handle Lease
-	// key is the idempotency key that the secret is derived from, if any. repeats is plan.Lease.ResendRequests.
-	key     string
-	repeats bool
+	handle LeaseHandle
+	// idempotencyKey is what the secret is derived from, if anything.
+	idempotencyKey string
+	resendRequests bool
 }
 
-// lease runs a lease step.
-func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
-	t := w.leaseUseOf(a)
-	if t.Secret != "" {
-		w.old = t
+func (w *worker) runLease(ctx context.Context, step *plan.Lease) bool {
+	lease := w.newLeaseState(step)
+	if lease.Secret != "" {
+		w.lastLease = lease
 	}
-	waiting, responded := context.WithCancel(ctx)
-	if a.CrashAfter > 0 {
+	waitCtx, cancelCrash := context.WithCancel(ctx)
+	if step.CrashAfter > 0 {
 		go func() {
-			if w.pause(waiting, a.CrashAfter) {
-				w.deps.Crash()
+			if w.sleepUnlessHealed(waitCtx, step.CrashAfter) {
+				w.deps.CrashProcess()
 			}
 		}()
 	}
-	granted := w.acquireLease(ctx, &t, a.Timeout)
-	responded()
+	granted := w.acquireLease(ctx, &lease, step.Timeout)
+	cancelCrash()
 	if !granted {
 		return false
 	}
-	w.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
-	if a.ExtendTo > 0 {
-		w.extendLease(ctx, t, wholeMs(a.ExtendTo))
+	w.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
+	if step.ExtendTo > 0 {
+		w.extendLease(ctx, lease, roundUpToMs(step.ExtendTo))
 	}
-	w.holdLease(ctx, t, a.KeepFor/2, a.WriteInterval)
+	w.holdLeaseAndWrite(ctx, lease, step.KeepFor/2, step.WriteInterval)
 	switch {
-	case a.HandOffTo != "":
-		w.old = leaseUse{}           // do not release the lease while the new holder is using it
-		letter, _ := json.Marshal(t) // history calls always marshal
-		w.deps.Board.Publish(mailbox(a.HandOffTo), clientapi.SessionCredential{Secret: letter})
-	case a.LetExpire:
-		w.old = t
+	case step.HandOffTo != "":
+		w.lastLease = leaseState{}        // do not release the lease while the new holder is using it
+		handoff, _ := json.Marshal(lease) // history calls always marshal
+		w.deps.Credentials.Publish(leaseHandoffKey(step.HandOffTo), clientapi.SessionCredential{Secret: handoff})
+	case step.LetExpire:
+		w.lastLease = lease
 	default:
 		var renewal sync.WaitGroup
-		if other := t; a.ResendRequests && !t.Call.HTTP {
+		if other := lease; step.ResendRequests && !lease.Call.HTTP {
 			other.Call.Worker += ".renewal"
 			renewal.Go(func() { w.extendLease(ctx, other, 0) })
 			w.sleep(ctx, time.Microsecond)
 		}
-		w.releaseLease(ctx, t)
+		w.releaseLease(ctx, lease)
 		renewal.Wait()
-		w.askLease(t)
+		w.checkLeaseValidity(lease)
 	}
 	return true
 }
 
-// mailbox returns the Board key used to hand a lease to a worker.
-func mailbox(worker string) string { return "lease for " + worker }
+// leaseHandoffKey returns the CredentialStore key used to hand a lease to a worker.
+func leaseHandoffKey(worker string) string { return "lease for " + worker }
 
-// wholeMs rounds up to milliseconds, the resolution of the HTTP API.
-func wholeMs(d time.Duration) time.Duration {
+// roundUpToMs rounds up to milliseconds, the resolution of the HTTP API.
+func roundUpToMs(d time.Duration) time.Duration {
 	if d <= 0 {
 		return d
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// unique returns a string that is unique within the run.
-func (w *worker) unique() string {
-	w.written++
-	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
+// uniqueString returns a string that is unique within the run.
+func (w *worker) uniqueString() string {
+	w.uniqueCounter++
+	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueCounter)
 }
 
-// leaseUseOf builds a step's lease request with a new secret.
-func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
-	name := w.unique()
-	locks := make([]history.LockRequest, len(a.Locks))
-	for i, l := range a.Locks {
+// newLeaseState builds a step's lease request with a new secret.
+func (w *worker) newLeaseState(step *plan.Lease) leaseState {
+	name := w.uniqueString()
+	locks := make([]history.LockRequest, len(step.Locks))
+	for i, l := range step.Locks {
 		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), TotalPermits: uint32(l.TotalPermits)}
 		if l.Permits > 0 {
 			locks[i].Mode = history.Permit
 		}
 	}
 	first := locks[0]
-	and := locks[1:]
+	additional := locks[1:]
 	secret := "the secret of " + name
-	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
+	slices.SortFunc(additional, func(x, y history.LockRequest) int { return strings.Compare(x.Path, y.Path) })
 	c := history.Call{
 		Operation: history.OpAcquireLease, SecretHash: trafficlog.SecretHash([]byte(secret)),
-		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(and...),
-		Wait: wholeMs(a.MaxWait), Hold: wholeMs(a.TTL), LockDelay: wholeMs(a.LockDelay), Priority: uint32(a.Priority), CheckVersion: a.CheckVersion,
+		Path: first.Path, Mode: first.Mode, Permits: first.Permits, TotalPermits: first.TotalPermits, AdditionalLocks: history.ListOf(additional...),
+		Wait: roundUpToMs(step.MaxWait), Hold: roundUpToMs(step.TTL), LockDelay: roundUpToMs(step.LockDelay), Priority: uint32(step.Priority), CheckVersion: step.CheckVersion,
 	}
-	if a.SetValue {
+	if step.SetValue {
 		c.Data = name
 	}
-	if a.CheckVersion {
-		c.IfVersion = uint64(w.versions[c.Path])
+	if step.CheckVersion {
+		c.IfVersion = uint64(w.versionsByPath[c.Path])
 	}
-	t := leaseUse{Secret: secret, Call: c, repeats: a.ResendRequests}
-	if a.IdempotencyKeys && a.UseHTTP && a.HandOffTo == "" && w.http != nil {
-		t.key = "the idempotency key of " + name
-		t.Secret, t.Call.SecretHash, _ = w.derive(t.key)
-	} else if a.NoSecret && a.UseHTTP && w.http != nil {
-		t.Secret, t.Call.SecretHash = "", ""
+	lease := leaseState{Secret: secret, Call: c, resendRequests: step.ResendRequests}
+	if step.IdempotencyKeys && step.UseHTTP && step.HandOffTo == "" && w.httpClients != nil {
+		lease.idempotencyKey = "the idempotency key of " + name
+		lease.Secret, lease.Call.SecretHash, _ = w.deriveLeaseSecret(lease.idempotencyKey)
+	} else if step.NoSecret && step.UseHTTP && w.httpClients != nil {
+		lease.Secret, lease.Call.SecretHash = "", ""
 	}
-	return w.reopen(t, a.UseHTTP)
+	return w.withNewHandle(lease, step.UseHTTP)
 }
 
-// reopen gives this worker a new handle on a lease.
-func (w *worker) reopen(t leaseUse, http bool) leaseUse {
-	t.Call.Worker, t.Call.HTTP = w.name, (http || t.key != "") && w.http != nil
-	if t.Call.HTTP {
-		t.Call.Cluster = w.httpIn(t.Call.Cluster).cluster
+// withNewHandle gives this worker a new handle on a lease.
+func (w *worker) withNewHandle(lease leaseState, useHTTP bool) leaseState {
+	lease.Call.Worker, lease.Call.HTTP = w.name, (useHTTP || lease.idempotencyKey != "") && w.httpClients != nil
+	if lease.Call.HTTP {
+		lease.Call.Cluster = w.httpClientFor(lease.Call.Cluster).clusterName
 	} else {
-		t.Call.Cluster = "" // the Go client routes automatically
+		lease.Call.Cluster = "" // the Go client routes automatically
 	}
-	t.handle = w.handleOn(t)
-	return t
+	lease.handle = w.newLeaseHandle(lease)
+	return lease
 }
 
-// inherit runs an inherit step.
-func (w *worker) inherit(ctx context.Context, a *plan.AdoptLease) bool {
-	var t leaseUse
-	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
+func (w *worker) runAdoptLease(ctx context.Context, step *plan.AdoptLease) bool {
+	var lease leaseState
+	if handoff, _ := w.deps.Credentials.Find(leaseHandoffKey(w.name)); json.Unmarshal(handoff.Secret, &lease) != nil {
 		return false
 	}
-	w.deps.Board.Publish(mailbox(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
-	t = w.reopen(t, a.UseHTTP)
-	if duplicate := t; t.Call.Hold == 0 { // a lease without a TTL cannot be adopted
-		w.extendLease(ctx, t, 0)
-	} else if w.adoptLease(ctx, &t, wholeMs(a.TTL)) {
-		w.adoptLease(ctx, &duplicate, wholeMs(a.TTL)) // the reference model expects a rejection
+	w.deps.Credentials.Publish(leaseHandoffKey(w.name), clientapi.SessionCredential{}) // prevent reuse while a release may be in flight
+	lease = w.withNewHandle(lease, step.UseHTTP)
+	if duplicate := lease; lease.Call.Hold == 0 { // a lease without a TTL cannot be adopted
+		w.extendLease(ctx, lease, 0)
+	} else if w.adoptLease(ctx, &lease, roundUpToMs(step.TTL)) {
+		w.adoptLease(ctx, &duplicate, roundUpToMs(step.TTL)) // the reference model expects a rejection
 	}
-	w.holdLease(ctx, t, a.KeepFor, 0)
-	w.releaseLease(ctx, t)
-	w.old = t
+	w.holdLeaseAndWrite(ctx, lease, step.KeepFor, 0)
+	w.releaseLease(ctx, lease)
+	w.lastLease = lease
 	return true
 }
 
-// reuse runs a reuse step. It starts with a stale write, which only fencing can reject.
-func (w *worker) reuse(ctx context.Context, a *plan.ReuseLeaseSecret) bool {
-	if w.old.handle == nil {
+// runReuseLeaseSecret starts with a stale write, which only fencing can reject.
+func (w *worker) runReuseLeaseSecret(ctx context.Context, step *plan.ReuseLeaseSecret) bool {
+	if w.lastLease.handle == nil {
 		return false
 	}
-	w.writeUnder(ctx, w.old)
-	w.old = w.reopen(w.old, a.UseHTTP) // the old handle would not notice a release
-	if t := w.old; a.SendAcquire {
-		w.acquireLease(ctx, &t, leaseTimeout)
+	w.writeUnderLease(ctx, w.lastLease)
+	w.lastLease = w.withNewHandle(w.lastLease, step.UseHTTP) // the old handle would not notice a release
+	if lease := w.lastLease; step.SendAcquire {
+		w.acquireLease(ctx, &lease, leaseTimeout)
 	}
-	if a.SendExtend {
-		w.extendLease(ctx, w.reopen(w.old, a.UseHTTP), 0)
+	if step.SendExtend {
+		w.extendLease(ctx, w.withNewHandle(w.lastLease, step.UseHTTP), 0)
 	}
-	if a.SendRelease {
-		w.releaseLease(ctx, w.old)
+	if step.SendRelease {
+		w.releaseLease(ctx, w.lastLease)
 	}
 	return true
 }
 
-func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Duration) bool {
-	c := t.Call
+func (w *worker) acquireLease(ctx context.Context, lease *leaseState, timeout time.Duration) bool {
+	c := lease.Call
 	c.Timeout = timeout
-	op := w.call(c)
-	t.Call.Op = op
-	ctx, cancel := w.within(ctx, timeout)
+	op := w.recordCall(c)
+	lease.Call.Op = op
+	ctx, cancel := w.withTimeout(ctx, timeout)
 	defer cancel()
-	l, err := w.requestLease(ctx, *t)
+	handle, err := w.requestLease(ctx, *lease)
 	if err != nil {
-		w.failed(op, c.Operation, err)
+		w.recordError(op, c.Operation, err)
 		return false
 	}
-	t.handle = l
-	if over, is := l.(*httpLease); is && t.Secret == "" {
-		t.Secret, t.Call.SecretHash = over.use.Secret, over.use.Call.SecretHash
+	lease.handle = handle
+	if httpHandle, ok := handle.(*httpLease); ok && lease.Secret == "" {
+		lease.Secret, lease.Call.SecretHash = httpHandle.state.Secret, httpHandle.state.Call.SecretHash
 	}
-	w.returned(op, t.buildReturn())
+	w.recordReturn(op, lease.returnRecord())
 	return true
 }
 
-// adoptLease adopts the lease and stores the new handle in t. The history records an adoption as an extension.
-func (w *worker) adoptLease(ctx context.Context, t *leaseUse, ttl time.Duration) bool {
-	ctx, cancel := w.withPatience(ctx, leaseTimeout)
+// adoptLease adopts the lease and stores the new handle in lease. The history records an adoption as an extension.
+func (w *worker) adoptLease(ctx context.Context, lease *leaseState, ttl time.Duration) bool {
+	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	c := t.about(history.OpExtendLease)
+	c := lease.callRecord(history.OpExtendLease)
 	c.Hold = ttl
-	op := w.call(c)
-	l, err := w.requestAdoption(ctx, *t, ttl)
+	op := w.recordCall(c)
+	handle, err := w.requestLeaseAdoption(ctx, *lease, ttl)
 	if err != nil {
-		w.failed(op, history.OpExtendLease, err)
+		w.recordError(op, history.OpExtendLease, err)
 		return false
 	}
-	t.handle = l
-	w.returned(op, t.buildReturn())
+	lease.handle = handle
+	w.recordReturn(op, lease.returnRecord())
 	return true
 }
 
-func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration) {
-	ctx, cancel := w.withPatience(ctx, leaseTimeout)
+func (w *worker) extendLease(ctx context.Context, lease leaseState, ttl time.Duration) {
+	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	c := t.about(history.OpExtendLease)
+	c := lease.callRecord(history.OpExtendLease)
 	c.Hold = ttl
-	op := w.call(c)
-	if err := t.handle.Extend(ctx, ttl); err != nil {
-		w.failed(op, c.Operation, err)
+	op := w.recordCall(c)
+	if err := lease.handle.Extend(ctx, ttl); err != nil {
+		w.recordError(op, c.Operation, err)
 		return
 	}
-	w.returned(op, t.buildReturn())
+	w.recordReturn(op, lease.returnRecord())
 }
 
-func (w *worker) releaseLease(ctx context.Context, t leaseUse) {
-	ctx, cancel := w.withPatience(ctx, leaseTimeout)
+func (w *worker) releaseLease(ctx context.Context, lease leaseState) {
+	ctx, cancel := w.withRandomTimeout(ctx, leaseTimeout)
 	defer cancel()
-	op := w.call(t.about(history.OpReleaseLease))
-	w.concluded(op, history.OpReleaseLease, t.handle.Release(ctx))
+	op := w.recordCall(lease.callRecord(history.OpReleaseLease))
+	w.recordOutcome(op, history.OpReleaseLease, lease.handle.Release(ctx))
 }
 
-// about returns the history record for an operation on the lease.
-func (t leaseUse) about(operation history.Operation) history.Call {
+// callRecord returns the history record for an operation on the lease.
+func (t leaseState) callRecord(operation history.Operation) history.Call {
 	c := t.Call
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Cluster: c.Cluster,
-		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: t.buildReturn().Token,
+		Path: c.Path, AdditionalLocks: c.AdditionalLocks, Token: t.returnRecord().Token,
 	}
 }
 
-// buildReturn builds a result from the handle's grants.
-func (t leaseUse) buildReturn() history.Return {
+// returnRecord builds a result from the handle's grants.
+func (t leaseState) returnRecord() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
-	var and []history.TokenAndFloor
+	var additional []history.TokenAndFloor
 	for i, g := range t.handle.Grants() {
 		if i == 0 {
 			r.Session = uint64(g.Session)
 			r.Token = uint64(g.Token)
 			r.Floor = uint64(g.Floor)
 		} else {
-			and = append(and, history.TokenAndFloor{Token: uint64(g.Token), Floor: uint64(g.Floor)})
+			additional = append(additional, history.TokenAndFloor{Token: uint64(g.Token), Floor: uint64(g.Floor)})
 		}
 	}
-	r.AdditionalGrants = history.ListOf(and...)
-	if l, is := t.handle.(*httpLease); is {
-		r.Waited, r.ValidFor = l.waited, l.validFor
+	r.AdditionalGrants = history.ListOf(additional...)
+	if l, ok := t.handle.(*httpLease); ok {
+		r.Waited, r.ValidFor = l.reportedWait, l.reportedValidity
 	}
 	return r
 }

@@ -10,45 +10,45 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Lease abstracts client.Lease. Implementations only need to set Session, Token and Floor in their grants.
-type Lease interface {
+// LeaseHandle abstracts client.Lease. Implementations only need to set Session, Token and Floor in their grants.
+type LeaseHandle interface {
 	Grants() []client.GrantInfo
 	HeldUntil() time.Time
 	Extend(ctx context.Context, ttl time.Duration) error
 	Release(ctx context.Context) error
 }
 
-// handleOn creates a lease handle without contacting the cluster.
-func (p *process) handleOn(t leaseUse) Lease {
-	if t.Call.HTTP {
-		return &httpLease{httpClient: p.httpIn(t.Call.Cluster), use: t}
+// newLeaseHandle creates a lease handle without contacting the cluster.
+func (p *clientProcess) newLeaseHandle(lease leaseState) LeaseHandle {
+	if lease.Call.HTTP {
+		return &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
 	}
-	return p.client.Lease(t.Secret)
+	return p.client.Lease(lease.Secret)
 }
 
-// requestAdoption adopts a lease. It returns Go client errors, even over HTTP.
-func (p *process) requestAdoption(ctx context.Context, t leaseUse, ttl time.Duration) (Lease, error) {
-	if t.Call.HTTP {
-		l := &httpLease{httpClient: p.httpIn(t.Call.Cluster), use: t}
+// requestLeaseAdoption adopts a lease. It returns Go client errors, even over HTTP.
+func (p *clientProcess) requestLeaseAdoption(ctx context.Context, lease leaseState, ttl time.Duration) (LeaseHandle, error) {
+	if lease.Call.HTTP {
+		l := &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
 		return l, l.adopt(ctx, ttl)
 	}
-	return p.client.AdoptLease(ctx, t.Secret, ttl)
+	return p.client.AdoptLease(ctx, lease.Secret, ttl)
 }
 
 // requestLease acquires a lease. It returns Go client errors, even over HTTP.
-func (p *process) requestLease(ctx context.Context, t leaseUse) (Lease, error) {
-	c := t.Call
+func (p *clientProcess) requestLease(ctx context.Context, lease leaseState) (LeaseHandle, error) {
+	c := lease.Call
 	if c.HTTP {
-		l := &httpLease{httpClient: p.httpIn(t.Call.Cluster), use: t}
+		l := &httpLease{httpClient: p.httpClientFor(lease.Call.Cluster), state: lease}
 		return l, l.acquire(ctx)
 	}
-	r := client.LeaseRequest{Path: c.Path, TTL: cmp.Or(c.Hold, client.NoTTL), Value: []byte(c.Data), Secret: t.Secret}
+	r := client.LeaseRequest{Path: c.Path, TTL: cmp.Or(c.Hold, client.NoTTL), Value: []byte(c.Data), Secret: lease.Secret}
 	if c.CheckVersion {
 		r.IfVersion = new(client.Version(c.IfVersion))
 	}
-	for _, w := range c.AdditionalLocks.Items() {
+	for _, lock := range c.AdditionalLocks.Items() {
 		r.AdditionalLocks = append(r.AdditionalLocks, client.LockRequest{
-			Path: w.Path, Mode: client.Mode(w.Mode), Permits: w.Permits, TotalPermits: w.TotalPermits,
+			Path: lock.Path, Mode: client.Mode(lock.Mode), Permits: lock.Permits, TotalPermits: lock.TotalPermits,
 		})
 	}
 	mode := client.WithMode(client.Mode(c.Mode))

@@ -10,80 +10,81 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leaseOwner is the owner ID used for all lease grants.
-const leaseOwner = 1
+// leaseOwnerID is the owner ID used for all lease grants.
+const leaseOwnerID = 1
 
-// State implements stateReporter. Only HeldUntil is set.
-func (t leaseUse) State() client.GrantState {
+// State implements grantStateReporter. Only HeldUntil is set.
+func (t leaseState) State() client.GrantState {
 	return client.GrantState{HeldUntil: t.handle.HeldUntil()}
 }
 
-// holdLease writes periodically until keep has elapsed or the lease expires. It also writes just before expiry.
-func (w *worker) holdLease(ctx context.Context, t leaseUse, keep, every time.Duration) {
-	until := w.mono.Now().Add(keep)
-	for valid := w.askLease(t); valid > 0; valid = w.askLease(t) {
-		w.writeUnder(ctx, t)
-		if valid > 2*sharp {
-			valid -= sharp
+// holdLeaseAndWrite writes periodically until keepFor has elapsed or the lease expires. It also writes
+// just before expiry.
+func (w *worker) holdLeaseAndWrite(ctx context.Context, lease leaseState, keepFor, interval time.Duration) {
+	deadline := w.monoClock.Now().Add(keepFor)
+	for validFor := w.checkLeaseValidity(lease); validFor > 0; validFor = w.checkLeaseValidity(lease) {
+		w.writeUnderLease(ctx, lease)
+		if validFor > 2*coarseExpiryMargin {
+			validFor -= coarseExpiryMargin
 		}
-		if left := until.Sub(w.mono.Now()); left <= 0 || !w.pause(ctx, min(left, valid, cmp.Or(every, left))) {
+		if remaining := deadline.Sub(w.monoClock.Now()); remaining <= 0 || !w.sleepUnlessHealed(ctx, min(remaining, validFor, cmp.Or(interval, remaining))) {
 			return
 		}
 	}
 }
 
-// acts returns one write for each of the handle's grants.
-func (w *worker) acts(t leaseUse) (all []history.ResourceWrite) {
-	parts := t.Call.SplitByLock()
-	for i, g := range t.handle.Grants() {
-		all = append(all, history.ResourceWrite{
-			Client: w.cfg.Client, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwner,
-			Path: parts[i].Path, Mode: parts[i].Mode, Token: uint64(g.Token), Floor: uint64(g.Floor),
+// buildLeaseWrites returns one write for each of the handle's grants.
+func (w *worker) buildLeaseWrites(lease leaseState) (writes []history.ResourceWrite) {
+	calls := lease.Call.SplitByLock()
+	for i, g := range lease.handle.Grants() {
+		writes = append(writes, history.ResourceWrite{
+			Client: w.cfg.ClientName, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwnerID,
+			Path: calls[i].Path, Mode: calls[i].Mode, Token: uint64(g.Token), Floor: uint64(g.Floor),
 		})
 	}
-	return all
+	return writes
 }
 
-// askLease records and returns the lease's remaining validity.
-func (w *worker) askLease(t leaseUse) time.Duration {
-	acts, asked := w.acts(t), w.validities.moment()
-	_, st, left := w.validities.sample(t)
-	for _, a := range acts {
-		said := history.ValidityCheck{
-			Client: a.Client, Worker: a.Worker, Session: a.Session, Owner: a.Owner, Path: a.Path, Mode: a.Mode, Token: a.Token,
-			Held: left > 0, ValidFor: left,
+// checkLeaseValidity records and returns the lease's remaining validity.
+func (w *worker) checkLeaseValidity(lease leaseState) time.Duration {
+	writes, checkedAt := w.buildLeaseWrites(lease), w.tracker.backdateTimestamp()
+	_, state, remaining := w.tracker.sampleValidity(lease)
+	for _, write := range writes {
+		check := history.ValidityCheck{
+			Client: write.Client, Worker: write.Worker, Session: write.Session, Owner: write.Owner, Path: write.Path, Mode: write.Mode, Token: write.Token,
+			Held: remaining > 0, ValidFor: remaining,
 		}
 		switch {
-		case left > 0 && w.backdating != nil:
-			w.backdating.RecordAt(asked, said)
-		case left > 0 || st.HeldUntil.IsZero(): // otherwise the sample is unreliable
-			w.record.Record(said)
+		case remaining > 0 && w.backdater != nil:
+			w.backdater.RecordAt(checkedAt, check)
+		case remaining > 0 || state.HeldUntil.IsZero(): // otherwise the sample is unreliable
+			w.recorder.Record(check)
 		}
 	}
-	return left
+	return remaining
 }
 
-// writeUnder writes to the resources protected by a lease, even if the lease is no longer valid.
-func (w *worker) writeUnder(ctx context.Context, t leaseUse) {
-	valid := func() bool {
-		_, _, left := w.validities.sample(t)
-		return left > 0
+// writeUnderLease writes to the resources protected by a lease, even if the lease is no longer valid.
+func (w *worker) writeUnderLease(ctx context.Context, lease leaseState) {
+	isValid := func() bool {
+		_, _, remaining := w.tracker.sampleValidity(lease)
+		return remaining > 0
 	}
-	for _, act := range w.acts(t) {
-		act.GrantValid = valid()
-		_ = w.deps.Act(ctx, act, valid) // do not record an unknown outcome
+	for _, write := range w.buildLeaseWrites(lease) {
+		write.GrantValid = isValid()
+		_ = w.deps.WriteResource(ctx, write, isValid) // do not record an unknown outcome
 	}
 }
 
-func (p *process) reading() validity.Reading {
-	return validity.Reading{Mono: p.mono.Now(), Boot: p.deps.Clocks.Boot(), Wall: p.deps.Clocks.Wall()}
+func (p *clientProcess) readClocks() validity.Reading {
+	return validity.Reading{Mono: p.monoClock.Now(), Boot: p.deps.Clocks.Boot(), Wall: p.deps.Clocks.Wall()}
 }
 
 // spanExpiry returns the span's expiry time, or the zero time if it has expired.
-func (p *process) spanExpiry(span *validity.Span) time.Time {
-	now := p.reading()
-	if left := span.Remaining(now); left > 0 {
-		return now.Mono.Add(left)
+func (p *clientProcess) spanExpiry(span *validity.Span) time.Time {
+	now := p.readClocks()
+	if remaining := span.Remaining(now); remaining > 0 {
+		return now.Mono.Add(remaining)
 	}
 	return time.Time{}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestLeaseHandoffAndSecretReuse(t *testing.T) {
-	inWorld(t, `
+	withPlanText(t, `
 		plan 2
 		worker c1/w1 rounds=1
 		step c1/w1 think=5s lease locks=/b,/a:shared ttl=3s value=yes to=c2/w1
@@ -18,21 +18,21 @@ func TestLeaseHandoffAndSecretReuse(t *testing.T) {
 		worker c2/w1 rounds=1
 		step c2/w1 think=7s inherit ttl=500ms keep=100ms
 		step c2/w1 think=100ms reuse acquire=yes extend=yes release=yes
-	`, func(w *world) {
-		w.start("c1")
-		w.start("c2")
-		w.pass(15 * time.Second)
-		w.finish()
-		w.whole()
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 1}, w.outcomes(history.OpAcquireLease))
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 2}, w.outcomes(history.OpExtendLease),
+	`, func(env *testEnv) {
+		env.startClient("c1")
+		env.startClient("c2")
+		env.sleep(15 * time.Second)
+		env.healAndWait()
+		env.assertHistoryInvariants()
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 1}, env.countOutcomes(history.OpAcquireLease))
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRejected: 2}, env.countOutcomes(history.OpExtendLease),
 			"the second adoption and the late extension are rejected")
-		late := 0
-		for _, act := range of[history.ResourceWrite](w) {
-			if !act.Accepted {
-				late++
+		rejectedCount := 0
+		for _, write := range eventsOfType[history.ResourceWrite](env) {
+			if !write.Accepted {
+				rejectedCount++
 			}
 		}
-		assert.Equal(t, 1, late, "the fence of /b rejects the former holder")
+		assert.Equal(t, 1, rejectedCount, "the fence of /b rejects the former holder")
 	})
 }

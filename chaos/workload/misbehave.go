@@ -13,184 +13,183 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// rogue sends well-formed requests that a correct client never would. The reference model checks the responses.
+// misbehavingClient sends well-formed requests that a correct client never would. The reference model checks the responses.
 // It opens its session over HTTP, because the monitors expect native sessions to follow the client rules.
-type rogue struct {
+type misbehavingClient struct {
 	*httpSession
-	path, node string
-	// ops is a native protocol stream to node. The session is bound to it.
-	ops *raw
-	// seen holds every grant returned in a response, including grants from other sessions.
-	seen []*lockstepv1.Grant
-	// leases counts the requested leases.
-	leases int
+	lockPath, targetNode string
+	// nativeStream is connected to targetNode. The session is bound to it.
+	nativeStream *rawStream
+	// seenGrants holds every grant returned in a response, including grants from other sessions.
+	seenGrants []*lockstepv1.Grant
+	leaseCount int
 }
 
-// A rogueRequest sends a fixed request and reports whether its outcome is known. Calling it again
+// A replayableRequest sends a fixed request and reports whether its outcome is known. Calling it again
 // replays the request.
-type rogueRequest func(context.Context) bool
+type replayableRequest func(context.Context) bool
 
-// misbehave runs a misbehave step. It sends the last quarter of the requests after ending the session.
-func (w *worker) misbehave(ctx context.Context, a *plan.SendBadRequests) bool {
+// runSendBadRequests sends the last quarter of the requests after ending the session.
+func (w *worker) runSendBadRequests(ctx context.Context, step *plan.SendBadRequests) bool {
 	s := w.openHTTPSession(ctx, new(plan.HTTPSession))
 	if s == nil {
 		return false
 	}
-	r := &rogue{httpSession: s, path: a.Path, node: s.http.node(), seen: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}}}
-	connected, disconnect := w.within(ctx, time.Duration(a.RequestCount)*a.Pause+stealTimeout)
+	sender := &misbehavingClient{httpSession: s, lockPath: step.Path, targetNode: s.api.pickNode(), seenGrants: []*lockstepv1.Grant{{Session: s.id, Owner: 1, Token: 1}}}
+	connCtx, disconnect := w.withTimeout(ctx, time.Duration(step.RequestCount)*step.Pause+hijackTimeout)
 	defer disconnect()
 	var err error
-	r.ops, err = w.bind(connected, r.node, clientapi.SessionCredential{Session: s.id, Secret: s.secret})
-	answered := err == nil && r.sendSome(connected, a.RequestCount-a.RequestCount/4, a.Pause)
-	s.sequence += maxSkipped
-	return s.end(ctx) && answered && r.sendSome(connected, a.RequestCount/4, a.Pause)
+	sender.nativeStream, err = w.bindOnNewConn(connCtx, sender.targetNode, clientapi.SessionCredential{Session: s.id, Secret: s.secret})
+	ok := err == nil && sender.sendRandomRequests(connCtx, step.RequestCount-step.RequestCount/4, step.Pause)
+	s.lastSequence += maxSequenceSkew
+	return s.endSession(ctx) && ok && sender.sendRandomRequests(connCtx, step.RequestCount/4, step.Pause)
 }
 
-// sendSome sends up to count requests, some of which are replays. It stops and returns false if a
+// sendRandomRequests sends up to count requests, some of which are replays. It stops and returns false if a
 // request's outcome is unknown.
-func (r *rogue) sendSome(ctx context.Context, count int, pause time.Duration) bool {
-	var sent []rogueRequest
+func (r *misbehavingClient) sendRandomRequests(ctx context.Context, count int, pause time.Duration) bool {
+	var requests []replayableRequest
 	for range count {
-		if len(sent) > 0 && r.draw(5) == 0 {
-			sent = append(sent, sent[r.draw(len(sent))])
+		if len(requests) > 0 && r.randIntN(5) == 0 {
+			requests = append(requests, requests[r.randIntN(len(requests))])
 		} else {
-			sent = append(sent, r.generate())
+			requests = append(requests, r.randomRequest())
 		}
-		if !r.pause(ctx, pause) || !sent[len(sent)-1](ctx) {
+		if !r.sleepUnlessHealed(ctx, pause) || !requests[len(requests)-1](ctx) {
 			return false
 		}
 	}
 	return true
 }
 
-// maxSkipped is the maximum distance between an out-of-order sequence number and the expected one.
-const maxSkipped = 3
+// maxSequenceSkew is the maximum distance between an out-of-order sequence number and the expected one.
+const maxSequenceSkew = 3
 
-// anyHeader returns a request header whose sequence number is sometimes stale, slightly ahead of the
+// randomHeader returns a request header whose sequence number is sometimes stale, slightly ahead of the
 // expected one, or far ahead of it.
-func (r *rogue) anyHeader() *lockstepv1.RequestHeader {
-	h := r.next()
-	switch r.draw(12) {
+func (r *misbehavingClient) randomHeader() *lockstepv1.RequestHeader {
+	h := r.nextRequestHeader()
+	switch r.randIntN(12) {
 	case 0, 1:
-		h.Sequence -= min(h.Sequence-1, uint64(1+r.draw(maxSkipped)))
+		h.Sequence -= min(h.Sequence-1, uint64(1+r.randIntN(maxSequenceSkew)))
 	case 2:
-		h.Sequence += uint64(1 + r.draw(maxSkipped))
+		h.Sequence += uint64(1 + r.randIntN(maxSequenceSkew))
 	case 3:
 		h.Sequence += 1 << 16
 	}
-	h.AckedThrough = uint64(r.draw(int(min(h.Sequence, r.sequence))))
+	h.AckedThrough = uint64(r.randIntN(int(min(h.Sequence, r.lastSequence))))
 	return h
 }
 
-// generate returns a random request for a recent grant, which may have been released or may belong to
+// randomRequest returns a random request for a recent grant, which may have been released or may belong to
 // another caller.
-func (r *rogue) generate() rogueRequest {
-	g, h := r.seen[len(r.seen)-1-r.draw(min(len(r.seen), 3))], r.anyHeader()
-	path, owner, token := r.path, g.GetOwner(), g.GetToken()
-	switch r.draw(8) {
+func (r *misbehavingClient) randomRequest() replayableRequest {
+	g, hdr := r.seenGrants[len(r.seenGrants)-1-r.randIntN(min(len(r.seenGrants), 3))], r.randomHeader()
+	path, owner, token := r.lockPath, g.GetOwner(), g.GetToken()
+	switch r.randIntN(8) {
 	case 0:
 		path += "/below"
 	case 1:
-		owner = uint64(1 + r.draw(2))
+		owner = uint64(1 + r.randIntN(2))
 	case 2, 3:
-		h.Session = g.GetSession()
+		hdr.Session = g.GetSession()
 	}
-	mode := []lockstepv1.Mode{lockstepv1.Mode_MODE_SHARED, lockstepv1.Mode_MODE_EXCLUSIVE}[r.draw(2)]
-	hold := int64(100*time.Millisecond) << r.draw(3)
-	wait := hold * int64(r.draw(3)/2)
-	switch r.draw(15) {
+	mode := []lockstepv1.Mode{lockstepv1.Mode_MODE_SHARED, lockstepv1.Mode_MODE_EXCLUSIVE}[r.randIntN(2)]
+	hold := int64(100*time.Millisecond) << r.randIntN(3)
+	wait := hold * int64(r.randIntN(3)/2)
+	switch r.randIntN(15) {
 	case 0, 1:
-		return prepare(r, h.Session, &lockstepv1.Release{Header: h, Owner: owner, Path: path, Token: token})
+		return prepareRequest(r, hdr.Session, &lockstepv1.Release{Header: hdr, Owner: owner, Path: path, Token: token})
 	case 2:
-		return prepare(r, h.Session, &lockstepv1.Extend{Header: h, Owner: owner, Path: path, Token: token, HoldNs: hold})
+		return prepareRequest(r, hdr.Session, &lockstepv1.Extend{Header: hdr, Owner: owner, Path: path, Token: token, HoldNs: hold})
 	case 3:
-		return prepare(r, h.Session, &lockstepv1.Convert{Header: h, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
+		return prepareRequest(r, hdr.Session, &lockstepv1.Convert{Header: hdr, Owner: owner, Path: path, Token: token, Mode: mode, WaitNs: wait})
 	case 4:
-		return prepare(r, h.Session, &lockstepv1.SetValue{Header: h, Path: path, Token: token, Data: []byte(r.unique()), Ephemeral: true})
+		return prepareRequest(r, hdr.Session, &lockstepv1.SetValue{Header: hdr, Path: path, Token: token, Data: []byte(r.uniqueString()), Ephemeral: true})
 	case 5:
-		return prepare(r, h.Session, &lockstepv1.Validate{Session: h.Session, Owner: owner, Path: path, Token: token})
+		return prepareRequest(r, hdr.Session, &lockstepv1.Validate{Session: hdr.Session, Owner: owner, Path: path, Token: token})
 	case 6:
-		target := uint64(1 + r.draw(int(r.sequence)))
-		if target >= h.Sequence {
+		target := uint64(1 + r.randIntN(int(r.lastSequence)))
+		if target >= hdr.Sequence {
 			target++ // a request cannot cancel itself
 		}
-		return prepare(r, h.Session, &lockstepv1.Cancel{Header: h, TargetSequence: target})
+		return prepareRequest(r, hdr.Session, &lockstepv1.Cancel{Header: hdr, TargetSequence: target})
 	case 7, 8:
-		r.leases++
-		if r.draw(2) == 0 {
-			path = r.path + "-lease" // usually free, so later requests name a live lease with the wrong path
+		r.leaseCount++
+		if r.randIntN(2) == 0 {
+			path = r.lockPath + "-lease" // usually free, so later requests name a live lease with the wrong path
 		}
-		return prepare(r, 0, &lockstepv1.AcquireLease{Secret: r.leaseSecret(), Label: r.name, Path: path, Mode: mode, HoldNs: hold})
+		return prepareRequest(r, 0, &lockstepv1.AcquireLease{Secret: r.pickLeaseSecret(), Label: r.name, Path: path, Mode: mode, HoldNs: hold})
 	case 9:
-		return prepare(r, 0, &lockstepv1.ExtendLease{Secret: r.leaseSecret(), Path: path, Token: token, HoldNs: hold})
+		return prepareRequest(r, 0, &lockstepv1.ExtendLease{Secret: r.pickLeaseSecret(), Path: path, Token: token, HoldNs: hold})
 	case 10:
-		return prepare(r, 0, &lockstepv1.ReleaseLease{Secret: r.leaseSecret(), Path: path, Token: token})
+		return prepareRequest(r, 0, &lockstepv1.ReleaseLease{Secret: r.pickLeaseSecret(), Path: path, Token: token})
 	}
-	hold *= int64(r.draw(2))
-	return prepare(r, h.Session, &lockstepv1.Acquire{Header: h, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
+	hold *= int64(r.randIntN(2))
+	return prepareRequest(r, hdr.Session, &lockstepv1.Acquire{Header: hdr, Owner: owner, Path: path, Mode: mode, WaitNs: wait, HoldNs: hold})
 }
 
-// leaseSecret returns the secret of the newest lease, or sometimes the previous one.
-func (r *rogue) leaseSecret() []byte {
-	return []byte(string(r.secret) + "." + itoa(r.leases-r.draw(4)/3))
+// pickLeaseSecret returns the secret of the newest lease, or sometimes the previous one.
+func (r *misbehavingClient) pickLeaseSecret() []byte {
+	return []byte(string(r.secret) + "." + itoa(r.leaseCount-r.randIntN(4)/3))
 }
 
-// prepare builds a request that is sent over HTTP or the native protocol. For lease requests, which
+// prepareRequest builds a request that is sent over HTTP or the native protocol. For lease requests, which
 // always use the native protocol, session is 0. Requests for other sessions are not recorded, so they
 // must never reach the log.
-func prepare[In any](r *rogue, session uint64, request *In) rogueRequest {
+func prepareRequest[In any](r *misbehavingClient, session uint64, request *In) replayableRequest {
 	message := any(request).(proto.Message)
 	method := "LockService/" + string(proto.MessageName(message).Name())
 	return func(ctx context.Context) bool {
-		sending, native := r.sendingOf(message), session == 0 || r.draw(2) == 0
-		sending.Node, sending.Frame.Id = r.node, 1 // every request reuses this ID
-		switch foreign := session != 0 && session != r.id; {
-		case foreign && native:
+		attempt, useNative := r.newAttempt(message), session == 0 || r.randIntN(2) == 0
+		attempt.Node, attempt.Frame.Id = r.targetNode, 1 // every request reuses this ID
+		switch isForeign := session != 0 && session != r.id; {
+		case isForeign && useNative:
 			response := new(lockstepv1.NodeFrame)
-			err := r.ops.ask(response, sending.Frame)
-			r.recordTheft(session, method, err == nil && response.GetProblem() == nil)
+			err := r.nativeStream.roundTrip(response, attempt.Frame)
+			r.recordHijackAttempt(session, method, err == nil && response.GetProblem() == nil)
 			return err == nil
-		case foreign:
-			header := []http.Header{r.header, {headerSession: {forged(session)}}}[r.draw(2)]
-			_, err := post[lockstepv1.NodeFrame](ctx, r.http, urlOf(r.node, method), header, request)
-			r.recordTheft(session, method, err == nil)
+		case isForeign:
+			header := []http.Header{r.credentialHeader, {sessionHeaderName: {forgedCredential(session)}}}[r.randIntN(2)]
+			_, err := postRPC[lockstepv1.NodeFrame](ctx, r.api, methodURL(r.targetNode, method), header, request)
+			r.recordHijackAttempt(session, method, err == nil)
 			return true
-		case native:
-			return r.sendNative(sending)
+		case useNative:
+			return r.sendViaNativeStream(attempt)
 		}
-		sending.Attempt = 1
-		response, _ := attemptSession(ctx, r.httpSession, sending, method, request) // rejections are included in the response
-		return r.learn(response)
+		attempt.Attempt = 1
+		response, _ := sendSessionAttempt(ctx, r.httpSession, attempt, method, request) // rejections are included in the response
+		return r.observeResponse(response)
 	}
 }
 
-// sendNative sends a request, sometimes twice without waiting for the first response.
-func (r *rogue) sendNative(sending clientapi.RequestAttempt) bool {
-	copies := uint32(1 + r.draw(4)/3)
-	for sending.Attempt = 1; sending.Attempt <= copies; sending.Attempt++ {
-		r.observer().OnRequest(sending)
-		if r.ops.send(sending.Frame) != nil {
+// sendViaNativeStream sends a request, sometimes twice without waiting for the first response.
+func (r *misbehavingClient) sendViaNativeStream(attempt clientapi.RequestAttempt) bool {
+	copies := uint32(1 + r.randIntN(4)/3)
+	for attempt.Attempt = 1; attempt.Attempt <= copies; attempt.Attempt++ {
+		r.newTrafficObserver().OnRequest(attempt)
+		if r.nativeStream.send(attempt.Frame) != nil {
 			return false
 		}
 	}
-	sending.Attempt = 1 // attribute both responses to the first attempt, because they are indistinguishable
+	attempt.Attempt = 1 // attribute both responses to the first attempt, because they are indistinguishable
 	for range copies {
 		response := new(lockstepv1.NodeFrame)
-		if r.ops.next(response) != nil {
+		if r.nativeStream.readResponse(response) != nil {
 			return false
 		}
-		r.observer().OnResponse(sending, response)
-		if !r.learn(response) {
+		r.newTrafficObserver().OnResponse(attempt, response)
+		if !r.observeResponse(response) {
 			return false
 		}
 	}
 	return true
 }
 
-// learn remembers the grant in a response, and reports whether the request's outcome is known.
-func (r *rogue) learn(f *lockstepv1.NodeFrame) bool {
+// observeResponse remembers the grant in a response, and reports whether the request's outcome is known.
+func (r *misbehavingClient) observeResponse(f *lockstepv1.NodeFrame) bool {
 	if g := cmp.Or(f.GetGranted().GetGrant(), f.GetLeased().GetGrant(), f.GetRejection().GetHolder()); g.GetOwner() != 0 {
-		r.seen = append(r.seen, g)
+		r.seenGrants = append(r.seenGrants, g)
 	}
 	return f != nil && (f.GetProblem() == nil || f.GetProblem().GetCode() == lockstepv1.Code_CODE_NOT_BOUND)
 }

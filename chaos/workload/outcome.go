@@ -8,9 +8,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// sentinels maps the client's errors to names. If an error wraps several, the first match is the
+// clientErrorNames maps the client's errors to names. If an error wraps several, the first match is the
 // most specific.
-var sentinels = []struct {
+var clientErrorNames = []struct {
 	err  error
 	name string
 }{
@@ -46,7 +46,7 @@ var sentinels = []struct {
 // classifyError returns the outcome that the client documentation specifies for an error, and the error's name.
 func classifyError(op history.Operation, err error) (history.Outcome, string) {
 	name := ""
-	for _, s := range sentinels {
+	for _, s := range clientErrorNames {
 		if errors.Is(err, s.err) {
 			name = s.name
 			break

@@ -23,250 +23,250 @@ import (
 type Config struct {
 	// Plan is the run's plan.
 	Plan plan.Plan
-	// Client is the process's name in the plan, such as "c1".
-	Client string
+	// ClientName is the process's name in the plan, such as "c1".
+	ClientName string
 	// Incarnation starts at 1 and increases with each restart.
 	Incarnation int
 }
 
-// Deps holds a process's dependencies. HTTP, Redis, Rushes, Serves, Tours, Idle and IdleSession are optional.
+// Deps holds a process's dependencies. DialHTTP, DialRedis, AllowBurst, IsNodeServing,
+// RunsFinalAPICheck, OnClientIdle and OnSessionIdle are optional.
 type Deps struct {
-	// Open creates the client and is retried on failure. If the "only" argument is set, the client must
-	// connect to that node exclusively.
-	Open func(ctx context.Context, only string) (*client.Client, error)
-	// Rushes, if set, is called before a GatewayBurst step sends its requests to a node. If it returns false,
+	// OpenClient is retried on failure. If onlyNode is set, the client must connect to that node
+	// exclusively.
+	OpenClient func(ctx context.Context, onlyNode string) (*client.Client, error)
+	// AllowBurst, if set, is called before a GatewayBurst step sends its requests to a node. If it returns false,
 	// the step picks a different node.
-	Rushes func(node string) bool
-	// Serves reports whether a node is healed and can currently reach the leader. Tours reports whether this
-	// process runs the final API check (see plan.Settings.FinalAPICheck). Both block until the cluster is healed.
-	Serves func(node string) bool
-	Tours  func() bool
-	// HTTP connects to a node's HTTP API using "http/1.1" or "h2". If it is nil, leases use the Go
+	AllowBurst func(node string) bool
+	// IsNodeServing reports whether a node is healed and can currently reach the leader.
+	// RunsFinalAPICheck reports whether this process runs the check (see plan.Settings.FinalAPICheck).
+	// Both block until the cluster is healed.
+	IsNodeServing     func(node string) bool
+	RunsFinalAPICheck func() bool
+	// DialHTTP connects to a node's HTTP API using "http/1.1" or "h2". If it is nil, leases use the Go
 	// client and HTTP session steps are skipped.
-	HTTP func(ctx context.Context, node, protocol string) (net.Conn, error)
+	DialHTTP func(ctx context.Context, node, protocol string) (net.Conn, error)
 	// Principal is the client's identity, which is only needed for HTTP. Now returns the true time.
 	Principal string
 	Now       func() time.Duration
-	// Redis connects to a node's Redis port. If it is nil, Redis steps are skipped.
-	Redis func(ctx context.Context, node string) (net.Conn, error)
+	// DialRedis connects to a node's Redis port. If it is nil, Redis steps are skipped.
+	DialRedis func(ctx context.Context, node string) (net.Conn, error)
 	// Network is the network that the client uses.
 	Network transport.Network
-	// Address returns the address at which clients reach a node.
-	Address func(node string) string
+	// NodeAddress returns the address at which clients reach a node.
+	NodeAddress func(node string) string
 	// Clocks are the process's own clocks.
 	Clocks clocks.Clocks
 	// Rand is the source of randomness. It is not shared with other processes.
 	Rand *rand.Rand
-	// Record receives history events. Unless it implements Backdating, the process must not be paused
+	// Recorder receives history events. Unless it is a BackdatingRecorder, the process must not be paused
 	// before an event has been assigned its sequence number.
-	Record history.Recorder
-	// NextOp returns an operation number that is unique within the run.
-	NextOp func() uint64
-	// Board and the resources behind Act are shared by all processes.
-	Board Board
-	Act   Act
-	// Orders delivers orders from the nemesis. None may be sent while the process is paused.
-	Orders <-chan fault.ClientCommand
-	// Healed is closed when the safety phase ends.
-	Healed <-chan struct{}
-	// Idle, if not nil, is called when all workers are done. The client stays open until it returns.
-	Idle func(*client.Client)
-	// IdleSession, if set, is called after healing, just before closing a session whose workers have finished.
-	IdleSession func(*client.Session)
-	// Crash kills the process and does not return.
-	Crash func()
+	Recorder history.Recorder
+	// NextOpID returns an operation number that is unique within the run.
+	NextOpID func() uint64
+	// Credentials and the resources behind WriteResource are shared by all processes.
+	Credentials   CredentialStore
+	WriteResource WriteFunc
+	// Commands come from the nemesis. None may be sent while the process is paused.
+	Commands <-chan fault.ClientCommand
+	// HealedCh is closed when the safety phase ends.
+	HealedCh <-chan struct{}
+	// OnClientIdle, if not nil, is called when all workers are done. The client stays open until it returns.
+	OnClientIdle func(*client.Client)
+	// OnSessionIdle, if set, is called after healing, just before closing a session whose workers have finished.
+	OnSessionIdle func(*client.Session)
+	// CrashProcess kills the process and does not return.
+	CrashProcess func()
 }
 
-// Backdating is a Recorder for real processes, which the OS can pause at any point. It timestamps a
+// BackdatingRecorder is a Recorder for real processes, which the OS can pause at any point. It timestamps a
 // successful validity check with the time just before the check. This is sound because a grant that is
 // still valid was also valid at that earlier time.
-type Backdating interface {
+type BackdatingRecorder interface {
 	history.Recorder
-	// Moment returns the true time.
-	Moment() time.Duration
-	// RecordAt records an event at an earlier moment.
-	RecordAt(moment time.Duration, e history.Event)
+	// Timestamp returns the true time.
+	Timestamp() time.Duration
+	// RecordAt records an event at an earlier time.
+	RecordAt(at time.Duration, e history.Event)
 }
 
-// ErrMissing is returned by Run if a dependency is missing, or if the plan has no such process.
-var ErrMissing = errors.New("workload: incomplete configuration")
+// ErrIncompleteConfig is returned by Run if a dependency is missing, or if the plan has no such process.
+var ErrIncompleteConfig = errors.New("workload: incomplete configuration")
 
-func (d Deps) complete() bool {
-	return d.Open != nil && d.Network != nil && d.Address != nil && d.Now != nil &&
-		d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Record != nil &&
-		d.NextOp != nil && d.Board != nil && d.Act != nil && d.Orders != nil && d.Healed != nil && d.Crash != nil
+func (d Deps) hasRequiredFields() bool {
+	return d.OpenClient != nil && d.Network != nil && d.NodeAddress != nil && d.Now != nil &&
+		d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Recorder != nil &&
+		d.NextOpID != nil && d.Credentials != nil && d.WriteResource != nil && d.Commands != nil && d.HealedCh != nil && d.CrashProcess != nil
 }
 
 // Run executes one client's steps and returns nil when all workers are done. After the safety phase,
 // workers finish their current operation, release their grants and verify that their locks can be
 // acquired again. If ctx is canceled first, Run closes the client and returns the cause.
 func Run(ctx context.Context, cfg Config, deps Deps) error {
-	workers := cfg.Plan.WorkersOf(cfg.Client)
-	if !deps.complete() || len(workers) == 0 {
-		return ErrMissing
+	specs := cfg.Plan.WorkersOf(cfg.ClientName)
+	if !deps.hasRequiredFields() || len(specs) == 0 {
+		return ErrIncompleteConfig
 	}
-	p := newProcess(cfg, deps, "" /* only */)
-	team := p.createWorkers(workers)
-	p.run(ctx, func() {
-		together(team, func(i int) { team[i].run(ctx) })
-		p.tour(ctx)
+	p := newClientProcess(cfg, deps, "" /* onlyNode */)
+	workers := p.createWorkers(specs)
+	p.runWithClient(ctx, func() {
+		runConcurrently(workers, func(i int) { workers[i].run(ctx) })
+		p.runFinalAPICheck(ctx)
 	})
 	return context.Cause(ctx)
 }
 
-// newProcess returns a process that has not connected yet. If the last argument names a node, the
-// process connects only to that node.
-func newProcess(cfg Config, deps Deps, only string) *process {
-	p := &process{cfg: cfg, deps: deps, only: only, mono: deps.Clocks.Mono, record: deps.Record, ended: map[sessionID]bool{}}
-	p.backdating, _ = deps.Record.(Backdating)
-	p.validities = newValidities(p)
+// newClientProcess returns a process that has not connected yet. If onlyNode is set, the process
+// connects only to that node.
+func newClientProcess(cfg Config, deps Deps, onlyNode string) *clientProcess {
+	p := &clientProcess{cfg: cfg, deps: deps, onlyNode: onlyNode, monoClock: deps.Clocks.Mono, recorder: deps.Recorder, endedSessions: map[clusterSessionID]bool{}}
+	p.backdater, _ = deps.Recorder.(BackdatingRecorder)
+	p.tracker = newValidityTracker(p)
 	for _, n := range cfg.Plan.Settings.Nodes() {
-		p.nodes = append(p.nodes, n.Name)
+		p.nodeNames = append(p.nodeNames, n.Name)
 	}
-	if only != "" {
-		p.nodes = []string{only}
+	if onlyNode != "" {
+		p.nodeNames = []string{onlyNode}
 	}
 	return p
 }
 
-// run opens the client, calls work, and closes the client.
-func (p *process) run(ctx context.Context, work func()) {
-	if p.open(ctx) != nil {
+// runWithClient opens the client, calls work, and closes the client.
+func (p *clientProcess) runWithClient(ctx context.Context, work func()) {
+	if p.openClient(ctx) != nil {
 		return
 	}
-	life, end := context.WithCancel(ctx)
-	if p.deps.HTTP != nil && p.cfg.Plan.UsesHTTP() {
+	lifetime, endLifetime := context.WithCancel(ctx)
+	if p.deps.DialHTTP != nil && p.cfg.Plan.UsesHTTP() {
 		for i := range p.cfg.Plan.Settings.Clusters {
-			p.http = append(p.http, p.newHTTPClient(life, i))
+			p.httpClients = append(p.httpClients, p.newHTTPClient(lifetime, i))
 		}
 	}
-	var beside sync.WaitGroup
-	beside.Go(func() { p.validities.run(life) })
-	beside.Go(func() { p.runOrders(ctx, life.Done()) })
-	if p.only == "" {
+	var background sync.WaitGroup
+	background.Go(func() { p.tracker.runScheduledChecks(lifetime) })
+	background.Go(func() { p.handleNemesisCommands(ctx, lifetime.Done()) })
+	if p.onlyNode == "" {
 		p.setInitialRules(ctx)
 	}
 	// On shutdown, close the client without waiting for the workers.
 	closed := make(chan struct{})
-	finished := context.AfterFunc(ctx, func() {
-		p.close()
+	stopCloseOnCancel := context.AfterFunc(ctx, func() {
+		p.closeClient()
 		close(closed)
 	})
 	work()
-	end()
-	if p.deps.Idle != nil && ctx.Err() == nil {
-		beside.Wait()
-		p.deps.Idle(p.client)
+	endLifetime()
+	if p.deps.OnClientIdle != nil && ctx.Err() == nil {
+		background.Wait()
+		p.deps.OnClientIdle(p.client)
 	}
-	if finished() {
-		p.close()
+	if stopCloseOnCancel() {
+		p.closeClient()
 	} else {
 		<-closed
 	}
-	beside.Wait()
-	p.listening.Wait()
+	background.Wait()
+	p.eventConsumers.Wait()
 }
 
-// process is one incarnation of a client process.
-type process struct {
-	cfg    Config
-	deps   Deps
-	mono   clockwork.Clock
-	record history.Recorder
-	// backdating is the same recorder as record, or nil if it does not implement Backdating.
-	backdating Backdating
-	client     *client.Client
-	// http has a client for each cluster. It is nil if the plan or the target has no HTTP API.
-	http []*httpClient
-	// nodes lists the nodes that HTTP and Redis requests may be sent to.
-	nodes []string
-	only  string
-	// validities checks which grants are valid.
-	validities *validities
-	// listening tracks the goroutines that consume session and watch events.
-	listening sync.WaitGroup
+// clientProcess is one incarnation of a client process.
+type clientProcess struct {
+	cfg       Config
+	deps      Deps
+	monoClock clockwork.Clock
+	recorder  history.Recorder
+	// backdater is the same as recorder, or nil if that is not a BackdatingRecorder.
+	backdater BackdatingRecorder
+	client    *client.Client
+	// httpClients has a client for each cluster. It is nil if the plan or the target has no HTTP API.
+	httpClients []*httpClient
+	// nodeNames lists the nodes that HTTP and Redis requests may be sent to.
+	nodeNames []string
+	onlyNode  string
+	tracker   *validityTracker
+	// eventConsumers tracks the goroutines that consume session and watch events.
+	eventConsumers sync.WaitGroup
 
 	mu sync.Mutex
-	// ended holds the sessions that this process has ended itself.
-	ended map[sessionID]bool
-	// hands counts the temporary workers, and is used to give them unique names.
-	hands int
+	// endedSessions holds the sessions that this process has ended itself.
+	endedSessions map[clusterSessionID]bool
+	// tempWorkerCount is used to give temporary workers unique names.
+	tempWorkerCount int
 }
 
 const (
-	// openPause is the pause between attempts to connect.
-	openPause = 250 * time.Millisecond
-	// minPause and maxPause are the range of the exponential backoff after unsuccessful steps.
-	minPause = 2 * time.Millisecond
-	maxPause = 500 * time.Millisecond
+	connectRetryDelay = 250 * time.Millisecond
+	// minBackoff and maxBackoff are the range of the exponential backoff after unsuccessful steps.
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 500 * time.Millisecond
 )
 
-// open connects, and retries until it succeeds.
-func (p *process) open(ctx context.Context) error {
+// openClient connects, and retries until it succeeds.
+func (p *clientProcess) openClient(ctx context.Context) error {
 	for {
-		c, err := p.deps.Open(ctx, p.only)
+		c, err := p.deps.OpenClient(ctx, p.onlyNode)
 		if err == nil {
 			p.client = c
 			return nil
 		}
-		if !p.sleep(ctx, openPause) {
+		if !p.sleep(ctx, connectRetryDelay) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
 // createWorkers creates the workers and assigns their session slots.
-func (p *process) createWorkers(specs []plan.Worker) []*worker {
-	slots := map[string]*slot{}
+func (p *clientProcess) createWorkers(specs []plan.Worker) []*worker {
+	slots := map[string]*sessionSlot{}
 	for _, s := range specs {
 		if s.UsesSessionOf == "" {
-			slots[s.Name] = newSlot(p, s.FullName())
+			slots[s.Name] = newSessionSlot(p, s.FullName())
 		}
 	}
 	var workers []*worker
 	for _, s := range specs {
-		w := &worker{process: p, spec: s, name: s.FullName(), slot: slots[s.Name], versions: map[string]client.Version{}}
+		w := &worker{clientProcess: p, spec: s, name: s.FullName(), sessionSlot: slots[s.Name], versionsByPath: map[string]client.Version{}}
 		if s.UsesSessionOf != "" {
 			// Fall back to a separate slot if the referenced worker does not exist or is itself sharing a slot.
-			w.slot = slots[s.UsesSessionOf]
-			if w.slot == nil {
-				w.slot = newSlot(p, w.name)
+			w.sessionSlot = slots[s.UsesSessionOf]
+			if w.sessionSlot == nil {
+				w.sessionSlot = newSessionSlot(p, w.name)
 			}
 		}
-		w.slot.users.Add(1)
+		w.sessionSlot.userCount.Add(1)
 		workers = append(workers, w)
 	}
 	return workers
 }
 
-// close closes the client, which invalidates all grants.
-func (p *process) close() {
-	op := p.call(history.Call{Worker: p.extraWorkerName(), Operation: history.OpCloseClient})
+// closeClient closes the client, which invalidates all grants.
+func (p *clientProcess) closeClient() {
+	op := p.recordCall(history.Call{Worker: p.nextTempWorkerName(), Operation: history.OpCloseClient})
 	_ = p.client.Close() // never fails
-	p.returned(op, history.Return{Outcome: history.OutcomeOK})
-	p.validities.pollAll()
+	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
+	p.tracker.checkAllGrants()
 }
 
-// extraWorkerName returns the name of a one-off worker outside the plan.
-func (p *process) extraWorkerName() string {
+// nextTempWorkerName returns the name of a one-off worker outside the plan.
+func (p *clientProcess) nextTempWorkerName() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.hands++
-	return p.cfg.Client + "/x" + itoa(p.cfg.Incarnation) + p.only + "." + itoa(p.hands)
+	p.tempWorkerCount++
+	return p.cfg.ClientName + "/x" + itoa(p.cfg.Incarnation) + p.onlyNode + "." + itoa(p.tempWorkerCount)
 }
 
-// call records the start of an operation and returns the operation ID.
-func (p *process) call(c history.Call) uint64 {
-	c.Op, c.Client = p.deps.NextOp(), p.cfg.Client
+// recordCall records the start of an operation and returns the operation ID.
+func (p *clientProcess) recordCall(c history.Call) uint64 {
+	c.Op, c.Client = p.deps.NextOpID(), p.cfg.ClientName
 	if !p.cfg.Plan.Settings.Federated() {
 		c.Cluster = ""
 	}
-	p.record.Record(c)
+	p.recorder.Record(c)
 	return c.Op
 }
 
-// in adds the session to a call record. s is nil if the client picks the session.
-func in(s *client.Session, c history.Call) history.Call {
+// withSession adds the session to a call record. s is nil if the client picks the session.
+func withSession(s *client.Session, c history.Call) history.Call {
 	if s == nil {
 		return c
 	}
@@ -275,77 +275,78 @@ func in(s *client.Session, c history.Call) history.Call {
 	return c
 }
 
-// returned records the end of an operation.
-func (p *process) returned(op uint64, r history.Return) {
+// recordReturn records the end of an operation.
+func (p *clientProcess) recordReturn(op uint64, r history.Return) {
 	r.Op = op
-	p.record.Record(r)
+	p.recorder.Record(r)
 }
 
-// failed records that an operation returned an error.
-func (p *process) failed(op uint64, operation history.Operation, err error) {
+// recordError records that an operation returned an error.
+func (p *clientProcess) recordError(op uint64, operation history.Operation, err error) {
 	r := history.Return{Detail: err.Error()}
 	r.Outcome, r.Error = classifyError(operation, err)
-	p.returned(op, r)
+	p.recordReturn(op, r)
 }
 
-// concluded records the outcome of an operation with no return value and reports whether it succeeded.
-func (p *process) concluded(op uint64, operation history.Operation, err error) bool {
+// recordOutcome records the outcome of an operation with no return value and reports whether it succeeded.
+func (p *clientProcess) recordOutcome(op uint64, operation history.Operation, err error) bool {
 	if err != nil {
-		p.failed(op, operation, err)
+		p.recordError(op, operation, err)
 		return false
 	}
-	p.returned(op, history.Return{Outcome: history.OutcomeOK})
+	p.recordReturn(op, history.Return{Outcome: history.OutcomeOK})
 	return true
 }
 
 // sleep waits for d on the process's clock. It returns false if ctx is done first.
-func (p *process) sleep(ctx context.Context, d time.Duration) bool { return p.wait(ctx, d, nil, nil) }
+func (p *clientProcess) sleep(ctx context.Context, d time.Duration) bool {
+	return p.sleepOrWake(ctx, d, nil, nil)
+}
 
-// wait waits for d on the process's clock. It returns false if ctx is done first, or one of the channels is closed.
-func (p *process) wait(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool {
+// sleepOrWake waits for d on the process's clock. It returns false if ctx is done first, or one of the channels is closed.
+func (p *clientProcess) sleepOrWake(ctx context.Context, d time.Duration, wake1, wake2 <-chan struct{}) bool {
 	if d <= 0 {
 		return true
 	}
-	timer := p.mono.NewTimer(d)
+	timer := p.monoClock.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
 		return true
-	case <-one:
-	case <-other:
+	case <-wake1:
+	case <-wake2:
 	case <-ctx.Done():
 	}
 	return false
 }
 
-// backoff returns a jittered exponential delay for the nth retry.
-func (p *process) backoff(n int) time.Duration {
-	d := min(minPause<<min(n, 16), maxPause)
+// backoffDelay returns a jittered exponential delay for the nth retry.
+func (p *clientProcess) backoffDelay(n int) time.Duration {
+	d := min(minBackoff<<min(n, 16), maxBackoff)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return d/2 + time.Duration(p.deps.Rand.Int64N(int64(d/2)+1))
 }
 
-// draw returns a random number below n.
-func (p *process) draw(n int) int {
+func (p *clientProcess) randIntN(n int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.deps.Rand.IntN(n)
 }
 
-// healed reports whether the safety phase has ended.
-func (p *process) healed() bool {
+// isHealed reports whether the safety phase has ended.
+func (p *clientProcess) isHealed() bool {
 	select {
-	case <-p.deps.Healed:
+	case <-p.deps.HealedCh:
 		return true
 	default:
 		return false
 	}
 }
 
-// pause is like sleep, but also returns false when the safety phase ends.
-func (p *process) pause(ctx context.Context, d time.Duration) bool {
-	return !p.healed() && ctx.Err() == nil && p.wait(ctx, d, p.deps.Healed, nil)
+// sleepUnlessHealed is like sleep, but also returns false when the safety phase ends.
+func (p *clientProcess) sleepUnlessHealed(ctx context.Context, d time.Duration) bool {
+	return !p.isHealed() && ctx.Err() == nil && p.sleepOrWake(ctx, d, p.deps.HealedCh, nil)
 }
 
 // ClientConfig builds a client configuration from the plan's settings.

@@ -17,64 +17,64 @@ import (
 // recipeTimeout is the maximum time to wait for other workers, which may have crashed or finished.
 const recipeTimeout = 15 * time.Second
 
-// observe records a recipe call. do returns the token of the grant that the call used.
-func (w *worker) observe(c history.Call, do func() (client.Token, error)) bool {
+// recordRecipeCall records a recipe call. do returns the token of the grant that the call used.
+func (w *worker) recordRecipeCall(c history.Call, do func() (client.Token, error)) bool {
 	c.Worker = w.name
-	op := w.call(c)
+	op := w.recordCall(c)
 	token, err := do()
 	r := history.Return{Outcome: history.OutcomeOK, Token: uint64(token)}
 	if err != nil {
 		r.Outcome, r.Error = classifyError(c.Operation, err)
 		r.Detail = err.Error()
 	}
-	w.returned(op, r)
+	w.recordReturn(op, r)
 	return err == nil
 }
 
-// lookUp reads back the data published by a leader or group member and records the result.
-func (w *worker) lookUp(g *client.Grant, data string, read func() (history.Value, error)) {
-	op := w.call(history.Call{Worker: w.name, Operation: history.OpLookUpPublished, Path: g.Path(), Data: data})
+// readBackAndRecord reads back the data published by a leader or group member and records the result.
+func (w *worker) readBackAndRecord(g *client.Grant, data string, read func() (history.Value, error)) {
+	op := w.recordCall(history.Call{Worker: w.name, Operation: history.OpLookUpPublished, Path: g.Path(), Data: data})
 	value, err := read()
 	if err != nil {
-		w.failed(op, history.OpLookUpPublished, err)
+		w.recordError(op, history.OpLookUpPublished, err)
 		return
 	}
-	w.returned(op, history.Return{Outcome: history.OutcomeOK, Token: uint64(g.Token()), Value: value})
+	w.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Token: uint64(g.Token()), Value: value})
 }
 
-// occupy records the validity of a recipe's grant until stop is called, so that it is checked for
+// trackRecipeGrant records the validity of a recipe's grant until stop is called, so that it is checked for
 // mutual exclusion.
-func (w *worker) occupy(g *client.Grant) (stop func()) {
-	h := w.validities.follow(g, w.name, false /* timed */)
+func (w *worker) trackRecipeGrant(g *client.Grant) (stop func()) {
+	tracked := w.tracker.track(g, w.name, false /* timed */)
 	return func() {
-		h.unwatch()
-		w.validities.leave(h)
+		tracked.stopContextWatch()
+		w.tracker.checkAndUntrack(tracked)
 	}
 }
 
-func (w *worker) campaign(ctx context.Context, a *plan.Campaign) bool {
-	bounded, cancel := w.withPatience(ctx, recipeTimeout)
+func (w *worker) runCampaign(ctx context.Context, step *plan.Campaign) bool {
+	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
-	term, err := election.New(w.client, a.Path).Campaign(bounded, []byte(w.name))
+	term, err := election.New(w.client, step.Path).Campaign(timeoutCtx, []byte(w.name))
 	if err != nil {
 		return false
 	}
-	defer w.occupy(term.Grant())()
-	w.wait(ctx, a.KeepFor, w.deps.Healed, term.Context().Done())
-	w.lookUp(term.Grant(), w.name, func() (history.Value, error) {
-		leader, err := election.Current(ctx, w.client, a.Path)
+	defer w.trackRecipeGrant(term.Grant())()
+	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, term.Context().Done())
+	w.readBackAndRecord(term.Grant(), w.name, func() (history.Value, error) {
+		leader, err := election.Current(ctx, w.client, step.Path)
 		return history.Value{Data: string(leader.Proclamation), GrantToken: uint64(leader.Token)}, err
 	})
 	return term.Resign(ctx) == nil
 }
 
-func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
-	bounded, cancel := w.withPatience(ctx, recipeTimeout)
+func (w *worker) runBarrier(ctx context.Context, step *plan.Barrier) bool {
+	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
 	var inside *barrier.Inside
-	enter := history.Call{Operation: history.OpEnterBarrier, Path: a.Path, TotalPermits: uint32(a.Participants)}
-	entered := w.observe(enter, func() (_ client.Token, err error) {
-		inside, err = barrier.NewDouble(a.Path, a.Participants).Enter(bounded, w.client, nil /* session */)
+	enter := history.Call{Operation: history.OpEnterBarrier, Path: step.Path, TotalPermits: uint32(step.Participants)}
+	entered := w.recordRecipeCall(enter, func() (_ client.Token, err error) {
+		inside, err = barrier.NewDouble(step.Path, step.Participants).Enter(timeoutCtx, w.client, nil /* session */)
 		if err != nil {
 			return 0, err
 		}
@@ -83,65 +83,65 @@ func (w *worker) barrier(ctx context.Context, a *plan.Barrier) bool {
 	if !entered {
 		return false
 	}
-	w.wait(ctx, a.KeepFor, w.deps.Healed, inside.Grant().Context().Done())
-	return w.observe(history.Call{Operation: history.OpLeaveBarrier, Path: a.Path}, func() (client.Token, error) {
+	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, inside.Grant().Context().Done())
+	return w.recordRecipeCall(history.Call{Operation: history.OpLeaveBarrier, Path: step.Path}, func() (client.Token, error) {
 		return inside.Grant().Token(), inside.Leave(ctx)
 	})
 }
 
-func (w *worker) gate(ctx context.Context, a *plan.Gate) bool {
-	gate := barrier.NewGate(a.Path)
-	if a.CloseFor > 0 {
+func (w *worker) runGate(ctx context.Context, step *plan.Gate) bool {
+	gate := barrier.NewGate(step.Path)
+	if step.CloseFor > 0 {
 		err := gate.Close(ctx, w.client)
-		w.pause(ctx, a.CloseFor)
+		w.sleepUnlessHealed(ctx, step.CloseFor)
 		return errors.Join(err, gate.Open(ctx, w.client)) == nil
 	}
-	bounded, cancel := w.withPatience(ctx, recipeTimeout)
+	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
-	return w.observe(history.Call{Operation: history.OpPassGate, Path: a.Path}, func() (client.Token, error) {
-		return 0, gate.Wait(bounded, w.client)
+	return w.recordRecipeCall(history.Call{Operation: history.OpPassGate, Path: step.Path}, func() (client.Token, error) {
+		return 0, gate.Wait(timeoutCtx, w.client)
 	})
 }
 
-func (w *worker) join(ctx context.Context, a *plan.JoinGroup) bool {
+func (w *worker) runJoinGroup(ctx context.Context, step *plan.JoinGroup) bool {
 	var options []members.Option
-	if a.Strict {
+	if step.Strict {
 		options = append(options, members.Strict())
 	}
-	bounded, cancel := w.withPatience(ctx, recipeTimeout)
+	timeoutCtx, cancel := w.withRandomTimeout(ctx, recipeTimeout)
 	defer cancel()
-	me, err := members.Join(bounded, w.client, path.Dir(a.Path), path.Base(a.Path), []byte(w.name), options...)
+	member, err := members.Join(timeoutCtx, w.client, path.Dir(step.Path), path.Base(step.Path), []byte(w.name), options...)
 	if err != nil {
 		return false
 	}
-	first := me.Grant()
-	if a.Strict {
-		defer w.occupy(first)()
+	firstGrant := member.Grant()
+	if step.Strict {
+		defer w.trackRecipeGrant(firstGrant)()
 	}
-	listing := func() (history.Value, error) { return w.findMember(ctx, a.Path) }
-	w.wait(ctx, a.KeepFor, w.deps.Healed, me.Context().Done())
-	w.lookUp(first, w.name, listing)
-	if !a.Strict {
-		w.observe(history.Call{Operation: history.OpAwaitMemberListed, Path: a.Path}, func() (client.Token, error) { return w.awaitListed(ctx, me) })
+	readMember := func() (history.Value, error) { return w.findMember(ctx, step.Path) }
+	w.sleepOrWake(ctx, step.KeepFor, w.deps.HealedCh, member.Context().Done())
+	w.readBackAndRecord(firstGrant, w.name, readMember)
+	if !step.Strict {
+		w.recordRecipeCall(history.Call{Operation: history.OpAwaitMemberListed, Path: step.Path}, func() (client.Token, error) { return w.waitUntilListed(ctx, member) })
 	}
-	if a.DrainFor > 0 && me.Withdraw(ctx) == nil && me.Context().Err() == nil {
-		w.pause(ctx, a.DrainFor)
-		w.lookUp(me.Grant(), "" /* data */, listing)
+	if step.DrainFor > 0 && member.Withdraw(ctx) == nil && member.Context().Err() == nil {
+		w.sleepUnlessHealed(ctx, step.DrainFor)
+		w.readBackAndRecord(member.Grant(), "" /* data */, readMember)
 	}
-	return me.Leave(ctx) == nil
+	return member.Leave(ctx) == nil
 }
 
-// awaitListed waits until me appears in the group's member list or its context is canceled. A member
+// waitUntilListed waits until member appears in the group's member list or its context is canceled. A member
 // that never rejoins causes a liveness failure.
-func (w *worker) awaitListed(ctx context.Context, me *members.Membership) (client.Token, error) {
-	for me.Context().Err() == nil {
-		g := me.Grant()
+func (w *worker) waitUntilListed(ctx context.Context, member *members.Membership) (client.Token, error) {
+	for member.Context().Err() == nil {
+		g := member.Grant()
 		if listed, _ := w.findMember(ctx, g.Path()); listed.GrantToken == uint64(g.Token()) && g.Held() {
 			return g.Token(), nil
 		}
-		w.wait(context.WithoutCancel(ctx), maxPause, me.Context().Done(), nil) // on shutdown, closing the client ends this wait
+		w.sleepOrWake(context.WithoutCancel(ctx), maxBackoff, member.Context().Done(), nil) // on shutdown, closing the client ends this wait
 	}
-	return me.Grant().Token(), context.Cause(me.Context())
+	return member.Grant().Token(), context.Cause(member.Context())
 }
 
 // findMember returns a group member's data and token, or the zero Value if it is not in the group.

@@ -17,66 +17,65 @@ import (
 	"lockstep/sim/historyconv"
 )
 
-// recorder collects a test's history. Goroutines run in parallel within one instant of virtual time,
+// orderedRecorder collects a test's history. Goroutines run in parallel within one instant of virtual time,
 // so events can be recorded out of order. The recorder hands out unique timestamps, a few nanoseconds
 // ahead of virtual time if necessary, and sorts events by them.
-type recorder struct {
+type orderedRecorder struct {
 	now func() time.Duration
 
-	mu    sync.Mutex
-	last  time.Duration
-	lines []history.Line
-	// applied is the index of the last recorded log entry.
-	applied uint64
+	mu               sync.Mutex
+	lastTimestamp    time.Duration
+	lines            []history.Line
+	lastAppliedIndex uint64
 }
 
 var (
-	_ workload.Backdating = (*recorder)(nil)
-	_ replica.Sink        = (*recorder)(nil)
+	_ workload.BackdatingRecorder = (*orderedRecorder)(nil)
+	_ replica.Sink                = (*orderedRecorder)(nil)
 )
 
-// Moment implements workload.Backdating. No two moments are equal.
-func (r *recorder) Moment() time.Duration {
+// Timestamp implements workload.BackdatingRecorder. No two timestamps are equal.
+func (r *orderedRecorder) Timestamp() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.momentLocked()
+	return r.nextTimestampLocked()
 }
 
-func (r *recorder) momentLocked() time.Duration {
-	r.last = max(r.now(), r.last+1)
-	return r.last
+func (r *orderedRecorder) nextTimestampLocked() time.Duration {
+	r.lastTimestamp = max(r.now(), r.lastTimestamp+1)
+	return r.lastTimestamp
 }
 
 // Record implements history.Recorder.
-func (r *recorder) Record(e history.Event) {
+func (r *orderedRecorder) Record(e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: e})
+	r.lines = append(r.lines, history.Line{At: r.nextTimestampLocked(), Event: e})
 }
 
-// RecordAt implements workload.Backdating.
-func (r *recorder) RecordAt(moment time.Duration, e history.Event) {
+// RecordAt implements workload.BackdatingRecorder.
+func (r *orderedRecorder) RecordAt(at time.Duration, e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lines = append(r.lines, history.Line{At: moment, Event: e})
+	r.lines = append(r.lines, history.Line{At: at, Event: e})
 }
 
 // OnApply implements replica.Sink. It records each entry on first application, before its effects are visible.
-func (r *recorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
+func (r *orderedRecorder) OnApply(_ *engine.Engine, a *replica.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a.Entry.Index <= r.applied {
+	if a.Entry.Index <= r.lastAppliedIndex {
 		return
 	}
-	r.applied = a.Entry.Index
-	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: historyconv.ConvertEntry(a)})
+	r.lastAppliedIndex = a.Entry.Index
+	r.lines = append(r.lines, history.Line{At: r.nextTimestampLocked(), Event: historyconv.ConvertEntry(a)})
 }
 
 // OnRestore implements replica.Sink. The snapshot's entries were already recorded from another node.
-func (*recorder) OnRestore(*engine.Engine) {}
+func (*orderedRecorder) OnRestore(*engine.Engine) {}
 
-// history returns the recorded events in timestamp order.
-func (r *recorder) history() *history.Log {
+// sortedHistory returns the recorded events in timestamp order.
+func (r *orderedRecorder) sortedHistory() *history.Log {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	slices.SortFunc(r.lines, func(a, b history.Line) int { return cmp.Compare(a.At, b.At) })
@@ -86,27 +85,27 @@ func (r *recorder) history() *history.Log {
 	return &history.Log{Lines: slices.Clone(r.lines)}
 }
 
-// resources holds the guarded resources. Each write is recorded when the fence accepts or rejects it.
-type resources struct {
-	*workload.Guarded
-	record *recorder
+// testResources holds the guarded resources. Each write is recorded when the fence accepts or rejects it.
+type testResources struct {
+	*workload.GuardedResources
+	recorder *orderedRecorder
 }
 
-// act is a workload.Act.
-func (r resources) act(ctx context.Context, act history.ResourceWrite, still func() bool) error {
-	var decided time.Duration
-	if err := r.Act(func(e history.Event) { act, decided = e.(history.ResourceWrite), r.record.Moment() })(ctx, act, nil); err != nil {
+// writeResource is a workload.WriteFunc.
+func (r testResources) writeResource(ctx context.Context, write history.ResourceWrite, stillValid func() bool) error {
+	var decidedAt time.Duration
+	if err := r.NewWriteFunc(func(e history.Event) { write, decidedAt = e.(history.ResourceWrite), r.recorder.Timestamp() })(ctx, write, nil); err != nil {
 		return err
 	}
-	act.GrantValid = act.GrantValid && still()
-	r.record.RecordAt(decided, act)
+	write.GrantValid = write.GrantValid && stillValid()
+	r.recorder.RecordAt(decidedAt, write)
 	return nil
 }
 
 // A validity check must keep its place in the history even if it is recorded after the lock has changed hands.
 func TestRecorderOrdersByTime(t *testing.T) {
-	r := &recorder{now: func() time.Duration { return time.Second }}
-	checked := r.Moment()
+	r := &orderedRecorder{now: func() time.Duration { return time.Second }}
+	checked := r.Timestamp()
 	r.Record(history.ValidityCheck{Client: "c1", Token: 1})
 	r.Record(history.ValidityCheck{Client: "c2", Token: 2, Held: true})
 	r.RecordAt(checked, history.ValidityCheck{Client: "c1", Token: 1, Held: true})
@@ -114,5 +113,5 @@ func TestRecorderOrdersByTime(t *testing.T) {
 		{Seq: 1, At: time.Second, Event: history.ValidityCheck{Client: "c1", Token: 1, Held: true}},
 		{Seq: 2, At: time.Second + 1, Event: history.ValidityCheck{Client: "c1", Token: 1}},
 		{Seq: 3, At: time.Second + 2, Event: history.ValidityCheck{Client: "c2", Token: 2, Held: true}},
-	}, r.history().Lines)
+	}, r.sortedHistory().Lines)
 }

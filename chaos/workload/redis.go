@@ -15,15 +15,15 @@ import (
 
 // redisClient is a minimal Redis client. It never retries and shares no code with the gateway.
 type redisClient struct {
-	*process
-	// next selects the node for the next command.
-	next  int
-	conns map[string]*redisConn
+	*clientProcess
+	// nodeIndex selects the node for the next command.
+	nodeIndex   int
+	connsByNode map[string]*redisConn
 }
 
 type redisConn struct {
 	net.Conn
-	in *bufio.Reader
+	reader *bufio.Reader
 	redisOptions
 }
 
@@ -33,55 +33,54 @@ type redisOptions struct {
 	resp3 bool
 }
 
-// replyError is a Redis error reply.
-type replyError string
+type redisReplyError string
 
-func (e replyError) Error() string { return string(e) }
+func (e redisReplyError) Error() string { return string(e) }
 
-// useRedis creates the worker's Redis client. It returns false if the target has no Redis ports.
-func (w *worker) useRedis() bool {
-	if w.redis == nil && w.deps.Redis != nil {
-		w.redis = &redisClient{process: w.process, next: w.draw(len(w.nodes)), conns: map[string]*redisConn{}}
+// ensureRedisClient creates the worker's Redis client. It returns false if the target has no Redis ports.
+func (w *worker) ensureRedisClient() bool {
+	if w.redisClient == nil && w.deps.DialRedis != nil {
+		w.redisClient = &redisClient{clientProcess: w.clientProcess, nodeIndex: w.randIntN(len(w.nodeNames)), connsByNode: map[string]*redisConn{}}
 	}
-	return w.redis != nil
+	return w.redisClient != nil
 }
 
-// do pipelines commands and returns the replies received. It first sets the connection name to op. The name
+// sendPipeline pipelines commands and returns the replies received. It first sets the connection name to op. The name
 // appears in each logged request's label, which lets the oracles match log entries to the operation.
-func (r *redisClient) do(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply, error) {
-	node := r.nodes[r.next%len(r.nodes)]
-	if r.conns[node] == nil {
-		socket, err := r.deps.Redis(ctx, node)
+func (r *redisClient) sendPipeline(ctx context.Context, op uint64, options redisOptions, commands ...[]string) ([]history.RedisReply, error) {
+	node := r.nodeNames[r.nodeIndex%len(r.nodeNames)]
+	if r.connsByNode[node] == nil {
+		socket, err := r.deps.DialRedis(ctx, node)
 		if err != nil {
 			return nil, err
 		}
-		r.conns[node] = &redisConn{Conn: socket, in: bufio.NewReader(socket)}
+		r.connsByNode[node] = &redisConn{Conn: socket, reader: bufio.NewReader(socket)}
 	}
-	c := r.conns[node]
-	setUp := append(c.switchTo(options), []string{"CLIENT", "SETNAME", strconv.FormatUint(op, 10)})
+	c := r.connsByNode[node]
+	setUp := append(c.switchOptions(options), []string{"CLIENT", "SETNAME", strconv.FormatUint(op, 10)})
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
-	replies, err := c.exchange(setUp, commands)
-	r.mono.Now() // blocks while the simulated process is paused
+	replies, err := c.roundTrip(setUp, commands)
+	r.monoClock.Now() // blocks while the simulated process is paused
 	if !stop() {
 		err = errors.Join(err, net.ErrClosed)
 	}
 	if err != nil {
-		r.hangUp(node)
+		r.closeConn(node)
 	}
 	return replies, err
 }
 
-// awaitReplies retries a read on each connection to a healed node until it succeeds or the connection
+// verifyConnsRespond retries a read on each connection to a healed node until it succeeds or the connection
 // closes. r may be nil.
-func (r *redisClient) awaitReplies(ctx context.Context) {
-	if r == nil || r.deps.Serves == nil {
+func (r *redisClient) verifyConnsRespond(ctx context.Context) {
+	if r == nil || r.deps.IsNodeServing == nil {
 		return
 	}
-	for i, node := range r.nodes {
-		r.next = i
-		for r.conns[node] != nil && r.deps.Serves(node) {
-			attempt, cancel := r.within(ctx, leaseTimeout)
-			replies, err := r.do(attempt, 0 /* op */, redisOptions{}, []string{"GET", "nothing"})
+	for i, node := range r.nodeNames {
+		r.nodeIndex = i
+		for r.connsByNode[node] != nil && r.deps.IsNodeServing(node) {
+			attemptCtx, cancel := r.withTimeout(ctx, leaseTimeout)
+			replies, err := r.sendPipeline(attemptCtx, 0 /* op */, redisOptions{}, []string{"GET", "nothing"})
 			cancel()
 			if err != nil || replies[0].ErrorMessage() == "" || !r.sleep(ctx, time.Second) {
 				break
@@ -90,24 +89,24 @@ func (r *redisClient) awaitReplies(ctx context.Context) {
 	}
 }
 
-func (r *redisClient) hangUp(node string) {
-	if c := r.conns[node]; c != nil {
+func (r *redisClient) closeConn(node string) {
+	if c := r.connsByNode[node]; c != nil {
 		_ = c.Close() // best effort
-		delete(r.conns, node)
+		delete(r.connsByNode, node)
 	}
 }
 
 // close closes all connections. r may be nil.
 func (r *redisClient) close() {
 	if r != nil {
-		for _, node := range r.nodes {
-			r.hangUp(node)
+		for _, node := range r.nodeNames {
+			r.closeConn(node)
 		}
 	}
 }
 
-// switchTo returns the commands that change the connection's options.
-func (c *redisConn) switchTo(options redisOptions) (commands [][]string) {
+// switchOptions returns the commands that change the connection's options.
+func (c *redisConn) switchOptions(options redisOptions) (commands [][]string) {
 	if options.db != c.db {
 		commands = append(commands, []string{"SELECT", itoa(options.db)})
 	}
@@ -120,9 +119,9 @@ func (c *redisConn) switchTo(options redisOptions) (commands [][]string) {
 	return commands
 }
 
-// exchange sends setUp followed by commands, and returns the replies to commands. It returns a
-// replyError if a setup command fails.
-func (c *redisConn) exchange(setUp, commands [][]string) (replies []history.RedisReply, err error) {
+// roundTrip sends setUp followed by commands, and returns the replies to commands. It returns a
+// redisReplyError if a setup command fails.
+func (c *redisConn) roundTrip(setUp, commands [][]string) (replies []history.RedisReply, err error) {
 	var out []byte
 	for _, command := range append(setUp, commands...) {
 		out = fmt.Appendf(out, "*%d\r\n", len(command))
@@ -134,21 +133,21 @@ func (c *redisConn) exchange(setUp, commands [][]string) (replies []history.Redi
 		return nil, err
 	}
 	for i := range len(setUp) + len(commands) {
-		switch reply, err := c.read(); {
+		switch reply, err := c.readReply(); {
 		case err != nil:
 			return replies, err
 		case i >= len(setUp):
 			replies = append(replies, reply)
 		case reply.ErrorMessage() != "":
-			return nil, replyError(reply.ErrorMessage())
+			return nil, redisReplyError(reply.ErrorMessage())
 		}
 	}
 	return replies, nil
 }
 
-// read returns the next reply and panics if it is malformed. It assumes that values contain no line breaks.
-func (c *redisConn) read() (reply history.RedisReply, err error) {
-	for missing := 1; missing > 0; missing-- {
+// readReply returns the next reply and panics if it is malformed. It assumes that values contain no line breaks.
+func (c *redisConn) readReply() (reply history.RedisReply, err error) {
+	for linesLeft := 1; linesLeft > 0; linesLeft-- {
 		line, err := c.readLine()
 		if err != nil {
 			return nil, err
@@ -163,9 +162,9 @@ func (c *redisConn) read() (reply history.RedisReply, err error) {
 			}
 			line = "$" + value[:n]
 		case line[0] == '*' && n >= 0:
-			missing += n
+			linesLeft += n
 		case line[0] == '%' && c.resp3:
-			missing += 2 * n
+			linesLeft += 2 * n
 		case !strings.Contains("+-:", line[:1]):
 			panic(fmt.Sprintf("workload: unexpected Redis reply %q", line))
 		}
@@ -175,6 +174,6 @@ func (c *redisConn) read() (reply history.RedisReply, err error) {
 }
 
 func (c *redisConn) readLine() (string, error) {
-	line, err := c.in.ReadString('\n')
+	line, err := c.reader.ReadString('\n')
 	return strings.TrimSuffix(line, "\r\n"), err
 }

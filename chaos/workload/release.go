@@ -11,45 +11,45 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// about returns the history record for an operation on a grant.
-func (w *worker) about(g *client.Grant, operation history.Operation) history.Call {
-	return in(g.Session(), history.Call{
+// grantCallRecord returns the history record for an operation on a grant.
+func (w *worker) grantCallRecord(g *client.Grant, operation history.Operation) history.Call {
+	return withSession(g.Session(), history.Call{
 		Worker: w.name, Operation: operation, Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
 	})
 }
 
-// releaseCall returns the history record for a release that is about to begin.
-func (w *worker) releaseCall(h *heldLock) history.Call {
-	h.unwatch()
-	w.validities.askSoon(h)
-	return w.about(h.grant, history.OpRelease)
+// prepareRelease returns the history record for a release that is about to begin.
+func (w *worker) prepareRelease(tracked *trackedGrant) history.Call {
+	tracked.stopContextWatch()
+	w.tracker.scheduleCheckSoon(tracked)
+	return w.grantCallRecord(tracked.grant, history.OpRelease)
 }
 
-// release releases an acquisition, and waits at most timeout for the response.
-func (w *worker) release(ctx context.Context, h *heldLock, timeout time.Duration) {
-	ctx, cancel := w.within(ctx, timeout)
+// releaseGrant releases an acquisition, and waits at most timeout for the response.
+func (w *worker) releaseGrant(ctx context.Context, tracked *trackedGrant, timeout time.Duration) {
+	ctx, cancel := w.withTimeout(ctx, timeout)
 	defer cancel()
-	op := w.call(w.releaseCall(h))
+	op := w.recordCall(w.prepareRelease(tracked))
 	err := client.ErrOutcomeUnknown
-	if h.late {
-		impatient, cancel := w.within(ctx, time.Microsecond)
+	if tracked.useAfterRelease {
+		shortCtx, cancel := w.withTimeout(ctx, time.Microsecond)
 		defer cancel()
-		err = h.grant.Release(impatient)
+		err = tracked.grant.Release(shortCtx)
 	}
 	if errors.Is(err, client.ErrOutcomeUnknown) {
-		err = h.grant.Release(ctx)
+		err = tracked.grant.Release(ctx)
 	}
-	w.validities.leave(h)
-	if w.concluded(op, history.OpRelease, err) && h.late {
-		w.released = h.grant
-		w.useReleased(ctx)
+	w.tracker.checkAndUntrack(tracked)
+	if w.recordOutcome(op, history.OpRelease, err) && tracked.useAfterRelease {
+		w.releasedGrant = tracked.grant
+		w.useReleasedGrant(ctx)
 	}
 }
 
-// useReleased calls a method on the last released grant, if any. The same owner may still hold the
+// useReleasedGrant calls a method on the last released grant, if any. The same owner may still hold the
 // lock or may have reacquired it.
-func (w *worker) useReleased(ctx context.Context) {
-	g := w.released
+func (w *worker) useReleasedGrant(ctx context.Context) {
+	g := w.releasedGrant
 	if g == nil {
 		return
 	}
@@ -69,106 +69,106 @@ func (w *worker) useReleased(ctx context.Context) {
 			return client.ErrLost
 		}},
 	}
-	c, method := w.about(g, history.OpUseReleasedGrant), methods[w.draw(len(methods))]
+	c, method := w.grantCallRecord(g, history.OpUseReleasedGrant), methods[w.randIntN(len(methods))]
 	c.Data = method.name
-	op := w.call(c)
-	w.concluded(op, c.Operation, method.call(ctx))
+	op := w.recordCall(c)
+	w.recordOutcome(op, c.Operation, method.call(ctx))
 }
 
-// releaseAll releases all given acquisitions, newest first.
-func (w *worker) releaseAll(ctx context.Context, all *[]*heldLock, timeout time.Duration) {
-	for _, h := range slices.Backward(*all) {
-		w.release(ctx, h, timeout)
+// releaseGrants releases all given acquisitions, newest first.
+func (w *worker) releaseGrants(ctx context.Context, grants *[]*trackedGrant, timeout time.Duration) {
+	for _, tracked := range slices.Backward(*grants) {
+		w.releaseGrant(ctx, tracked, timeout)
 	}
-	*all = nil
+	*grants = nil
 }
 
-// releaseKept runs a release step.
-func (w *worker) releaseKept(ctx context.Context, a *plan.Release) bool {
-	if len(w.kept) == 0 {
+func (w *worker) runRelease(ctx context.Context, step *plan.Release) bool {
+	if len(w.keptGrants) == 0 {
 		return false
 	}
-	if a.All {
-		w.releaseAll(ctx, &w.kept, a.Timeout)
+	if step.All {
+		w.releaseGrants(ctx, &w.keptGrants, step.Timeout)
 		return true
 	}
-	newest := len(w.kept) - 1
-	h := w.kept[newest]
-	w.kept = w.kept[:newest]
-	w.release(ctx, h, a.Timeout)
+	newest := len(w.keptGrants) - 1
+	tracked := w.keptGrants[newest]
+	w.keptGrants = w.keptGrants[:newest]
+	w.releaseGrant(ctx, tracked, step.Timeout)
 	return true
 }
 
-// validateLast validates the newest grant in w.kept or, if there is none, the worker's last grant.
-func (w *worker) validateLast(ctx context.Context) bool {
-	h := w.last
-	if len(w.kept) > 0 {
-		h = w.kept[len(w.kept)-1]
+// runValidate validates the newest grant in w.kept or, if there is none, the worker's last grant.
+func (w *worker) runValidate(ctx context.Context) bool {
+	tracked := w.lastGrant
+	if len(w.keptGrants) > 0 {
+		tracked = w.keptGrants[len(w.keptGrants)-1]
 	}
-	if h == nil {
+	if tracked == nil {
 		return false
 	}
-	w.validate(ctx, h)
+	w.validateOnServer(ctx, tracked)
 	return true
 }
 
-// validate asks the server whether a grant still exists.
-func (w *worker) validate(ctx context.Context, h *heldLock) {
-	g := h.grant
-	op := w.call(w.about(g, history.OpValidate))
+// validateOnServer asks the server whether a grant still exists.
+func (w *worker) validateOnServer(ctx context.Context, tracked *trackedGrant) {
+	g := tracked.grant
+	op := w.recordCall(w.grantCallRecord(g, history.OpValidate))
 	switch err := g.Validate(ctx); {
 	case err == nil:
-		w.returned(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}})
+		w.recordReturn(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}})
 	case errors.Is(err, client.ReasonNotHeld):
-		w.returned(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld", Detail: err.Error()})
+		w.recordReturn(op, history.Return{Outcome: history.OutcomeRejected, Error: "ErrNotHeld", Detail: err.Error()})
 	default:
-		w.failed(op, history.OpValidate, err)
+		w.recordError(op, history.OpValidate, err)
 	}
 }
 
-// act writes to the guarded resource if the grant is held, and reports whether it did. If heed is
-// false, it skips the check to simulate a process that was paused between checking and writing.
-func (p *process) act(ctx context.Context, h *heldLock, heed bool) bool {
-	if heed && !p.validities.ask(h) {
+// writeUnderGrant writes to the guarded resource if the grant is held, and reports whether it did. If
+// checkFirst is false, it skips the check to simulate a process that was paused between checking and
+// writing.
+func (p *clientProcess) writeUnderGrant(ctx context.Context, tracked *trackedGrant, checkFirst bool) bool {
+	if checkFirst && !p.tracker.checkValidity(tracked) {
 		return false
 	}
-	p.write(ctx, h, "")
-	if below := p.covered(h); below != "" {
-		p.write(ctx, h, below)
+	p.writeResource(ctx, tracked, "")
+	if descendant := p.nextLockedDescendant(tracked); descendant != "" {
+		p.writeResource(ctx, tracked, descendant)
 	}
 	return true
 }
 
-// covered returns a descendant path that the grant implicitly locks, or "" if the plan has none.
+// nextLockedDescendant returns a descendant path that the grant implicitly locks, or "" if the plan has none.
 // Successive calls cycle through the descendants.
-func (p *process) covered(h *heldLock) string {
-	if !p.cfg.Plan.IsAlwaysHierarchical(h.grant.Path()) {
+func (p *clientProcess) nextLockedDescendant(tracked *trackedGrant) string {
+	if !p.cfg.Plan.IsAlwaysHierarchical(tracked.grant.Path()) {
 		return ""
 	}
-	below := p.cfg.Plan.LockedDescendants(h.grant.Path())
-	if len(below) == 0 {
+	descendants := p.cfg.Plan.LockedDescendants(tracked.grant.Path())
+	if len(descendants) == 0 {
 		return ""
 	}
-	return below[int(h.acts.Add(1))%len(below)]
+	return descendants[int(tracked.descendantWriteCount.Add(1))%len(descendants)]
 }
 
-// write writes to the resource protected by the grant. If resource is set, it writes to that
+// writeResource writes to the resource protected by the grant. If resource is set, it writes to that
 // descendant's resource instead.
-func (p *process) write(ctx context.Context, h *heldLock, resource string) {
+func (p *clientProcess) writeResource(ctx context.Context, tracked *trackedGrant, resource string) {
 	// Read the clock so that the simulator can pause the process between the check and the write.
-	p.mono.Now()
-	_, st, left := p.validities.sample(h.grant)
-	if resource != "" && st.Mode != client.ModeExclusive && st.Mode != client.ModeShared {
+	p.monoClock.Now()
+	_, state, remaining := p.tracker.sampleValidity(tracked.grant)
+	if resource != "" && state.Mode != client.ModeExclusive && state.Mode != client.ModeShared {
 		return // intent modes do not lock descendants
 	}
-	g := h.grant
-	act := history.ResourceWrite{
-		Client: p.cfg.Client, Worker: h.worker, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
-		Path: g.Path(), Resource: resource, Mode: history.Mode(st.Mode), Token: uint64(st.Token), Floor: uint64(st.Floor),
-		GrantValid: left > 0,
+	g := tracked.grant
+	write := history.ResourceWrite{
+		Client: p.cfg.ClientName, Worker: tracked.workerName, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
+		Path: g.Path(), Resource: resource, Mode: history.Mode(state.Mode), Token: uint64(state.Token), Floor: uint64(state.Floor),
+		GrantValid: remaining > 0,
 	}
-	_ = p.deps.Act(ctx, act, func() bool {
-		_, now, left := p.validities.sample(g)
-		return left > 0 && now.Token == st.Token && now.Mode == st.Mode
+	_ = p.deps.WriteResource(ctx, write, func() bool {
+		_, current, remaining := p.tracker.sampleValidity(g)
+		return remaining > 0 && current.Token == state.Token && current.Mode == state.Mode
 	}) // do not record an unknown outcome
 }

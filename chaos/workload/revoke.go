@@ -12,40 +12,40 @@ import (
 // revokeTimeout keeps a revocation from blocking forever without a quorum.
 const revokeTimeout = 5 * time.Second
 
-// revoke revokes a lock from its listed holders. The outcome is checked through the log and the
+// runRevoke revokes a lock from its listed holders. The outcome is checked through the log and the
 // holders' validity records.
-func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
-	session := w.slot.sessionFor(ctx, w.name, a.Path)
+func (w *worker) runRevoke(ctx context.Context, step *plan.Revoke) bool {
+	session := w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
 	if session == nil {
 		return false
 	}
-	ctx, cancel := w.within(ctx, revokeTimeout)
+	ctx, cancel := w.withTimeout(ctx, revokeTimeout)
 	defer cancel()
-	did := false
-	for l, err := range w.client.ListLocks(ctx, a.Path, client.ReadStale(-1), client.ReadPageSize(1)).All() {
-		if err != nil || l.Path != a.Path {
+	revokedAny := false
+	for l, err := range w.client.ListLocks(ctx, step.Path, client.ReadStale(-1), client.ReadPageSize(1)).All() {
+		if err != nil || l.Path != step.Path {
 			break
 		}
-		for _, h := range l.Holders {
-			if a.Immediate {
-				err = admin.InSession(session).Break(ctx, l.Path, h.Token)
+		for _, holder := range l.Holders {
+			if step.Immediate {
+				err = admin.InSession(session).Break(ctx, l.Path, holder.Token)
 			} else {
-				_, err = admin.InSession(session).Revoke(ctx, l.Path, h.Token)
+				_, err = admin.InSession(session).Revoke(ctx, l.Path, holder.Token)
 			}
-			did = did || err == nil
+			revokedAny = revokedAny || err == nil
 		}
 		break
 	}
-	return did
+	return revokedAny
 }
 
-// yield returns an option that delays the release of a revoked lock.
-func (w *worker) yield(after time.Duration) client.LockOption {
-	return client.WithYield(max(after, time.Millisecond), func(ctx context.Context, g *client.Grant) {
-		w.wait(ctx, after*3/2, g.Context().Done(), nil) // some holders take longer than allowed
-		for _, h := range w.validities.all() {
-			if h.grant == g {
-				w.validities.askSoon(h)
+// delayedYieldOption returns an option that delays the release of a revoked lock.
+func (w *worker) delayedYieldOption(delay time.Duration) client.LockOption {
+	return client.WithYield(max(delay, time.Millisecond), func(ctx context.Context, g *client.Grant) {
+		w.sleepOrWake(ctx, delay*3/2, g.Context().Done(), nil) // some holders take longer than allowed
+		for _, tracked := range w.tracker.listGrants() {
+			if tracked.grant == g {
+				w.tracker.scheduleCheckSoon(tracked)
 			}
 		}
 	})

@@ -8,60 +8,61 @@ import (
 	"lockstep/internal/clientapi"
 )
 
-// sessionID identifies a session across clusters.
-type sessionID struct {
+// clusterSessionID identifies a session across clusters.
+type clusterSessionID struct {
 	cluster string
 	id      client.SessionID
 }
 
-func idOf(s *client.Session) sessionID {
-	return sessionID{clientapi.Of(s).Credential().Cluster, s.ID()}
+func clusterSessionIDOf(s *client.Session) clusterSessionID {
+	return clusterSessionID{clientapi.Of(s).Credential().Cluster, s.ID()}
 }
 
-// sessionFor is like session, but in a federation it returns a session in the cluster that owns path and closes any session in another
-// cluster. It sometimes skips the lookup to exercise misrouted requests.
-func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Session {
-	if s.p.cfg.Plan.Settings.Federated() && s.p.draw(4) > 0 {
-		owner, err := s.p.client.For(ctx, path)
-		if err != nil || !s.take(ctx) {
+// sessionForPath is like ensureSession, but in a federation it returns a session in the cluster that
+// owns path and closes any session in another cluster. It sometimes skips the lookup to exercise
+// misrouted requests.
+func (s *sessionSlot) sessionForPath(ctx context.Context, worker, path string) *client.Session {
+	if s.process.cfg.Plan.Settings.Federated() && s.process.randIntN(4) > 0 {
+		owner, err := s.process.client.For(ctx, path)
+		if err != nil || !s.lock(ctx) {
 			return nil
 		}
-		s.at = owner
-		if live := s.live(); live != nil && clientapi.Of(live).Credential().Cluster != owner.Name() {
-			s.vacate(ctx, worker)
+		s.nextCluster = owner
+		if live := s.liveSession(); live != nil && clientapi.Of(live).Credential().Cluster != owner.Name() {
+			s.endSessionLocked(ctx, worker)
 		}
-		s.free()
+		s.unlock()
 	}
-	session := s.session(ctx, worker)
+	session := s.ensureSession(ctx, worker)
 	if ctx.Err() != nil {
 		return nil // the process is stopping, so a request would time out before its recorded wait limit
 	}
 	return session
 }
 
-// throughClient acquires with client.Client.Acquire.
-func (w *worker) throughClient(ctx context.Context, v lockRequest) bool {
-	bounded, cancel := w.within(ctx, v.Timeout)
+// acquireViaClient acquires with client.Client.Acquire.
+func (w *worker) acquireViaClient(ctx context.Context, req acquireRequest) bool {
+	timeoutCtx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	call := v.call(w.name, placeholderOwner+w.deps.NextOp())
-	op := w.call(call)
-	g, err := w.client.Acquire(bounded, v.Path, slices.Concat(v.options, v.acquireOptions())...)
+	call := req.callRecord(w.name, placeholderOwnerBase+w.deps.NextOpID())
+	op := w.recordCall(call)
+	g, err := w.client.Acquire(timeoutCtx, req.Path, slices.Concat(req.lockOptions, req.acquireOptions())...)
 	if err != nil {
-		w.failed(op, call.Operation, err)
+		w.recordError(op, call.Operation, err)
 		return false
 	}
-	w.last = w.granted(op, v, g)
+	w.lastGrant = w.recordAndTrackGrant(op, req, g)
 	// Release a lost grant immediately, even during another call, so that the release is recorded within
 	// the stop margin.
-	h, released := w.last, make(chan struct{})
-	helper := &worker{process: w.process, name: w.name + ".1"}
+	tracked, released := w.lastGrant, make(chan struct{})
+	helper := &worker{clientProcess: w.clientProcess, name: w.name + ".1"}
 	stop := context.AfterFunc(g.Context(), func() {
 		defer close(released)
-		helper.release(ctx, h, 0 /* timeout */)
+		helper.releaseGrant(ctx, tracked, 0 /* timeout */)
 	})
-	w.hold(ctx, v, h)
+	w.holdAndWrite(ctx, req, tracked)
 	if stop() {
-		w.release(ctx, h, 0 /* timeout */)
+		w.releaseGrant(ctx, tracked, 0 /* timeout */)
 	} else {
 		<-released
 	}

@@ -11,74 +11,73 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// rulesTimeout keeps a rule change from blocking forever without a quorum.
-const rulesTimeout = 5 * time.Second
+// setRulesTimeout keeps a rule change from blocking forever without a quorum.
+const setRulesTimeout = 5 * time.Second
 
 // setInitialRules configures the plan's namespaces. Every process calls it before starting its
 // workers, so that the hierarchy setting is in place before any lock is acquired. By the time a later
 // process starts, the rules may have changed and locks may be held.
-func (p *process) setInitialRules(ctx context.Context) {
-	if len(p.cfg.Plan.Namespaces) == 0 || p.cfg.Client == plan.CanaryClient {
+func (p *clientProcess) setInitialRules(ctx context.Context) {
+	if len(p.cfg.Plan.Namespaces) == 0 || p.cfg.ClientName == plan.CanaryClient {
 		return
 	}
-	name := p.extraWorkerName()
-	own := newSlot(p, name)
-	own.secret = true
-	for _, t := range p.cfg.Plan.Namespaces {
-		for tries := 0; ; tries++ {
-			if set, inUse := p.setRules(ctx, own, name, t); set || inUse {
+	name := p.nextTempWorkerName()
+	slot := newSessionSlot(p, name)
+	slot.isUnpublished = true
+	for _, ns := range p.cfg.Plan.Namespaces {
+		for attempts := 0; ; attempts++ {
+			if set, inUse := p.setRules(ctx, slot, name, ns); set || inUse {
 				break
 			}
-			if !p.sleep(ctx, p.backoff(tries)) {
+			if !p.sleep(ctx, p.backoffDelay(attempts)) {
 				return
 			}
 		}
 	}
-	own.end(ctx, name)
+	slot.endSession(ctx, name)
 }
 
-// change runs a step that changes rules.
-func (w *worker) change(ctx context.Context, a *plan.SetRules) bool {
-	set, _ := w.setRules(ctx, w.slot, w.name, plan.NamespaceRules{Path: a.Path, Hierarchy: a.Hierarchy, WaitPolicy: a.WaitPolicy})
+func (w *worker) runSetRules(ctx context.Context, step *plan.SetRules) bool {
+	set, _ := w.setRules(ctx, w.sessionSlot, w.name, plan.NamespaceRules{Path: step.Path, Hierarchy: step.Hierarchy, WaitPolicy: step.WaitPolicy})
 	return set
 }
 
-func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.NamespaceRules) (set, inUse bool) {
-	rules := rulesOf(t)
+func (p *clientProcess) setRules(ctx context.Context, slot *sessionSlot, worker string, ns plan.NamespaceRules) (set, inUse bool) {
+	rules := toAdminRules(ns)
 	if len(rules) == 0 {
 		return true, false // the server rejects an empty change
 	}
-	session := at.session(ctx, worker)
+	session := slot.ensureSession(ctx, worker)
 	if session == nil {
 		return false, false
 	}
-	ctx, cancel := p.within(ctx, rulesTimeout)
+	ctx, cancel := p.withTimeout(ctx, setRulesTimeout)
 	defer cancel()
-	op := p.call(in(session, history.Call{
-		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
-		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.WaitPolicy.Queue), DeadlockScheme: history.Scheme(t.WaitPolicy.Deadlocks),
+	op := p.recordCall(withSession(session, history.Call{
+		Worker: worker, Operation: history.OpSetRules, Path: ns.Path,
+		Hierarchy: history.Switch(ns.Hierarchy), Policy: history.Policy(ns.WaitPolicy.Queue), DeadlockScheme: history.Scheme(ns.WaitPolicy.Deadlocks),
 	}))
-	err := admin.InSession(session).SetRules(ctx, t.Path, rules...)
-	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
+	err := admin.InSession(session).SetRules(ctx, ns.Path, rules...)
+	return p.recordOutcome(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }
 
-// rulesOf converts a namespace's rules to the client's types.
-func rulesOf(t plan.NamespaceRules) (rules []admin.Rule) {
-	w := t.WaitPolicy
-	if t.Hierarchy != plan.ToggleUnchanged {
-		rules = append(rules, admin.RuleHierarchy(t.Hierarchy == plan.ToggleOn))
+// toAdminRules converts a namespace's rules to the client's types.
+func toAdminRules(ns plan.NamespaceRules) (rules []admin.Rule) {
+	policy := ns.WaitPolicy
+	if ns.Hierarchy != plan.ToggleUnchanged {
+		rules = append(rules, admin.RuleHierarchy(ns.Hierarchy == plan.ToggleOn))
 	}
-	if w.Queue != 0 {
-		rules = append(rules, admin.RulePolicy(client.Policy(w.Queue)))
+	if policy.Queue != 0 {
+		rules = append(rules, admin.RulePolicy(client.Policy(policy.Queue)))
 	}
-	if w.Deadlocks != 0 {
-		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(w.Deadlocks)))
+	if policy.Deadlocks != 0 {
+		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(policy.Deadlocks)))
 	}
-	if w.AgingInterval != 0 {
-		rules = append(rules, admin.RuleStep(w.AgingInterval))
+	if policy.AgingInterval != 0 {
+		rules = append(rules, admin.RuleStep(policy.AgingInterval))
 	}
-	if w.QueueSeed != 0 {
-		rules = append(rules, admin.RuleSeed(uint64(w.QueueSeed)))
+	if policy.QueueSeed != 0 {
+		rules = append(rules, admin.RuleSeed(uint64(policy.QueueSeed)))
 	}
 	return rules
 }

@@ -9,10 +9,10 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// TestRulesAndPermits covers initial namespace rules, hierarchical locks, rule changes with queued
+// TestNamespaceRulesAndSemaphores covers initial namespace rules, hierarchical locks, rule changes with queued
 // requests, and semaphores.
-func TestRulesAndPermits(t *testing.T) {
-	inWorld(t, `
+func TestNamespaceRulesAndSemaphores(t *testing.T) {
+	withPlanText(t, `
 		plan 2
 		set ttl=3s
 		namespace /a hierarchy=on queue=priority deadlocks=detect
@@ -24,17 +24,17 @@ func TestRulesAndPermits(t *testing.T) {
 		step c2/w1 acquire path=/b permits=1 of=3 wait=0s
 		step c2/w2 think=1500ms rules path=/a queue=hybrid step=20ms
 		step c2/w2 burst path=/a/c size=3 ranked=yes
-	`, func(w *world) {
-		w.start("c1")
-		w.start("c2")
-		w.pass(10 * time.Second)
-		w.finish()
-		w.whole()
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 3}, w.outcomes(history.OpSetRules), "of two processes and a worker")
-		assert.Equal(t, 2, w.outcomes(history.OpTryAcquire)[history.OutcomeRejected], "below what is held, and beyond what there is")
-		assert.Equal(t, 1, w.outcomes(history.OpTryAcquire)[history.OutcomeOK])
+	`, func(env *testEnv) {
+		env.startClient("c1")
+		env.startClient("c2")
+		env.sleep(10 * time.Second)
+		env.healAndWait()
+		env.assertHistoryInvariants()
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 3}, env.countOutcomes(history.OpSetRules), "of two processes and a worker")
+		assert.Equal(t, 2, env.countOutcomes(history.OpTryAcquire)[history.OutcomeRejected], "below what is held, and beyond what there is")
+		assert.Equal(t, 1, env.countOutcomes(history.OpTryAcquire)[history.OutcomeOK])
 		permits := map[uint32]int{}
-		for _, c := range of[history.Call](w) {
+		for _, c := range eventsOfType[history.Call](env) {
 			if c.Mode == history.Permit && (c.Operation == history.OpAcquire || c.Operation == history.OpTryAcquire) {
 				permits[c.Permits]++
 				assert.EqualValues(t, 3, c.TotalPermits)

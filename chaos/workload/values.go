@@ -12,42 +12,42 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// write sets a lock's value, optionally using the token from the worker's latest grant.
-func (w *worker) write(ctx context.Context, a *plan.WriteValue) bool {
+// runWriteValue sets a lock's value, optionally using the token from the worker's latest grant.
+func (w *worker) runWriteValue(ctx context.Context, step *plan.WriteValue) bool {
 	var session *client.Session
-	if !a.ViaClient {
-		session = w.slot.sessionFor(ctx, w.name, a.Path)
+	if !step.ViaClient {
+		session = w.sessionSlot.sessionForPath(ctx, w.name, step.Path)
 		if session == nil {
 			return false
 		}
 	}
-	c := history.Call{Path: a.Path, CheckVersion: a.CheckVersion, IfVersion: uint64(w.versions[a.Path])}
-	if !a.CheckVersion {
+	c := history.Call{Path: step.Path, CheckVersion: step.CheckVersion, IfVersion: uint64(w.versionsByPath[step.Path])}
+	if !step.CheckVersion {
 		c.IfVersion = 0
 	}
-	if a.UseLastToken && w.last != nil && w.last.grant.Path() == a.Path {
-		c.Token = uint64(w.last.grant.Token())
+	if step.UseLastToken && w.lastGrant != nil && w.lastGrant.grant.Path() == step.Path {
+		c.Token = uint64(w.lastGrant.grant.Token())
 	}
-	ctx, cancel := w.within(ctx, a.Timeout)
+	ctx, cancel := w.withTimeout(ctx, step.Timeout)
 	defer cancel()
-	return w.writeValue(ctx, session, c, a.Clear)
+	return w.writeValue(ctx, session, c, step.Clear)
 }
 
-// writeAsHolder sets the value of a lock that the worker holds.
-func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *heldLock) {
-	ctx, cancel := w.within(ctx, v.Timeout)
+// writeValueAsHolder sets the value of a lock that the worker holds.
+func (w *worker) writeValueAsHolder(ctx context.Context, req acquireRequest, tracked *trackedGrant) {
+	ctx, cancel := w.withTimeout(ctx, req.Timeout)
 	defer cancel()
-	w.writeValue(ctx, h.grant.Session(), history.Call{
-		Path: h.grant.Path(), Token: uint64(h.grant.Token()), Ephemeral: v.ValueKind == plan.ValueEphemeral,
-	}, false /* clears */)
+	w.writeValue(ctx, tracked.grant.Session(), history.Call{
+		Path: tracked.grant.Path(), Token: uint64(tracked.grant.Token()), Ephemeral: req.ValueKind == plan.ValueEphemeral,
+	}, false /* clearValue */)
 }
 
 // writeValue writes a unique value or clears the value. If s is nil, the client picks the session.
-func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Call, clears bool) bool {
+func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Call, clearValue bool) bool {
 	c.Worker, c.Operation = w.name, history.OpSetValue
-	if !clears {
-		w.written++
-		c.Data = w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
+	if !clearValue {
+		w.uniqueCounter++
+		c.Data = w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.uniqueCounter)
 	}
 	var options []client.ValueOption
 	if c.Token != 0 {
@@ -63,83 +63,82 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if s != nil {
 		set = s.SetValue
 	}
-	op := w.call(in(s, c))
+	op := w.recordCall(withSession(s, c))
 	version, err := set(ctx, c.Path, []byte(c.Data), options...)
 	if err != nil {
-		w.failed(op, c.Operation, err)
+		w.recordError(op, c.Operation, err)
 		return false
 	}
-	w.versions[c.Path] = version
+	w.versionsByPath[c.Path] = version
 	r := history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: c.Data, Version: uint64(version)}}
 	if c.Ephemeral {
 		r.Value.GrantToken = c.Token
 	}
-	w.returned(op, r)
+	w.recordReturn(op, r)
 	return true
 }
 
-// sendProbe runs a probe step, and reports whether the cluster has processed the write.
-func (w *worker) sendProbe(ctx context.Context, a *plan.ProbeWrite) bool {
-	s := w.slot.session(ctx, w.name)
+// runProbeWrite reports whether the cluster has processed the write.
+func (w *worker) runProbeWrite(ctx context.Context, step *plan.ProbeWrite) bool {
+	s := w.sessionSlot.ensureSession(ctx, w.name)
 	if s == nil {
 		return false
 	}
 	c := history.Call{
-		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", a.ValueSize),
+		Worker: w.name, Operation: history.OpSetValue, Path: "/canary", Data: strings.Repeat("x", step.ValueSize),
 		CheckVersion: true, IfVersion: math.MaxInt64,
 	}
-	op := w.call(in(s, c))
+	op := w.recordCall(withSession(s, c))
 	_, err := s.SetValue(ctx, c.Path, []byte(c.Data), client.IfVersion(client.Version(c.IfVersion)))
-	w.concluded(op, c.Operation, err)
+	w.recordOutcome(op, c.Operation, err)
 	return errors.Is(err, client.ReasonValueChanged) || errors.Is(err, client.ReasonLimit)
 }
 
-// read reads a lock's value.
-func (w *worker) read(ctx context.Context, a *plan.ReadValue) bool {
-	var others sync.WaitGroup
-	defer others.Wait()
-	for i := range a.ExtraReaders {
-		others.Go(func() {
-			w.sleep(ctx, w.fewTrips()/4) // often arrives during another goroutine's load
-			w.readAs(ctx, w.name+"."+itoa(i+1), a)
+func (w *worker) runReadValue(ctx context.Context, step *plan.ReadValue) bool {
+	var extraReaders sync.WaitGroup
+	defer extraReaders.Wait()
+	for i := range step.ExtraReaders {
+		extraReaders.Go(func() {
+			w.sleep(ctx, w.randomShortTimeout()/4) // often arrives during another goroutine's load
+			w.readValueAsWorker(ctx, w.name+"."+itoa(i+1), step)
 		})
 	}
-	version, ok := w.readAs(ctx, w.name, a)
+	version, ok := w.readValueAsWorker(ctx, w.name, step)
 	if ok {
-		w.versions[a.Path] = version
+		w.versionsByPath[step.Path] = version
 	}
 	return ok
 }
 
-func (w *worker) readAs(ctx context.Context, name string, a *plan.ReadValue) (client.Version, bool) {
-	ctx, cancel := w.withPatience(ctx, 0)
+func (w *worker) readValueAsWorker(ctx context.Context, name string, step *plan.ReadValue) (client.Version, bool) {
+	ctx, cancel := w.withRandomTimeout(ctx, 0)
 	defer cancel()
-	c := history.Call{Worker: name, Operation: history.OpReadValue, Path: a.Path}
-	read := w.readService
+	c := history.Call{Worker: name, Operation: history.OpReadValue, Path: step.Path}
+	read := w.readUncached
 	switch {
-	case a.GuardTTL > 0:
-		c.Cached, read = true, w.readGuard
-	case a.CacheStaleness > 0:
-		c.Cached, read = true, w.readCache
-		if !a.SyncCache {
-			c.MaxStaleness = a.CacheStaleness
+	case step.GuardTTL > 0:
+		c.Cached, read = true, w.readViaGuard
+	case step.CacheStaleness > 0:
+		c.Cached, read = true, w.readViaCache
+		if !step.SyncCache {
+			c.MaxStaleness = step.CacheStaleness
 		}
 	default:
-		c.MaxStaleness = a.MaxStaleness
+		c.MaxStaleness = step.MaxStaleness
 	}
-	op := w.call(c)
-	v, err := read(ctx, a)
+	op := w.recordCall(c)
+	v, err := read(ctx, step)
 	if err != nil {
-		w.failed(op, history.OpReadValue, err)
+		w.recordError(op, history.OpReadValue, err)
 		return 0, false
 	}
-	w.returned(op, history.Return{Outcome: history.OutcomeOK, Value: value(v)})
+	w.recordReturn(op, history.Return{Outcome: history.OutcomeOK, Value: toHistoryValue(v)})
 	return v.Version, true
 }
 
-func (w *worker) readService(ctx context.Context, a *plan.ReadValue) (client.Value, error) {
-	if a.MaxStaleness != 0 {
-		return w.client.Value(ctx, a.Path, client.ReadStale(a.MaxStaleness))
+func (w *worker) readUncached(ctx context.Context, step *plan.ReadValue) (client.Value, error) {
+	if step.MaxStaleness != 0 {
+		return w.client.Value(ctx, step.Path, client.ReadStale(step.MaxStaleness))
 	}
-	return w.client.Value(ctx, a.Path)
+	return w.client.Value(ctx, step.Path)
 }

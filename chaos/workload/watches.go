@@ -14,157 +14,156 @@ import (
 
 // activeWatch is a watch that runs in the background.
 type activeWatch struct {
-	stop context.CancelFunc
-	done chan struct{}
+	cancel context.CancelFunc
+	doneCh chan struct{}
 
-	// prefix is the watched prefix. news receives a signal when the watch has reported something.
-	prefix string
-	exact  bool
-	news   chan struct{}
+	// pathPrefix is what is watched. eventCh receives a signal when the watch has reported something.
+	pathPrefix  string
+	isExactPath bool
+	eventCh     chan struct{}
 
-	mu   sync.Mutex
-	last client.Position
-	// newest is the highest token that the watch has reported.
-	newest client.Token
+	mu           sync.Mutex
+	lastPosition client.Position
+	highestToken client.Token
 }
 
-// watch starts a watch in a slot, in place of the slot's previous watch.
-func (w *worker) watch(ctx context.Context, a *plan.Watch) {
+// startWatch replaces any watch with the same ID.
+func (w *worker) startWatch(ctx context.Context, step *plan.Watch) {
 	var options []client.WatchOption
-	begin := history.Watch{Client: w.cfg.Client, Step: history.WatchBegin, Prefix: a.Prefix, Exact: a.ExactPath}
-	if before := w.watches[a.WatchID]; before != nil {
-		before.end()
-		if a.Resume && before.last != (client.Position{}) {
-			options = append(options, client.WatchAfter(before.last))
-			begin.Resumed, begin.AfterPosition = true, position(before.last)
+	begin := history.Watch{Client: w.cfg.ClientName, Step: history.WatchBegin, Prefix: step.Prefix, Exact: step.ExactPath}
+	if previous := w.watchesByID[step.WatchID]; previous != nil {
+		previous.stopAndWait()
+		if step.Resume && previous.lastPosition != (client.Position{}) {
+			options = append(options, client.WatchAfter(previous.lastPosition))
+			begin.Resumed, begin.AfterPosition = true, toHistoryPosition(previous.lastPosition)
 		}
 	}
-	if a.ExactPath {
+	if step.ExactPath {
 		options = append(options, client.WatchExact())
 	}
-	if a.WithInitialState && !begin.Resumed {
+	if step.WithInitialState && !begin.Resumed {
 		options = append(options, client.WatchListing())
 	}
-	w.begun++
-	begin.Watcher = w.name + "/" + itoa(w.cfg.Incarnation) + "." + itoa(w.begun)
-	ctx, stop := context.WithCancel(ctx)
-	next := &activeWatch{stop: stop, done: make(chan struct{}), prefix: a.Prefix, exact: a.ExactPath, news: make(chan struct{}, 1)}
-	w.watches[a.WatchID] = next
-	w.record.Record(begin)
-	w.listening.Go(func() {
-		defer close(next.done)
-		w.consume(ctx, a, next, begin.Watcher, options)
+	w.startedWatchCount++
+	begin.Watcher = w.name + "/" + itoa(w.cfg.Incarnation) + "." + itoa(w.startedWatchCount)
+	ctx, cancel := context.WithCancel(ctx)
+	watch := &activeWatch{cancel: cancel, doneCh: make(chan struct{}), pathPrefix: step.Prefix, isExactPath: step.ExactPath, eventCh: make(chan struct{}, 1)}
+	w.watchesByID[step.WatchID] = watch
+	w.recorder.Record(begin)
+	w.eventConsumers.Go(func() {
+		defer close(watch.doneCh)
+		w.consumeWatchEvents(ctx, step, watch, begin.Watcher, options)
 	})
 }
 
-// end stops the watch and waits for its consumer to exit.
-func (s *activeWatch) end() {
-	s.stop()
-	<-s.done
+// stopAndWait stops the watch and waits for its consumer to exit.
+func (s *activeWatch) stopAndWait() {
+	s.cancel()
+	<-s.doneCh
 }
 
-func (s *activeWatch) seen(p client.Position, token client.Token) {
+func (s *activeWatch) recordProgress(p client.Position, token client.Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last.Compare(p) < 0 || logpos.Position(p).Log().Epoch > logpos.Position(s.last).Log().Epoch {
-		s.last = p
+	if s.lastPosition.Compare(p) < 0 || logpos.Position(p).Log().Epoch > logpos.Position(s.lastPosition).Log().Epoch {
+		s.lastPosition = p
 	}
-	s.newest = max(s.newest, token)
+	s.highestToken = max(s.highestToken, token)
 	select {
-	case s.news <- struct{}{}:
+	case s.eventCh <- struct{}{}:
 	default:
 	}
 }
 
-func (s *activeWatch) hasSeen(token client.Token) bool {
+func (s *activeWatch) hasSeenToken(token client.Token) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest >= token
+	return s.highestToken >= token
 }
 
-// consume records watch events until the watch stops.
-func (w *worker) consume(ctx context.Context, a *plan.Watch, s *activeWatch, name string, options []client.WatchOption) {
-	step := history.Watch{Watcher: name, Client: w.cfg.Client}
-	end := step
+// consumeWatchEvents records watch events until the watch stops.
+func (w *worker) consumeWatchEvents(ctx context.Context, step *plan.Watch, watch *activeWatch, name string, options []client.WatchOption) {
+	template := history.Watch{Watcher: name, Client: w.cfg.ClientName}
+	end := template
 	end.Step = history.WatchEnd
-	for e, err := range w.client.Watch(ctx, a.Prefix, options...) {
-		next := step
-		var gone *client.CompactedError
+	for e, err := range w.client.Watch(ctx, step.Prefix, options...) {
+		record := template
+		var compacted *client.CompactedError
 		switch {
-		case errors.As(err, &gone):
-			next.Step = history.WatchHistoryGone
-			next.AfterPosition = position(gone.Position)
-			next.Locks = locks(gone.Locks)
-			s.seen(gone.Position, 0)
+		case errors.As(err, &compacted):
+			record.Step = history.WatchHistoryGone
+			record.AfterPosition = toHistoryPosition(compacted.Position)
+			record.Locks = toHistoryLocks(compacted.Locks)
+			watch.recordProgress(compacted.Position, 0)
 		case err != nil:
 			end.Detail = err.Error()
 			continue
 		case e.Kind == client.EventListing:
-			next.Step = history.WatchSnapshot
-			next.AfterPosition = position(e.Position)
-			next.Locks = locks(e.Locks)
-			s.seen(e.Position, 0)
+			record.Step = history.WatchSnapshot
+			record.AfterPosition = toHistoryPosition(e.Position)
+			record.Locks = toHistoryLocks(e.Locks)
+			watch.recordProgress(e.Position, 0)
 		default:
-			next.Step, next.Change = history.WatchChange, change(e)
-			s.seen(e.Position, e.Token)
+			record.Step, record.Change = history.WatchChange, toHistoryChange(e)
+			watch.recordProgress(e.Position, e.Token)
 		}
-		w.record.Record(next)
+		w.recorder.Record(record)
 		if ctx.Err() != nil {
 			break
 		}
-		w.pause(ctx, a.DelayPerEvent) // no delay after healing
+		w.sleepUnlessHealed(ctx, step.DelayPerEvent) // no delay after healing
 	}
-	w.record.Record(end)
+	w.recorder.Record(end)
 }
 
-// unwatch stops the watch in a slot. It returns false if the slot is empty.
-func (w *worker) unwatch(slot int) bool {
-	s := w.watches[slot]
-	if s == nil {
+// stopWatch returns false if there is no watch with that ID.
+func (w *worker) stopWatch(id int) bool {
+	watch := w.watchesByID[id]
+	if watch == nil {
 		return false
 	}
-	s.end()
+	watch.stopAndWait()
 	return true
 }
 
 const (
-	// watched is the lock that awaitWatches acquires to trigger watches on "/".
-	watched = "/watched"
-	// watchEventTimeout is how long awaitWatches waits for an event before acquiring again. The first grant may
+	// watchTriggerPath is the lock that verifyWatchesDeliver acquires to trigger watches on "/".
+	watchTriggerPath = "/watched"
+	// watchEventTimeout is how long verifyWatchesDeliver waits for an event before acquiring again. The first grant may
 	// fall into a gap in the watch history.
 	watchEventTimeout = 5 * time.Second
 )
 
-// awaitWatches acquires a lock for each active watch and waits for the event. If a watch is stuck, the
+// verifyWatchesDeliver acquires a lock for each active watch and waits for the event. If a watch is stuck, the
 // worker never finishes.
-func (w *worker) awaitWatches(ctx context.Context) {
-	for _, s := range w.watches {
-		if s == nil {
+func (w *worker) verifyWatchesDeliver(ctx context.Context) {
+	for _, watch := range w.watchesByID {
+		if watch == nil {
 			continue
 		}
-		path := s.prefix
+		path := watch.pathPrefix
 		if path == "/" {
-			path = watched
-		} else if w.cfg.Plan.Settings.Federated() && !s.exact {
-			path += watched // the root of a sharded namespace cannot be locked
+			path = watchTriggerPath
+		} else if w.cfg.Plan.Settings.Federated() && !watch.isExactPath {
+			path += watchTriggerPath // the root of a sharded namespace cannot be locked
 		}
-		a := &plan.Acquire{Path: path, Mode: plan.ModeShared, MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease}
-		for tries := 0; !w.acquire(ctx, a) || !w.awaitToken(ctx, s, w.last.grant.Token()); tries++ {
-			if !w.sleep(ctx, w.backoff(tries)) {
+		step := &plan.Acquire{Path: path, Mode: plan.ModeShared, MaxWait: plan.Forever, API: plan.APILockHandle, EndAction: plan.EndRelease}
+		for attempts := 0; !w.runAcquire(ctx, step) || !w.waitForTokenEvent(ctx, watch, w.lastGrant.grant.Token()); attempts++ {
+			if !w.sleep(ctx, w.backoffDelay(attempts)) {
 				return
 			}
 		}
 	}
 }
 
-// awaitToken waits up to watchEventTimeout for the watch to report token or stop.
-func (w *worker) awaitToken(ctx context.Context, s *activeWatch, token client.Token) bool {
-	ctx, enough := w.within(ctx, watchEventTimeout)
-	defer enough()
-	for !s.hasSeen(token) {
+// waitForTokenEvent waits up to watchEventTimeout for the watch to report token or stop.
+func (w *worker) waitForTokenEvent(ctx context.Context, watch *activeWatch, token client.Token) bool {
+	ctx, cancel := w.withTimeout(ctx, watchEventTimeout)
+	defer cancel()
+	for !watch.hasSeenToken(token) {
 		select {
-		case <-s.news:
-		case <-s.done:
+		case <-watch.eventCh:
+		case <-watch.doneCh:
 			return true
 		case <-ctx.Done():
 			return false
@@ -173,8 +172,8 @@ func (w *worker) awaitToken(ctx context.Context, s *activeWatch, token client.To
 	return true
 }
 
-func (w *worker) unwatchAll() {
-	for slot := range w.watches {
-		w.unwatch(slot)
+func (w *worker) stopAllWatches() {
+	for id := range w.watchesByID {
+		w.stopWatch(id)
 	}
 }

@@ -10,182 +10,180 @@ import (
 
 // worker executes a plan.Worker's steps sequentially.
 type worker struct {
-	*process
-	spec plan.Worker
-	name string
-	slot *slot
+	*clientProcess
+	spec        plan.Worker
+	name        string
+	sessionSlot *sessionSlot
 
-	// kept holds acquisitions for later steps to release, and abandoned holds those that are never
-	// released. last is the most recent acquisition, which may no longer be held.
-	kept, abandoned []*heldLock
-	last            *heldLock
-	// released is the last successfully released grant from a Late step, or nil.
-	released *client.Grant
-	// shared is the lock handle shared by all workers in a burst, or nil.
-	shared *client.Lock
-	// acquired, if set, notifies the burst that the worker has acquired the lock.
-	acquired func()
-	// old is the last lease requested, unless its secret was handed to another worker.
-	old leaseUse
-	// redis is the worker's Redis client. It is nil until a step needs it.
-	redis *redisClient
-	// versions maps paths to the versions of the values that the worker last read or wrote.
-	versions map[string]client.Version
-	// written is a counter used to generate unique values and secrets.
-	written int
-	watches [maxSlots]*activeWatch
-	begun   int // number of watches started
-	caches  caches
-	// theft is the connection opened by the most recent HijackSession step.
-	theft hijackConn
-	// idle counts consecutive unsuccessful steps.
-	idle int
+	// keptGrants are released by later steps, and abandonedGrants are never released. lastGrant is the
+	// most recent acquisition, which may no longer be held.
+	keptGrants, abandonedGrants []*trackedGrant
+	lastGrant                   *trackedGrant
+	// releasedGrant is the last grant successfully released by a step with UseAfterRelease, or nil.
+	releasedGrant *client.Grant
+	// sharedHandle is the lock handle shared by all workers in a burst, or nil.
+	sharedHandle *client.Lock
+	// onAcquired, if set, notifies the burst that the worker has acquired the lock.
+	onAcquired func()
+	// lastLease is the last lease requested, unless its secret was handed to another worker.
+	lastLease leaseState
+	// redisClient is nil until a step needs it.
+	redisClient *redisClient
+	// versionsByPath maps paths to the versions of the values that the worker last read or wrote.
+	versionsByPath map[string]client.Version
+	// uniqueCounter is a counter used to generate unique values and secrets.
+	uniqueCounter     int
+	watchesByID       [maxWatchesPerWorker]*activeWatch
+	startedWatchCount int
+	caches            workerCaches
+	lastHijackConn    hijackConn
+	// failedStepStreak counts consecutive unsuccessful steps.
+	failedStepStreak int
 }
 
 const (
-	// maxSlots is the number of watch slots of a worker.
-	maxSlots = 8
-	// maxKept is the maximum number of acquisitions that a worker keeps across steps. The oldest is released first.
-	maxKept = 3
+	maxWatchesPerWorker = 8
+	// maxKeptGrants is the maximum number of acquisitions that a worker keeps across steps. The oldest is released first.
+	maxKeptGrants = 3
 )
 
 func (w *worker) run(ctx context.Context) {
-	defer w.unwatchAll()
-	defer w.theft.end()
-	for round := 0; (w.spec.Iterations == 0 || round < w.spec.Iterations) && len(w.spec.Steps) > 0; round++ {
-		if !w.round(ctx) {
+	defer w.stopAllWatches()
+	defer w.lastHijackConn.close()
+	for iteration := 0; (w.spec.Iterations == 0 || iteration < w.spec.Iterations) && len(w.spec.Steps) > 0; iteration++ {
+		if !w.runIteration(ctx) {
 			break
 		}
 	}
-	if w.healed() {
-		w.readAgain(ctx)
-		w.redis.awaitReplies(ctx)
+	if w.isHealed() {
+		w.retryReadSteps(ctx)
+		w.redisClient.verifyConnsRespond(ctx)
 	}
 	w.caches.close()
-	w.redis.close()
+	w.redisClient.close()
 	// A worker that is done early keeps its grants until the safety phase ends, so that faults can
 	// affect them.
 	select {
-	case <-w.deps.Healed:
+	case <-w.deps.HealedCh:
 	case <-ctx.Done():
 	}
-	w.finish(ctx)
+	w.releaseAndVerify(ctx)
 }
 
-// round runs all steps once. It returns false when the safety phase is over.
-func (w *worker) round(ctx context.Context) bool {
-	began := w.mono.Now()
-	for _, s := range w.spec.Steps {
-		if !w.pause(ctx, s.ThinkTime) {
+// runIteration runs all steps once. It returns false when the safety phase is over.
+func (w *worker) runIteration(ctx context.Context) bool {
+	startTime := w.monoClock.Now()
+	for _, step := range w.spec.Steps {
+		if !w.sleepUnlessHealed(ctx, step.ThinkTime) {
 			return false
 		}
-		if w.do(ctx, s.Action) {
-			w.idle = 0
+		if w.runStep(ctx, step.Action) {
+			w.failedStepStreak = 0
 			continue
 		}
-		w.idle++
-		if !w.pause(ctx, w.backoff(w.idle)) {
+		w.failedStepStreak++
+		if !w.sleepUnlessHealed(ctx, w.backoffDelay(w.failedStepStreak)) {
 			return false
 		}
 	}
-	if w.mono.Now().Sub(began) < minPause && !w.pause(ctx, minPause) {
+	if w.monoClock.Now().Sub(startTime) < minBackoff && !w.sleepUnlessHealed(ctx, minBackoff) {
 		return false // avoid spinning without advancing virtual time
 	}
 	if w.spec.Iterations == 0 {
-		w.clear(ctx)
+		w.releaseRemainingGrants(ctx)
 	}
-	return ctx.Err() == nil && !w.healed()
+	return ctx.Err() == nil && !w.isHealed()
 }
 
-// clear releases leftover grants between rounds so that they do not accumulate.
-func (w *worker) clear(ctx context.Context) {
-	w.releaseAll(ctx, &w.kept, 0)
-	w.abandoned = slices.DeleteFunc(w.abandoned, func(h *heldLock) bool {
-		return h.grant.Session().Context().Err() != nil || h.timed && !h.grant.Held()
+// releaseRemainingGrants runs between iterations so that grants do not accumulate.
+func (w *worker) releaseRemainingGrants(ctx context.Context) {
+	w.releaseGrants(ctx, &w.keptGrants, 0)
+	w.abandonedGrants = slices.DeleteFunc(w.abandonedGrants, func(tracked *trackedGrant) bool {
+		return tracked.grant.Session().Context().Err() != nil || tracked.willExpire && !tracked.grant.Held()
 	})
-	if slices.ContainsFunc(w.abandoned, func(h *heldLock) bool { return !h.timed }) {
-		w.slot.end(ctx, w.name)
+	if slices.ContainsFunc(w.abandonedGrants, func(tracked *trackedGrant) bool { return !tracked.willExpire }) {
+		w.sessionSlot.endSession(ctx, w.name)
 	}
 }
 
-// do runs one step and reports whether it made progress.
-func (w *worker) do(ctx context.Context, action plan.Action) bool {
-	switch a := action.(type) {
+// runStep runs one step and reports whether it made progress.
+func (w *worker) runStep(ctx context.Context, action plan.Action) bool {
+	switch step := action.(type) {
 	case *plan.OpenSession:
-		return w.open(ctx, a)
+		return w.runOpenSession(ctx, step)
 	case *plan.Acquire:
-		return w.acquire(ctx, a)
+		return w.runAcquire(ctx, step)
 	case *plan.AcquireAll:
-		return w.acquireAll(ctx, a)
+		return w.runAcquireAll(ctx, step)
 	case *plan.AcquireBurst:
-		return w.burst(ctx, a)
+		return w.runAcquireBurst(ctx, step)
 	case *plan.Release:
-		return w.releaseKept(ctx, a)
+		return w.runRelease(ctx, step)
 	case *plan.Validate:
-		return w.validateLast(ctx)
+		return w.runValidate(ctx)
 	case *plan.List:
-		return w.list(ctx, a)
+		return w.runList(ctx, step)
 	case *plan.Watch:
-		w.watch(ctx, a)
+		w.startWatch(ctx, step)
 		return true
 	case *plan.Unwatch:
-		return w.unwatch(a.WatchID)
+		return w.stopWatch(step.WatchID)
 	case *plan.AbandonSession:
-		return w.slot.abandon(ctx, w.name)
+		return w.sessionSlot.abandonSession(ctx, w.name)
 	case *plan.EndSession:
-		return w.slot.end(ctx, w.name)
+		return w.sessionSlot.endSession(ctx, w.name)
 	case *plan.Revoke:
-		return w.revoke(ctx, a)
+		return w.runRevoke(ctx, step)
 	case *plan.SetRules:
-		return w.change(ctx, a)
+		return w.runSetRules(ctx, step)
 	case *plan.GetStatus:
-		return w.askStatus(ctx, a)
+		return w.runGetStatus(ctx, step)
 	case *plan.WriteValue:
-		return w.write(ctx, a)
+		return w.runWriteValue(ctx, step)
 	case *plan.ReadValue:
-		return w.read(ctx, a)
+		return w.runReadValue(ctx, step)
 	case *plan.Campaign:
-		return w.campaign(ctx, a)
+		return w.runCampaign(ctx, step)
 	case *plan.Barrier:
-		return w.barrier(ctx, a)
+		return w.runBarrier(ctx, step)
 	case *plan.Gate:
-		return w.gate(ctx, a)
+		return w.runGate(ctx, step)
 	case *plan.JoinGroup:
-		return w.join(ctx, a)
+		return w.runJoinGroup(ctx, step)
 	case *plan.HijackSession:
-		return w.steal(ctx, a)
+		return w.runHijackSession(ctx, step)
 	case *plan.SendBadRequests:
-		return w.misbehave(ctx, a)
+		return w.runSendBadRequests(ctx, step)
 	case *plan.Lease:
-		return w.lease(ctx, a)
+		return w.runLease(ctx, step)
 	case *plan.AdoptLease:
-		return w.inherit(ctx, a)
+		return w.runAdoptLease(ctx, step)
 	case *plan.ReuseLeaseSecret:
-		return w.reuse(ctx, a)
+		return w.runReuseLeaseSecret(ctx, step)
 	case *plan.RedisKeys:
-		return w.keys(ctx, a)
+		return w.runRedisKeys(ctx, step)
 	case *plan.RedisProgram:
-		return w.program(ctx, a)
+		return w.runRedisProgram(ctx, step)
 	case *plan.GatewayBurst:
-		return w.rush(ctx, a)
+		return w.runGatewayBurst(ctx, step)
 	case *plan.HTTPSession:
-		return w.httpSession(ctx, a)
+		return w.runHTTPSession(ctx, step)
 	case *plan.TakeRatePermits:
-		return w.takePermits(ctx, a)
+		return w.runTakeRatePermits(ctx, step)
 	case *plan.RunOnce:
-		return w.runOnce(ctx, a)
+		return w.runJobOnce(ctx, step)
 	case *plan.ProbeWrite:
-		return w.sendProbe(ctx, a)
+		return w.runProbeWrite(ctx, step)
 	case *plan.Idle:
 		return false
 	}
 	return false
 }
 
-func (w *worker) open(ctx context.Context, a *plan.OpenSession) bool {
-	if !w.slot.take(ctx) {
+func (w *worker) runOpenSession(ctx context.Context, step *plan.OpenSession) bool {
+	if !w.sessionSlot.lock(ctx) {
 		return false
 	}
-	defer w.slot.free()
-	return w.slot.open(ctx, w.name, a.TTL, a.Grace) != nil
+	defer w.sessionSlot.unlock()
+	return w.sessionSlot.openSessionLocked(ctx, w.name, step.TTL, step.Grace) != nil
 }

@@ -13,9 +13,9 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// TestEveryStep runs every step, and every way to acquire and end a grant, in a healthy cluster.
-func TestEveryStep(t *testing.T) {
-	inWorld(t, `
+// TestAllStepTypesInHealthyCluster runs every step, and every way to acquire and end a grant, in a healthy cluster.
+func TestAllStepTypesInHealthyCluster(t *testing.T) {
+	withPlanText(t, `
 		plan 2
 		set ttl=3s
 		worker c1/w1 rounds=2
@@ -55,19 +55,19 @@ func TestEveryStep(t *testing.T) {
 		worker c2/w2 shares=w1
 		step c2/w2 acquire path=/a mode=shared keep=100ms
 		step c2/w2 acquire path=/g end=keep
-	`, func(w *world) {
-		w.start("c1")
-		w.start("c2")
-		w.pass(30 * time.Second)
-		w.finish()
-		w.whole()
+	`, func(env *testEnv) {
+		env.startClient("c1")
+		env.startClient("c2")
+		env.sleep(30 * time.Second)
+		env.healAndWait()
+		env.assertHistoryInvariants()
 		for op := history.OpOpenSession; op <= history.OpCloseClient; op++ {
-			assert.NotZero(t, w.outcomes(op)[history.OutcomeOK], "%v: %v", op, w.outcomes(op))
+			assert.NotZero(t, env.countOutcomes(op)[history.OutcomeOK], "%v: %v", op, env.countOutcomes(op))
 		}
-		assert.NotZero(t, w.outcomes(history.OpAcquire)[history.OutcomeRejected], "a wait that was too short")
-		assert.Equal(t, map[history.Outcome]int{history.OutcomeRejected: 2}, w.outcomes(history.OpStealSession))
+		assert.NotZero(t, env.countOutcomes(history.OpAcquire)[history.OutcomeRejected], "a wait that was too short")
+		assert.Equal(t, map[history.Outcome]int{history.OutcomeRejected: 2}, env.countOutcomes(history.OpStealSession))
 		steps := map[history.WatchStep]int{}
-		for _, e := range of[history.Watch](w) {
+		for _, e := range eventsOfType[history.Watch](env) {
 			steps[e.Step]++
 		}
 		for _, step := range []history.WatchStep{history.WatchBegin, history.WatchChange, history.WatchSnapshot, history.WatchEnd} {
@@ -75,85 +75,85 @@ func TestEveryStep(t *testing.T) {
 		}
 		assert.Equal(t, steps[history.WatchBegin], steps[history.WatchEnd])
 		states := map[history.SessionState]int{}
-		for _, e := range of[history.Session](w) {
+		for _, e := range eventsOfType[history.Session](env) {
 			states[e.State]++
 		}
 		assert.NotZero(t, states[history.SessionAlive])
 		assert.NotZero(t, states[history.SessionEnded])
-		for _, a := range of[history.ResourceWrite](w) {
-			assert.True(t, a.GrantValid && a.Accepted, "%+v", a)
+		for _, write := range eventsOfType[history.ResourceWrite](env) {
+			assert.True(t, write.GrantValid && write.Accepted, "%+v", write)
 		}
-		assert.Greater(t, len(of[history.ResourceWrite](w)), 40)
+		assert.Greater(t, len(eventsOfType[history.ResourceWrite](env)), 40)
 	})
 }
 
 // A partitioned client's grants must be checked right up to their expiry, and repeatedly afterward.
 func TestValidityPolledUntilExpiry(t *testing.T) {
-	inWorld(t, `
+	withPlanText(t, `
 		plan 2
 		set ttl=3s
 		step c1/w1 acquire path=/a keep=20s
 		step c2/w1 think=1s acquire path=/a keep=1s
-	`, func(w *world) {
-		c1 := w.start("c1")
-		w.start("c2")
-		w.pass(2 * time.Second)
-		for _, n := range w.cluster.Names() {
-			w.cluster.Net().Partition(c1.host, n)
+	`, func(env *testEnv) {
+		c1 := env.startClient("c1")
+		env.startClient("c2")
+		env.sleep(2 * time.Second)
+		for _, n := range env.cluster.Names() {
+			env.cluster.Net().Partition(c1.host, n)
 		}
-		w.pass(8 * time.Second)
-		w.cluster.Net().HealAll()
-		w.pass(5 * time.Second)
-		w.finish()
-		w.whole()
+		env.sleep(8 * time.Second)
+		env.cluster.Net().HealAll()
+		env.sleep(5 * time.Second)
+		env.healAndWait()
+		env.assertHistoryInvariants()
 
-		var last, no, other time.Duration
-		var left time.Duration
-		for _, l := range w.lines() {
-			b, is := l.Event.(history.ValidityCheck)
+		var lastValidAt, firstInvalidAt, nextHolderAt time.Duration
+		var remaining time.Duration
+		for _, l := range env.historyLines() {
+			check, ok := l.Event.(history.ValidityCheck)
 			switch {
-			case !is || b.Path != "/a":
-			case b.Client == "c1" && b.Held && no == 0:
-				last, left = l.At, b.ValidFor
-			case b.Client == "c1" && no == 0:
-				no = l.At
-			case b.Client == "c2" && other == 0:
-				other = l.At
+			case !ok || check.Path != "/a":
+			case check.Client == "c1" && check.Held && firstInvalidAt == 0:
+				lastValidAt, remaining = l.At, check.ValidFor
+			case check.Client == "c1" && firstInvalidAt == 0:
+				firstInvalidAt = l.At
+			case check.Client == "c2" && nextHolderAt == 0:
+				nextHolderAt = l.At
 			}
 		}
-		assert.LessOrEqual(t, left, 10*time.Microsecond, "the last yes came just before the end")
-		assert.InDelta(t, (last + left).Seconds(), no.Seconds(), 0.001, "the first no just after")
-		assert.Greater(t, other, no)
+		assert.LessOrEqual(t, remaining, 10*time.Microsecond, "the last yes came just before the end")
+		assert.InDelta(t, (lastValidAt + remaining).Seconds(), firstInvalidAt.Seconds(), 0.001, "the first no just after")
+		assert.Greater(t, nextHolderAt, firstInvalidAt)
 	})
 }
 
 // Fencing must reject a stale holder's write once the new holder has written.
-func TestZombieIsRejected(t *testing.T) {
-	inWorld(t, `
+func TestStaleHolderWriteIsFenced(t *testing.T) {
+	withPlanText(t, `
 		plan 2
 		set ttl=3s
 		step c1/w1 acquire path=/a keep=5s end=abandon
 		step c2/w1 think=1s acquire path=/a keep=20s
-	`, func(w *world) {
-		c1 := w.start("c1")
-		w.start("c2")
-		w.pass(2 * time.Second)
-		for _, n := range w.cluster.Names() {
-			w.cluster.Net().Partition(c1.host, n)
+	`, func(env *testEnv) {
+		c1 := env.startClient("c1")
+		env.startClient("c2")
+		env.sleep(2 * time.Second)
+		for _, n := range env.cluster.Names() {
+			env.cluster.Net().Partition(c1.host, n)
 		}
-		w.pass(6 * time.Second)
-		c1.orders <- fault.ClientCommand{Kind: fault.CommandWriteUnchecked}
-		w.pass(time.Second)
-		w.cluster.Net().HealAll()
-		w.pass(5 * time.Second)
-		w.finish()
-		w.whole()
+		env.sleep(6 * time.Second)
+		c1.commandCh <- fault.ClientCommand{Kind: fault.CommandWriteUnchecked}
+		env.sleep(time.Second)
+		env.cluster.Net().HealAll()
+		env.sleep(5 * time.Second)
+		env.healAndWait()
+		env.assertHistoryInvariants()
 		rejected := 0
-		for _, a := range of[history.ResourceWrite](w) {
-			if !a.Accepted {
+		for _, write := range eventsOfType[history.ResourceWrite](env) {
+			if !write.Accepted {
 				rejected++
-				assert.Equal(t, "c1", a.Client)
-				assert.False(t, a.GrantValid)
+				assert.Equal(t, "c1", write.Client)
+				assert.False(t, write.GrantValid)
 			}
 		}
 		assert.Equal(t, 1, rejected)
@@ -161,75 +161,75 @@ func TestZombieIsRejected(t *testing.T) {
 }
 
 // A step can crash its own process, and a supervisor must be able to restart it.
-func TestProcessCrashesItself(t *testing.T) {
-	inWorld(t, `
+func TestProcessRestartsAfterCrashStep(t *testing.T) {
+	withPlanText(t, `
 		plan 2
 		set ttl=3s
 		step c1/w1 think=1s acquire path=/a end=crash
-	`, func(w *world) {
-		w.start("c1")
-		w.pass(2 * time.Second)
-		require.Error(t, <-w.processes["c1"].done, "it ended before it was through")
-		w.plan.Workers[0].Steps[0].Action.(*plan.Acquire).EndAction = plan.EndRelease
-		w.start("c1")
-		w.pass(5 * time.Second)
-		w.finish()
-		assert.GreaterOrEqual(t, w.outcomes(history.OpAcquire)[history.OutcomeOK], 2, "the new process acquires the lock, too")
+	`, func(env *testEnv) {
+		env.startClient("c1")
+		env.sleep(2 * time.Second)
+		require.Error(t, <-env.processesByName["c1"].exitErrCh, "it ended before it was through")
+		env.plan.Workers[0].Steps[0].Action.(*plan.Acquire).EndAction = plan.EndRelease
+		env.startClient("c1")
+		env.sleep(5 * time.Second)
+		env.healAndWait()
+		assert.GreaterOrEqual(t, env.countOutcomes(history.OpAcquire)[history.OutcomeOK], 2, "the new process acquires the lock, too")
 	})
 }
 
-// TestRandomWorkloads runs generated workloads with and without leader crashes. They must finish
+// TestRandomWorkloadsKeepMutualExclusion runs generated workloads with and without leader crashes. They must finish
 // without violating mutual exclusion.
-func TestRandomWorkloads(t *testing.T) {
+func TestRandomWorkloadsKeepMutualExclusion(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			p := plan.Generate(seed, plan.GenerateOptions{NoFaults: true, MaxOpsPerSecond: 60, Duration: 15 * time.Second})
 			p.Settings.Voters = 3
-			playWorld(t, p, func(w *world) {
+			withPlan(t, p, func(env *testEnv) {
 				for _, name := range p.Clients() {
-					w.start(name)
+					env.startClient(name)
 				}
 				for i := range 3 {
-					w.pass(5 * time.Second)
+					env.sleep(5 * time.Second)
 					if i < 2 && seed%2 == 1 {
-						leader := w.cluster.AwaitLeader()
-						w.cluster.Crash(leader)
-						w.pass(time.Second)
-						w.cluster.StartNode(leader)
+						leader := env.cluster.AwaitLeader()
+						env.cluster.Crash(leader)
+						env.sleep(time.Second)
+						env.cluster.StartNode(leader)
 					}
-					w.revive()
+					env.restartCrashedClients()
 				}
-				w.finish()
-				if len(w.crashes()) == 0 {
-					w.whole()
+				env.healAndWait()
+				if len(env.restartedClients()) == 0 {
+					env.assertHistoryInvariants()
 				}
-				w.exclusive()
-				assert.Greater(t, len(of[history.Call](w)), 50)
+				env.assertMutualExclusion()
+				assert.Greater(t, len(eventsOfType[history.Call](env)), 50)
 			})
 		})
 	}
 }
 
-// revive restarts processes that crashed themselves.
-func (w *world) revive() {
+// restartCrashedClients restarts processes that crashed themselves.
+func (w *testEnv) restartCrashedClients() {
 	for _, name := range w.plan.Clients() {
 		select {
-		case err := <-w.processes[name].done:
+		case err := <-w.processesByName[name].exitErrCh:
 			if err == nil {
-				w.processes[name].done <- nil
+				w.processesByName[name].exitErrCh <- nil
 				continue
 			}
-			w.start(name)
+			w.startClient(name)
 		default:
 		}
 	}
 }
 
-// crashes returns the processes that were started more than once.
-func (w *world) crashes() []string {
+// restartedClients returns the processes that were started more than once.
+func (w *testEnv) restartedClients() []string {
 	var names []string
-	for name, r := range w.processes {
-		if r.number > 1 {
+	for name, proc := range w.processesByName {
+		if proc.incarnation > 1 {
 			names = append(names, name)
 		}
 	}
@@ -239,20 +239,20 @@ func (w *world) crashes() []string {
 // A stopped process must not start an acquire or a conversion. The call would fail immediately,
 // although the history records its full wait limit.
 func TestNoWaitStartsAfterStop(t *testing.T) {
-	inWorld(t, `
+	withPlanText(t, `
 		plan 2
 		step c1/w1 acquire path=/a keep=20s become=shared
 		step c1/w2 burst path=/b size=50 mode=shared keep=20s wait=10s one-handle=yes
-	`, func(w *world) {
-		c1 := w.start("c1")
-		w.pass(2 * time.Second)
-		for _, n := range w.cluster.Names() {
-			w.cluster.Net().Partition(c1.host, n) // keeps the sessions alive while the client is closing
+	`, func(env *testEnv) {
+		c1 := env.startClient("c1")
+		env.sleep(2 * time.Second)
+		for _, n := range env.cluster.Names() {
+			env.cluster.Net().Partition(c1.host, n) // keeps the sessions alive while the client is closing
 		}
-		before := len(of[history.Call](w))
-		w.halt("c1")
+		before := len(eventsOfType[history.Call](env))
+		env.stopClient("c1")
 		started := map[history.Operation]int{}
-		for _, c := range of[history.Call](w)[before:] {
+		for _, c := range eventsOfType[history.Call](env)[before:] {
 			started[c.Operation]++
 		}
 		assert.Zero(t, started[history.OpAcquire], "acquires")

@@ -97,7 +97,7 @@ func (r *chaosRun) choose(cmd *cobra.Command) (plan.Plan, error) {
 		if err != nil {
 			return p, err
 		}
-		p = process.Fit(p)
+		p = process.AdaptPlan(p)
 		r.seed = p.Seed
 		return p, p.Validate()
 	}
@@ -132,8 +132,8 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 	fmt.Fprintf(out, "seed %d: %d nodes, %d client processes with %d workers, %d faults in %v\n",
 		r.seed, len(p.Settings.Nodes()), len(p.Clients()), len(p.Workers), len(p.Faults), p.Settings.Duration)
 	j, err := r.simulate(cmd.Context(), p, process.Config{
-		Lockstepd: daemon, Agent: []string{self, "agent"}, Dir: dir, Limits: world.HistoryLimits(engine.DefaultLimits()),
-		Mutants: r.mutants, Progress: out,
+		LockstepdPath: daemon, AgentCommand: []string{self, "agent"}, Dir: dir, StateLimits: world.HistoryLimits(engine.DefaultLimits()),
+		Mutants: r.mutants, ProgressWriter: out,
 	})
 	if err != nil {
 		return err
@@ -169,12 +169,12 @@ func (r *chaosRun) simulate(ctx context.Context, p plan.Plan, cfg process.Config
 		return nil, err
 	}
 	known := runner.RunResult{World: played.Outcome}
-	known.Monitors = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: played.Compared}}
-	for _, says := range played.Disagreements {
+	known.Monitors = monitors.Report{CheckCountByOracle: map[string]uint64{history.OracleReplicaState: played.ComparisonCount}}
+	for _, says := range played.Mismatches {
 		known.Monitors.Findings = append(known.Monitors.Findings, history.Finding{Oracle: history.OracleReplicaState, Message: says})
 	}
-	if len(played.Unexpected) > 0 {
-		err = errors.Join(err, errors.New(strings.Join(played.Unexpected, "; ")))
+	if len(played.UnexpectedExits) > 0 {
+		err = errors.Join(err, errors.New(strings.Join(played.UnexpectedExits, "; ")))
 	}
 	if err != nil {
 		known.SimulatorError = err.Error()

@@ -147,22 +147,22 @@ type network struct {
 
 func (s *scenario) newNetwork() network {
 	s.Helper()
-	r, address := relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0))), harness.FreeAddress(s.T)
+	r, address := relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0))), harness.FreeAddress(s.T)
 	s.Cleanup(r.Close)
-	r.Know("client", netip.MustParseAddr("127.0.0.1"))
+	r.RegisterProcess("client", netip.MustParseAddr("127.0.0.1"))
 	var err error
 	// A concurrently forked process keeps the socket that probed the port open until it calls exec.
 	harness.Eventually(s.T, "listening on "+address, func() bool {
-		err = r.Serve("node", address, s.cluster.Nodes[0].Address)
+		err = r.StartProxy("node", address, s.cluster.Nodes[0].Address)
 		return !errors.Is(err, syscall.EADDRINUSE)
 	})
 	require.NoError(s, err)
 	return network{r, []string{"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_TRANSPORT=tcp"}}
 }
 
-func (n network) delayRequests()  { n.relay.Cut("client", "node") }
-func (n network) delayResponses() { n.relay.Cut("node", "client") }
-func (n network) reset()          { n.relay.Reset("client", "node") }
+func (n network) delayRequests()  { n.relay.CutLink("client", "node") }
+func (n network) delayResponses() { n.relay.CutLink("node", "client") }
+func (n network) reset()          { n.relay.ResetConnections("client", "node") }
 
 func (n network) partition() {
 	n.delayRequests()
@@ -170,6 +170,6 @@ func (n network) partition() {
 }
 
 func (n network) heal() {
-	n.relay.Join("client", "node")
-	n.relay.Join("node", "client")
+	n.relay.RestoreLink("client", "node")
+	n.relay.RestoreLink("node", "client")
 }

@@ -100,9 +100,9 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		require.NoError(t, c.Layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
 	if o.Relayed {
-		c.Relay = relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))
+		c.Relay = relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))
 		t.Cleanup(c.Relay.Close)
-		c.Relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
+		c.Relay.RegisterProcess("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for i, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.Layout().Serve(m.Node)}
@@ -114,7 +114,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 			// A child forked by another test may have inherited the socket used to probe this port. Wait for
 			// its exec to close the socket.
 			Eventually(t, "the port "+m.Address, func() bool {
-				err = c.Relay.Serve(n.Name, m.Address, n.Listen)
+				err = c.Relay.StartProxy(n.Name, m.Address, n.Listen)
 				return !errors.Is(err, syscall.EADDRINUSE)
 			})
 			require.NoError(t, err)
@@ -232,7 +232,7 @@ func FreeAddress(t testing.TB) string {
 func OwnHost(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
 	t.Helper()
 	ip := netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + number)})
-	r.Know(name, ip)
+	r.RegisterProcess(name, ip)
 	return netip.AddrPortFrom(ip, netip.MustParseAddrPort(FreeAddress(t)).Port())
 }
 

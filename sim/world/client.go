@@ -64,7 +64,7 @@ func (w *World) StartClient(name string) error {
 	for _, cluster := range w.clusters {
 		cluster.deps.Monitors.WithServingMonitor(func(m *serving.Monitor) { m.RegisterClient(name, c.clocks.Clocks(sandbox.New())) })
 	}
-	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation)}
+	cfg := workload.Config{Plan: w.plan, ClientName: name, Incarnation: int(c.incarnation)}
 	go c.runProcess(ctx, sb, w.net.hostsByName[name].openProcessNetwork(), cfg, c.commandCh)
 	return nil
 }
@@ -75,33 +75,33 @@ func (c *clientMachine) runProcess(ctx context.Context, sb *sandbox.Sandbox, hos
 	leakcheck.LabelGoroutine(c.goroutineLabel(uint64(cfg.Incarnation)))
 	network := sb.WrapNetwork(host, w.ioDelays.maybeSleep)
 	err := workload.Run(ctx, cfg, workload.Deps{
-		Open: func(ctx context.Context, onlyNode string) (*client.Client, error) {
+		OpenClient: func(ctx context.Context, onlyNode string) (*client.Client, error) {
 			return c.openClient(ctx, sb, network, uint64(cfg.Incarnation), onlyNode)
 		},
-		Network:   network,
-		Serves:    c.world.isServingAfterHeal,
-		Tours:     c.shouldVerifyAllAPIs,
-		Rushes:    c.reportRequestBurst,
-		Principal: c.principal,
-		Now:       w.Now,
-		Address:   w.nodeAddress,
-		Redis: func(ctx context.Context, node string) (net.Conn, error) {
+		Network:           network,
+		IsNodeServing:     c.world.isServingAfterHeal,
+		RunsFinalAPICheck: c.shouldVerifyAllAPIs,
+		AllowBurst:        c.reportRequestBurst,
+		Principal:         c.principal,
+		Now:               w.Now,
+		NodeAddress:       w.nodeAddress,
+		DialRedis: func(ctx context.Context, node string) (net.Conn, error) {
 			return c.dialGateway(ctx, sb, node, redisPort)
 		},
-		HTTP: func(ctx context.Context, node, _ string) (net.Conn, error) {
+		DialHTTP: func(ctx context.Context, node, _ string) (net.Conn, error) {
 			return c.dialGateway(ctx, sb, node, httpPort)
 		},
-		Clocks:      c.clocks.Clocks(sb),
-		Rand:        random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
-		Record:      nemesisClientRecorder{w.recorder, c},
-		NextOp:      func() uint64 { return w.lastOpID.Add(1) },
-		Board:       &w.workloadMemory,
-		Act:         w.guardedResources.Act(w.recorder.Record),
-		Orders:      commandCh,
-		Healed:      w.healedCh,
-		Idle:        func(open *client.Client) { c.keepClientOpen(ctx, sb, open) },
-		IdleSession: func(s *client.Session) { c.checkSessionLeaks(ctx, sb, s) },
-		Crash: func() {
+		Clocks:        c.clocks.Clocks(sb),
+		Rand:          random.New(w.plan.Seed, random.StreamClients, c.index<<16+2*uint64(cfg.Incarnation)),
+		Recorder:      nemesisClientRecorder{w.recorder, c},
+		NextOpID:      func() uint64 { return w.lastOpID.Add(1) },
+		Credentials:   &w.workloadMemory,
+		WriteResource: w.guardedResources.NewWriteFunc(w.recorder.Record),
+		Commands:      commandCh,
+		HealedCh:      w.healedCh,
+		OnClientIdle:  func(open *client.Client) { c.keepClientOpen(ctx, sb, open) },
+		OnSessionIdle: func(s *client.Session) { c.checkSessionLeaks(ctx, sb, s) },
+		CrashProcess: func() {
 			if w.Crash(c.name, fault.UnsyncedKept) == nil {
 				runtime.Goexit()
 			}

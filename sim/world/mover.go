@@ -44,7 +44,7 @@ func (w *World) addMoverMachines() error {
 	for i := 0; i < maxRangeMovers && w.plan.Settings.Federated(); i++ {
 		m := w.newMachine(fmt.Sprint("m", i+1))
 		w.moverMachines = append(w.moverMachines, &m)
-		if err := w.attachToNetwork(m.name, simnet.AsClient(workload.Operator), m.clocks); err != nil {
+		if err := w.attachToNetwork(m.name, simnet.AsClient(workload.OperatorPrincipal), m.clocks); err != nil {
 			return err
 		}
 	}
@@ -71,7 +71,7 @@ func (w *World) addClustersToFederation(ctx context.Context, o *federation.Opera
 		return err
 	}
 	for _, other := range w.clusters[1:] {
-		if _, err := o.Add(ctx, other.clientConfig(workload.Operator).Endpoints, federation.SyncOptions{}); err != nil {
+		if _, err := o.Add(ctx, other.clientConfig(workload.OperatorPrincipal).Endpoints, federation.SyncOptions{}); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func (w *World) runInMoverProcess(ctx context.Context, m *rangeMover, work func(
 	if err != nil {
 		return err
 	}
-	cfg := w.clientConfig(workload.Operator)
+	cfg := w.clientConfig(workload.OperatorPrincipal)
 	doneCh := make(chan error, 1)
 	go func() { doneCh <- withFederationOperator(ctx, cfg, deps, work) }()
 	select {

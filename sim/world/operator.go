@@ -28,8 +28,8 @@ type operatorMachine struct {
 }
 
 func (w *World) newOperator() (*operatorMachine, error) {
-	o := &operatorMachine{machine: w.newMachine(workload.Operator), connSemaphore: make(chan struct{}, 1)}
-	return o, w.attachToNetwork(o.name, simnet.AsClient(workload.Operator), o.clocks)
+	o := &operatorMachine{machine: w.newMachine(workload.OperatorPrincipal), connSemaphore: make(chan struct{}, 1)}
+	return o, w.attachToNetwork(o.name, simnet.AsClient(workload.OperatorPrincipal), o.clocks)
 }
 
 // connectAsOperator waits for the previous operator connection to close and opens a new one. The
@@ -51,8 +51,8 @@ func (w *World) connectAsOperator(ctx context.Context, observed bool) (*client.C
 		w.mu.Unlock()
 		<-w.operator.connSemaphore
 	}
-	cfg := w.clientConfig(workload.Operator)
-	cfg.Agent = workload.Operator
+	cfg := w.clientConfig(workload.OperatorPrincipal)
+	cfg.Agent = workload.OperatorPrincipal
 	deps := client.Deps{
 		Network: network, Clocks: w.operator.clocks.Clocks(sandbox.New()), Logger: w.deps.Logger,
 		Rand: random.New(w.plan.Seed, random.StreamClients, operatorRandomStream<<16+incarnation),
@@ -139,7 +139,7 @@ func (w *World) setClusterACL(ctx context.Context, list fault.AccessList) error 
 	if err != nil {
 		return err
 	}
-	err = workload.Govern(ctx, c, list)
+	err = workload.SetACL(ctx, c, list)
 	op := w.lastOpID.Add(1)
 	record(history.Call{Op: op, Client: name, Worker: name + "/w1", Operation: history.OpCloseClient})
 	disconnect()

@@ -50,8 +50,8 @@ type sharedState struct {
 	recorder         history.Recorder
 	transportChecker *monitors.Checker
 	// guardedResources are the resources that the locks protect. They are outside the cluster.
-	guardedResources *workload.Guarded
-	workloadMemory   workload.Memory
+	guardedResources *workload.GuardedResources
+	workloadMemory   workload.MemoryCredentialStore
 	ioDelays         ioDelayInjector
 	nemesis          *nemesis.Nemesis
 	// healedCh is closed when fault injection ends. healedMachines is set before that.
@@ -127,7 +127,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	applyLimitOverrides(&p.Settings.TinyLimits)
 	c := &sharedState{
 		plan: p, recorder: deps.Monitors.WrapRecorder(deps.Recorder), transportChecker: deps.Monitors,
-		guardedResources: workload.NewGuarded(), healedCh: make(chan struct{}), cutLinks: make(map[directedLink]bool),
+		guardedResources: workload.NewGuardedResources(), healedCh: make(chan struct{}), cutLinks: make(map[directedLink]bool),
 		closeClientsCh: make(chan struct{}), exitClientsCh: make(chan struct{}),
 		ioDelays: ioDelayInjector{
 			rng: random.New(p.Seed, random.StreamIODelays, streamIODelays), probabilityPPM: p.Settings.IODelayPPM, maxDelay: p.Settings.MaxIODelay,

@@ -24,10 +24,10 @@ func startRelay(roundTrip time.Duration, targets []string) (*relay.Relay, []stri
 	if err != nil {
 		return nil, nil, err
 	}
-	r := relay.New(relay.Quality{Latency: roundTrip / 2}, rand.New(rand.NewPCG(1, 0)))
-	r.Know("peer", netip.MustParseAddr("127.0.0.1"))
+	r := relay.New(relay.LinkQuality{Latency: roundTrip / 2}, rand.New(rand.NewPCG(1, 0)))
+	r.RegisterProcess("peer", netip.MustParseAddr("127.0.0.1"))
 	for i, target := range targets {
-		if err := r.Serve(target, proxies[i], target); err != nil {
+		if err := r.StartProxy(target, proxies[i], target); err != nil {
 			r.Close()
 			return nil, nil, err
 		}
@@ -53,7 +53,7 @@ func startDistantLockstep(s serviceSetup) (service, error) {
 		return nil, err
 	}
 	// The relay does not delay the TCP handshake, which would give TCP a head start over QUIC.
-	r.Block(relay.TCP)
+	r.BlockProtocol(relay.TCP)
 	c := &distantLockstep{newLockstepCluster(s.dir), r}
 	plan := &localcluster.Plan{Cluster: localcluster.Cluster}
 	for i := range clusterSize {

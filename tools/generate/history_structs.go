@@ -133,9 +133,9 @@ func fieldsOf(m protoreflect.MessageDescriptor, from string, asSlices bool) (fie
 		case f.IsList() && convert == "":
 			typ, value = "List["+typ+"]", fmt.Sprintf("history.ListOf(%s...)", get)
 		case f.IsList() && asSlices:
-			typ, value = "[]"+typ, fmt.Sprintf("each(%s, %s)", get, convert)
+			typ, value = "[]"+typ, fmt.Sprintf("convertEach(%s, %s)", get, convert)
 		case f.IsList():
-			typ, value = "List["+typ+"]", fmt.Sprintf("history.ListOf(each(%s, %s)...)", get, convert)
+			typ, value = "List["+typ+"]", fmt.Sprintf("history.ListOf(convertEach(%s, %s)...)", get, convert)
 		case convert != "":
 			value = convert + "(" + get + ")"
 		}

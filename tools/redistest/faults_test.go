@@ -36,16 +36,16 @@ func freeze(t *testing.T, _ *cluster, victim *server) func() {
 
 // cutOff partitions a server from the other servers and Sentinels, but not from the load balancer.
 func cutOff(_ *testing.T, c *cluster, victim *server) func() {
-	between(victim, append(c.names(), sentinels), c.relay.Cut)
-	return func() { between(victim, append(c.names(), sentinels), c.relay.Join) }
+	between(victim, append(c.names(), sentinels), c.relay.CutLink)
+	return func() { between(victim, append(c.names(), sentinels), c.relay.RestoreLink) }
 }
 
 func killWithLag(t *testing.T, c *cluster, victim *server) func() {
-	between(victim, c.names(), c.relay.Cut)
+	between(victim, c.names(), c.relay.CutLink)
 	time.Sleep(lag)
 	restart := kill(t, c, victim)
 	return func() {
-		between(victim, c.names(), c.relay.Join)
+		between(victim, c.names(), c.relay.RestoreLink)
 		restart()
 	}
 }

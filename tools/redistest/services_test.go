@@ -95,9 +95,9 @@ func (c *cluster) awaitReadiness(t *testing.T) {
 
 // startRedis starts a master, a replica and three Sentinels. Like Lockstep, the servers fsync every write.
 func startRedis(t *testing.T) *cluster {
-	c := &cluster{relay: relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))}
+	c := &cluster{relay: relay.New(relay.LinkQuality{}, rand.New(rand.NewPCG(1, 0)))}
 	t.Cleanup(c.relay.Close)
-	c.relay.Know(sentinels, netip.MustParseAddr("127.0.0.1"))
+	c.relay.RegisterProcess(sentinels, netip.MustParseAddr("127.0.0.1"))
 	master := c.addRedis(t, "master", "")
 	ports := []string{master, c.addRedis(t, "replica", "replicaof 127.0.0.1 "+master)}
 	awaitInfo(t, c.servers[1].address, "master_link_status:up")
@@ -120,7 +120,7 @@ func startRedis(t *testing.T) *cluster {
 // addRedis starts a server and returns its relay port.
 func (c *cluster) addRedis(t *testing.T, name, more string) string {
 	front, own := harness.FreeAddress(t), harness.OwnHost(t, c.relay, name, len(c.servers))
-	require.NoError(t, c.relay.Serve(name, front, own.String()))
+	require.NoError(t, c.relay.StartProxy(name, front, own.String()))
 	command := redisCommand(t, fmt.Sprintf(`bind %s
 		bind-source-addr %[1]s
 		port %d

@@ -24,120 +24,119 @@ import (
 	"lockstep/transport/clocks/system"
 )
 
-// maxOrders is the order queue's capacity. Excess orders are dropped.
-const maxOrders = 64
+// Excess commands are dropped.
+const maxQueuedCommands = 64
 
 var (
-	// ErrSetUp is returned by Run if the process was not started as an agent.
-	ErrSetUp = errors.New("agent: must be started by a chaos run, not by hand")
-	// errStopped is the cancellation cause for a requested shutdown.
-	errStopped = errors.New("agent: stop requested")
+	// ErrNotStartedAsAgent is returned by Run if the process was not started as an agent.
+	ErrNotStartedAsAgent = errors.New("agent: must be started by a chaos run, not by hand")
+	errStopRequested     = errors.New("agent: stop requested")
 )
 
 // Run runs the agent. It returns nil when all steps are done, or when the process was told to stop.
 func Run(in io.Reader, out, logs io.Writer) error {
-	lines := json.NewDecoder(in)
-	var begin Begin
-	if lines.Decode(&begin) != nil {
-		return ErrSetUp
+	decoder := json.NewDecoder(in)
+	var cfg Config
+	if decoder.Decode(&cfg) != nil {
+		return ErrNotStartedAsAgent
 	}
-	p, err := plan.Parse(begin.Plan)
+	p, err := plan.Parse(cfg.Plan)
 	if err != nil {
 		return err
 	}
 	a := &agent{
-		begin: begin, plan: p, healed: make(chan struct{}), orders: make(chan fault.ClientCommand, maxOrders),
-		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", begin.Client),
+		cfg: cfg, plan: p, healedCh: make(chan struct{}), commandCh: make(chan fault.ClientCommand, maxQueuedCommands),
+		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", cfg.Client),
 	}
-	a.output = newLineWriter(out, begin.now, func(error) { crash() })
-	a.shared = newShared(a.output)
-	a.ops.Store(begin.FirstOp())
-	if begin.Healed {
-		close(a.healed)
+	a.output = newLineWriter(out, cfg.elapsed, func(error) { killSelf() })
+	a.parent = newParentProxy(a.output)
+	a.opCounter.Store(cfg.InitialOpCounter())
+	if cfg.Healed {
+		close(a.healedCh)
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	defer stop(nil)
-	go a.listen(lines, stop)
-	return a.work(ctx)
+	go a.readParentMessages(decoder, stop)
+	return a.runWorkload(ctx)
 }
 
 type agent struct {
-	begin  Begin
-	plan   plan.Plan
-	output *lineWriter
-	shared *shared
-	logger *slog.Logger
-	orders chan fault.ClientCommand
-	healed chan struct{}
-	ops    atomic.Uint64
+	cfg       Config
+	plan      plan.Plan
+	output    *lineWriter
+	parent    *parentProxy
+	logger    *slog.Logger
+	commandCh chan fault.ClientCommand
+	healedCh  chan struct{}
+	opCounter atomic.Uint64
 }
 
-// crash kills the current process with SIGKILL.
-func crash() {
+// killSelf kills the current process with SIGKILL.
+func killSelf() {
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL) // cannot fail
 	select {}
 }
 
-// listen reads messages from the parent and kills the process when the input is closed.
-func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
-	healed := a.begin.Healed
+// readParentMessages reads messages from the parent and kills the process when the input is closed.
+func (a *agent) readParentMessages(decoder *json.Decoder, stop context.CancelCauseFunc) {
+	healed := a.cfg.Healed
 	for {
-		var t Message
-		if err := lines.Decode(&t); err != nil {
-			crash()
+		var msg ParentMessage
+		if err := decoder.Decode(&msg); err != nil {
+			killSelf()
 		}
 		switch {
-		case t.Response != nil:
-			a.shared.responded(*t.Response)
-		case t.Order != nil:
+		case msg.Response != nil:
+			a.parent.deliverResponse(*msg.Response)
+		case msg.Order != nil:
 			select {
-			case a.orders <- *t.Order:
+			case a.commandCh <- *msg.Order:
 			default:
 			}
-		case t.Healed && !healed:
+		case msg.Healed && !healed:
 			healed = true
-			close(a.healed)
-		case t.Stop:
-			stop(errStopped)
+			close(a.healedCh)
+		case msg.Stop:
+			stop(errStopRequested)
 		}
 	}
 }
 
-func (a *agent) work(ctx context.Context) error {
+func (a *agent) runWorkload(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := localcluster.Layout{Root: a.begin.Dir}.Network(a.begin.From, a.begin.Transport)
+	network, err := localcluster.Layout{Root: a.cfg.Dir}.Network(a.cfg.From, a.cfg.Transport)
 	if err != nil {
 		return err
 	}
-	incarnation := uint64(a.begin.Incarnation)
-	chance := func(n uint64) uint64 { return a.begin.ClientNumber<<16 + 2*incarnation + n }
+	incarnation := uint64(a.cfg.Incarnation)
+	rngIndex := func(n uint64) uint64 { return a.cfg.ClientNumber<<16 + 2*incarnation + n }
 	err = workload.Run(ctx, workload.Config{
-		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation,
+		Plan: a.plan, ClientName: a.cfg.Client, Incarnation: a.cfg.Incarnation,
 	}, workload.Deps{
-		Open: func(ctx context.Context, _ string) (*client.Client, error) {
-			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
+		OpenClient: func(ctx context.Context, _ string) (*client.Client, error) {
+			cfg := workload.ClientConfig(a.plan.Settings, a.cfg.Cluster, "chaos", slices.Sorted(maps.Values(a.cfg.Nodes)))
 			return client.New(ctx, cfg, client.Deps{
-				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.StreamClients, chance(1)),
-				Logger: a.logger, Observer: trafficlog.New(a.begin.Client, incarnation, a.output, a.begin.now),
+				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.StreamClients, rngIndex(1)),
+				Logger: a.logger, Observer: trafficlog.New(a.cfg.Client, incarnation, a.output, a.cfg.elapsed),
 			})
 		},
-		HTTP:      a.dialHTTP,
-		Principal: localcluster.Principal,
-		Now:       a.begin.now,
-		Redis:     a.dialRedis,
-		Network:   network,
-		Address:   func(node string) string { return a.begin.Nodes[node] },
-		Clocks:    clocks,
-		Rand:      random.New(a.plan.Seed, random.StreamClients, chance(0)),
-		Record:    a.output,
-		NextOp:    func() uint64 { return a.ops.Add(1) },
-		Board:     a.shared,
-		Act:       a.shared.Act,
-		Orders:    a.orders,
-		Healed:    a.healed,
-		Crash:     crash,
+		DialHTTP:      a.dialHTTP,
+		Principal:     localcluster.Principal,
+		Now:           a.cfg.elapsed,
+		DialRedis:     a.dialRedis,
+		Network:       network,
+		NodeAddress:   func(node string) string { return a.cfg.Nodes[node] },
+		Clocks:        clocks,
+		Rand:          random.New(a.plan.Seed, random.StreamClients, rngIndex(0)),
+		Recorder:      a.output,
+		NextOpID:      func() uint64 { return a.opCounter.Add(1) },
+		Credentials:   a.parent,
+		WriteResource: a.parent.WriteResource,
+		Commands:      a.commandCh,
+		HealedCh:      a.healedCh,
+		CrashProcess:  killSelf,
 	})
-	if errors.Is(err, errStopped) {
+	if errors.Is(err, errStopRequested) {
 		return nil
 	}
 	if err != nil {

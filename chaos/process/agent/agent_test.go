@@ -21,8 +21,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// clock returns a fake clock that reports each timestamp twice.
-func clock() func() time.Duration {
+// newRepeatingClock returns a fake clock that reports each timestamp twice.
+func newRepeatingClock() func() time.Duration {
 	reading := time.Duration(0)
 	return func() time.Duration {
 		reading++
@@ -30,22 +30,22 @@ func clock() func() time.Duration {
 	}
 }
 
-func TestEventsAreLines(t *testing.T) {
+func TestLineWriterWritesOneEventPerLine(t *testing.T) {
 	var out bytes.Buffer
-	p := newLineWriter(&out, clock(), func(err error) { t.Error(err) })
+	writer := newLineWriter(&out, newRepeatingClock(), func(err error) { t.Error(err) })
 	events := []history.Event{
 		history.Call{Op: 1, Client: "c1", Worker: "c1/w1", Operation: history.OpAcquire, Path: "/a"},
 		history.Return{Op: 1, Outcome: history.OutcomeOK, Token: 7},
 	}
 	for _, e := range events {
-		p.Record(e)
+		writer.Record(e)
 	}
-	p.RecordAt(time.Nanosecond, history.ValidityCheck{Client: "c1", Held: true})
+	writer.RecordAt(time.Nanosecond, history.ValidityCheck{Client: "c1", Held: true})
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	require.Len(t, lines, 3)
 	var last time.Duration
 	for i, e := range events {
-		require.EqualValues(t, LetterEvent, lines[i][0])
+		require.EqualValues(t, LinePrefixEvent, lines[i][0])
 		l, err := history.ParseLine([]byte(lines[i][1:]))
 		require.NoError(t, err)
 		assert.Equal(t, e, l.Event)
@@ -62,19 +62,18 @@ type brokenPipe struct{}
 func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 // The agent must exit when its parent is gone.
-func TestNoListener(t *testing.T) {
-	var broken error
-	p := newLineWriter(brokenPipe{}, clock(), func(err error) { broken = err })
-	p.Record(history.Call{Op: 1})
-	require.ErrorIs(t, broken, io.ErrClosedPipe)
+func TestLineWriterReportsClosedPipe(t *testing.T) {
+	var writeErr error
+	writer := newLineWriter(brokenPipe{}, newRepeatingClock(), func(err error) { writeErr = err })
+	writer.Record(history.Call{Op: 1})
+	require.ErrorIs(t, writeErr, io.ErrClosedPipe)
 }
 
-// counterpart is a fake parent process.
-func counterpart(t *testing.T, response func(Request) *Response) *shared {
+func startFakeParent(t *testing.T, respond func(Request) *Response) *parentProxy {
 	t.Helper()
 	read, write := io.Pipe()
 	t.Cleanup(func() { write.Close() })
-	s := newShared(newLineWriter(write, clock(), func(error) {}))
+	proxy := newParentProxy(newLineWriter(write, newRepeatingClock(), func(error) {}))
 	go func() {
 		in := bufio.NewReader(read)
 		for {
@@ -82,80 +81,80 @@ func counterpart(t *testing.T, response func(Request) *Response) *shared {
 			if err != nil {
 				return
 			}
-			var say Request
-			if line[0] != LetterSay || json.Unmarshal(line[1:], &say) != nil {
+			var req Request
+			if line[0] != LinePrefixRequest || json.Unmarshal(line[1:], &req) != nil {
 				t.Errorf("no call: %s", line)
 				return
 			}
-			if a := response(say); a != nil {
-				a.ID = say.ID
-				s.responded(*a)
+			if resp := respond(req); resp != nil {
+				resp.ID = req.ID
+				proxy.deliverResponse(*resp)
 			}
 		}
 	}()
-	return s
+	return proxy
 }
 
-func TestRemoteBoard(t *testing.T) {
+func TestParentProxyPublishesAndFindsSessions(t *testing.T) {
 	sessions := map[string]clientapi.SessionCredential{}
-	s := counterpart(t, func(say Request) *Response {
-		if say.PublishSession != nil {
-			sessions[say.PublishSession.Worker] = say.PublishSession.Credential
+	proxy := startFakeParent(t, func(req Request) *Response {
+		if req.PublishSession != nil {
+			sessions[req.PublishSession.Worker] = req.PublishSession.Credential
 			return &Response{}
 		}
-		c, found := sessions[say.FindSession]
+		c, found := sessions[req.FindSession]
 		return &Response{Found: found, Credential: c}
 	})
 	c := clientapi.SessionCredential{Session: 2, Secret: []byte("secret")}
-	s.Publish("c1/w1", c)
-	found, is := s.Find("c1/w1")
-	assert.True(t, is)
+	proxy.Publish("c1/w1", c)
+	found, ok := proxy.Find("c1/w1")
+	assert.True(t, ok)
 	assert.Equal(t, c, found)
-	_, is = s.Find("c1/w2")
-	assert.False(t, is)
+	_, ok = proxy.Find("c1/w2")
+	assert.False(t, ok)
 }
 
 // A write must only be recorded as valid if its grant was valid both before and after the resource processed it.
-func TestActsAreValidOnBothSides(t *testing.T) {
+func TestWriteIsValidOnlyIfHeldBeforeAndAfter(t *testing.T) {
 	for name, c := range map[string]struct{ before, after, want bool }{
 		"held": {true, true, true}, "lost meanwhile": {true, false, false}, "never": {false, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			said := make(chan Request, 2)
-			s := counterpart(t, func(say Request) *Response {
-				said <- say
-				if say.ResourceWrite == nil {
+			requests := make(chan Request, 2)
+			proxy := startFakeParent(t, func(req Request) *Response {
+				requests <- req
+				if req.ResourceWrite == nil {
 					return nil
 				}
 				return &Response{}
 			})
-			require.NoError(t, s.Act(t.Context(), history.ResourceWrite{Path: "/a", GrantValid: c.before}, func() bool { return c.after }))
-			act := <-said
-			require.NotNil(t, act.ResourceWrite)
-			assert.False(t, act.ResourceWrite.GrantValid, "validity is not known yet")
-			s.output.sendRequest(Request{Done: true})
-			next := <-said
+			require.NoError(t, proxy.WriteResource(t.Context(), history.ResourceWrite{Path: "/a", GrantValid: c.before}, func() bool { return c.after }))
+			first := <-requests
+			require.NotNil(t, first.ResourceWrite)
+			assert.False(t, first.ResourceWrite.GrantValid, "validity is not known yet")
+			proxy.output.sendRequest(Request{Done: true})
+			next := <-requests
 			assert.Equal(t, c.want, next.StillValid)
 			if c.want {
-				assert.Equal(t, act.ID, next.ID)
+				assert.Equal(t, first.ID, next.ID)
 			}
 		})
 	}
 }
 
-func TestUnansweredCall(t *testing.T) {
-	s := counterpart(t, func(Request) *Response { return nil })
+func TestCancellationAbortsPendingRequest(t *testing.T) {
+	proxy := startFakeParent(t, func(Request) *Response { return nil })
 	gone := errors.New("gone")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(gone)
-	require.ErrorIs(t, s.Act(ctx, history.ResourceWrite{}, func() bool { return true }), gone)
+	require.ErrorIs(t, proxy.WriteResource(ctx, history.ResourceWrite{}, func() bool { return true }), gone)
 }
 
 func TestOperationIDsAreUnique(t *testing.T) {
 	seen := map[uint64]bool{}
 	for number := range uint64(8) {
 		for incarnation := 1; incarnation < 100; incarnation++ {
-			first := Begin{ClientNumber: number, Incarnation: incarnation}.FirstOp()
+			first := Config{ClientNumber: number, Incarnation: incarnation}.InitialOpCounter()
 			require.False(t, seen[first])
 			require.Less(t, first, uint64(1)<<62, "the workload has numbers of its own from there")
 			seen[first] = true
@@ -163,8 +162,8 @@ func TestOperationIDsAreUnique(t *testing.T) {
 	}
 }
 
-func TestAgentsAreNotStartedByHand(t *testing.T) {
-	require.ErrorIs(t, Run(strings.NewReader(""), io.Discard, io.Discard), ErrSetUp)
-	require.ErrorIs(t, Run(strings.NewReader("nonsense\n"), io.Discard, io.Discard), ErrSetUp)
+func TestRunRejectsInvalidConfig(t *testing.T) {
+	require.ErrorIs(t, Run(strings.NewReader(""), io.Discard, io.Discard), ErrNotStartedAsAgent)
+	require.ErrorIs(t, Run(strings.NewReader("nonsense\n"), io.Discard, io.Discard), ErrNotStartedAsAgent)
 	require.Error(t, Run(strings.NewReader(`{"plan":"nonsense"}`+"\n"), os.Stdout, io.Discard))
 }

@@ -6,5 +6,5 @@
 //
 // Each output line is either E followed by a timestamped history event, or S followed by a JSON
 // Request. Lines are written synchronously, so killing the agent never loses an event that another
-// process could have observed. The input is a Begin line followed by one Message per line.
+// process could have observed. The input is a Config line followed by one ParentMessage per line.
 package agent

@@ -17,70 +17,69 @@ import (
 // increasing, except for backdated events.
 type lineWriter struct {
 	now func() time.Duration
-	// broken is called when the output cannot be written, and does not return.
-	broken func(error)
+	// onWriteError does not return.
+	onWriteError func(error)
 
-	mu    sync.Mutex
-	out   io.Writer
-	line  bytes.Buffer
-	lines *history.Writer
-	last  time.Duration
+	mu            sync.Mutex
+	out           io.Writer
+	lineBuf       bytes.Buffer
+	encoder       *history.Writer
+	lastTimestamp time.Duration
 }
 
-var _ workload.Backdating = (*lineWriter)(nil)
+var _ workload.BackdatingRecorder = (*lineWriter)(nil)
 
-func newLineWriter(out io.Writer, now func() time.Duration, broken func(error)) *lineWriter {
-	p := &lineWriter{now: now, broken: broken, out: out}
-	p.lines = history.NewWriter(&p.line)
+func newLineWriter(out io.Writer, now func() time.Duration, onWriteError func(error)) *lineWriter {
+	p := &lineWriter{now: now, onWriteError: onWriteError, out: out}
+	p.encoder = history.NewWriter(&p.lineBuf)
 	return p
 }
 
-// Moment implements workload.Backdating.
-func (p *lineWriter) Moment() time.Duration { return p.now() }
+// Timestamp implements workload.BackdatingRecorder.
+func (p *lineWriter) Timestamp() time.Duration { return p.now() }
 
 // Record writes an event with the current time.
 func (p *lineWriter) Record(e history.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := p.now()
-	for at <= p.last {
+	for at <= p.lastTimestamp {
 		at = p.now()
 	}
-	p.last = at
-	p.write(at, e)
+	p.lastTimestamp = at
+	p.writeEventLocked(at, e)
 }
 
 // RecordAt writes an event that happened earlier.
-func (p *lineWriter) RecordAt(moment time.Duration, e history.Event) {
+func (p *lineWriter) RecordAt(at time.Duration, e history.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.write(moment, e)
+	p.writeEventLocked(at, e)
 }
 
-// write writes an event. The caller must hold mu.
-func (p *lineWriter) write(at time.Duration, e history.Event) {
-	p.line.Reset()
-	p.line.WriteByte(LetterEvent)
-	if err := p.lines.WriteLine(history.Line{Seq: 1, At: at, Event: e}); err != nil {
-		p.broken(err)
+func (p *lineWriter) writeEventLocked(at time.Duration, e history.Event) {
+	p.lineBuf.Reset()
+	p.lineBuf.WriteByte(LinePrefixEvent)
+	if err := p.encoder.WriteLine(history.Line{Seq: 1, At: at, Event: e}); err != nil {
+		p.onWriteError(err)
 	}
-	p.send()
+	p.flushLine()
 }
 
 // sendRequest sends a request to the parent.
-func (p *lineWriter) sendRequest(s Request) {
+func (p *lineWriter) sendRequest(req Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.line.Reset()
-	p.line.WriteByte(LetterSay)
-	if err := json.NewEncoder(&p.line).Encode(s); err != nil {
-		p.broken(err)
+	p.lineBuf.Reset()
+	p.lineBuf.WriteByte(LinePrefixRequest)
+	if err := json.NewEncoder(&p.lineBuf).Encode(req); err != nil {
+		p.onWriteError(err)
 	}
-	p.send()
+	p.flushLine()
 }
 
-func (p *lineWriter) send() {
-	if _, err := p.out.Write(p.line.Bytes()); err != nil {
-		p.broken(err)
+func (p *lineWriter) flushLine() {
+	if _, err := p.out.Write(p.lineBuf.Bytes()); err != nil {
+		p.onWriteError(err)
 	}
 }

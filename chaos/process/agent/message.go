@@ -14,12 +14,12 @@ import (
 
 // Prefixes for agent output lines.
 const (
-	LetterEvent = 'E'
-	LetterSay   = 'S'
+	LinePrefixEvent   = 'E'
+	LinePrefixRequest = 'S'
 )
 
-// Begin configures an agent. It is sent as the first line of input.
-type Begin struct {
+// Config configures an agent. It is sent as the first line of input.
+type Config struct {
 	// Plan is the plan text. Client is this process's name in the plan, and Number is its zero-based index.
 	Plan         string `json:"plan"`
 	Client       string `json:"client"`
@@ -45,7 +45,7 @@ type Begin struct {
 type Request struct {
 	ID uint64 `json:"id,omitzero"`
 	// PublishSession stores a worker's session. The parent acknowledges it.
-	PublishSession *Session `json:"publish_session,omitempty"`
+	PublishSession *PublishedSession `json:"publish_session,omitempty"`
 	// FindSession looks up a worker's session.
 	FindSession string `json:"find_session,omitzero"`
 	// ResourceWrite requests a write to a guarded resource. Still reports that the grant was still valid after the
@@ -56,14 +56,14 @@ type Request struct {
 	Done bool `json:"done,omitzero"`
 }
 
-// Session is a session that a worker has published.
-type Session struct {
+// PublishedSession is a session that a worker has published.
+type PublishedSession struct {
 	Worker     string                      `json:"worker"`
 	Credential clientapi.SessionCredential `json:"credential"`
 }
 
-// Message is a message to an agent.
-type Message struct {
+// ParentMessage is a message from the parent to an agent.
+type ParentMessage struct {
 	// Response is the reply to an earlier Request.
 	Response *Response `json:"response,omitempty"`
 	// Order is an instruction from the nemesis.
@@ -83,14 +83,14 @@ type Response struct {
 // Each incarnation gets a separate range of operation and call numbers, so that they are unique across
 // processes.
 const (
-	incarnationBits = 32
-	numberBits      = incarnationBits + 12
+	incarnationShift = 32
+	clientIndexShift = incarnationShift + 12
 )
 
-// FirstOp returns the initial value of the incarnation's operation counter.
-func (b Begin) FirstOp() uint64 {
-	return (b.ClientNumber+1)<<numberBits | uint64(b.Incarnation)<<incarnationBits
+// InitialOpCounter returns the initial value of the incarnation's operation counter.
+func (b Config) InitialOpCounter() uint64 {
+	return (b.ClientNumber+1)<<clientIndexShift | uint64(b.Incarnation)<<incarnationShift
 }
 
-// now returns the true time since the run began.
-func (b Begin) now() time.Duration { return system.Common() - b.StartTime }
+// elapsed returns the true time since the run began.
+func (b Config) elapsed() time.Duration { return system.Common() - b.StartTime }

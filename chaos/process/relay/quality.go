@@ -8,88 +8,88 @@ import (
 	"lockstep/chaos/fault"
 )
 
-// Quality describes the impairments in one direction. The zero value has none. Latency and Jitter
+// LinkQuality describes the impairments in one direction. The zero value has none. Latency and Jitter
 // preserve packet order. Packets queued for longer than maxQueueDelay are dropped. Duplicate and
 // Reorder only apply to UDP, and MaxBulkDelay and Reset are ignored.
-type Quality = fault.LinkQuality
+type LinkQuality = fault.LinkQuality
 
 const (
-	million = 1_000_000
+	partsPerMillion = 1_000_000
 	// maxQueueDelay is the longest time that a packet waits for bandwidth.
 	maxQueueDelay = 250 * time.Millisecond
 	// maxReorderDelay and maxDuplicateDelay limit the extra delay for reordered and duplicated packets.
 	maxReorderDelay   = 20 * time.Millisecond
 	maxDuplicateDelay = 10 * time.Millisecond
-	// defaultStall is the default LossStall. It matches Linux's minimum retransmission timeout.
-	defaultStall = 200 * time.Millisecond
+	// defaultLossStall is the default LossStall. It matches Linux's minimum retransmission timeout.
+	defaultLossStall = 200 * time.Millisecond
 )
 
 // directedLink is one direction between two processes.
 type directedLink struct {
-	cut     bool
-	quality Quality
-	// free is the time at which the link finishes sending its backlog. last is the arrival time of the
-	// most recent in-order packet.
-	free, last time.Time
-	// asked counts the packets sent in this direction, including lost ones.
-	asked int
+	isCut   bool
+	quality LinkQuality
+	// busyUntil is when the link finishes sending its backlog. lastArrival only tracks in-order
+	// packets.
+	busyUntil, lastArrival time.Time
+	// packetCount counts the packets sent in this direction, including lost ones.
+	packetCount int
 }
 
-// arrivals returns a packet's delivery times. It returns none for a dropped packet and two for a duplicate.
-func (w *directedLink) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
+// schedulePacket returns a packet's delivery times. It returns none for a dropped packet and two for a duplicate.
+func (w *directedLink) schedulePacket(now time.Time, size int, rng *rand.Rand) []time.Time {
 	q := w.quality
-	w.asked++
-	if w.cut || happens(q.LossPPM, chance) {
+	w.packetCount++
+	if w.isCut || randomChance(q.LossPPM, rng) {
 		return nil
 	}
-	if q.Bandwidth > 0 && w.free.Sub(now) > maxQueueDelay {
+	if q.Bandwidth > 0 && w.busyUntil.Sub(now) > maxQueueDelay {
 		return nil
 	}
-	at := w.send(now, size).Add(q.Latency + upTo(q.Jitter, chance))
-	if happens(q.ReorderPPM, chance) {
-		at = at.Add(time.Millisecond + upTo(maxReorderDelay, chance))
+	at := w.reserveBandwidth(now, size).Add(q.Latency + randomDelay(q.Jitter, rng))
+	if randomChance(q.ReorderPPM, rng) {
+		at = at.Add(time.Millisecond + randomDelay(maxReorderDelay, rng))
 	} else {
-		if at.Before(w.last) {
-			at = w.last
+		if at.Before(w.lastArrival) {
+			at = w.lastArrival
 		}
-		w.last = at
+		w.lastArrival = at
 	}
-	if happens(q.DuplicatePPM, chance) {
-		return []time.Time{at, at.Add(upTo(maxDuplicateDelay, chance))}
+	if randomChance(q.DuplicatePPM, rng) {
+		return []time.Time{at, at.Add(randomDelay(maxDuplicateDelay, rng))}
 	}
 	return []time.Time{at}
 }
 
-// segment returns the delivery time for a TCP segment and how long the sender must wait before sending
+// scheduleSegment returns the delivery time for a TCP segment and how long the sender must wait before sending
 // the next one.
-func (w *directedLink) segment(now time.Time, size int, chance *rand.Rand) (due time.Time, pause time.Duration) {
-	q, sent := w.quality, w.send(now, size)
-	due = sent.Add(q.Latency + upTo(q.Jitter, chance))
-	if happens(q.LossPPM, chance) {
-		due = due.Add(cmp.Or(q.LossStall, defaultStall))
+func (w *directedLink) scheduleSegment(now time.Time, size int, rng *rand.Rand) (due time.Time, pause time.Duration) {
+	q, sentAt := w.quality, w.reserveBandwidth(now, size)
+	due = sentAt.Add(q.Latency + randomDelay(q.Jitter, rng))
+	if randomChance(q.LossPPM, rng) {
+		due = due.Add(cmp.Or(q.LossStall, defaultLossStall))
 	}
-	return due, sent.Sub(now)
+	return due, sentAt.Sub(now)
 }
 
-// send reserves bandwidth and returns the time at which transmission completes.
-func (w *directedLink) send(now time.Time, size int) time.Time {
+// reserveBandwidth returns the time at which transmission completes.
+func (w *directedLink) reserveBandwidth(now time.Time, size int) time.Time {
 	if w.quality.Bandwidth <= 0 {
 		return now
 	}
-	if w.free.Before(now) {
-		w.free = now
+	if w.busyUntil.Before(now) {
+		w.busyUntil = now
 	}
-	w.free = w.free.Add(time.Duration(float64(size) / float64(w.quality.Bandwidth) * float64(time.Second)))
-	return w.free
+	w.busyUntil = w.busyUntil.Add(time.Duration(float64(size) / float64(w.quality.Bandwidth) * float64(time.Second)))
+	return w.busyUntil
 }
 
-func happens(millionths int, chance *rand.Rand) bool {
-	return millionths > 0 && chance.IntN(million) < millionths
+func randomChance(ppm int, rng *rand.Rand) bool {
+	return ppm > 0 && rng.IntN(partsPerMillion) < ppm
 }
 
-func upTo(d time.Duration, chance *rand.Rand) time.Duration {
-	if d <= 0 {
+func randomDelay(limit time.Duration, rng *rand.Rand) time.Duration {
+	if limit <= 0 {
 		return 0
 	}
-	return time.Duration(chance.Int64N(int64(d) + 1))
+	return time.Duration(rng.Int64N(int64(limit) + 1))
 }

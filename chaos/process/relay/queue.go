@@ -9,72 +9,72 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// maxWaiting is the queue capacity. Excess packets are dropped.
-const maxWaiting = 1 << 16
+// Excess packets are dropped.
+const maxQueuedPackets = 1 << 16
 
-// queue delivers packets when they are due. Packets due at the same time keep their order.
-type queue struct {
-	clock clockwork.Clock
-	poke  chan struct{}
-	stop  chan struct{}
+// deliveryQueue delivers packets when they are due. Packets due at the same time keep their order.
+type deliveryQueue struct {
+	clock  clockwork.Clock
+	wakeCh chan struct{}
+	stopCh chan struct{}
 
 	mu sync.Mutex
-	// waiting holds the queued packets, ordered by delivery time.
-	waiting []packet
+	// packets is ordered by delivery time.
+	packets []queuedPacket
 }
 
-type packet struct {
-	due     time.Time
-	deliver func()
+type queuedPacket struct {
+	deliverAt time.Time
+	deliver   func()
 }
 
-func newQueue(clock clockwork.Clock) *queue {
-	return &queue{clock: clock, poke: make(chan struct{}, 1), stop: make(chan struct{})}
+func newDeliveryQueue(clock clockwork.Clock) *deliveryQueue {
+	return &deliveryQueue{clock: clock, wakeCh: make(chan struct{}, 1), stopCh: make(chan struct{})}
 }
 
-// put schedules a call of deliver on the queue's goroutine.
-func (q *queue) put(due time.Time, deliver func()) {
+// schedule arranges for deliver to be called on the queue's goroutine.
+func (q *deliveryQueue) schedule(due time.Time, deliver func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) >= maxWaiting {
+	if len(q.packets) >= maxQueuedPackets {
 		return
 	}
-	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].due.After(due) })
-	q.waiting = slices.Insert(q.waiting, i, packet{due, deliver})
+	i := sort.Search(len(q.packets), func(i int) bool { return q.packets[i].deliverAt.After(due) })
+	q.packets = slices.Insert(q.packets, i, queuedPacket{due, deliver})
 	if i == 0 {
 		select {
-		case q.poke <- struct{}{}:
+		case q.wakeCh <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// run delivers queued packets until stop is closed.
-func (q *queue) run() {
+// run delivers queued packets until stopCh is closed.
+func (q *deliveryQueue) run() {
 	for {
 		select {
 		case <-q.clock.After(q.deliverDue(time.Hour)):
-		case <-q.poke:
-		case <-q.stop:
+		case <-q.wakeCh:
+		case <-q.stopCh:
 			return
 		}
 	}
 }
 
-// deliverDue delivers all packets that are due. It returns the time until the next delivery, capped at long.
-func (q *queue) deliverDue(long time.Duration) time.Duration {
+// deliverDue delivers all packets that are due. It returns the time until the next delivery, capped at maxWait.
+func (q *deliveryQueue) deliverDue(maxWait time.Duration) time.Duration {
 	for {
 		q.mu.Lock()
-		if len(q.waiting) == 0 {
+		if len(q.packets) == 0 {
 			q.mu.Unlock()
-			return long
+			return maxWait
 		}
-		if left := q.waiting[0].due.Sub(q.clock.Now()); left > 0 {
+		if remaining := q.packets[0].deliverAt.Sub(q.clock.Now()); remaining > 0 {
 			q.mu.Unlock()
-			return min(left, long)
+			return min(remaining, maxWait)
 		}
-		p := q.waiting[0]
-		q.waiting = q.waiting[1:]
+		p := q.packets[0]
+		q.packets = q.packets[1:]
 		q.mu.Unlock()
 		p.deliver()
 	}

@@ -11,103 +11,101 @@ import (
 )
 
 const (
-	// maxSegments is the maximum number of segments in flight in each direction. The limit applies backpressure to the sender.
-	maxSegments = 256
-	// segmentBytes is the maximum number of bytes to read at a time.
-	segmentBytes = 16 << 10
-	// retransmit is the retry interval for blocked data.
-	retransmit = 10 * time.Millisecond
+	// The limit is per direction, and applies backpressure to the sender.
+	maxSegmentsInFlight = 256
+	// maxSegmentBytes is the maximum number of bytes to read at a time.
+	maxSegmentBytes      = 16 << 10
+	blockedRetryInterval = 10 * time.Millisecond
 )
 
-// stream is a proxied TCP connection. Faults delay its data and its EOF, but never drop them.
-type stream struct {
-	path
-	front *front
-	// reset aborts both sides of the connection.
-	reset context.CancelFunc
+// tcpStream is a proxied TCP connection. Faults delay its data and its EOF, but never drop them.
+type tcpStream struct {
+	flowState
+	proxy          *serverProxy
+	resetBothSides context.CancelFunc
 }
 
-// segment is the result of one read, with the time at which it arrives.
-type segment struct {
-	data []byte
-	err  error
-	due  time.Time
+// tcpSegment is the result of one read, with the time at which it arrives.
+type tcpSegment struct {
+	data      []byte
+	err       error
+	deliverAt time.Time
 }
 
-// accept proxies incoming connections until the listener is closed.
-func (f *front) accept() {
+// acceptLoop proxies incoming connections until the listener is closed.
+func (f *serverProxy) acceptLoop() {
 	for {
-		peer, err := f.listener.AcceptTCP()
+		peer, err := f.tcpListener.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err == nil {
-			f.relay.beside.Go(func() { f.connect(peer) })
+			f.relay.wg.Go(func() { f.serveConn(peer) })
 		}
 	}
 }
 
-// connect proxies one connection until it closes. Connections from unknown processes are reset.
-func (f *front) connect(peer *net.TCPConn) {
-	defer abort(peer)
+// serveConn proxies one connection until it closes. Connections from unknown processes are reset.
+func (f *serverProxy) serveConn(peer *net.TCPConn) {
+	defer closeWithReset(peer)
 	ctx, reset := context.WithCancel(context.Background())
 	defer reset()
 	r := f.relay
 	r.mu.Lock()
-	name, known := r.names[peer.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()]
-	if !known || r.closed {
+	name, ok := r.namesByIP[peer.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()]
+	if !ok || r.closed {
 		r.mu.Unlock()
 		return
 	}
-	s := &stream{path: path{name: name}, front: f, reset: reset}
-	r.streams[s] = true
+	s := &tcpStream{flowState: flowState{peerName: name}, proxy: f, resetBothSides: reset}
+	r.tcpStreams[s] = true
 	r.mu.Unlock()
 
-	s.carry(ctx, peer)
+	s.dialAndForward(ctx, peer)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.streams, s)
+	delete(r.tcpStreams, s)
 }
 
-func (s *stream) carry(ctx context.Context, peer *net.TCPConn) {
-	there, back := linkKey{s.name, s.front.name}, linkKey{s.front.name, s.name}
+func (s *tcpStream) dialAndForward(ctx context.Context, peer *net.TCPConn) {
+	toServer, toPeer := linkKey{s.peerName, s.proxy.serverName}, linkKey{s.proxy.serverName, s.peerName}
 	// The TCP handshake needs both directions. If the peer gives up first, the server never sees the connection.
-	dialing, giveUp := context.WithCancel(ctx)
-	defer giveUp()
-	requests := s.read(ctx, peer, there, giveUp)
-	if !s.await(dialing, there) || !s.await(dialing, back) {
+	dialCtx, cancelDial := context.WithCancel(ctx)
+	defer cancelDial()
+	requests := s.readSegments(ctx, peer, toServer, cancelDial)
+	if !s.waitUntilUnblocked(dialCtx, toServer) || !s.waitUntilUnblocked(dialCtx, toPeer) {
 		return
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.front.behind.String())
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.proxy.serverAddr.String())
 	if err != nil {
 		return
 	}
-	process := conn.(*net.TCPConn)
-	context.AfterFunc(ctx, func() { abort(peer); abort(process) })
-	var both sync.WaitGroup
-	both.Go(func() { s.write(ctx, process, there, requests) })
-	both.Go(func() { s.write(ctx, peer, back, s.read(ctx, process, back, func() {})) })
-	both.Wait()
+	server := conn.(*net.TCPConn)
+	context.AfterFunc(ctx, func() { closeWithReset(peer); closeWithReset(server) })
+	var wg sync.WaitGroup
+	wg.Go(func() { s.writeSegments(ctx, server, toServer, requests) })
+	wg.Go(func() { s.writeSegments(ctx, peer, toPeer, s.readSegments(ctx, server, toPeer, func() {})) })
+	wg.Wait()
 	if ctx.Err() == nil {
 		peer.Close() // unlike a reset, this still delivers what was written
-		process.Close()
+		server.Close()
 	}
 }
 
-// read streams the data from one side. It calls ended after the final segment, which carries an error.
-func (s *stream) read(ctx context.Context, from net.Conn, on linkKey, ended func()) <-chan segment {
-	r, segments := s.front.relay, make(chan segment, maxSegments)
-	r.beside.Go(func() {
-		defer ended()
-		buffer := make([]byte, segmentBytes)
+// readSegments streams the data from one side. It calls onEnd after the final segment, which carries an error.
+func (s *tcpStream) readSegments(ctx context.Context, from net.Conn, link linkKey, onEnd func()) <-chan tcpSegment {
+	r, segments := s.proxy.relay, make(chan tcpSegment, maxSegmentsInFlight)
+	r.wg.Go(func() {
+		defer onEnd()
+		buffer := make([]byte, maxSegmentBytes)
 		for {
 			n, err := from.Read(buffer)
 			r.mu.Lock()
-			due, pause := r.way(on.from, on.to).segment(r.clock.Now(), n, r.chance)
+			due, pause := r.linkLocked(link.from, link.to).scheduleSegment(r.clock.Now(), n, r.rng)
 			r.mu.Unlock()
 			select {
-			case segments <- segment{bytes.Clone(buffer[:n]), err, due}:
+			case segments <- tcpSegment{bytes.Clone(buffer[:n]), err, due}:
 			case <-ctx.Done():
 				return
 			}
@@ -119,57 +117,56 @@ func (s *stream) read(ctx context.Context, from net.Conn, on linkKey, ended func
 	return segments
 }
 
-// write delivers segments in order. It delays each one until it is due and the link is not blocked.
-func (s *stream) write(ctx context.Context, to *net.TCPConn, on linkKey, segments <-chan segment) {
+// writeSegments delivers segments in order. It delays each one until it is due and the link is not blocked.
+func (s *tcpStream) writeSegments(ctx context.Context, to *net.TCPConn, link linkKey, segments <-chan tcpSegment) {
 	for {
-		var next segment
+		var next tcpSegment
 		select {
 		case next = <-segments:
 		case <-ctx.Done():
 			return
 		}
 		switch {
-		case !s.sleep(ctx, s.front.relay.clock.Until(next.due)) || !s.await(ctx, on):
+		case !s.sleep(ctx, s.proxy.relay.clock.Until(next.deliverAt)) || !s.waitUntilUnblocked(ctx, link):
 		case next.err == nil:
 			_, _ = to.Write(next.data) // the reader for the other direction detects a closed connection
 			continue
 		case errors.Is(next.err, io.EOF):
 			_ = to.CloseWrite()
 		default:
-			s.reset()
+			s.resetBothSides()
 		}
 		return
 	}
 }
 
-// await waits until the link is no longer blocked. It returns false if ctx is done first.
-func (s *stream) await(ctx context.Context, on linkKey) bool {
-	r := s.front.relay
+// waitUntilUnblocked returns false if ctx is done first.
+func (s *tcpStream) waitUntilUnblocked(ctx context.Context, link linkKey) bool {
+	r := s.proxy.relay
 	for {
 		r.mu.Lock()
-		open := r.passes(TCP, &s.path) && !r.way(on.from, on.to).cut
+		open := r.isAllowedLocked(TCP, &s.flowState) && !r.linkLocked(link.from, link.to).isCut
 		r.mu.Unlock()
-		if open || !s.sleep(ctx, retransmit) {
+		if open || !s.sleep(ctx, blockedRetryInterval) {
 			return open
 		}
 	}
 }
 
 // sleep waits for d. It returns false if ctx is done first.
-func (s *stream) sleep(ctx context.Context, d time.Duration) bool {
+func (s *tcpStream) sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return true
 	}
 	select {
-	case <-s.front.relay.clock.After(d):
+	case <-s.proxy.relay.clock.After(d):
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// abort closes a connection with a reset.
-func abort(c *net.TCPConn) {
+func closeWithReset(c *net.TCPConn) {
 	_ = c.SetLinger(0) // it may be closed already
 	c.Close()
 }

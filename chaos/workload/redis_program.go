@@ -11,52 +11,50 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// program runs a program step.
-func (w *worker) program(ctx context.Context, a *plan.RedisProgram) bool {
-	if !w.useRedis() {
+func (w *worker) runRedisProgram(ctx context.Context, step *plan.RedisProgram) bool {
+	if !w.ensureRedisClient() {
 		return false
 	}
-	parts := slices.DeleteFunc(programBuilder{w, a}.program(), func(part []history.RedisStatement) bool { return len(part) == 0 })
-	op := w.call(history.Call{
-		Worker: w.name, Operation: history.OpRedisProgram, Path: "/redis/" + itoa(a.DB), Program: history.ListOf(slices.Concat(parts...)...),
+	batches := slices.DeleteFunc(redisProgramBuilder{w, step}.buildBatches(), func(batch []history.RedisStatement) bool { return len(batch) == 0 })
+	op := w.recordCall(history.Call{
+		Worker: w.name, Operation: history.OpRedisProgram, Path: "/redis/" + itoa(step.DB), Program: history.ListOf(slices.Concat(batches...)...),
 	})
-	ctx, cancel := w.within(ctx, a.Timeout+a.PauseBeforeBatch)
+	ctx, cancel := w.withTimeout(ctx, step.Timeout+step.PauseBeforeBatch)
 	defer cancel()
 	r := history.Return{Outcome: history.OutcomeOK}
-	var all []history.RedisReply
-	for i, part := range parts {
+	var allReplies []history.RedisReply
+	for i, batch := range batches {
 		if i > 0 {
-			w.pause(ctx, a.PauseBeforeBatch)
+			w.sleepUnlessHealed(ctx, step.PauseBeforeBatch)
 		}
 		var commands [][]string
-		for _, s := range part {
-			commands = append(commands, wordsOf(s))
+		for _, s := range batch {
+			commands = append(commands, statementToArgs(s))
 		}
-		replies, err := w.redis.do(ctx, op, redisOptions{a.DB, a.RESP3}, commands...)
-		all = append(all, replies...)
+		replies, err := w.redisClient.sendPipeline(ctx, op, redisOptions{step.DB, step.RESP3}, commands...)
+		allReplies = append(allReplies, replies...)
 		if err != nil {
 			r.Outcome, r.Detail = history.OutcomeUnknown, err.Error()
 			break
 		}
 		if slices.ContainsFunc(replies, func(r history.RedisReply) bool { return strings.HasPrefix(r.ErrorMessage(), "TRYAGAIN") }) {
-			w.redis.close() // the next batch could overtake a command with an unknown outcome
+			w.redisClient.close() // the next batch could overtake a command with an unknown outcome
 			break
 		}
 	}
-	r.Replies = history.ListOf(all...)
-	w.returned(op, r)
-	if r.Outcome != history.OutcomeOK || a.RotateNodes {
-		w.redis.next++
+	r.Replies = history.ListOf(allReplies...)
+	w.recordReturn(op, r)
+	if r.Outcome != history.OutcomeOK || step.RotateNodes {
+		w.redisClient.nodeIndex++
 	}
 	return r.Outcome == history.OutcomeOK
 }
 
-// wordsOf converts a statement to Redis command arguments.
-func wordsOf(s history.RedisStatement) []string {
+func statementToArgs(s history.RedisStatement) []string {
 	if s.Script == nil {
 		return strings.Fields(s.Command)
 	}
-	source, keys, args := sourceOf(s.Script)
+	source, keys, args := statementsToLua(s.Script)
 	switch s.Command {
 	case "SCRIPT LOAD":
 		return []string{"SCRIPT", "LOAD", source}
@@ -66,8 +64,7 @@ func wordsOf(s history.RedisStatement) []string {
 	return slices.Concat([]string{s.Command, source, itoa(len(keys))}, keys, args)
 }
 
-// sourceOf translates statements to Lua.
-func sourceOf(script []history.RedisStatement) (source string, keys, args []string) {
+func statementsToLua(script []history.RedisStatement) (source string, keys, args []string) {
 	source = "local all, last = {}, false\n"
 	for _, s := range script {
 		words := strings.Fields(s.Command)

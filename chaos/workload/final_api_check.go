@@ -1,0 +1,127 @@
+package workload
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"lockstep/chaos/plan"
+)
+
+// runFinalAPICheck verifies that every API can acquire free locks through every healed node. It tests one node at
+// a time, using a client configured with only that node. It retries until ctx is done, so failures
+// show up as liveness violations.
+func (p *clientProcess) runFinalAPICheck(ctx context.Context) {
+	if !p.cfg.Plan.Settings.FinalAPICheck || p.deps.RunsFinalAPICheck == nil || ctx.Err() != nil || !p.deps.RunsFinalAPICheck() {
+		return
+	}
+	deps := p.deps
+	deps.HealedCh, deps.Commands, deps.OnClientIdle = nil, nil, nil // the check must not be interrupted
+	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
+	first, checkDisconnects := p.randIntN(len(p.nodeNames)), len(plan.ActionsOfType[*plan.Lease](p.cfg.Plan))+len(plan.ActionsOfType[*plan.GatewayBurst](p.cfg.Plan)) > 0
+	for _, node := range slices.Concat(p.nodeNames[first:], p.nodeNames[:first]) {
+		if ctx.Err() != nil || !p.deps.IsNodeServing(node) {
+			continue
+		}
+		nodeCtx, cancel := context.WithCancel(ctx)
+		go func() {
+			defer cancel()
+			for p.deps.IsNodeServing(node) {
+				if !p.sleep(nodeCtx, time.Second) {
+					return
+				}
+			}
+		}()
+		checker := newClientProcess(p.cfg, deps, node)
+		checker.runWithClient(nodeCtx, func() { checker.checkAPIsOnNode(nodeCtx, checkDisconnects) })
+		cancel()
+		checkDisconnects = false
+	}
+}
+
+// checkAPIsOnNode tests one node. It first creates contention with requests that time out. It then requires each
+// API to acquire one of the plan's locks, and the Redis client to acquire every key.
+func (p *clientProcess) checkAPIsOnNode(ctx context.Context, checkDisconnects bool) {
+	keys, locks := p.cfg.Plan.RedisKeysAndLockPaths()
+	short := p.randomShortTimeout()
+	contenders := acquireStepPerAPI(func() string { return plan.RedisKeyPath(0) }, short, short)
+	for range 3 {
+		contenders = append(contenders, &plan.RedisKeys{KeyCount: 1, TTL: time.Second, MaxWait: 4 * short, Timeout: 2 * short, Cycles: 2})
+	}
+	runConcurrently(contenders, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.runStep(ctx, contenders[i]) }) })
+	steps := acquireStepPerAPI(func() string { return locks[p.randIntN(len(locks))] }, time.Minute, 0)
+	for _, number := range keys {
+		steps = append(steps, &plan.RedisKeys{FirstKey: number, KeyCount: 1, TTL: time.Second, Timeout: leaseTimeout, Cycles: 1, UseScript: true})
+	}
+	runConcurrently(steps, func(i int) { p.withTempWorker(ctx, func(w *worker) { w.retryUntilSuccess(ctx, steps[i]) }) })
+	if checkDisconnects {
+		p.withTempWorker(ctx, func(w *worker) { w.checkWithdrawOnDisconnect(ctx) })
+		p.withTempWorker(ctx, func(w *worker) { w.checkNoClaimAfterDisconnect(ctx) })
+	}
+}
+
+// acquireStepPerAPI returns one acquire step for each API that supports waiting for a lock.
+func acquireStepPerAPI(pickPath func() string, wait, keepFor time.Duration) []plan.Action {
+	return []plan.Action{
+		&plan.Acquire{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, KeepFor: keepFor, API: plan.APILockHandle, EndAction: plan.EndRelease},
+		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, KeepFor: keepFor},
+		&plan.Lease{Locks: exclusiveLock(pickPath()), TTL: leaseTimeout, MaxWait: wait, KeepFor: keepFor, UseHTTP: true},
+		&plan.HTTPSession{Path: pickPath(), Mode: plan.ModeExclusive, MaxWait: wait, KeepFor: keepFor, Cycles: 1, FollowEvents: true},
+	}
+}
+
+func exclusiveLock(path string) []plan.LockRequest {
+	return []plan.LockRequest{{Path: path, Mode: plan.ModeExclusive}}
+}
+
+// checkWithdrawOnDisconnect disconnects a queued caller that has no secret and checks that the lock becomes available. It
+// retries until that happens, because only the gateway can withdraw the request and it makes a single attempt.
+func (w *worker) checkWithdrawOnDisconnect(ctx context.Context) {
+	locks := exclusiveLock("/hang-up")
+	for detectDelay := time.Second; ; detectDelay = 3 * time.Second {
+		held := w.newLeaseState(&plan.Lease{Locks: locks, TTL: 2 * leaseTimeout, MaxWait: plan.Forever})
+		if !w.acquireLease(ctx, &held, 2*leaseTimeout) {
+			return
+		}
+		w.runLease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, MaxWait: plan.Forever, Timeout: detectDelay, UseHTTP: true, NoSecret: true})
+		w.sleep(ctx, detectDelay)
+		w.releaseLease(ctx, held)
+		if w.runLease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, MaxWait: time.Second}) {
+			return
+		}
+	}
+}
+
+// checkNoClaimAfterDisconnect acquires a lock after an HTTP waiter has disconnected. If the gateway still claimed
+// the lock for that waiter, it would be blocked for an hour.
+func (w *worker) checkNoClaimAfterDisconnect(ctx context.Context) {
+	const path, detectDelay = "/hang-up", 4 * time.Second
+	held := w.newLeaseState(&plan.Lease{Locks: exclusiveLock(path), TTL: 4 * detectDelay})
+	if !w.acquireLease(ctx, &held, detectDelay) {
+		return
+	}
+	w.runLease(ctx, &plan.Lease{Locks: exclusiveLock(path), TTL: time.Hour, MaxWait: plan.Forever, Timeout: maxBackoff, UseHTTP: true})
+	w.sleep(ctx, detectDelay)
+	w.releaseLease(ctx, held)
+	w.retryUntilSuccess(ctx, &plan.Lease{Locks: exclusiveLock(path), TTL: leaseTimeout, MaxWait: plan.Forever, UseHTTP: true})
+}
+
+// withTempWorker calls do with a temporary worker that is not part of the plan.
+func (p *clientProcess) withTempWorker(ctx context.Context, do func(*worker)) {
+	name := p.nextTempWorkerName()
+	w := &worker{clientProcess: p, name: name, sessionSlot: newSessionSlot(p, name)}
+	w.sessionSlot.isUnpublished = true
+	do(w)
+	w.redisClient.close()
+	w.sessionSlot.endSession(ctx, name)
+}
+
+// retryUntilSuccess retries a step until it succeeds or ctx is done.
+func (w *worker) retryUntilSuccess(ctx context.Context, step plan.Action) {
+	for attempts := 0; !w.runStep(ctx, step); attempts++ {
+		if !w.sleep(ctx, w.backoffDelay(attempts)) {
+			return
+		}
+	}
+}

@@ -1,0 +1,323 @@
+package workload
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/validity"
+	"lockstep/linearizability/history"
+)
+
+const (
+	// A grant is checked at these two offsets before its validity expires, on the local clock.
+	coarseExpiryMargin = time.Millisecond
+	fineExpiryMargin   = 10 * time.Microsecond
+	// An invalid grant is polled every fastPollInterval for fastPollDuration, and every
+	// slowPollInterval after that.
+	fastPollInterval = 20 * time.Millisecond
+	fastPollDuration = 2 * time.Second
+	slowPollInterval = 500 * time.Millisecond
+	// A check that takes longer than maxSampleDuration is retried, because the process was paused or busy.
+	maxSampleDuration = time.Millisecond
+	maxSampleAttempts = 50
+)
+
+// trackedGrant tracks a current or past acquisition.
+type trackedGrant struct {
+	grant      *client.Grant
+	workerName string
+	// willExpire is true if the server expires the grant automatically.
+	willExpire      bool
+	useAfterRelease bool
+	// stopContextWatch stops monitoring the grant's context. It is called before the grant is released.
+	stopContextWatch     func() bool
+	descendantWriteCount atomic.Int64
+
+	// The fields below are guarded by validityTracker.mu.
+
+	// lostAt is when the grant was first found to be invalid.
+	nextCheckAt, lostAt time.Time
+	// firstCtx is the grant's first context, or nil. validUntil is its expected cancellation time, and
+	// overdueChecks counts the later checks that found it still active.
+	firstCtx                  context.Context
+	validUntil                time.Time
+	overdueChecks             int
+	lossRecorded, isUntracked bool
+	// lastToken and lastMode come from the last response; conversions change them.
+	lastToken client.Token
+	lastMode  client.Mode
+}
+
+// validityTracker records which grants this process considers valid. It checks a grant on acquisition, on
+// each write, just before expiry, repeatedly after expiry, and whenever the process resumes.
+type validityTracker struct {
+	process *clientProcess
+	wakeCh  chan struct{}
+
+	mu sync.Mutex
+	// trackedGrants holds the acquisitions that are checked, oldest first.
+	trackedGrants []*trackedGrant
+}
+
+func newValidityTracker(p *clientProcess) *validityTracker {
+	return &validityTracker{process: p, wakeCh: make(chan struct{}, 1)}
+}
+
+// track starts tracking a grant. It checks the grant's validity and schedules the next check.
+func (b *validityTracker) track(g *client.Grant, worker string, timed bool) *trackedGrant {
+	tracked := &trackedGrant{grant: g, workerName: worker, willExpire: timed, stopContextWatch: func() bool { return false }}
+	if b.checkValidity(tracked) {
+		b.watchContext(tracked)
+	}
+	return tracked
+}
+
+// watchContext records the cancellation of the grant's context.
+func (b *validityTracker) watchContext(tracked *trackedGrant) {
+	grantCtx := tracked.grant.Context()
+	if grantCtx.Err() != nil {
+		return // canceled since the last check; the next check records it
+	}
+	b.mu.Lock()
+	tracked.firstCtx = grantCtx
+	b.mu.Unlock()
+	tracked.stopContextWatch = context.AfterFunc(grantCtx, func() {
+		_, state, _ := b.sampleValidity(tracked.grant)
+		check := b.newCheckRecord(tracked, state)
+		check.Ended = true
+		b.process.recorder.Record(check)
+	})
+}
+
+// scheduleCheckSoon schedules a validity check to run while a release or conversion is in flight.
+func (b *validityTracker) scheduleCheckSoon(tracked *trackedGrant) {
+	now := b.process.monoClock.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	tracked.nextCheckAt = now.Add(fineExpiryMargin)
+	b.scheduleCheckLocked(tracked)
+}
+
+// recordOverdueContext records a grant as valid if its context is still active three checks after expiry, because
+// applications may rely on the context alone. It skips real processes, whose timers can be arbitrarily late.
+func (b *validityTracker) recordOverdueContext(tracked *trackedGrant) {
+	const maxOverdue = 3
+	now := b.process.monoClock.Now()
+	b.mu.Lock()
+	grantCtx := tracked.firstCtx
+	if grantCtx != nil && grantCtx.Err() == nil && !now.Before(tracked.validUntil) {
+		tracked.overdueChecks++
+	}
+	outlived := tracked.overdueChecks == maxOverdue && grantCtx.Err() == nil && b.process.backdater == nil
+	b.mu.Unlock()
+	if outlived && tracked.grant.Context() == grantCtx { // after a release, the context belongs to the owner's other acquisitions
+		check := b.newCheckRecord(tracked, tracked.grant.State())
+		check.Held = true
+		b.process.recorder.Record(check)
+	}
+}
+
+// checkAndUntrack checks a grant's validity one last time and stops tracking it.
+func (b *validityTracker) checkAndUntrack(tracked *trackedGrant) {
+	b.checkValidity(tracked)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.untrackLocked(tracked)
+}
+
+func (b *validityTracker) untrackLocked(tracked *trackedGrant) {
+	tracked.isUntracked = true
+	b.trackedGrants = slices.DeleteFunc(b.trackedGrants, func(other *trackedGrant) bool { return other == tracked })
+}
+
+// checkValidity reports whether the grant is held, records the result, and schedules the next check.
+func (b *validityTracker) checkValidity(tracked *trackedGrant) bool {
+	checkedAt := b.backdateTimestamp()
+	reading, state, remaining := b.sampleValidity(tracked.grant)
+	if !b.refreshTokenAndMode(tracked, state) {
+		// The grant may have been converted during the check, so take a new sample and timestamp.
+		checkedAt = b.backdateTimestamp()
+		reading, state, remaining = b.sampleValidity(tracked.grant)
+	}
+	now := reading.Mono
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.recordCheckLocked(tracked, checkedAt, reading.Boot, state, remaining)
+	if remaining > 0 {
+		tracked.validUntil, tracked.overdueChecks = now.Add(remaining), 0
+	}
+	switch {
+	case remaining > coarseExpiryMargin:
+		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining-coarseExpiryMargin), time.Time{}
+	case remaining > fineExpiryMargin:
+		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining-fineExpiryMargin), time.Time{}
+	case remaining > 0:
+		tracked.nextCheckAt, tracked.lostAt = now.Add(remaining), time.Time{}
+	default:
+		b.markInvalidLocked(tracked, now)
+	}
+	b.scheduleCheckLocked(tracked)
+	return remaining > 0
+}
+
+// markInvalidLocked schedules the next check of a grant that is not valid.
+func (b *validityTracker) markInvalidLocked(tracked *trackedGrant, now time.Time) {
+	if tracked.lostAt.IsZero() {
+		tracked.lostAt = now
+	}
+	tracked.nextCheckAt = now.Add(fastPollInterval)
+	if now.Sub(tracked.lostAt) > fastPollDuration {
+		tracked.nextCheckAt = now.Add(slowPollInterval)
+	}
+}
+
+func (b *validityTracker) scheduleCheckLocked(tracked *trackedGrant) {
+	if tracked.isUntracked {
+		return
+	}
+	if !slices.Contains(b.trackedGrants, tracked) {
+		b.trackedGrants = append(b.trackedGrants, tracked)
+	}
+	if slices.MinFunc(b.trackedGrants, compareNextCheck) == tracked {
+		select {
+		case b.wakeCh <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// grantStateReporter is a grant or a lease.
+type grantStateReporter interface{ State() client.GrantState }
+
+// sampleValidity returns the grant's remaining validity. It reads now.Boot before querying the client and
+// now.Mono afterward. No fault can pause the process after the last clock read, so the result is
+// accurate if the caller records it immediately.
+func (b *validityTracker) sampleValidity(g grantStateReporter) (now validity.Reading, state client.GrantState, remaining time.Duration) {
+	clocks := b.process.deps.Clocks
+	for range maxSampleAttempts {
+		now.Boot = clocks.Boot()
+		before := clocks.Mono.Now()
+		state = g.State()
+		now.Mono = clocks.Mono.Now()
+		wasPaused := now.Mono.Sub(before) > maxSampleDuration || clocks.Boot()-now.Boot > maxSampleDuration
+		if state.HeldUntil.IsZero() {
+			return now, state, 0
+		}
+		remaining = state.HeldUntil.Sub(now.Mono)
+		if !wasPaused {
+			return now, state, max(remaining, 0)
+		}
+	}
+	return now, state, 0 // too busy to get a reliable sample
+}
+
+// refreshTokenAndMode stores the grant's token and mode, and reports whether they are unchanged since
+// the last check.
+func (b *validityTracker) refreshTokenAndMode(tracked *trackedGrant, state client.GrantState) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	unchanged := tracked.lastToken == state.Token && tracked.lastMode == state.Mode
+	tracked.lastToken, tracked.lastMode = state.Token, state.Mode
+	return unchanged
+}
+
+// backdateTimestamp returns the true time for backdating a check, or 0 if backdating is off.
+func (b *validityTracker) backdateTimestamp() time.Duration {
+	if b.process.backdater == nil {
+		return 0
+	}
+	return b.process.backdater.Timestamp()
+}
+
+// recordCheckLocked records the result of a validity check. If consecutive checks find the grant invalid,
+// only the first is recorded.
+func (b *validityTracker) recordCheckLocked(tracked *trackedGrant, checkedAt, boot time.Duration, state client.GrantState, remaining time.Duration) {
+	if remaining <= 0 && (tracked.lossRecorded || !state.HeldUntil.IsZero()) {
+		return // already recorded, or the sample is unreliable
+	}
+	tracked.lossRecorded = remaining <= 0
+	check := b.newCheckRecord(tracked, state)
+	check.Held, check.ValidFor = remaining > 0, remaining
+	check.BootTime = boot
+	if b.process.backdater != nil && remaining > 0 && state.Token == tracked.lastToken && state.Mode == tracked.lastMode {
+		b.process.backdater.RecordAt(checkedAt, check)
+		return
+	}
+	b.process.recorder.Record(check)
+}
+
+// newCheckRecord builds the history record for a check, with the result left blank.
+func (b *validityTracker) newCheckRecord(tracked *trackedGrant, state client.GrantState) history.ValidityCheck {
+	g := tracked.grant
+	return history.ValidityCheck{
+		Client: b.process.cfg.ClientName, Worker: tracked.workerName, Session: uint64(g.Session().ID()),
+		Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(state.Mode), Token: uint64(state.Token),
+	}
+}
+
+func (b *validityTracker) checkAllGrants() {
+	for _, tracked := range b.listGrants() {
+		b.checkValidity(tracked)
+	}
+}
+
+// listGrants returns the tracked grants, oldest first.
+func (b *validityTracker) listGrants() []*trackedGrant {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.trackedGrants)
+}
+
+// runScheduledChecks performs the scheduled checks until ctx is done.
+func (b *validityTracker) runScheduledChecks(ctx context.Context) {
+	for {
+		wait := slowPollInterval
+		if next, due := b.earliestCheck(); next != nil {
+			wait = due.Sub(b.process.monoClock.Now())
+			if wait <= 0 {
+				b.runDueCheck(next)
+				continue
+			}
+		}
+		timer := b.process.monoClock.NewTimer(wait)
+		select {
+		case <-timer.Chan():
+		case <-b.wakeCh:
+		case <-ctx.Done():
+			timer.Stop()
+			return
+		}
+		timer.Stop()
+	}
+}
+
+// earliestCheck returns the acquisition with the earliest check, or nil.
+func (b *validityTracker) earliestCheck() (*trackedGrant, time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.trackedGrants) == 0 {
+		return nil, time.Time{}
+	}
+	tracked := slices.MinFunc(b.trackedGrants, compareNextCheck)
+	return tracked, tracked.nextCheckAt
+}
+
+func compareNextCheck(a, b *trackedGrant) int { return a.nextCheckAt.Compare(b.nextCheckAt) }
+
+// runDueCheck runs a scheduled check, and stops tracking the grant if it is permanently lost.
+func (b *validityTracker) runDueCheck(tracked *trackedGrant) {
+	if b.checkValidity(tracked) {
+		return
+	}
+	b.recordOverdueContext(tracked)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lostLongAgo := tracked.nextCheckAt.Sub(tracked.lostAt) > fastPollDuration
+	if tracked.grant.Session().Context().Err() != nil || tracked.willExpire && lostLongAgo {
+		b.untrackLocked(tracked)
+	}
+}
